@@ -9,7 +9,7 @@ import { GridComponent, LegendComponent, MarkLineComponent, TitleComponent } fro
 import { init, use } from 'echarts/core';
 import { SVGRenderer } from 'echarts/renderers';
 import { METRICS, timesBetter, type Metric, type SummaryRow } from './measurement.ts';
-import type { SystemName } from './system.ts';
+import type { SystemName } from './systems/system.ts';
 
 use([BarChart, GridComponent, LegendComponent, MarkLineComponent, TitleComponent, SVGRenderer]);
 

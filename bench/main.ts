@@ -2,31 +2,29 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { drawChart } from './chart.ts';
-import { CLIENT_USAGE, clientBench } from './clients/client-bench.ts';
 import { CommandFailed, killAll, run } from './child.ts';
+import { CLIENT_USAGE, clientBench } from './clients/client-bench.ts';
 import { CONNECT_USAGE, connectorBench } from './connectors/connector-bench.ts';
-import { findKafka, NotFound, type KafkaHome } from './kafka-home.ts';
-import { JavaLoad } from './load-java.ts';
-import { librdkafkaLoad, type LibrdkafkaLoad } from './load-librdkafka.ts';
-import { checkDataDir, machine, UnsuitableDisk } from './machine.ts';
-import { METRICS, summarize, type Failure, type Measurement, type Sample } from './measurement.ts';
-import { coresInUse, NOISY_CORES } from './other-work.ts';
-import { parseOptions, USAGE, UsageError, type Options } from './options.ts';
+import { JavaLoad } from './load/java.ts';
+import { librdkafkaLoad, type LibrdkafkaLoad } from './load/librdkafka.ts';
+import { checkDataDir, coresInUse, machine, NOISY_CORES, UnsuitableDisk } from './machine.ts';
+import { type Failure, type Measurement, METRICS, type Sample, summarize } from './measurement.ts';
+import { type Options, parseOptions, USAGE, UsageError } from './options.ts';
 import { PAIRED_USAGE, pairedBench } from './paired/paired-bench.ts';
 import { comparison, markdown, number, type RunResult } from './report.ts';
-import { clusterScenarios } from './scenario-cluster.ts';
-import { compactedScenario } from './scenario-compacted.ts';
-import { durableScenario } from './scenario-durable.ts';
-import { groupsScenario, jobsScenario } from './scenario-groups.ts';
-import { javaScenarios, partitionsScenario } from './scenario-java.ts';
-import { latencyScenario } from './scenario-latency.ts';
-import { startScenario } from './scenario-start.ts';
-import { tlsScenario } from './scenario-tls.ts';
-import { transactionsScenario } from './scenario-transactions.ts';
-import type { Bench, Scenario } from './scenario.ts';
-import { kafka, kafkaCluster, kafkaFsync } from './system-kafka.ts';
-import { moldau, moldauBefore, moldauCluster, moldauInstalled, moldauThroughNpm } from './system-moldau.ts';
-import type { System } from './system.ts';
+import { clusterScenarios } from './scenarios/cluster.ts';
+import { compactedScenario } from './scenarios/compacted.ts';
+import { durableScenario } from './scenarios/durable.ts';
+import { groupsScenario, jobsScenario } from './scenarios/groups.ts';
+import { javaScenarios, partitionsScenario } from './scenarios/java.ts';
+import { latencyScenario } from './scenarios/latency.ts';
+import type { Bench, Scenario } from './scenarios/scenario.ts';
+import { startScenario } from './scenarios/start.ts';
+import { tlsScenario } from './scenarios/tls.ts';
+import { transactionsScenario } from './scenarios/transactions.ts';
+import { findKafka, kafka, kafkaCluster, kafkaFsync, type KafkaHome, NotFound } from './systems/kafka.ts';
+import { moldau, moldauBefore, moldauCluster, moldauInstalled, moldauThroughNpm } from './systems/moldau.ts';
+import type { System } from './systems/system.ts';
 
 const root = resolve(import.meta.dirname, '..');
 const SCENARIOS: readonly Scenario[] = [
@@ -61,7 +59,8 @@ async function checkPrograms(): Promise<void> {
   for (const command of needed) {
     await run(command, { timeoutMs: PROBE_TIMEOUT_MS }).catch((cause: Error) => {
       throw new NotFound(
-        `the benchmark needs Linux with two cores, taskset, bash and Java 17; "${command.join(' ')}" ` + `failed: ${cause.message}`,
+        `the benchmark needs Linux with two cores, taskset, bash and Java 17; "${command.join(' ')}" ` +
+          `failed: ${cause.message}`,
         { cause },
       );
     });
@@ -108,7 +107,9 @@ async function librdkafka(needed: boolean, cache: string): Promise<() => Librdka
 }
 
 function headline(measurements: readonly Measurement[]): string {
-  const shown = measurements.filter(({ metric }) => metric !== 'megabytesPerSecond' && metric !== 'busyCores');
+  const shown = measurements.filter(
+    ({ metric }) => metric !== 'megabytesPerSecond' && metric !== 'busyCores',
+  );
   return shown
     .map(({ row, metric, value }) => {
       const { title, unit, digits } = METRICS[metric];
@@ -135,8 +136,12 @@ async function measure(
         const noise = cores > NOISY_CORES ? ` (NOISY: other programs use ${number(cores, 1)} cores)` : '';
         log(`round ${round}/${options.rounds}, ${scenario.name}: ${system.name}${noise}`);
         try {
-          const measurements = (await scenario.run(system, bench)).filter(({ group }) => bench.isSelected(group));
-          samples.push(...measurements.map((measurement) => ({ ...measurement, system: system.name, round })));
+          const measurements = (await scenario.run(system, bench)).filter(({ group }) =>
+            bench.isSelected(group),
+          );
+          samples.push(
+            ...measurements.map((measurement) => ({ ...measurement, system: system.name, round })),
+          );
           process.stderr.write(`${headline(measurements)}\n`);
         } catch (error) {
           const reason = (error as Error).message;
@@ -156,7 +161,8 @@ function write(result: RunResult, out: string, note: string): string {
   mkdirSync(out, { recursive: true });
   const base = `${result.date}-${result.name}`;
   const { subject, bases } = comparison(result);
-  const getTitle = (systemName: string) => result.systems.find(({ name }) => name === systemName)?.title ?? systemName;
+  const getTitle = (systemName: string) =>
+    result.systems.find(({ name }) => name === systemName)?.title ?? systemName;
   const svg = drawChart({
     title: `How many times better: ${getTitle(subject)}`,
     subtitle: `${result.date}, server on one core, load on another, medians of ${result.rounds}`,
@@ -212,7 +218,9 @@ function cleanUpAtExit(dataDir: string): void {
     ['SIGHUP', 129],
   ] as const) {
     process.once(signal, () => {
-      process.stderr.write('\nbench: interrupted; stopping servers and load generators without writing results\n');
+      process.stderr.write(
+        '\nbench: interrupted; stopping servers and load generators without writing results\n',
+      );
       process.exit(code);
     });
   }

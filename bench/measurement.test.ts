@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { evaluateGoals } from './goals.ts';
+import { evaluateGoals } from './report.ts';
 import { median, ratio, summarize, timesBetter, type Sample } from './measurement.ts';
 
 const sample = (

@@ -3,7 +3,7 @@
 //   sample     one value of one system in one round: (row, metric, system, round) -> value
 //   summary    the median over the rounds, per system
 //   ratio      one system's median divided by another's; results of different runs are never compared
-import type { SystemName } from './system.ts';
+import type { SystemName } from './systems/system.ts';
 
 /** The values of `--only`. */
 export const GROUPS = [
@@ -54,7 +54,12 @@ export const METRICS = {
   takeOverMs: { title: 'write outage', unit: 'ms', better: 'lower', digits: 0 },
   putsPerGb: { title: 'objects written', unit: 'per GB', better: 'lower', digits: 0 },
   rowsPerGb: { title: 'rows stored', unit: 'per GB', better: 'lower', digits: 0 },
-  graceMegabytesPerGb: { title: 'retained for the grace period', unit: 'MB per GB', better: 'lower', digits: 0 },
+  graceMegabytesPerGb: {
+    title: 'retained for the grace period',
+    unit: 'MB per GB',
+    better: 'lower',
+    digits: 0,
+  },
   walMegabytesPerGb: { title: 'PostgreSQL WAL', unit: 'MB per GB', better: 'lower', digits: 0 },
   startMs: { title: 'start', unit: 'ms', better: 'lower', digits: 0 },
   idleMegabytes: { title: 'memory idle', unit: 'MB', better: 'lower', digits: 0 },
@@ -118,7 +123,9 @@ export function summarize(samples: readonly Sample[]): SummaryRow[] {
 export function ratio(row: SummaryRow, subject: SystemName, base: SystemName): number | undefined {
   const numerator = row.medians.get(subject);
   const denominator = row.medians.get(base);
-  return numerator === undefined || denominator === undefined || denominator === 0 ? undefined : numerator / denominator;
+  return numerator === undefined || denominator === undefined || denominator === 0
+    ? undefined
+    : numerator / denominator;
 }
 
 /** Returns how many times better the subject is. Above 1 is better for every metric. */

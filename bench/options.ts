@@ -1,7 +1,7 @@
 // Parses the command line of `npm run bench`.
 import { parseArgs } from 'node:util';
 import { GROUPS, type Group } from './measurement.ts';
-import type { SystemName } from './system.ts';
+import type { SystemName } from './systems/system.ts';
 
 export const USAGE = `npm run bench [-- OPTION...]
   --quick              smoke test: one round at a quarter of the size

@@ -10,14 +10,14 @@ import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { killAll } from './child.ts';
 import { summarizeProfile, type CpuProfile, type SelfTime } from './cpu-profile.ts';
-import { findKafka } from './kafka-home.ts';
-import { JavaLoad } from './load-java.ts';
-import { librdkafkaLoad, type LibrdkafkaLoad } from './load-librdkafka.ts';
+import { findKafka } from './systems/kafka.ts';
+import { JavaLoad } from './load/java.ts';
+import { librdkafkaLoad, type LibrdkafkaLoad } from './load/librdkafka.ts';
 import { checkDataDir } from './machine.ts';
 import { number } from './report.ts';
-import { withCpu, withDataDir, withServer } from './scenario.ts';
-import { moldau } from './system-moldau.ts';
-import type { Server } from './system.ts';
+import { withCpu, withDataDir, withServer } from './scenarios/scenario.ts';
+import { moldau } from './systems/moldau.ts';
+import type { Server } from './systems/system.ts';
 
 const LOADS = ['produce', 'consume', 'latency', 'java'] as const;
 type LoadName = (typeof LOADS)[number];
@@ -88,9 +88,7 @@ function largestProfile(dir: string): string {
     .map((file) => ({ path: join(dir, file), text: readFileSync(join(dir, file), 'utf8') }));
   const largest = files.sort((a, b) => b.text.length - a.text.length)[0];
   if (largest === undefined) {
-    throw new Error(
-      'the server wrote no profile; it must exit cleanly on SIGTERM and may have been killed',
-    );
+    throw new Error('the server wrote no profile; it must exit cleanly on SIGTERM and may have been killed');
   }
   return largest.path;
 }

@@ -1,18 +1,97 @@
 // Renders a run's Markdown report: the systems, the goals, all measurements with their ratios, and the
 // method.
-import { evaluateGoals } from './goals.ts';
-import type { Machine } from './machine.ts';
+import { type Machine, NOISY_CORES } from './machine.ts';
 import {
+  type Failure,
   median,
+  type Metric,
   METRICS,
   ratio,
-  summarize,
-  type Failure,
   type Sample,
+  summarize,
   type SummaryRow,
 } from './measurement.ts';
-import { NOISY_CORES } from './other-work.ts';
-import type { SystemName } from './system.ts';
+import type { SystemName } from './systems/system.ts';
+
+// Moldau's performance goals, as ratios to Kafka with default configs in the same run.
+
+interface Goal {
+  readonly name: string;
+  readonly row: RegExp;
+  readonly metric: Metric;
+  readonly target: { readonly atLeast: number } | { readonly atMost: number };
+}
+
+const GOALS: readonly Goal[] = [
+  {
+    name: 'durable produce, librdkafka, 1 KB',
+    row: /^librdkafka, 1 KB, 1 partition: produce$/,
+    metric: 'recordsPerSecond',
+    target: { atLeast: 1.5 },
+  },
+  {
+    name: 'CPU per GB of durable produce',
+    row: /^librdkafka, 1 KB, 1 partition: produce$/,
+    metric: 'cpuSecondsPerGb',
+    target: { atMost: 0.6 },
+  },
+  {
+    name: "produce, Java's default producer",
+    row: /^Java, .* (1|12) partitions?(, TLS)?: produce$/,
+    metric: 'recordsPerSecond',
+    target: { atLeast: 1 },
+  },
+  {
+    name: 'produce, 1,000 partitions',
+    row: /^Java, .* 1,000 partitions: produce$/,
+    metric: 'recordsPerSecond',
+    target: { atLeast: 2 },
+  },
+  { name: 'consume', row: /: consume$/, metric: 'recordsPerSecond', target: { atLeast: 1 } },
+  { name: 'end to end p99', row: /records\/s of/, metric: 'endToEndP99', target: { atMost: 0.5 } },
+  { name: 'start', row: /^server$/, metric: 'startMs', target: { atMost: 0.1 } },
+  { name: 'memory idle', row: /^server$/, metric: 'idleMegabytes', target: { atMost: 0.25 } },
+  { name: 'memory peak', row: /^librdkafka/, metric: 'peakMegabytes', target: { atMost: 0.25 } },
+];
+
+export interface GoalResult {
+  readonly name: string;
+  readonly row: string;
+  readonly target: string;
+  readonly measured: number;
+  readonly met: boolean;
+}
+
+/** Evaluates each goal against every measured row that it matches. */
+export function evaluateGoals(rows: readonly SummaryRow[]): GoalResult[] {
+  return GOALS.flatMap(({ name, row: pattern, metric, target }) =>
+    rows
+      .filter((row) => row.metric === metric && pattern.test(row.row))
+      .flatMap((row) => {
+        const measured = ratio(row, 'moldau', 'kafka');
+        if (measured === undefined) return [];
+        return 'atLeast' in target
+          ? [
+              {
+                name,
+                row: row.row,
+                target: `at least ${target.atLeast}`,
+                measured,
+                met: measured >= target.atLeast,
+              },
+            ]
+          : [
+              {
+                name,
+                row: row.row,
+                target: `at most ${target.atMost}`,
+                measured,
+                met: measured <= target.atMost,
+              },
+            ];
+      }),
+  );
+}
 
 /** The result of a run, as stored in its .json file. */
 export interface RunResult {
@@ -29,7 +108,22 @@ export interface RunResult {
   readonly otherWork: readonly number[];
 }
 
-const METHOD = 'Each scenario starts a server with an empty data directory, warms it up and measures it. ' + 'Every round runs each scenario on all systems before it starts the next scenario. Values are ' + 'medians of the rounds. All server processes are pinned to one core and the load to another, ' + 'and all systems use the same disk.\n\n- Java rows: Kafka\'s ProducerPerformance and ' + 'ConsumerPerformance with their defaults (acks=all, idempotent). Rates exclude the producer\'s ' + 'warm-up and the consumer\'s group join.\n- librdkafka rows: rdkafka_performance with acks=all ' + 'and linger.ms=5.\n- Latency: a librdkafka producer and consumer in one process at a fixed ' + 'rate with linger.ms=0, measured from each record\'s scheduled send time.\n- CPU: the server\'s ' + 'user and system time per GB of record values.\n- Server busy: cores in use during the load. A ' + 'value well below 1 means that the load generator was the bottleneck.\n- Transactions: ' + 'librdkafka with linger.ms=0. A commit is timed from the last produce.\n- Compacted: 16 MB ' + 'segments, a dirty ratio of 1 percent and otherwise default cleaner configs. The size is taken ' + '90 s after the load.\n- Memory: resident size, when idle 25 s after startup and at its ' + 'peak.\n- Start: time from spawn to the first ApiVersions response, with an existing data ' + 'directory.\n\n1 KB is 1,024 bytes. MB and GB are powers of ten.';
+const METHOD =
+  'Each scenario starts a server with an empty data directory, warms it up and measures it. ' +
+  'Every round runs each scenario on all systems before it starts the next scenario. Values are ' +
+  'medians of the rounds. All server processes are pinned to one core and the load to another, ' +
+  "and all systems use the same disk.\n\n- Java rows: Kafka's ProducerPerformance and " +
+  "ConsumerPerformance with their defaults (acks=all, idempotent). Rates exclude the producer's " +
+  "warm-up and the consumer's group join.\n- librdkafka rows: rdkafka_performance with acks=all " +
+  'and linger.ms=5.\n- Latency: a librdkafka producer and consumer in one process at a fixed ' +
+  "rate with linger.ms=0, measured from each record's scheduled send time.\n- CPU: the server's " +
+  'user and system time per GB of record values.\n- Server busy: cores in use during the load. A ' +
+  'value well below 1 means that the load generator was the bottleneck.\n- Transactions: ' +
+  'librdkafka with linger.ms=0. A commit is timed from the last produce.\n- Compacted: 16 MB ' +
+  'segments, a dirty ratio of 1 percent and otherwise default cleaner configs. The size is taken ' +
+  '90 s after the load.\n- Memory: resident size, when idle 25 s after startup and at its ' +
+  'peak.\n- Start: time from spawn to the first ApiVersions response, with an existing data ' +
+  'directory.\n\n1 KB is 1,024 bytes. MB and GB are powers of ten.';
 
 export function number(value: number, digits: number): string {
   return value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits });
@@ -59,7 +153,8 @@ export function comparison(result: RunResult): { subject: SystemName; bases: Run
 function measurementsTable(result: RunResult, rows: readonly SummaryRow[]): string {
   const { subject, bases } = comparison(result);
   const header = [
-    'workload', 'metric',
+    'workload',
+    'metric',
     ...result.systems.map(({ name }) => name),
     ...bases.map(({ name }) => `${subject} / ${name}`),
   ];
@@ -104,7 +199,8 @@ function backgroundLoadNote(otherWork: readonly number[]): string {
   const text = `Other programs used ${typical} cores (median; at most ${max}) just before the scenarios.`;
   return noisy === 0
     ? text
-    : `${text} **${noisy} of ${otherWork.length} scenarios started on a busy machine, so their ` + 'results are unreliable.**';
+    : `${text} **${noisy} of ${otherWork.length} scenarios started on a busy machine, so their ` +
+        'results are unreliable.**';
 }
 
 export function markdown(result: RunResult, note: string, chartFile: string | undefined): string {

@@ -8,7 +8,7 @@ import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { BUCKET, Services } from '../test/cluster/services.ts';
-import { STORAGE_FILE, type ClusterStorage } from './system-moldau.ts';
+import { STORAGE_FILE, type ClusterStorage } from './systems/moldau.ts';
 
 const BROKERS = 3;
 
@@ -20,7 +20,7 @@ const root = values.checkout ?? resolve(import.meta.dirname, '..');
 const services = await Services.start();
 await services.warmUpPostgres();
 const postgres = `postgres://postgres@127.0.0.1:${services.primaryPort}/postgres`;
-// `bench/system-moldau.ts` reads this file to measure storage usage.
+// `bench/systems/moldau.ts` reads this file to measure storage usage.
 const { AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION } = services.credentials;
 const storage: ClusterStorage = {
   postgres,

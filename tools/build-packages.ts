@@ -32,8 +32,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { bundlePackage, writeCommonJs } from './bundle-package.ts';
 import { collectTypes } from './collect-types.ts';
-import { collectLicenses } from './licences-of-others.ts';
-import { findThirdPartyDependencies } from './package-dependencies.ts';
+import { collectLicenses, findThirdPartyDependencies } from './third-party.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
@@ -42,7 +41,9 @@ const DESCRIPTIONS = {
   kafkajs: 'The KafkaJS API on top of @moldau/client',
   testing: 'A real in-memory broker for tests, with a controllable clock and fault injection',
   otel: 'OpenTelemetry for @moldau/client',
-  connect: 'Connectors between Kafka topics and files, search engines and HDFS, compatible with Kafka ' + 'Connect configs',
+  connect:
+    'Connectors between Kafka topics and files, search engines and HDFS, compatible with Kafka ' +
+    'Connect configs',
   cli: 'The moldau CLI: a Kafka-compatible broker and tools for any Kafka cluster',
 } as const;
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { bundlePackage } from './bundle-package.ts';
-import { findThirdPartyDependencies } from './package-dependencies.ts';
+import { findThirdPartyDependencies } from './third-party.ts';
 
 const root = dirname(import.meta.dirname);
 const directory = mkdtempSync(join(tmpdir(), 'moldau-bundle-'));

@@ -77,11 +77,15 @@ const commonJsBuiltinsPlugin: Plugin = {
 const brokerCodecsPlugin: Plugin = {
   name: 'messages-of-broker',
   setup(build) {
-    build.onResolve({ filter: /^@moldau\/protocol\/generated\/[^/]+\.ts$/ }, async ({ path, ...resolveOptions }) => {
-      if (resolveOptions.pluginData === brokerCodecsPlugin || !BROKER_PATH.test(resolveOptions.importer)) return undefined;
-      const resolved = await build.resolve(path, { ...resolveOptions, pluginData: brokerCodecsPlugin });
-      return { ...resolved, suffix: '?broker' };
-    });
+    build.onResolve(
+      { filter: /^@moldau\/protocol\/generated\/[^/]+\.ts$/ },
+      async ({ path, ...resolveOptions }) => {
+        if (resolveOptions.pluginData === brokerCodecsPlugin || !BROKER_PATH.test(resolveOptions.importer))
+          return undefined;
+        const resolved = await build.resolve(path, { ...resolveOptions, pluginData: brokerCodecsPlugin });
+        return { ...resolved, suffix: '?broker' };
+      },
+    );
   },
 };
 const BROKER_PATH = /packages[\\/]broker[\\/]src[\\/]/;

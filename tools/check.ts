@@ -42,7 +42,7 @@ const checks: readonly Check[] = [
   },
   { name: 'types', run: program(join(bin, 'tsc'), '-p', 'tsconfig.json') },
   {
-    name: 'types of the example\'s web pages',
+    name: "types of the example's web pages",
     run: program(join(bin, 'tsc'), '-p', 'examples/shop/page'),
   },
   { name: 'layers', run: () => findLayerViolations().join('\n') || undefined },

@@ -24,7 +24,12 @@ const NODE_TYPES_REFERENCE = '/// <reference types="node" />\n';
  * Copies the declarations reachable from `packages/NAME/src/index`. @param allowed third-party packages that
  * may be imported
  */
-export function collectTypes(emitted: string, name: string, directory: string, allowed: readonly string[]): void {
+export function collectTypes(
+  emitted: string,
+  name: string,
+  directory: string,
+  allowed: readonly string[],
+): void {
   const entry = `${name}/index`;
   const pending = [entry];
   const seen = new Set(pending);
@@ -37,7 +42,9 @@ export function collectTypes(emitted: string, name: string, directory: string, a
         const target = resolveImport(from, specifier);
         if (target === undefined) {
           if (!specifier.startsWith('node:') && !allowed.includes(specifier))
-            throw new Error(`the types of ${name} need ${specifier} (${from}.d.ts), which is not one of its dependencies`);
+            throw new Error(
+              `the types of ${name} need ${specifier} (${from}.d.ts), which is not one of its dependencies`,
+            );
           return before + specifier + after;
         }
         if (!seen.has(target)) pending.push(target);

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import test from 'node:test';
 import { createFullProgram } from '../packages/cli/src/command/program.ts';
 import { COMMANDS } from '../packages/cli/src/commands.ts';
-import { findCommandLines, validateCommandLine } from './command-lines.ts';
+import { findCommandLines, validateCommandLine } from './doc-checks.ts';
 import { RECORDINGS } from './recordings.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));

@@ -3,13 +3,16 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { API_SECTIONS } from './api-table.ts';
-import { CONFORMANCE_SECTIONS } from './conformance-table.ts';
-import { CONNECTOR_SECTIONS, REST_SECTIONS } from './connector-tables.ts';
-import { MEMORY_SECTIONS } from './memory-table.ts';
+import {
+  API_SECTIONS,
+  CONFIG_SECTIONS,
+  CONFORMANCE_SECTIONS,
+  CONNECTOR_SECTIONS,
+  MEMORY_SECTIONS,
+  REST_SECTIONS,
+  STORAGE_SECTIONS,
+} from './doc-tables.ts';
 import { replaceSection } from './replace-section.ts';
-import { CONFIG_SECTIONS } from './settings-tables.ts';
-import { STORAGE_SECTIONS } from './storage-limits.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const PAGES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = {
@@ -17,7 +20,7 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = 
   'docs/reference/compatibility.md': { ...API_SECTIONS, ...CONFORMANCE_SECTIONS },
   'docs/guides/connect/migrating-from-kafka-connect.md': REST_SECTIONS,
   'docs/reference/connector-configs.md': CONNECTOR_SECTIONS,
-  'docs/operations.md': { ...MEMORY_SECTIONS, ...STORAGE_SECTIONS },
+  'docs/operations/README.md': { ...MEMORY_SECTIONS, ...STORAGE_SECTIONS },
 };
 
 const onlyCheck = process.argv.includes('--check');

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { findLogMessages } from './log-lines.ts';
+import { findLogMessages } from './doc-checks.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { findMissingFiles } from './named-files.ts';
+import { findMissingFiles } from './doc-checks.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
@@ -21,7 +21,7 @@ test('matches names by path suffix and ignores placeholders', () => {
     writeFileSync(join(directory, 'packages', 'a', 'src', 'log', 'tail.ts'), '');
     writeFileSync(
       join(directory, 'page.md'),
-      'Read `log/tail.ts`, tail.ts and `src/log/tail.ts`; write `handlers/NAME.ts` and `x.test.ts`.\nNot `og/tail.ts`, not gone.mjs, not `log/gone.ts`.\n',
+      'Read `storage/tail.ts`, tail.ts and `src/storage/tail.ts`; write `handlers/NAME.ts` and `x.test.ts`.\nNot `og/tail.ts`, not gone.mjs, not `log/gone.ts`.\n',
     );
     assert.deepEqual(findMissingFiles(directory, ['page.md']), [
       'page.md: og/tail.ts',
@@ -37,7 +37,8 @@ test('the map in ARCHITECTURE.md lists every directory of the broker, client and
   const map = readFileSync(join(root, 'ARCHITECTURE.md'), 'utf8');
   const directories = globSync('packages/{broker,client,connect}/src/*/', { cwd: root });
   const missing = directories.filter(
-    (directory) => basename(directory) !== 'testing' && !new RegExp(`(?<![\\w-])${basename(directory)}/`).test(map),
+    (directory) =>
+      basename(directory) !== 'testing' && !new RegExp(`(?<![\\w-])${basename(directory)}/`).test(map),
   );
   assert.deepEqual(missing, []);
 });

@@ -56,6 +56,9 @@ test(
       calls.filter((call) => call !== 'second'),
       ['npm ci', 'first'],
     );
-    assert.match(readFileSync(join(root, 'output'), 'utf8'), /another process is installing the dependencies/);
+    assert.match(
+      readFileSync(join(root, 'output'), 'utf8'),
+      /another process is installing the dependencies/,
+    );
   },
 );

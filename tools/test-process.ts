@@ -33,7 +33,8 @@ async function checkCleanExit(baseline: number): Promise<void> {
   await setImmediate();
   const deadline = performance.now() + CLEANUP_TIMEOUT_MS;
   for (let delayMs = 1; activeResources().length > baseline; delayMs *= 2) {
-    if (performance.now() > deadline) throw new Error(`the test file leaked resources: ${activeResources().join(', ')}`);
+    if (performance.now() > deadline)
+      throw new Error(`the test file leaked resources: ${activeResources().join(', ')}`);
     await sleep(delayMs);
   }
   // node:test sets the exit code when an error belongs to no running test.

@@ -10,21 +10,19 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { startChild } from '../child.ts';
-import { findKafka } from '../kafka-home.ts';
-import { JavaLoad } from '../load-java.ts';
-import { checkDataDir, machine } from '../machine.ts';
-import { coresInUse } from '../other-work.ts';
+import { JavaLoad } from '../load/java.ts';
+import { checkDataDir, coresInUse, machine } from '../machine.ts';
 import { UsageError } from '../options.ts';
 import { cpuSeconds } from '../process-tree.ts';
-import { withDataDir, withServer } from '../scenario.ts';
-import { kafka } from '../system-kafka.ts';
-import { moldau } from '../system-moldau.ts';
-import { LOAD_CORE, type Server } from '../system.ts';
+import { withDataDir, withServer } from '../scenarios/scenario.ts';
+import { findKafka, kafka } from '../systems/kafka.ts';
+import { moldau } from '../systems/moldau.ts';
+import { LOAD_CORE, type Server } from '../systems/system.ts';
+import { type CellResult, clientReport, type ClientRun, type ClientSample } from './client-report.ts';
 import { BEGIN } from './driver.ts';
-import { clientReport, type CellResult, type ClientRun, type ClientSample } from './client-report.ts';
-import { runOrder } from './turns.ts';
+import { runOrder } from './run-order.ts';
 import type { LoadName, WorkerResult } from './worker.ts';
-import { prepareWorkspace } from './workplace.ts';
+import { prepareWorkspace } from './workspace.ts';
 
 export const CLIENT_USAGE = `npm run bench -- client [OPTION...]
   --libraries NAME,...  any of moldau, kafkajs, platformatic, confluent
@@ -115,7 +113,9 @@ async function runWorker(
   records: number,
   bytes: number,
 ): Promise<CellResult> {
-  const args = [library, load, server.address, topic, records, bytes, warmupRecordCount(load, records)].map(String);
+  const args = [library, load, server.address, topic, records, bytes, warmupRecordCount(load, records)].map(
+    String,
+  );
   const broker = server.pids();
   let output = '';
   let before: number | undefined;
@@ -158,7 +158,12 @@ interface Cell {
 }
 
 /** Runs one library on `fraction` of a cell's load. Producer loads use a new topic. */
-async function runLibrary(cell: Cell, library: Library, shared: string, fraction: number): Promise<CellResult> {
+async function runLibrary(
+  cell: Cell,
+  library: Library,
+  shared: string,
+  fraction: number,
+): Promise<CellResult> {
   const { script, server, java, plan, load, bytes } = cell;
   const topic = load === 'consume' ? shared : `${load}-${bytes}-${library}-${Date.now()}`;
   if (load !== 'consume') await java.createTopic(server.address, topic, PARTITIONS);
@@ -174,10 +179,16 @@ function formatResult(result: CellResult): string {
   const [clientCore, broker] = [result.cpuSeconds, result.brokerCpuSeconds ?? 0].map((used) =>
     (used / result.seconds).toFixed(2),
   );
-  return `${rate}/s${latency}, ${cpu} CPU s per million, ${Math.round(result.peakBytes / 1e6)} MB, ` + `client core ${clientCore}, broker core ${broker}`;
+  return (
+    `${rate}/s${latency}, ${cpu} CPU s per million, ${Math.round(result.peakBytes / 1e6)} MB, ` +
+    `client core ${clientCore}, broker core ${broker}`
+  );
 }
 
-async function runCell(cell: Cell, onResult: (library: Library, result: CellResult | Error) => void): Promise<void> {
+async function runCell(
+  cell: Cell,
+  onResult: (library: Library, result: CellResult | Error) => void,
+): Promise<void> {
   const { server, java, plan, load, bytes } = cell;
   const shared = `consume-${bytes}`;
   if (load === 'consume') {

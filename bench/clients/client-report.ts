@@ -3,8 +3,36 @@
 // client is slower or uses more resources are listed again with the bottleneck.
 import type { Machine } from '../machine.ts';
 import { median } from '../measurement.ts';
-import { describeBottleneck, overlap } from './limits.ts';
 import type { LoadName, WorkerResult } from './worker.ts';
+
+// Interprets results: which side was the bottleneck, and whether two medians differ significantly.
+
+/** Core utilization during a run, from 0 to 1. All threads of a library share one core. */
+export interface BusyCores {
+  /** Utilization of the library's core. */
+  readonly client: number;
+  /** Utilization of the broker's core. Undefined if it was not measured. */
+  readonly broker: number | undefined;
+}
+
+/** A core with at least this utilization is saturated. */
+const SATURATED = 0.9;
+
+export function describeBottleneck({ client, broker }: BusyCores): string {
+  const used = `client core ${client.toFixed(2)}`;
+  if (client >= SATURATED) return `the client was the bottleneck (${used})`;
+  if (broker === undefined) return `the client was not the bottleneck (${used})`;
+  const both = `${used}, broker core ${broker.toFixed(2)}`;
+  return broker >= SATURATED
+    ? `the broker was the bottleneck (${both})`
+    : `neither was saturated; they waited for each other or for the disk (${both})`;
+}
+
+/** Returns whether the two ranges overlap, in which case the order of the medians may be due to chance. */
+export function overlap(ours: readonly number[], others: readonly number[]): boolean {
+  if (ours.length < 2 || others.length < 2) return false;
+  return Math.max(...ours) >= Math.min(...others) && Math.min(...ours) <= Math.max(...others);
+}
 
 /**
  * A worker's result, with the broker's CPU seconds during the measurement. Older result files lack that
@@ -86,7 +114,18 @@ const TITLES: Readonly<Record<LoadName, string>> = {
   consume: 'Consuming from the beginning',
 };
 
-const METHOD = 'The broker is pinned to one core and the library\'s process to the other. Topics have 6 ' + 'partitions, records have no key, and producers use acks=all.\n\n- KafkaJS and ' + '@platformatic/kafka have no linger, so each send is one request. Confluent\'s client is ' + 'idempotent and uses linger.ms=5 (0 when awaited).\n- The order of the libraries rotates with ' + 'each cell and each round. Before each cell, the last library runs half of the load to warm up ' + 'the broker, and that run is discarded.\n- A producer first sends a fifth of the records as a ' + 'warm-up (3,000 for the awaited load). A consumer is timed from its first record.\n- CPU time ' + 'is that of the library\'s process. Peak memory is the resident size.\n- Values are medians of ' + 'the rounds, with the minimum and maximum. The last column divides Moldau\'s value by the best ' + 'of the others. Above 1 is better for rates, and below 1 is better for everything else.\n- ' + 'Core utilization shows the bottleneck: 1.00 means that the core was saturated.';
+const METHOD =
+  "The broker is pinned to one core and the library's process to the other. Topics have 6 " +
+  'partitions, records have no key, and producers use acks=all.\n\n- KafkaJS and ' +
+  "@platformatic/kafka have no linger, so each send is one request. Confluent's client is " +
+  'idempotent and uses linger.ms=5 (0 when awaited).\n- The order of the libraries rotates with ' +
+  'each cell and each round. Before each cell, the last library runs half of the load to warm up ' +
+  'the broker, and that run is discarded.\n- A producer first sends a fifth of the records as a ' +
+  'warm-up (3,000 for the awaited load). A consumer is timed from its first record.\n- CPU time ' +
+  "is that of the library's process. Peak memory is the resident size.\n- Values are medians of " +
+  "the rounds, with the minimum and maximum. The last column divides Moldau's value by the best " +
+  'of the others. Above 1 is better for rates, and below 1 is better for everything else.\n- ' +
+  'Core utilization shows the bottleneck: 1.00 means that the core was saturated.';
 
 function number(value: number, digits: number): string {
   return value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits });
@@ -108,7 +147,11 @@ interface Line {
   readonly deficit: { readonly ratio: number; readonly best: string; readonly overlaps: boolean } | undefined;
 }
 
-function getRounds(samples: readonly ClientSample[], library: string, extract: Measure['extract']): Rounds | undefined {
+function getRounds(
+  samples: readonly ClientSample[],
+  library: string,
+  extract: Measure['extract'],
+): Rounds | undefined {
   const values = samples
     .filter((sample) => sample.library === library)
     .map(({ result, bytes }) => extract(result, bytes))
@@ -200,7 +243,9 @@ export function clientReport(run: ClientRun, note: string): string {
     note.trim(),
     ...tables,
     deficits.length === 0 ? '' : `## Where Moldau's client is worse\n\n${deficits.join('\n')}`,
-    run.failures.length === 0 ? '' : `## Failures\n\n${run.failures.map((failure) => `- ${failure}`).join('\n')}`,
+    run.failures.length === 0
+      ? ''
+      : `## Failures\n\n${run.failures.map((failure) => `- ${failure}`).join('\n')}`,
     `## Method\n\n${METHOD}`,
   ]
     .filter((part) => part !== '')

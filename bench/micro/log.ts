@@ -6,13 +6,13 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 
-import { openLocalLogStore } from '@moldau/broker/log/local/local-log-store.ts';
+import { openLocalLogStore } from '@moldau/broker/storage/local/local-log-store.ts';
 import type {
   AppendedBatch,
   LogConfig,
   LogObserver,
   PartitionLog,
-} from '@moldau/broker/log/partition-log.ts';
+} from '@moldau/broker/storage/partition-log.ts';
 import { setBatchBaseOffset, writeBatchHeader } from '@moldau/protocol/records/batch-header.ts';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';

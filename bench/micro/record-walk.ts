@@ -4,14 +4,19 @@
 // that is computed anyway. The batches have up to 1 MB each and together exceed the CPU caches. The two
 // variants alternate, so that machine load affects both equally.
 import { batchComputedCrc, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records/batch-header.ts';
-import { RecordValidator, type RecordRules } from '@moldau/protocol/records/record-walk.ts';
+import { RecordValidator, type RecordRules } from '@moldau/protocol/records/record-validator.ts';
 import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
 
 const BATCH_BYTES = 1_000_000;
 const BATCHES = 64;
 const ROUNDS = 15;
 
-const RULES: RecordRules = { requiresKey: false, minAllowedTimestamp: -Infinity, maxAllowedTimestamp: Infinity, onViolation: () => {} };
+const RULES: RecordRules = {
+  requiresKey: false,
+  minAllowedTimestamp: -Infinity,
+  maxAllowedTimestamp: Infinity,
+  onViolation: () => {},
+};
 
 function walk(batch: Uint8Array): void {
   const records = new RecordValidator(batch, 0, RULES);

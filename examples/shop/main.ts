@@ -12,12 +12,11 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { bytes, connect, json, type Kafka, nullable, string, topic } from '@moldau/client';
 import { runConnectors, type RunningConnectors } from '@moldau/connect';
-import { startBroker } from './own-broker.ts';
-import type { DashboardUpdate } from './page-news.ts';
+import { startBroker } from './local-broker.ts';
 import { PageServer } from './page-server.ts';
-import { querySearchEngine } from './search-numbers.ts';
+import { querySearchEngine } from './search-stats.ts';
 import { parseEvent, PRICES, type ShopEvent } from './shop-event.ts';
-import { MINUTES, ShopStats } from './shop-numbers.ts';
+import { type DashboardUpdate, MINUTES, ShopStats } from './shop-stats.ts';
 import { visit, visitorsAt } from './traffic.ts';
 
 const { values } = parseArgs({

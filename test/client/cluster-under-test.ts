@@ -11,13 +11,13 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { startBrokers, type RunningBrokers } from '@moldau/broker';
-import { parseBrokerConfig } from '@moldau/broker/settings/broker-settings.ts';
-import { createLogger } from '@moldau/broker/telemetry/logger.ts';
+import { parseBrokerConfig } from '@moldau/broker/config/broker-config.ts';
+import { createLogger } from '@moldau/broker/observability/logger.ts';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
 import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import { TEST_CONFIGS } from './test-settings.ts';
+import { TEST_CONFIGS } from './test-configs.ts';
 
 export interface ClusterUnderTest {
   readonly kind: 'moldau' | 'kafka';
@@ -81,7 +81,11 @@ function startInProcessBrokers(directory: string): Promise<RunningBrokers> {
   });
 }
 
-function createClusterUnderTest(kind: 'moldau' | 'kafka', brokers: string[], stop: () => Promise<void>): ClusterUnderTest {
+function createClusterUnderTest(
+  kind: 'moldau' | 'kafka',
+  brokers: string[],
+  stop: () => Promise<void>,
+): ClusterUnderTest {
   const run = `${Date.now().toString(36)}-${process.pid.toString(36)}`;
   let names = 0;
   let stopped: Promise<void> | undefined;

@@ -3,15 +3,14 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { startCluster } from '../cluster/start-cluster.ts';
-import { BrokerProcess } from '../crash/broker-process.ts';
-import { freePorts } from '../crash/free-ports.ts';
+import { BrokerProcess } from '../harness/broker-process.ts';
+import { startCluster } from '../harness/broker-under-test.ts';
+import { freePorts } from '../harness/free-ports.ts';
 import { KafkaProcess } from '../interop/adopt/kafka-process.ts';
 import { installKafka } from '../interop/java/tools.ts';
-import { installRelease } from './kafka-versions/install-release.ts';
-import type { KafkaRelease } from './kafka-versions/release.ts';
+import { installRelease, type KafkaRelease } from './kafka-versions/release.ts';
 import { ZookeeperKafka } from './kafka-versions/zookeeper-kafka.ts';
-import { KAFKA_TEST_CONFIGS, TEST_CONFIGS } from './test-settings.ts';
+import { KAFKA_TEST_CONFIGS, TEST_CONFIGS } from './test-configs.ts';
 
 export interface StartedCluster {
   readonly kind: 'moldau' | 'kafka';

@@ -3,7 +3,7 @@ import { globSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { isSkippable } from '../interop/missing-tool.ts';
+import { isSkippable } from '../harness/missing-tool.ts';
 import {
   runningKafka,
   startKafka,
@@ -12,10 +12,20 @@ import {
   type StartedCluster,
 } from './clusters.ts';
 import { kafkaRelease } from './kafka-versions/release.ts';
-import { installJavaMembers } from './group/foreign-member.ts';
+import { installJavaMembers } from './group/third-party-member.ts';
 import { runFile } from './run-file.ts';
 
-const USAGE = 'usage: npm run test:client -- [--only AREA]... [--except AREA]... [--on ' + 'moldau|cluster|kafka|isolated]...\n         [--kafka host:port | --kafka-version V] [--limit ' + 'SECONDS] [--parallel N]\n  --only           run only files whose path contains this text ' + '(default: all)\n  --except         skip files whose path contains this text\n  --on           ' + '  where to run (default: moldau, kafka and isolated)\n                     moldau: local ' + 'engine; cluster: three processes on PostgreSQL and S3; kafka: Apache Kafka;\n                 ' + '    isolated: tests that start their own brokers (*.isolated.ts)\n  --kafka          use a ' + 'running Kafka (default: start one, which needs Java and Maven)\n  --kafka-version  the Kafka ' + 'version to start, 2.1.0 or later (default: 4.4.0); implies --on kafka\n  --limit          ' + 'timeout per file in seconds (default: 180)';
+const USAGE =
+  'usage: npm run test:client -- [--only AREA]... [--except AREA]... [--on ' +
+  'moldau|cluster|kafka|isolated]...\n         [--kafka host:port | --kafka-version V] [--limit ' +
+  'SECONDS] [--parallel N]\n  --only           run only files whose path contains this text ' +
+  '(default: all)\n  --except         skip files whose path contains this text\n  --on           ' +
+  '  where to run (default: moldau, kafka and isolated)\n                     moldau: local ' +
+  'engine; cluster: three processes on PostgreSQL and S3; kafka: Apache Kafka;\n                 ' +
+  '    isolated: tests that start their own brokers (*.isolated.ts)\n  --kafka          use a ' +
+  'running Kafka (default: start one, which needs Java and Maven)\n  --kafka-version  the Kafka ' +
+  'version to start, 2.1.0 or later (default: 4.4.0); implies --on kafka\n  --limit          ' +
+  'timeout per file in seconds (default: 180)';
 
 interface Totals {
   passed: number;
@@ -147,7 +157,13 @@ async function main(): Promise<number> {
     await runOn('kafka', start, options, totals);
   }
   if (options.on.includes('isolated'))
-    await runFiles(findFiles('test/client/**/*.isolated.ts', options), 'isolated', undefined, options, totals);
+    await runFiles(
+      findFiles('test/client/**/*.isolated.ts', options),
+      'isolated',
+      undefined,
+      options,
+      totals,
+    );
   const seconds = ((performance.now() - started) / 1000).toFixed(0);
   print(
     `client: ${seconds} s; ${totals.passed} tests passed, ${totals.failed} files failed, ${totals.skipped} skipped`,

@@ -69,7 +69,9 @@ export function runFile(
       const passed = summaryCount(output, 'pass');
       const skipped = summaryCount(output, 'skipped');
       const ok = code === 0 && !timedOut && passed + skipped > 0;
-      const exitReason = timedOut ? `timed out after ${limitMs / 1000} s` : `exited with ${signal ?? `status ${code}`}`;
+      const exitReason = timedOut
+        ? `timed out after ${limitMs / 1000} s`
+        : `exited with ${signal ?? `status ${code}`}`;
       resolve({
         ok,
         passed,

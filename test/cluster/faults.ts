@@ -3,7 +3,7 @@
 import { availableParallelism } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import type { BrokerProcess } from '../crash/broker-process.ts';
+import type { BrokerProcess } from '../harness/broker-process.ts';
 import type { Brokers } from './brokers.ts';
 import type { Services } from './services.ts';
 

@@ -2,12 +2,12 @@
 // injected faults. See README.md.
 import { parseArgs } from 'node:util';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { isSkippable } from '../interop/missing-tool.ts';
+import { isSkippable } from '../harness/missing-tool.ts';
 import { FAULTS, type Fault } from './faults.ts';
 import { CLIENTS, installClients, type ClientName } from './load/load.ts';
-import { ENGINES, startCluster } from './start-cluster.ts';
-import { StorageMonitor } from './storage-watch.ts';
-import { NO_FAULT, FaultRun, type FaultImpact } from './trial.ts';
+import { ENGINES, startCluster } from '../harness/broker-under-test.ts';
+import { StorageMonitor } from './storage-monitor.ts';
+import { NO_FAULT, FaultRun, type FaultImpact } from './fault-run.ts';
 
 const USAGE = `usage: npm run test:cluster -- [--minutes 10 | --short] [--seed N] [--only FAULT]... [--on cluster|embedded]
                               [--brokers 3] [--rate 60] [--clients ${CLIENTS.join(',')}] [--set KEY=VALUE]... [--keep]
@@ -42,11 +42,12 @@ function readOptions() {
   const [minutes, count, rate] = [Number(values.minutes), Number(values.brokers), Number(values.rate)];
   const seed = Number(values.seed ?? Date.now() % 1_000_000);
   if (!(minutes > 0 && count > 0 && rate > 0) || !Number.isSafeInteger(seed))
-    throw new Error('--minutes, --brokers and --rate must be positive numbers, and --seed must be an integer');
+    throw new Error(
+      '--minutes, --brokers and --rate must be positive numbers, and --seed must be an integer',
+    );
   const clients = values.clients.split(',').map((name): ClientName => oneOf('clients', name, CLIENTS));
   for (const name of only ?? [])
-    if (!FAULTS.some((fault) => fault.name === name))
-      throw new Error(`--only ${name}: unknown fault`);
+    if (!FAULTS.some((fault) => fault.name === name)) throw new Error(`--only ${name}: unknown fault`);
   const faults = FAULTS.filter(
     (fault) =>
       (only?.includes(fault.name) ?? (!short || fault.short === true)) &&
@@ -121,7 +122,8 @@ function formatTable(outcomes: readonly FaultImpact[]): string {
   const rows = [...FAULTS.map(({ name }) => name), NO_FAULT].flatMap((name) => {
     const matching = outcomes.filter(({ fault }) => fault === name);
     if (matching.length === 0) return [];
-    const max = (select: (outcome: FaultImpact) => number): string => String(Math.max(...matching.map(select)));
+    const max = (select: (outcome: FaultImpact) => number): string =>
+      String(Math.max(...matching.map(select)));
     const errors = matching.reduce((sum, one) => sum + one.errors, 0);
     return [
       [

@@ -3,7 +3,7 @@
 // Runs a cluster for manual testing: three processes with a private PostgreSQL and S3 store. Prints "READY
 // host:port,..." as a single broker does, and runs until it is interrupted or stdin closes.
 import { parseArgs } from 'node:util';
-import { startCluster } from './start-cluster.ts';
+import { startCluster } from '../harness/broker-under-test.ts';
 
 const { values } = parseArgs({
   options: {

@@ -14,9 +14,9 @@ import type { StoredObject } from '@moldau/runtime';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
-import { freePorts, isFree } from '../crash/free-ports.ts';
-import { cacheDirectory, installOnce, root } from '../interop/cache-folder.ts';
-import { findCommand, MissingToolError } from '../interop/missing-tool.ts';
+import { freePorts, isFree } from '../harness/free-ports.ts';
+import { cacheDirectory, installOnce, root } from '../harness/install-cache.ts';
+import { findCommand, MissingToolError } from '../harness/missing-tool.ts';
 
 const run = promisify(execFile);
 
@@ -41,7 +41,9 @@ const STORE_SECOND_RANGE_OFFSET = 10_000;
 export function serviceScripts(): string {
   const scripts = join(process.env['MOLDAU_SHARED'] ?? resolve(root, '..', 'shared'), 'services');
   if (!existsSync(join(scripts, 'postgres.sh')))
-    throw new MissingToolError(`the scripts that start PostgreSQL and the S3 store were not found in ${scripts}; set MOLDAU_SHARED`);
+    throw new MissingToolError(
+      `the scripts that start PostgreSQL and the S3 store were not found in ${scripts}; set MOLDAU_SHARED`,
+    );
   if (process.getuid?.() !== 0 || findCommand(['runuser']) === undefined)
     throw new MissingToolError('starting PostgreSQL and the S3 store requires root on Debian');
   return scripts;

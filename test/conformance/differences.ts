@@ -1,5 +1,5 @@
 // The tests of Apache Kafka that Moldau does not pass. The runner reads this list, and `npm run gen` copies
-// it to docs/compatibility.md.
+// it to docs/reference/compatibility.md.
 //
 // Invariants: a test is listed only if Moldau is deliberately better for users, or if the test depends on
 // Kafka's internals. No listed difference may break a real client. There are at most MAX_DIFFERENCES.

@@ -5,7 +5,7 @@
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { BUCKET, serviceScripts, type Services } from '../cluster/services.ts';
-import { BrokerProcess } from '../crash/broker-process.ts';
+import { BrokerProcess } from '../harness/broker-process.ts';
 
 export type Target =
   | { readonly on: 'local' | 'kafka' }

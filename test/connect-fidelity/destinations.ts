@@ -8,9 +8,9 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { installPythonEnvironment } from '../interop/python-environment.ts';
-import { runCommand } from '../interop/run-command.ts';
-import { KillableService } from '../pipeline/killable-service.ts';
+import { installPythonEnvironment } from '../harness/install-cache.ts';
+import { runCommand } from '../harness/run-command.ts';
+import { KillableService } from '../harness/killable-service.ts';
 
 export const SINKS = ['postgres', 'search', 'parquet', 'avro', 'json', 'webhook'] as const;
 
@@ -103,7 +103,12 @@ function sinkConfig({ sink, name: path, port }: Location, name: string): Readonl
         'batching.enabled': true,
       };
     default:
-      return { 'connector.class': 'files', directory: path, 'format.class': sink, 'rotate.interval.ms': 1000 };
+      return {
+        'connector.class': 'files',
+        directory: path,
+        'format.class': sink,
+        'rotate.interval.ms': 1000,
+      };
   }
 }
 

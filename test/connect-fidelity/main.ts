@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { isSkippable } from '../interop/missing-tool.ts';
+import { isSkippable } from '../harness/missing-tool.ts';
 import { type Destinations, SINKS, startDestinations } from './destinations.ts';
 import { renderPage } from './matrix-page.ts';
 import { type Outcome, runMatrix } from './run-matrix.ts';
@@ -71,7 +71,8 @@ function checkPage(outcomes: readonly Outcome[]): void {
   if (changed.length === 0) count.passed++;
   else
     fail(
-      'docs/reference/connector-fidelity.md differs from this run. If that is intended, pass ' + `--update.\n${changed.slice(0, 20).join('\n')}`,
+      'docs/reference/connector-fidelity.md differs from this run. If that is intended, pass ' +
+        `--update.\n${changed.slice(0, 20).join('\n')}`,
     );
 }
 

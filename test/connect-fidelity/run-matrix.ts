@@ -12,15 +12,15 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Kafka } from '@moldau/client';
 import { type DataSchema, runConnectors } from '@moldau/connect';
-import { CONVERTERS } from '@moldau/connect/converters/known-converters.ts';
-import { planConversion } from '@moldau/connect/plan-conversion.ts';
+import { CONVERTERS } from '@moldau/connect/converters/built-in-converters.ts';
+import { planConversion } from '@moldau/connect/conversion.ts';
 import {
   BOUNDARY_VALUES,
   schemaArbitrary,
   type TypeSamples,
   valueArbitrary,
-} from '@moldau/connect/testing/data-samples.ts';
-import { startTestRegistry } from '@moldau/connect/testing/test-registry.ts';
+} from '@moldau/connect/test-support/data-samples.ts';
+import { startTestRegistry } from '@moldau/connect/test-support/test-registry.ts';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { startBroker } from '@moldau/testing';
 import fc from 'fast-check';

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { RetriableError, type SinkRecord } from '@moldau/connect';
 import { parseJson } from '@moldau/connect/data/json.ts';
 import { decimalSchema, TIMESTAMP } from '@moldau/connect/data/schema.ts';
-import { startDisconnectingProxy } from '@moldau/connect/testing/cutting-proxy.ts';
-import { writeAndFlush, openSink, sinkRecord } from '@moldau/connect/testing/open-sink.ts';
+import { startDisconnectingProxy } from '@moldau/connect/test-support/disconnecting-proxy.ts';
+import { writeAndFlush, openSink, sinkRecord } from '@moldau/connect/test-support/open-sink.ts';
 
 /** One index of a running search engine. */
 export class TestIndex {
@@ -79,7 +79,9 @@ export const SEARCH_CASES: Readonly<Record<string, (index: TestIndex) => Promise
     for (const field of ['plain', 'mixed', 'typed']) assert.equal(await index.sum(field), 10.99);
   },
 
-  async 'a fraction is rejected for an integer field, even if a dynamic template has just created the field'(index) {
+  async 'a fraction is rejected for an integer field, even if a dynamic template has just created the field'(
+    index,
+  ) {
     const template = { integers: { match_mapping_type: 'long', mapping: { type: 'integer' } } };
     await index.call('PUT', '', {
       mappings: { dynamic_templates: [template], properties: { at: { type: 'long' } } },

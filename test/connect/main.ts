@@ -3,8 +3,8 @@
 // SIGKILL. See README.md.
 import { parseArgs } from 'node:util';
 import { JavaPrograms } from '../crash/java-programs.ts';
-import { startBrokerUnderTest } from '../crash/tested-broker.ts';
-import { isSkippable } from '../interop/missing-tool.ts';
+import { startBrokerUnderTest } from '../harness/broker-under-test.ts';
+import { isSkippable } from '../harness/missing-tool.ts';
 import { runConnect } from './run-connect.ts';
 
 const { values } = parseArgs({

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { ExactNumber } from '@moldau/connect/data/exact-number.ts';
 import { type DataSchema, DATE, decimalSchema, TIME } from '@moldau/connect/data/schema.ts';
-import { writeAndFlush, openSink, sinkRecord } from '@moldau/connect/testing/open-sink.ts';
-import { runCommand } from '../interop/run-command.ts';
+import { writeAndFlush, openSink, sinkRecord } from '@moldau/connect/test-support/open-sink.ts';
+import { runCommand } from '../harness/run-command.ts';
 import { pythonForTest } from './python-for-test.ts';
 
 const READ = `

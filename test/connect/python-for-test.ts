@@ -1,8 +1,8 @@
 // Provides the Python environment that reads the connectors' output.
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { isSkippable } from '../interop/missing-tool.ts';
-import { installPythonEnvironment } from '../interop/python-environment.ts';
+import { isSkippable } from '../harness/missing-tool.ts';
+import { installPythonEnvironment } from '../harness/install-cache.ts';
 
 /** Returns the interpreter's path. If Python is not available, skips the test and returns undefined. */
 export async function pythonForTest(t: TestContext): Promise<string | undefined> {

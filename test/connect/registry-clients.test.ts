@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { CONVERTERS } from '@moldau/connect/converters/known-converters.ts';
+import { CONVERTERS } from '@moldau/connect/converters/built-in-converters.ts';
 import type { Converter } from '@moldau/connect/converters/converter.ts';
 import { type DataSchema, TIMESTAMP } from '@moldau/connect/data/schema.ts';
-import { parseConfigSection } from '@moldau/connect/settings/check-section.ts';
-import { startTestRegistry } from '@moldau/connect/testing/test-registry.ts';
+import { parseConfigSection } from '@moldau/connect/config/parse-config.ts';
+import { startTestRegistry } from '@moldau/connect/test-support/test-registry.ts';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { runCommand } from '../interop/run-command.ts';
+import { runCommand } from '../harness/run-command.ts';
 import { pythonForTest } from './python-for-test.ts';
 
 const TIMESTAMP_VALUE = new Date(Date.UTC(2026, 11, 20, 9));
@@ -30,7 +30,7 @@ function converter(name: string, url: string): Converter {
   return definition.open(config, { part: 'value', byClass: false, clock: new SimulatedClock() });
 }
 
-void test('the converters interoperate with Confluent\'s Python client in both directions', async (t) => {
+void test("the converters interoperate with Confluent's Python client in both directions", async (t) => {
   const python = await pythonForTest(t);
   if (python === undefined) return;
   await using registry = await startTestRegistry();

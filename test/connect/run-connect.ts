@@ -9,14 +9,13 @@
 import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { freePorts } from '../crash/free-ports.ts';
 import type { JavaPrograms } from '../crash/java-programs.ts';
-import type { ProgramProcess } from '../crash/program-process.ts';
-import type { BrokerUnderTest } from '../crash/tested-broker.ts';
 import { TopicTool } from '../crash/topic-tool.ts';
-import { cacheDirectory } from '../interop/cache-folder.ts';
-import { ConnectRestClient } from './connect-rest.ts';
-import { startWorker } from './worker.ts';
+import type { BrokerUnderTest } from '../harness/broker-under-test.ts';
+import { freePorts } from '../harness/free-ports.ts';
+import { cacheDirectory } from '../harness/install-cache.ts';
+import type { ProgramProcess } from '../harness/program-process.ts';
+import { ConnectRestClient, startWorker } from './worker.ts';
 
 /** Timeout for any step. The clients' own timeouts are up to one minute. */
 const TIMEOUT_MS = 150_000;
@@ -243,7 +242,8 @@ class ConnectRun {
     const { lines, exactlyOnce } = this.#options;
     if (exactlyOnce) {
       inTopic.forEach((line, index) => {
-        if (line !== formatLine(index)) violations.push(`expected line ${index} in the topic, found "${line}"`);
+        if (line !== formatLine(index))
+          violations.push(`expected line ${index} in the topic, found "${line}"`);
       });
     }
     const topicLines = new Set(inTopic);

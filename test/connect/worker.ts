@@ -1,8 +1,9 @@
 // Starts a Kafka Connect worker process and calls its REST API.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import type { JavaPrograms } from '../crash/java-programs.ts';
-import { ProgramProcess } from '../crash/program-process.ts';
+import { ProgramProcess } from '../harness/program-process.ts';
 
 export interface WorkerConfig {
   readonly bootstrap: string;
@@ -71,4 +72,92 @@ function workerProperties({
     'plugin.discovery': 'service_load',
     'plugin.path': pluginDirectory(directory),
   };
+}
+
+// A minimal client for the REST API of a Kafka Connect worker.
+
+const BACKOFF_MS = 200;
+const REQUEST_TIMEOUT_MS = 30_000;
+
+interface State {
+  readonly state: string;
+  readonly trace?: string;
+}
+export interface ConnectorStatus {
+  readonly connector: State;
+  readonly tasks: readonly State[];
+}
+
+export class ConnectRestClient {
+  readonly #base: string;
+  #fatalError: Error | undefined;
+
+  constructor(port: number) {
+    this.#base = `http://127.0.0.1:${port}`;
+  }
+
+  /** Sends one request. Rejects with the response body if the status is not 2xx. */
+  async call(method: string, path: string, body?: unknown): Promise<unknown> {
+    const response = await fetch(`${this.#base}${path}`, {
+      method,
+      headers: { 'content-type': 'application/json' },
+      body: body === undefined ? null : JSON.stringify(body),
+      signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
+    });
+    const text = await response.text();
+    if (!response.ok) throw new Error(`${method} ${path}: status ${response.status}: ${text.slice(0, 500)}`);
+    return text === '' ? undefined : JSON.parse(text);
+  }
+
+  /** Retries the request until it succeeds. A worker rejects requests while it starts or rebalances. */
+  async callWithRetry(method: string, path: string, body: unknown, timeoutMs: number): Promise<unknown> {
+    return await this.retry(`${method} ${path}`, timeoutMs, async () => {
+      return { value: await this.call(method, path, body) };
+    });
+  }
+
+  /** Resolves once the connector and its task are running. Rejects as soon as either has failed. */
+  async awaitRunning(connector: string, timeoutMs: number): Promise<void> {
+    await this.retry(`${connector} to run`, timeoutMs, async () => {
+      const status = (await this.call('GET', `/connectors/${connector}/status`)) as ConnectorStatus;
+      const states = [status.connector, ...status.tasks];
+      const failed = states.find(({ state }) => state === 'FAILED');
+      if (failed !== undefined) throw new ConnectorFailedError(`${connector}: ${failed.trace ?? 'failed'}`);
+      if (status.tasks.length === 1 && states.every(({ state }) => state === 'RUNNING')) return { value: 0 };
+      throw new Error(states.map(({ state }) => state).join(', '));
+    });
+  }
+
+  /** Stops all retries with this error. Call it when the worker has exited. */
+  fail(error: Error): void {
+    this.#fatalError ??= error;
+  }
+
+  /**
+   * Retries `attempt` until it succeeds or times out. Stops early if the connector fails or the worker exits.
+   */
+  async retry<T>(
+    description: string,
+    timeoutMs: number,
+    attempt: () => Promise<{ readonly value: T }>,
+  ): Promise<T> {
+    const deadline = performance.now() + timeoutMs;
+    for (;;) {
+      try {
+        return (await attempt()).value;
+      } catch (error) {
+        if (error instanceof ConnectorFailedError) throw error;
+        if (performance.now() > deadline) {
+          const reason = `timed out after ${timeoutMs / 1000} s; last error: ${String(error)}`;
+          throw new Error(`${description}: ${reason}`, { cause: error });
+        }
+      }
+      if (this.#fatalError !== undefined) throw this.#fatalError;
+      await delay(BACKOFF_MS);
+    }
+  }
+}
+
+class ConnectorFailedError extends Error {
+  override readonly name = 'ConnectorFailedError';
 }

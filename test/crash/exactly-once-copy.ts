@@ -6,11 +6,15 @@
 //                     \-> copier, librdkafka (transactions version 1) -----------------/
 import { join } from 'node:path';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { installConfluentKafka } from '../interop/clients/confluent-kafka-python.ts';
+import { installConfluentKafka } from '../interop/clients/libraries.ts';
 import { JavaPrograms } from './java-programs.ts';
-import { killDuringWork, Progress } from './kills-under-way.ts';
-import { ProgramProcess } from './program-process.ts';
-import { startBrokerUnderTest, type BrokerUnderTestOptions, type BrokerUnderTest } from './tested-broker.ts';
+import { killDuringWork, Progress } from './kill-during-work.ts';
+import { ProgramProcess } from '../harness/program-process.ts';
+import {
+  startBrokerUnderTest,
+  type BrokerUnderTestOptions,
+  type BrokerUnderTest,
+} from '../harness/broker-under-test.ts';
 import { TopicTool, type ReadRecord, type TopicRecord } from './topic-tool.ts';
 
 const PARTITIONS = 6;

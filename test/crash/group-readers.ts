@@ -9,9 +9,14 @@ import { connect } from '@moldau/client';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import type { CopyResult } from './exactly-once-copy.ts';
 import { JavaPrograms } from './java-programs.ts';
-import { killDuringWork, Progress } from './kills-under-way.ts';
-import { ProgramProcess } from './program-process.ts';
-import { startBrokerUnderTest, type BrokerUnderTestOptions, type KillableBroker, type BrokerUnderTest } from './tested-broker.ts';
+import { killDuringWork, Progress } from './kill-during-work.ts';
+import { ProgramProcess } from '../harness/program-process.ts';
+import {
+  startBrokerUnderTest,
+  type BrokerUnderTestOptions,
+  type KillableBroker,
+  type BrokerUnderTest,
+} from '../harness/broker-under-test.ts';
 import { TopicTool, type TopicRecord } from './topic-tool.ts';
 
 export const GROUP_KINDS = ['consumer', 'share'] as const;
@@ -74,7 +79,9 @@ export class DeliveryTracker {
       if (verb === 'GOT') {
         this.#delivered.add(position);
         if (doneAt !== undefined && doneAt < Number(at) && Number(at) > this.#lastFaultAt + STALE_MS)
-          this.violations.push(`${position} was delivered ${Number(at) - doneAt} ms after it was acknowledged`);
+          this.violations.push(
+            `${position} was delivered ${Number(at) - doneAt} ms after it was acknowledged`,
+          );
       } else if (verb === 'DONE') {
         if (doneAt !== undefined && this.#kind === 'share')
           this.violations.push(`${position} was accepted twice`);
@@ -143,7 +150,10 @@ async function read(
   } finally {
     await Promise.all(members.map((member) => member.kill()));
   }
-  return { violations: tracker.violations, summary: `${records} records, ${MEMBERS} members, ${kills} kills` };
+  return {
+    violations: tracker.violations,
+    summary: `${records} records, ${MEMBERS} members, ${kills} kills`,
+  };
 }
 
 async function fill(tool: TopicTool, topic: string, records: number): Promise<void> {

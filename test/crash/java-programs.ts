@@ -2,9 +2,9 @@
 // the cache directory.
 import { existsSync, globSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { cacheDirectory, installOnce, nameForPom } from '../interop/cache-folder.ts';
-import { requireCommand } from '../interop/missing-tool.ts';
-import { runCommand } from '../interop/run-command.ts';
+import { cacheDirectory, installOnce, nameForPom } from '../harness/install-cache.ts';
+import { requireCommand } from '../harness/missing-tool.ts';
+import { runCommand } from '../harness/run-command.ts';
 
 /** Sources that every suite gets: the tools that write and read topics. */
 const shared = join(import.meta.dirname, 'java');
@@ -35,7 +35,9 @@ export class JavaPrograms {
     const pom = existsSync(suitePom) ? suitePom : join(shared, 'pom.xml');
     const entry = nameForPom(name, pom);
     const target = join(cacheDirectory, entry);
-    const sources = [...new Set([shared, directory])].flatMap((from) => globSync(join(from, '*.java')).sort());
+    const sources = [...new Set([shared, directory])].flatMap((from) =>
+      globSync(join(from, '*.java')).sort(),
+    );
     await installOnce(entry, target, [pom, ...sources], async () => {
       const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${target}`, '-DincludeScope=runtime'];
       await runCommand(maven, ['-q', '-B', '-f', pom, ...goal], { deadlineMs: 300_000 });

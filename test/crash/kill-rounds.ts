@@ -4,20 +4,389 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
 import {
   createTopicsRequest,
   createTopicsResponse,
   newCreatableTopic,
   newCreateTopicsRequest,
 } from '@moldau/protocol/generated/create-topics.ts';
+import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
+import {
+  fetchRequest,
+  fetchResponse,
+  newFetchPartition,
+  newFetchRequest,
+  newFetchTopic,
+} from '@moldau/protocol/generated/fetch.ts';
+import {
+  findCoordinatorRequest,
+  findCoordinatorResponse,
+  newFindCoordinatorRequest,
+} from '@moldau/protocol/generated/find-coordinator.ts';
+import {
+  initProducerIdRequest,
+  initProducerIdResponse,
+  newInitProducerIdRequest,
+} from '@moldau/protocol/generated/init-producer-id.ts';
+import {
+  newOffsetCommitRequest,
+  newOffsetCommitRequestPartition,
+  newOffsetCommitRequestTopic,
+  offsetCommitRequest,
+  offsetCommitResponse,
+} from '@moldau/protocol/generated/offset-commit.ts';
+import {
+  newOffsetFetchRequest,
+  newOffsetFetchRequestGroup,
+  newOffsetFetchRequestTopics,
+  offsetFetchRequest,
+  offsetFetchResponse,
+} from '@moldau/protocol/generated/offset-fetch.ts';
+import {
+  newPartitionProduceData,
+  newProduceRequest,
+  newTopicProduceData,
+  type PartitionProduceResponse,
+  produceRequest,
+  produceResponse,
+} from '@moldau/protocol/generated/produce.ts';
+import { batchNextOffset, batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
+import { checkBatch } from '@moldau/protocol/records/check-batch.ts';
+import { concatRecords } from '@moldau/protocol/records/record-buffers.ts';
+import { readRecords } from '@moldau/protocol/records/record-reader.ts';
+import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { BrokerProcess } from './broker-process.ts';
-import { newCrashRun, type CrashRun } from './crash-run.ts';
-import { IdempotentWriter } from './idempotent-writer.ts';
-import { checkCommitted, commitOnce } from './offset-committer.ts';
-import { readBack } from './read-back.ts';
-import { WireClient } from './wire-client.ts';
+import { BrokerProcess } from '../harness/broker-process.ts';
+import { WireClient } from '../harness/wire-client.ts';
+
+// State of one kill test: the records and offsets that were sent and acknowledged. Shared by the writer, the
+// committer and the final check.
+export interface CrashRun {
+  readonly topic: string;
+  readonly partitions: number;
+  /**
+   * Acknowledged offsets, indexed by partition and then by record number. Records are acknowledged in order.
+   */
+  readonly acknowledged: number[][];
+  /** Number of records sent, by partition. */
+  readonly sent: number[];
+  /** Highest acknowledged commit, by partition. `commitRequested` holds the highest offset requested. */
+  readonly committed: number[];
+  readonly commitRequested: number[];
+  /** Descriptions of violated guarantees. */
+  readonly violations: string[];
+}
+
+export function newCrashRun(topic: string, partitions: number): CrashRun {
+  const zeros = (): number[] => Array.from({ length: partitions }, () => 0);
+  return {
+    topic,
+    partitions,
+    acknowledged: Array.from({ length: partitions }, () => []),
+    sent: zeros(),
+    committed: zeros(),
+    commitRequested: zeros(),
+    violations: [],
+  };
+}
+
+/**
+ * Returns a record's value: its partition and number, followed by padding whose size depends on the number.
+ */
+export function recordValue(partition: number, number: number): Buffer {
+  const value = Buffer.alloc(16 + ((number * 37) % 500), number & 0xff);
+  value.writeInt32BE(partition, 0);
+  value.writeInt32BE(number, 4);
+  return value;
+}
+
+// An idempotent producer (KIP-98) for one partition, with five batches in flight. After a disconnect it
+// resends all unacknowledged batches unchanged and in order, as a client library does.
+
+const MAX_IN_FLIGHT = 5;
+/** The last Produce version that identifies topics by name. */
+const PRODUCE_VERSION = 12;
+
+interface Batch {
+  readonly first: number;
+  readonly count: number;
+  readonly bytes: Uint8Array;
+}
+
+export class IdempotentWriter {
+  readonly #run: CrashRun;
+  readonly #partition: number;
+  readonly #nextSize: () => number;
+  #producerId = -1;
+  #unacknowledged: Batch[] = [];
+
+  /** @param nextSize returns the record count of the next batch */
+  constructor(run: CrashRun, partition: number, nextSize: () => number) {
+    this.#run = run;
+    this.#partition = partition;
+    this.#nextSize = nextSize;
+  }
+
+  /**
+   * Produces until `more` returns false and all batches are acknowledged. Rejects if the connection breaks,
+   * and can then be called again with a new connection.
+   */
+  async write(client: WireClient, more: () => boolean): Promise<void> {
+    if (this.#producerId < 0) await this.#initProducerId(client);
+    const responses: { batch: Batch; response: Promise<PartitionProduceResponse> }[] = [];
+    const send = (batch: Batch): void => {
+      const response = this.#send(client, batch);
+      // Responses are awaited in order below. Those after a failed one must not become unhandled rejections.
+      response.catch(() => {});
+      responses.push({ batch, response });
+    };
+    for (const batch of this.#unacknowledged) send(batch);
+    while (responses.length > 0 || more()) {
+      while (responses.length < MAX_IN_FLIGHT && more()) {
+        const batch = this.#newBatch();
+        this.#unacknowledged.push(batch);
+        send(batch);
+      }
+      const first = responses.shift();
+      if (first === undefined) continue;
+      this.#handleResponse(first.batch, await first.response);
+    }
+  }
+
+  async #initProducerId(client: WireClient): Promise<void> {
+    const response = await client.request(
+      initProducerIdRequest,
+      initProducerIdResponse,
+      newInitProducerIdRequest({ transactionalId: null }),
+    );
+    if (response.errorCode !== ErrorCode.NONE)
+      throw new Error(`InitProducerId failed: ${errorName(response.errorCode)}`);
+    this.#producerId = response.producerId;
+  }
+
+  #newBatch(): Batch {
+    const first = this.#run.sent[this.#partition] as number;
+    const count = this.#nextSize();
+    const records = Array.from({ length: count }, (_, i) => ({
+      timestamp: Date.now(),
+      key: null,
+      value: recordValue(this.#partition, first + i),
+    }));
+    const bytes = buildBatch({
+      records,
+      producerId: this.#producerId,
+      producerEpoch: 0,
+      baseSequence: first,
+    });
+    this.#run.sent[this.#partition] = first + count;
+    return { first, count, bytes };
+  }
+
+  async #send(client: WireClient, batch: Batch): Promise<PartitionProduceResponse> {
+    const data = newPartitionProduceData({ index: this.#partition, records: Uint8Array.from(batch.bytes) });
+    const topicData = [newTopicProduceData({ name: this.#run.topic, partitionData: [data] })];
+    const request = newProduceRequest({ acks: -1, timeoutMs: 30_000, topicData });
+    const response = await client.request(produceRequest, produceResponse, request, PRODUCE_VERSION);
+    const reply = response.responses[0]?.partitionResponses[0];
+    if (reply === undefined) throw new Error('the Produce response contains no partition');
+    return reply;
+  }
+
+  #handleResponse(batch: Batch, response: PartitionProduceResponse): void {
+    if (response.errorCode !== ErrorCode.NONE) {
+      const reason = `${errorName(response.errorCode)} ${response.errorMessage ?? ''}`;
+      this.#run.violations.push(
+        `partition ${this.#partition}: the batch starting at record ${batch.first} was rejected: ${reason}`,
+      );
+      throw new Error(reason);
+    }
+    const offsets = this.#run.acknowledged[this.#partition] as number[];
+    for (let i = 0; i < batch.count; i++) offsets[batch.first + i] = response.baseOffset + i;
+    this.#unacknowledged = this.#unacknowledged.filter((other) => other !== batch);
+  }
+}
+
+// Retries a request while the coordinator loads its partition after a restart.
+
+const LOADING_ERRORS: ReadonlySet<number> = new Set([
+  ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
+  ErrorCode.NOT_COORDINATOR,
+  ErrorCode.COORDINATOR_NOT_AVAILABLE,
+  ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+]);
+const RETRY_MS = 20;
+const MAX_ATTEMPTS = 500;
+
+export async function retryWhileLoading<T>(send: () => Promise<{ error: number; response: T }>): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
+    const { error, response } = await send();
+    if (!LOADING_ERRORS.has(error)) return response;
+    if (attempt === MAX_ATTEMPTS)
+      throw new Error(`the coordinator is still unavailable after ${MAX_ATTEMPTS} attempts (error ${error})`);
+    await delay(RETRY_MS);
+  }
+}
+
+// Commits increasing offsets for a group, and checks after each restart that no acknowledged commit was lost.
+
+const GROUP = 'crash-test';
+/** The last versions that identify topics by name. */
+const OFFSET_COMMIT_VERSION = 9;
+const OFFSET_FETCH_VERSION = 9;
+
+/**
+ * Finds the coordinator, which creates `__consumer_offsets`, and checks that no acknowledged commit was lost.
+ */
+export async function checkCommitted(client: WireClient, run: CrashRun): Promise<void> {
+  await client.request(
+    findCoordinatorRequest,
+    findCoordinatorResponse,
+    newFindCoordinatorRequest({ coordinatorKeys: [GROUP] }),
+  );
+  const topics = [
+    newOffsetFetchRequestTopics({
+      name: run.topic,
+      partitionIndexes: Array.from({ length: run.partitions }, (_, i) => i),
+    }),
+  ];
+  const request = newOffsetFetchRequest({ groups: [newOffsetFetchRequestGroup({ groupId: GROUP, topics })] });
+  const group = await retryWhileLoading(async () => {
+    const response = (
+      await client.request(offsetFetchRequest, offsetFetchResponse, request, OFFSET_FETCH_VERSION)
+    ).groups[0];
+    return { error: response?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR, response };
+  });
+  for (const partition of group?.topics[0]?.partitions ?? []) {
+    const index = partition.partitionIndex;
+    const found = Math.max(0, partition.committedOffset);
+    if (found < (run.committed[index] as number)) {
+      run.violations.push(
+        `the committed offset of partition ${index} decreased from ${run.committed[index]} to ${found}`,
+      );
+    }
+    if (found > (run.commitRequested[index] as number)) {
+      run.violations.push(`partition ${index} has the committed offset ${found}, which was never requested`);
+    }
+  }
+}
+
+/** Commits each partition's count of acknowledged records as its offset. */
+export async function commitOnce(client: WireClient, run: CrashRun): Promise<void> {
+  const requested = run.acknowledged.map((offsets) => offsets.length);
+  for (const [index, offset] of requested.entries())
+    run.commitRequested[index] = Math.max(run.commitRequested[index] as number, offset);
+  const partitions = requested.map((offset, index) =>
+    newOffsetCommitRequestPartition({ partitionIndex: index, committedOffset: offset }),
+  );
+  const request = newOffsetCommitRequest({
+    groupId: GROUP,
+    generationIdOrMemberEpoch: -1,
+    topics: [newOffsetCommitRequestTopic({ name: run.topic, partitions })],
+  });
+  const response = await client.request(
+    offsetCommitRequest,
+    offsetCommitResponse,
+    request,
+    OFFSET_COMMIT_VERSION,
+  );
+  for (const partition of response.topics[0]?.partitions ?? []) {
+    if (partition.errorCode === ErrorCode.NONE)
+      run.committed[partition.partitionIndex] = requested[partition.partitionIndex] as number;
+    else if (
+      partition.errorCode !== ErrorCode.COORDINATOR_LOAD_IN_PROGRESS &&
+      partition.errorCode !== ErrorCode.NOT_COORDINATOR
+    ) {
+      run.violations.push(
+        `the commit for partition ${partition.partitionIndex} was rejected: ${errorName(partition.errorCode)}`,
+      );
+    }
+  }
+}
+
+// Reads every partition from the beginning and compares it with the acknowledgements. Each record must appear
+// once, in order, at its acknowledged offset, and no other record may appear.
+
+/** The last Fetch version that identifies topics by name. */
+const FETCH_VERSION = 12;
+const MAX_BYTES = 4 * 1024 * 1024;
+
+/** Adds any violations to `run.violations`. Returns the number of records read. */
+export async function readBack(client: WireClient, run: CrashRun): Promise<number> {
+  let total = 0;
+  for (let partition = 0; partition < run.partitions; partition++)
+    total += await readPartition(client, run, partition);
+  return total;
+}
+
+async function readPartition(client: WireClient, run: CrashRun, partition: number): Promise<number> {
+  const acknowledged = run.acknowledged[partition] as number[];
+  let offset = 0;
+  let expected = 0;
+  for (;;) {
+    const response = await fetchFrom(client, run.topic, partition, offset);
+    if (response.errorCode !== ErrorCode.NONE)
+      throw new Error(`partition ${partition} cannot be read: ${errorName(response.errorCode)}`);
+    const bytes = concatRecords(response.records);
+    if (bytes.length === 0) break;
+    for (let at = 0; at < bytes.length; at += batchSizeInBytes(bytes, at)) {
+      const failure = checkBatch(bytes, at, bytes.length, 'log');
+      if (failure !== undefined) {
+        run.violations.push(`partition ${partition}: a batch near offset ${offset} is corrupt: ${failure}`);
+        return expected;
+      }
+      for (const record of readRecords(bytes, at)) {
+        checkRecord(run, partition, record.offset, record.value, expected);
+        expected += 1;
+      }
+      offset = batchNextOffset(bytes, at);
+    }
+  }
+  if (expected < acknowledged.length) {
+    run.violations.push(
+      `partition ${partition}: ${acknowledged.length} records were acknowledged, but only ${expected} ` +
+        'are stored',
+    );
+  }
+  return expected;
+}
+
+function checkRecord(
+  run: CrashRun,
+  partition: number,
+  offset: number,
+  value: Uint8Array | null,
+  expected: number,
+): void {
+  const expectedValue = recordValue(partition, expected);
+  if (value === null || Buffer.compare(value, expectedValue) !== 0) {
+    const found =
+      value === null || value.length < 8 ? 'an unknown value' : `record ${Buffer.from(value).readInt32BE(4)}`;
+    run.violations.push(
+      `partition ${partition}: expected record ${expected} at offset ${offset}, found ${found}`,
+    );
+    return;
+  }
+  const acknowledgedOffset = run.acknowledged[partition]?.[expected];
+  if (acknowledgedOffset !== undefined && acknowledgedOffset !== offset) {
+    run.violations.push(
+      `partition ${partition}: record ${expected} was acknowledged at offset ${acknowledgedOffset} but is stored at ${offset}`,
+    );
+  }
+}
+
+async function fetchFrom(client: WireClient, topic: string, partition: number, fetchOffset: number) {
+  const partitions = [newFetchPartition({ partition, fetchOffset, partitionMaxBytes: MAX_BYTES })];
+  const request = newFetchRequest({
+    maxWaitMs: 0,
+    minBytes: 0,
+    maxBytes: MAX_BYTES,
+    topics: [newFetchTopic({ topic, partitions })],
+  });
+  const response = (await client.request(fetchRequest, fetchResponse, request, FETCH_VERSION)).responses[0]
+    ?.partitions[0];
+  if (response === undefined) throw new Error('the Fetch response contains no partition');
+  return response;
+}
 
 const PARTITIONS = 4;
 const MIN_UPTIME_MS = 150;
@@ -108,7 +477,9 @@ async function runUntilKilled(
   let more = true;
   const shouldContinue = (): boolean => more;
   const load = [
-    ...writers.map((writer) => withConnection(broker.port, (client) => writer.write(client, shouldContinue), last)),
+    ...writers.map((writer) =>
+      withConnection(broker.port, (client) => writer.write(client, shouldContinue), last),
+    ),
     withConnection(
       broker.port,
       async (client) => {

@@ -13,7 +13,7 @@ import {
   type LogObserver,
   type PartitionId,
   type PartitionLog,
-} from '@moldau/broker/log/partition-log.ts';
+} from '@moldau/broker/storage/partition-log.ts';
 import { crc32c } from '@moldau/protocol/crc32c.ts';
 import {
   BATCH_LEADER_EPOCH_AT,
@@ -96,7 +96,11 @@ export class ModelPartition implements LogObserver {
   discarded(endOffset: number, error: LogError): void {
     if (!this.alive) return;
     assert(error instanceof LogError);
-    assert.equal(endOffset, this.acknowledgedEnd, 'the log was truncated to an offset other than the durable end offset');
+    assert.equal(
+      endOffset,
+      this.acknowledgedEnd,
+      'the log was truncated to an offset other than the durable end offset',
+    );
     this.#pending = [];
     this.#digest = this.#acknowledgedDigest();
   }
@@ -150,7 +154,8 @@ export class ModelPartition implements LogObserver {
     assert(
       log.startOffset >= this.acknowledgedStart &&
         log.startOffset <= Math.max(this.possibleStart, this.acknowledgedStart),
-      `${label} starts at ${log.startOffset}, expected between ${this.acknowledgedStart} and ` + `${this.possibleStart}`,
+      `${label} starts at ${log.startOffset}, expected between ${this.acknowledgedStart} and ` +
+        `${this.possibleStart}`,
     );
     const recovered: AppendedBatch[] = [];
     let offset = log.startOffset;
@@ -205,12 +210,15 @@ export class ModelPartition implements LogObserver {
       `${label}: the batch at ${base} does not contain offset ${offset}`,
     );
     const acknowledged =
-      base < this.acknowledgedEnd ? this.#acknowledgedBatches.find((batch) => batch.baseOffset === base) : undefined;
+      base < this.acknowledgedEnd
+        ? this.#acknowledgedBatches.find((batch) => batch.baseOffset === base)
+        : undefined;
     const candidates = acknowledged === undefined ? (this.#candidates.get(base) ?? []) : [acknowledged];
     const found = candidates.find((batch) => sameBatch(batch.bytes, bytes));
     assert(
       found !== undefined,
-      `${label}: the batch at ${base} matches no batch that was ` + `${acknowledged === undefined ? 'appended' : 'acknowledged'}`,
+      `${label}: the batch at ${base} matches no batch that was ` +
+        `${acknowledged === undefined ? 'appended' : 'acknowledged'}`,
     );
     return found;
   }

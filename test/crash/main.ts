@@ -21,12 +21,12 @@
 // - `--bootstrap HOST:PORT` uses a running broker and kills nothing.
 // - `--on cluster` runs three processes on PostgreSQL and an S3 store and kills them in rotation.
 import { parseArgs } from 'node:util';
-import { isSkippable } from '../interop/missing-tool.ts';
+import { isSkippable } from '../harness/missing-tool.ts';
 import { parseCopierKinds, runExactlyOnceCopy } from './exactly-once-copy.ts';
 import { GROUP_KINDS, runGroupReaders } from './group-readers.ts';
 import { runKillRounds } from './kill-rounds.ts';
-import { runSimulatedSeeds } from './simulated-seeds.ts';
-import { runSimulationSeeds, SIMULATION_KINDS } from './world-seeds.ts';
+import { runSimulatedSeeds } from './simulated-disk-seeds.ts';
+import { runSimulationSeeds, SIMULATION_KINDS } from './simulation-seeds.ts';
 
 const { values } = parseArgs({
   options: {
@@ -115,6 +115,8 @@ async function runWithClients(
   } catch (error) {
     const skipped = isSkippable(error);
     if (!skipped) failed += 1;
-    print(`${name} ${skipped ? 'skipped' : 'FAILED'}: ${error instanceof Error ? error.message : String(error)}`);
+    print(
+      `${name} ${skipped ? 'skipped' : 'FAILED'}: ${error instanceof Error ? error.message : String(error)}`,
+    );
   }
 }

@@ -14,8 +14,8 @@
 // writing a marker when it becomes idle, so the test flips bits only after an idle period.
 import assert from 'node:assert/strict';
 
-import { openLocalLogStore, type LocalLogStore } from '@moldau/broker/log/local/local-log-store.ts';
-import { LogError, type LogConfig } from '@moldau/broker/log/partition-log.ts';
+import { openLocalLogStore, type LocalLogStore } from '@moldau/broker/storage/local/local-log-store.ts';
+import { LogError, type LogConfig } from '@moldau/broker/storage/partition-log.ts';
 import { writeBatchHeader } from '@moldau/protocol/records/batch-header.ts';
 import type { Disk, DiskFile } from '@moldau/runtime';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
@@ -300,7 +300,11 @@ class CrashSimulation {
       model.alive = false;
       this.#models = this.#models.map((other) => (other === model ? next : other));
       next.log = await store.open(next.id, LOG_CONFIG, next);
-      assert.equal(next.log.endOffset, 0, 'a recreated topic contains data of the deleted topic with the same name');
+      assert.equal(
+        next.log.endOffset,
+        0,
+        'a recreated topic contains data of the deleted topic with the same name',
+      );
     } catch (error) {
       if (!(error instanceof LogError) || !this.#hasFault()) throw error;
       this.#fatal = true;
@@ -328,7 +332,11 @@ class CrashSimulation {
         faults.fail({ operation: 'metadata', after });
         break;
       default:
-        this.#scheduleDiskFull(this.#random.integer(10), this.#random.integer(400 * KB), 10 + this.#random.integer(20));
+        this.#scheduleDiskFull(
+          this.#random.integer(10),
+          this.#random.integer(400 * KB),
+          10 + this.#random.integer(20),
+        );
     }
     this.#faulty = true;
     this.#counts.failures += 1;

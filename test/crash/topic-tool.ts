@@ -27,7 +27,9 @@ export class TopicTool {
 
   /** Keys and values must not contain tabs or line breaks. */
   async write(topic: string, records: readonly TopicRecord[]): Promise<void> {
-    const lines = records.map((record) => `${record.partition}\t${record.timestamp}\t${record.key}\t${record.value}\n`);
+    const lines = records.map(
+      (record) => `${record.partition}\t${record.timestamp}\t${record.key}\t${record.value}\n`,
+    );
     await this.#run(['write', this.#bootstrap, topic], lines.join(''));
   }
 

@@ -1,17 +1,14 @@
 // `npm run test:fuzz`: the wire protocol fuzzer. See README.md.
 import { parseArgs } from 'node:util';
-import { randomBelow } from '../../packages/protocol/gen/random-message.ts';
-import { freePort, startMoldau, type MoldauProcess } from '../interop/moldau-process.ts';
-import type { Attack, Target } from './attack.ts';
-import { allAttacks } from './attacks/all-attacks.ts';
-import { closeHalfOpen } from './attacks/half-open.ts';
-import { ControlClient } from './bystander.ts';
+import { randomBelow } from '../../packages/protocol/test-support/random-message.ts';
+import { freePort, type MoldauProcess, startMoldau } from '../harness/broker-under-test.ts';
+import { allAttacks, type Attack, closeHalfOpen, type Target } from './attacks.ts';
+import { ControlClient } from './control-client.ts';
 import { Findings } from './findings.ts';
-import { GROUP_NAMES, TOPIC_NAMES, type KnownNames } from './known-names.ts';
-import { createFuzzTopics } from './learn-topics.ts';
-import { MemoryMonitor, megabytes } from './memory-watch.ts';
-import { probe } from './probe.ts';
+import { createFuzzTopics, GROUP_NAMES, type KnownNames, TOPIC_NAMES } from './known-names.ts';
+import { megabytes, MemoryMonitor } from './memory-monitor.ts';
 import { apiCodecs, RequestGenerator } from './random-request.ts';
+import { probe } from './raw-connection.ts';
 
 /** Maximum ApiVersions latency during the attacks. PROBE_AFTER_MS applies after them. */
 const PROBE_MS = 5000;
@@ -151,7 +148,8 @@ function report(
     `  ApiVersions on a new connection: p50 ${at(0.5)}, p99 ${at(0.99)}, max ${at(1)} (${delays.length} times)\n`,
   );
   process.stdout.write(
-    `  control client: ${controlClient.rounds} rounds of 200 records, slowest ` + `${controlClient.slowestMs.toFixed(0)} ms\n`,
+    `  control client: ${controlClient.rounds} rounds of 200 records, slowest ` +
+      `${controlClient.slowestMs.toFixed(0)} ms\n`,
   );
   if (memory !== undefined)
     process.stdout.write(`  memory: ${megabytes(memory.last)} at the end, peak ${megabytes(memory.peak)}\n`);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { randomBelow } from '../../packages/protocol/gen/random-message.ts';
+import { randomBelow } from '../../packages/protocol/test-support/random-message.ts';
 import { mutateFrame } from './mutate-frame.ts';
-import { framed } from './wire.ts';
+import { framed } from './raw-connection.ts';
 
 const frame = framed(Buffer.from(Array.from({ length: 40 }, (_, index) => index)));
 

@@ -1,8 +1,10 @@
 // Mutations that corrupt a valid frame. All functions are pure, given the random source.
-import type { RandomBelow } from '../../packages/protocol/gen/random-message.ts';
+import type { RandomBelow } from '../../packages/protocol/test-support/random-message.ts';
 
 /** Boundary values for length and count fields. */
-const BOUNDARY_VALUES = [0, 1, -1, -2, 0x7f, 0x80, 0x7fff, 0x8000, 0x7fffffff, -0x80000000, 0x00ffffff, 100_000_000];
+const BOUNDARY_VALUES = [
+  0, 1, -1, -2, 0x7f, 0x80, 0x7fff, 0x8000, 0x7fffffff, -0x80000000, 0x00ffffff, 100_000_000,
+];
 
 /** Offset after the length, API key, API version and correlation ID. */
 const BODY_OFFSET = 12;

@@ -3,10 +3,13 @@
 import { ApiKey, requestHeaderVersion, Writer } from '@moldau/protocol';
 import { newRequestHeader, requestHeader } from '@moldau/protocol/generated/request-header.ts';
 import { buildBatch } from '@moldau/protocol/records/index.ts';
-import { loadGeneratedCodecs, type CodecUnderTest } from '../../packages/protocol/gen/generated-codecs.ts';
-import type { StructValue } from '../../packages/protocol/gen/interpreter.ts';
-import { randomMessage, type RandomBelow } from '../../packages/protocol/gen/random-message.ts';
-import { framed } from './wire.ts';
+import {
+  loadGeneratedCodecs,
+  type CodecUnderTest,
+} from '../../packages/protocol/test-support/generated-codecs.ts';
+import type { StructValue } from '../../packages/protocol/test-support/interpreter.ts';
+import { randomMessage, type RandomBelow } from '../../packages/protocol/test-support/random-message.ts';
+import { framed } from './raw-connection.ts';
 import type { KnownNames } from './known-names.ts';
 
 export interface RandomRequest {

@@ -3,9 +3,10 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createCa, issueCertificate } from '@moldau/broker/security/certificates/authority.ts';
-import { BrokerProcess } from '../crash/broker-process.ts';
-import { processCpuMs } from './process-figures.ts';
+import { createCa, issueCertificate } from '@moldau/broker/security/tls/certificate-authority.ts';
+import { maxResidentBytes } from '../../packages/broker/src/resources/memory-budget.ts';
+import { BrokerProcess } from '../harness/broker-process.ts';
+import { processCpuMs } from './process-metrics.ts';
 
 export interface BrokerOptions {
   /** Root directory of the checkout that provides the broker. */
@@ -123,4 +124,17 @@ async function createDataDirectory(): Promise<string> {
   const { key, certificate } = issueCertificate(ca, { name: 'broker', hosts: ['localhost'], ...validity });
   await writeFile(join(directory, CERTIFICATE), key + certificate);
   return directory;
+}
+
+// The broker's documented memory limit. See docs/reference/limits.md.
+
+const MB = 2 ** 20;
+
+/** Returns the limit in bytes for the default configs, assuming that the heap is the scarcest resource. */
+export function documentedMemoryLimit(heapMb: number): number {
+  return maxResidentBytes({
+    memoryMaxBytes: (heapMb * MB) / 2,
+    queuedMaxRequestBytes: -1,
+    socketRequestMaxBytes: 100 * MB,
+  });
 }

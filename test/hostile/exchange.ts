@@ -3,9 +3,9 @@
 import { Reader, responseHeaderVersion } from '@moldau/protocol';
 import { responseHeader } from '@moldau/protocol/generated/response-header.ts';
 import type { ApiCodecs } from '../fuzz/random-request.ts';
-import type { AttackHarness, CaseLabel } from './arena.ts';
+import type { AttackHarness, CaseLabel } from './harness.ts';
 import type { ReadResult, Connection } from './connection.ts';
-import { processCpuMs } from './process-figures.ts';
+import { processCpuMs } from './process-metrics.ts';
 
 const UNKNOWN_SERVER_ERROR = -1;
 /** Larger responses are not decoded. For those, it is enough that the broker survives. */
@@ -64,7 +64,8 @@ function checkResponse(
   frame: Uint8Array,
   bytes: Buffer,
 ): void {
-  const reportInvalid = (detail: string): void => harness.findings.add({ ...label, kind: 'invalid response', detail });
+  const reportInvalid = (detail: string): void =>
+    harness.findings.add({ ...label, kind: 'invalid response', detail });
   try {
     const reader = new Reader(bytes, 0, bytes.length, MAX_ELEMENTS);
     const { apiKey } = api.request.message;

@@ -80,7 +80,9 @@ export class Findings {
 
   lines(): string[] {
     return Array.from(this.#all.values(), ({ worst, versions, times }) =>
-      times === 1 ? formatFinding(worst, versions) : `${formatFinding(worst, versions)} (the worst of ${times})`,
+      times === 1
+        ? formatFinding(worst, versions)
+        : `${formatFinding(worst, versions)} (the worst of ${times})`,
     ).sort();
   }
 }

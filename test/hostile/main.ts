@@ -2,16 +2,14 @@
 // it. See README.md.
 import { dirname, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { freePorts } from '../crash/free-ports.ts';
-import { probe } from '../fuzz/probe.ts';
 import { allApiCodecs, type ApiCodecs } from '../fuzz/random-request.ts';
-import { AttackHarness } from './arena.ts';
-import type { Attack } from './attack.ts';
-import { apiName } from './attacked-api.ts';
+import { probe } from '../fuzz/raw-connection.ts';
+import { freePorts } from '../harness/free-ports.ts';
 import { allAttacks } from './attacks/all-attacks.ts';
-import { BrokerUnderAttack, type BrokerOptions } from './broker-under-attack.ts';
+import { type BrokerOptions, BrokerUnderAttack, documentedMemoryLimit } from './broker-under-attack.ts';
 import { Findings } from './findings.ts';
-import { documentedMemoryLimit } from './stated-memory.ts';
+import { type Attack, AttackHarness } from './harness.ts';
+import { apiName } from './request-shape.ts';
 
 const { values } = parseArgs({
   options: {
@@ -46,7 +44,13 @@ async function main(): Promise<number> {
     const { attacks, apis } = select(await advertisedApis(port), values.only ?? []);
     const length = short ? 'short form' : `${minutes} minutes`;
     process.stdout.write(`hostile: seed ${seed}, ${length}, ${apis.length} APIs\n`);
-    const harness = await AttackHarness.open({ broker, idle, findings, apis, memoryLimit: documentedMemoryLimit(heapMb) });
+    const harness = await AttackHarness.open({
+      broker,
+      idle,
+      findings,
+      apis,
+      memoryLimit: documentedMemoryLimit(heapMb),
+    });
     try {
       // A `--short` run starts with the smallest attacks. The remaining budget then covers one case of every
       // API.
@@ -71,7 +75,12 @@ async function main(): Promise<number> {
   return findings.size === 0 ? 0 : 1;
 }
 
-async function runAll(attacks: readonly Attack[], harness: AttackHarness, seed: number, ms: number): Promise<void> {
+async function runAll(
+  attacks: readonly Attack[],
+  harness: AttackHarness,
+  seed: number,
+  ms: number,
+): Promise<void> {
   const usedCpuMs = (): number => harness.broker.totalCpuMs + process.cpuUsage().user / 1000;
   const nowMs = values.short ? usedCpuMs : () => performance.now();
   const end = nowMs() + ms;

@@ -1,13 +1,19 @@
 // Builds requests from their schema. One chosen array gets any number of elements, and every other array gets
 // one.
-import { interpretDefault, type StructValue, type Value } from '../../packages/protocol/gen/interpreter.ts';
 import {
   contains,
-  getStruct,
   type FieldSchema,
+  getStruct,
   type MessageSchema,
   type StructSchema,
 } from '../../packages/protocol/gen/schema.ts';
+import {
+  interpretDefault,
+  type StructValue,
+  type Value,
+} from '../../packages/protocol/test-support/interpreter.ts';
+import type { RandomBelow } from '../../packages/protocol/test-support/random-message.ts';
+import type { ApiCodecs } from '../fuzz/random-request.ts';
 
 /** Dot-separated field names from the root, such as `topics.partitions`. */
 export type FieldPath = string;
@@ -80,4 +86,31 @@ export function buildMessage(
     });
   };
   return shapeStruct(message.root, '', 0);
+}
+
+// Helpers that name and order attack cases by API.
+
+/** Returns Kafka's name of the API, such as `Fetch`. */
+export function apiName({ request }: ApiCodecs): string {
+  return request.message.name.replace(/Request$/, '');
+}
+
+/** Orders cases round-robin by API, so that even a short run covers every API. */
+export function interleaveByApi<T extends { readonly api: ApiCodecs }>(cases: readonly T[]): T[] {
+  const counts = new Map<ApiCodecs, number>();
+  const ranked = cases.map((item) => {
+    const rank = counts.get(item.api) ?? 0;
+    counts.set(item.api, rank + 1);
+    return { item, rank };
+  });
+  return ranked.toSorted((a, b) => a.rank - b.rank).map(({ item }) => item);
+}
+
+export function shuffled<T>(items: readonly T[], random: RandomBelow): T[] {
+  const all = [...items];
+  for (let at = all.length - 1; at > 0; at--) {
+    const other = random(at + 1);
+    [all[at], all[other]] = [all[other] as T, all[at] as T];
+  }
+  return all;
 }

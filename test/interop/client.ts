@@ -1,10 +1,52 @@
 // The interfaces between the scenarios and the third-party clients. The files in clients/ implement
 // InteropClient.
+import type { ChangeNotifier } from '../harness/wait.ts';
 import type { Security } from './agent/security.ts';
 import type { Row } from './dataset.ts';
-import type { ChangeNotifier } from './deadline.ts';
-import type { ReceivedRecords } from './received.ts';
-import type { Scenario } from './scenario.ts';
+
+// The members' session timeout. It equals Kafka's default group.min.session.timeout.ms, so the suite needs no
+// special broker config.
+export const SESSION_TIMEOUT_MS = 6000;
+
+// The records that a group member has received.
+
+export class ReceivedRecords {
+  /** In delivery order, including duplicates. */
+  readonly records: ReceivedRecord[] = [];
+  readonly #positions = new Set<string>();
+
+  add(record: ReceivedRecord): void {
+    this.records.push(record);
+    this.#positions.add(`${record.partition}:${record.offset}`);
+  }
+
+  /** Number of distinct records, by partition and offset. */
+  get distinct(): number {
+    return this.#positions.size;
+  }
+}
+
+// A scenario is a use case that every client should support. It passes by returning and fails by throwing.
+
+export interface ScenarioContext {
+  readonly client: InteropClient;
+  /** All 10,000 rows of the data set. */
+  readonly rows: readonly Row[];
+  /** Returns a name that is unique across runs against the same broker. */
+  readonly uniqueName: (prefix: string) => string;
+  /** Calls `client.join`, and kills the member when the scenario ends. */
+  readonly join: (options: JoinOptions) => Promise<Member>;
+}
+
+export interface Scenario {
+  readonly name: string;
+  run(context: ScenarioContext): Promise<void>;
+}
+
+/** Thrown by a scenario that the client does not support. The scenario is reported as skipped. */
+export class UnsupportedError extends Error {
+  override readonly name = 'UnsupportedError';
+}
 
 export type Codec = 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd';
 export const CODECS: readonly Codec[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd'];

@@ -4,9 +4,11 @@
 // Values are not unique, so a record is identified by its position among the records of its key. The original
 // timestamps are from 2001 and would expire immediately. They are replaced with timestamps one second apart
 // that end at the current time.
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { nodeClientsDirectory } from './clients-node/folder.ts';
+import { createReadStream, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { cacheDirectory } from '../harness/install-cache.ts';
+import { nodeClientsDirectory } from './clients-node/install.ts';
 
 export interface Row {
   readonly key: string;
@@ -27,4 +29,24 @@ export function loadRows(now: number): Row[] {
     headers: { source: SOURCE, row: String(index) },
     timestamp: now - (flights.length - 1 - index) * 1000,
   }));
+}
+
+// Stores the rows in a file for agents in any language, as one JSON `Row` per line.
+
+export const rowsFile: string = join(cacheDirectory, 'rows.jsonl');
+
+export function writeRowsFile(rows: readonly Row[]): void {
+  mkdirSync(dirname(rowsFile), { recursive: true });
+  writeFileSync(rowsFile, rows.map((row) => `${JSON.stringify(row)}\n`).join(''));
+}
+
+/** Reads rows `from` (inclusive) to `to` (exclusive). */
+export async function readRows(file: string, from: number, to: number): Promise<Row[]> {
+  const rows: Row[] = [];
+  let index = 0;
+  for await (const line of createInterface({ input: createReadStream(file) })) {
+    if (index >= from && index < to) rows.push(JSON.parse(line) as Row);
+    if (++index >= to) break;
+  }
+  return rows;
 }

@@ -1,17 +1,16 @@
 // `npm run test:interop`: runs third-party clients against Moldau. Every scenario must also pass against
 // Apache Kafka (`--bootstrap`); otherwise the scenario is wrong. See README.md.
+import { type MoldauProcess, startMoldau } from '../harness/broker-under-test.ts';
+import { isSkippable } from '../harness/missing-tool.ts';
 import { runAdoptSuite } from './adopt/run-adopt.ts';
 import type { ClientFactory } from './client.ts';
+import { installNodeClients } from './clients-node/install.ts';
 import { allClients } from './clients/all-clients.ts';
-import { installNodeClients } from './clients-node/folder.ts';
-import { loadRows } from './dataset.ts';
+import { loadRows, writeRowsFile } from './dataset.ts';
 import { runJavaCodec } from './java-codec/java-codec.ts';
 import { runJavaRecords } from './java-records/run-java-records.ts';
-import { isSkippable } from './missing-tool.ts';
-import { startMoldau, type MoldauProcess } from './moldau-process.ts';
-import { parseOptions, USAGE, type InteropOptions } from './options.ts';
-import { resultTable, summary, type Result } from './result.ts';
-import { writeRowsFile } from './rows-file.ts';
+import { type InteropOptions, parseOptions, USAGE } from './options.ts';
+import { type Result, resultTable, summary } from './result.ts';
 import { runClient } from './run-client.ts';
 
 async function main(): Promise<number> {
@@ -20,7 +19,9 @@ async function main(): Promise<number> {
     options = parseOptions(process.argv.slice(2));
     for (const name of options.secured ? [] : (options.clients ?? [])) {
       if (!allClients.some((client) => client.name === name)) {
-        throw new Error(`--client ${name}: expected one of ${allClients.map((client) => client.name).join(', ')}`);
+        throw new Error(
+          `--client ${name}: expected one of ${allClients.map((client) => client.name).join(', ')}`,
+        );
       }
     }
   } catch (error) {
@@ -104,7 +105,10 @@ async function stopAndCheck(moldau: MoldauProcess, results: Result[]): Promise<v
 async function runCodecSuites(results: Result[]): Promise<void> {
   await runSuite(results, 'messages', async () => {
     const { pairs, layouts, messages, failures } = await runJavaCodec();
-    return { description: `${pairs} (API, version) pairs and ${layouts} layouts, ${messages} messages`, failures };
+    return {
+      description: `${pairs} (API, version) pairs and ${layouts} layouts, ${messages} messages`,
+      failures,
+    };
   });
   await runSuite(results, 'record batches', async () => {
     const { checks, failures } = await runJavaRecords();
@@ -134,7 +138,8 @@ async function runSuite(
   try {
     const { description, failures } = await run();
     if (failures.length === 0) report('pass', description);
-    else report('fail', `${failures.length} differences in ${description}: ${failures.slice(0, 5).join('; ')}`);
+    else
+      report('fail', `${failures.length} differences in ${description}: ${failures.slice(0, 5).join('; ')}`);
   } catch (error) {
     report(isSkippable(error) ? 'skip' : 'fail', error instanceof Error ? error.message : String(error));
   }

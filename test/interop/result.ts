@@ -21,7 +21,9 @@ export function resultTable(results: readonly Result[]): string {
     return notes.indexOf(text) + 1;
   };
   const cell = (client: string, scenario: string): string => {
-    const result = results.find((candidate) => candidate.client === client && candidate.scenario === scenario);
+    const result = results.find(
+      (candidate) => candidate.client === client && candidate.scenario === scenario,
+    );
     if (result === undefined) return '';
     const seconds = result.seconds.toFixed(1);
     if (result.outcome === 'pass') return `pass ${seconds}s`;

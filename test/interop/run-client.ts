@@ -1,10 +1,16 @@
 // Runs one client's scenarios sequentially and reports each result.
-import type { ClientFactory, InteropClient, Member } from './client.ts';
+import { isSkippable } from '../harness/missing-tool.ts';
+import {
+  type ClientFactory,
+  type InteropClient,
+  type Member,
+  type Scenario,
+  type ScenarioContext,
+  UnsupportedError,
+} from './client.ts';
 import type { Row } from './dataset.ts';
-import { isSkippable } from './missing-tool.ts';
 import type { Result } from './result.ts';
-import { UnsupportedError, type Scenario, type ScenarioContext } from './scenario.ts';
-import { allScenarios } from './scenarios/all-scenarios.ts';
+import { allScenarios } from './scenarios.ts';
 
 export interface ClientRun {
   readonly factory: ClientFactory;

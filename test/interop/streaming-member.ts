@@ -1,10 +1,9 @@
 // A group member backed by a command-line tool that prints records and rebalances as lines until it is
 // stopped.
-import { spawn, type ChildProcess } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import type { Member, ReceivedRecord } from './client.ts';
-import { ChangeNotifier } from './deadline.ts';
-import { ReceivedRecords } from './received.ts';
+import { ChangeNotifier } from '../harness/wait.ts';
+import { type Member, type ReceivedRecord, ReceivedRecords } from './client.ts';
 
 /** A parsed output line: a record, assigned or revoked partitions, or undefined for any other line. */
 export type ToolEvent =

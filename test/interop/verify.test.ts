@@ -38,7 +38,7 @@ test('detects a changed value, header or key', () => {
   assert.throws(() => verifyRecords(client, changed(1, { key: 'c' }), rows), /keys/);
 });
 
-test('checks the order of a key\'s records by offset', () => {
+test("checks the order of a key's records by offset", () => {
   const swapped = records.map((record) =>
     record.partition === 0 ? { ...record, offset: 9 - record.offset } : record,
   );

@@ -15,7 +15,12 @@ export function distinct(records: readonly ReceivedRecord[]): ReceivedRecord[] {
     const position = `${record.partition}:${record.offset}`;
     const first = seen.get(position);
     if (first === undefined) seen.set(position, record);
-    else assert.deepEqual(record, first, `offset ${position} (partition:offset) was delivered twice with different content`);
+    else
+      assert.deepEqual(
+        record,
+        first,
+        `offset ${position} (partition:offset) was delivered twice with different content`,
+      );
   }
   return [...seen.values()];
 }

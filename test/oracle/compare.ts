@@ -31,7 +31,9 @@ const NORMALIZERS: Readonly<Record<string, (value: unknown) => unknown>> = {
     ],
     () => 'place',
   ),
-  ...forFields(['producerId', 'memberId', 'leader'], (value) => (value === '' || value === -1 ? value : 'id')),
+  ...forFields(['producerId', 'memberId', 'leader'], (value) =>
+    value === '' || value === -1 ? value : 'id',
+  ),
   clientInstanceId: (value) => ((value as Uint8Array).every((byte) => byte === 0) ? 0 : 'id'),
   subscriptionId: (value) => (value === 0 ? 0 : 'id'),
   sessionId: (value) => (value === 0 ? 0 : 'id'),

@@ -8,11 +8,11 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { connect } from '@moldau/client';
-import { WireClient } from '../crash/wire-client.ts';
-import { cacheDirectory } from '../interop/cache-folder.ts';
-import { pollUntil } from '../interop/deadline.ts';
+import { WireClient } from '../harness/wire-client.ts';
+import { cacheDirectory } from '../harness/install-cache.ts';
+import { pollUntil } from '../harness/wait.ts';
 import { JavaTools } from '../interop/java/tools.ts';
-import { requestByName } from './ask-by-name.ts';
+import { requestByName } from './request-by-name.ts';
 
 const { values } = parseArgs({ options: { moldau: { type: 'string' }, kafka: { type: 'string' } } });
 const { moldau, kafka } = values;
@@ -29,25 +29,26 @@ const OFFSETS_FILE = join(cacheDirectory, 'group-tools.csv');
 type Tool = 'groups' | 'shares' | 'streams';
 
 /** The API and the join fields of each group type. */
-const KINDS: Readonly<Record<Tool, { readonly api: string; readonly joinFields: Record<string, unknown> }>> = {
-  groups: {
-    api: 'ConsumerGroupHeartbeat',
-    joinFields: { rebalanceTimeoutMs: 60_000, subscribedTopicNames: [TOPIC], topicPartitions: [] },
-  },
-  shares: { api: 'ShareGroupHeartbeat', joinFields: { subscribedTopicNames: [TOPIC] } },
-  streams: {
-    api: 'StreamsGroupHeartbeat',
-    joinFields: {
-      rebalanceTimeoutMs: 60_000,
-      topology: { epoch: 0, subtopologies: [{ subtopologyId: '0', sourceTopics: [TOPIC] }] },
-      processId: 'process',
-      clientTags: [],
-      activeTasks: [],
-      standbyTasks: [],
-      warmupTasks: [],
+const KINDS: Readonly<Record<Tool, { readonly api: string; readonly joinFields: Record<string, unknown> }>> =
+  {
+    groups: {
+      api: 'ConsumerGroupHeartbeat',
+      joinFields: { rebalanceTimeoutMs: 60_000, subscribedTopicNames: [TOPIC], topicPartitions: [] },
     },
-  },
-};
+    shares: { api: 'ShareGroupHeartbeat', joinFields: { subscribedTopicNames: [TOPIC] } },
+    streams: {
+      api: 'StreamsGroupHeartbeat',
+      joinFields: {
+        rebalanceTimeoutMs: 60_000,
+        topology: { epoch: 0, subtopologies: [{ subtopologyId: '0', sourceTopics: [TOPIC] }] },
+        processId: 'process',
+        clientTags: [],
+        activeTasks: [],
+        standbyTasks: [],
+        warmupTasks: [],
+      },
+    },
+  };
 
 const RESETS = [
   ['--to-earliest'],

@@ -23,19 +23,20 @@ export const INTENDED: readonly IntendedDifference[] = [
   {
     step: 'consumer heartbeat: subscribe to',
     path: 'heartbeatIntervalMs',
-    reason: 'A member that still has to revoke or receive partitions is asked to heartbeat ten times as often.',
+    reason:
+      'A member that still has to revoke or receive partitions is asked to heartbeat ten times as often.',
   },
   {
     step: 'consumer heartbeat: invalid expression',
     path: 'errorMessage',
-    reason:
-      'Kafka appends the message of its regular expression library. Moldau does not.',
+    reason: 'Kafka appends the message of its regular expression library. Moldau does not.',
   },
   {
     step: '',
     path: 'min.insync.replicas.configSource',
     reason:
-      'Kafka 4.3 sets this config on every new cluster for eligible leader replicas (KIP-966). They ' + 'do not apply to Moldau, so the config stays a default.',
+      'Kafka 4.3 sets this config on every new cluster for eligible leader replicas (KIP-966). They ' +
+      'do not apply to Moldau, so the config stays a default.',
   },
   {
     step: 'versions: features',
@@ -46,8 +47,7 @@ export const INTENDED: readonly IntendedDifference[] = [
   {
     step: 'quorum: the metadata',
     path: 'nodes.listeners',
-    reason:
-      'Kafka reports its controller listener. Moldau has none and reports the broker listener.',
+    reason: 'Kafka reports its controller listener. Moldau has none and reports the broker listener.',
   },
   {
     step: 'quorum: the metadata',
@@ -58,13 +58,15 @@ export const INTENDED: readonly IntendedDifference[] = [
     step: 'topic partitions',
     path: 'topics.topicAuthorizedOperations',
     reason:
-      'Kafka reports the authorized operations of a topic that does not exist. Moldau leaves the ' + 'field at its default.',
+      'Kafka reports the authorized operations of a topic that does not exist. Moldau leaves the ' +
+      'field at its default.',
   },
   {
     step: 'transactions: a third producer, during a transaction',
     path: '',
     reason:
-      'Kafka returns CONCURRENT_TRANSACTIONS until the open transaction is aborted. Moldau waits up ' + 'to 50 ms for the abort and then succeeds.',
+      'Kafka returns CONCURRENT_TRANSACTIONS until the open transaction is aborted. Moldau waits up ' +
+      'to 50 ms for the abort and then succeeds.',
   },
   {
     step: 'transactions: a third producer',
@@ -80,13 +82,15 @@ export const INTENDED: readonly IntendedDifference[] = [
     step,
     path: 'results.errorCode',
     reason:
-      'With an authorizer, Kafka throws while converting the ACL and returns UNKNOWN_SERVER_ERROR. ' + 'INVALID_REQUEST correctly blames the request.',
+      'With an authorizer, Kafka throws while converting the ACL and returns UNKNOWN_SERVER_ERROR. ' +
+      'INVALID_REQUEST correctly blames the request.',
   })),
   {
     step: 'alter configs: unknown operation',
     path: 'responses.errorCode',
     reason:
-      'Kafka throws while decoding the operation and returns UNKNOWN_SERVER_ERROR. INVALID_REQUEST ' + 'correctly blames the request.',
+      'Kafka throws while decoding the operation and returns UNKNOWN_SERVER_ERROR. INVALID_REQUEST ' +
+      'correctly blames the request.',
   },
   {
     step: 'produce: null',
@@ -97,25 +101,27 @@ export const INTENDED: readonly IntendedDifference[] = [
     step: 'produce: LogAppendTime set by the client',
     path: 'responses.partitionResponses',
     reason:
-      'Kafka accepts the batch and clears the flag. Only the broker may set the flag, so Moldau ' + 'reports the producer\'s bug.',
+      'Kafka accepts the batch and clears the flag. Only the broker may set the flag, so Moldau ' +
+      "reports the producer's bug.",
   },
   {
     step: 'produce: sequence 0 again',
     path: '.logAppendTimeMs',
     reason:
-      'For a duplicate batch, Kafka returns the original timestamp as a log append time, even with ' + 'CreateTime. Moldau repeats its original response.',
+      'For a duplicate batch, Kafka returns the original timestamp as a log append time, even with ' +
+      'CreateTime. Moldau repeats its original response.',
   },
   {
     step: 'produce: ',
     path: '.logStartOffset',
     reason:
-      'Kafka returns the log start offset with some errors, where no client reads it. Moldau returns ' + 'it only on success.',
+      'Kafka returns the log start offset with some errors, where no client reads it. Moldau returns ' +
+      'it only on success.',
   },
   {
     step: 'fetch: unknown',
     path: '.abortedTransactions',
-    reason:
-      'With an error, an empty list and null are equivalent. Kafka\'s choice depends on the error.',
+    reason: "With an error, an empty list and null are equivalent. Kafka's choice depends on the error.",
   },
   {
     step: 'batches: ',
@@ -141,7 +147,8 @@ export const INTENDED: readonly IntendedDifference[] = [
     step: 'batches: corrupt',
     path: '.errorCode',
     reason:
-      'Kafka throws while reading the batch and returns UNKNOWN_SERVER_ERROR. INVALID_RECORD ' + 'correctly blames the batch.',
+      'Kafka throws while reading the batch and returns UNKNOWN_SERVER_ERROR. INVALID_RECORD ' +
+      'correctly blames the batch.',
   },
   {
     step: 'batches: garbage',
@@ -152,12 +159,14 @@ export const INTENDED: readonly IntendedDifference[] = [
     step: `batches: ${step}`,
     path: 'responses',
     reason:
-      'Moldau supports timestamps up to 2^53 ms (285,000 years) and rejects the whole batch beyond ' + 'that. Kafka rejects each record in the future and stores any past timestamp.',
+      'Moldau supports timestamps up to 2^53 ms (285,000 years) and rejects the whole batch beyond ' +
+      'that. Kafka rejects each record in the future and stores any past timestamp.',
   })),
   {
     step: 'batches: offsets with a gap',
     path: 'responses.partitionResponses',
     reason:
-      'Kafka stores the batch unchanged (uncompressed), reassigns its offsets (recompressed) or ' + 'returns UNKNOWN_SERVER_ERROR (gzip). No client sends such a batch, and Moldau rejects it.',
+      'Kafka stores the batch unchanged (uncompressed), reassigns its offsets (recompressed) or ' +
+      'returns UNKNOWN_SERVER_ERROR (gzip). No client sends such a batch, and Moldau rejects it.',
   },
 ];

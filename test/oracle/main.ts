@@ -3,9 +3,9 @@
 // Sends the same requests to a real Kafka and to Moldau, and compares the responses field by field. Kafka's
 // behavior is authoritative where its documentation is silent.
 import { parseArgs } from 'node:util';
-import type { StructValue } from '../../packages/protocol/gen/interpreter.ts';
-import { WireClient } from '../crash/wire-client.ts';
-import { requestByName } from './ask-by-name.ts';
+import type { StructValue } from '../../packages/protocol/test-support/interpreter.ts';
+import { WireClient } from '../harness/wire-client.ts';
+import { requestByName } from './request-by-name.ts';
 import { differences, type Difference } from './compare.ts';
 import { INTENDED, type IntendedDifference } from './intended-differences.ts';
 import { newRunState, type RunState, type Step } from './step.ts';
@@ -39,9 +39,11 @@ class Server {
     try {
       const client = this.#clients.get(by) ?? (await WireClient.open(this.#port));
       this.#clients.set(by, client);
-      const response = await withTimeout(requestByName(client, step.api, step.fields(this.state), step.version));
-step.save?.(response, this.state);
-return response;
+      const response = await withTimeout(
+        requestByName(client, step.api, step.fields(this.state), step.version),
+      );
+      step.save?.(response, this.state);
+      return response;
     } catch (error) {
       this.#clients.get(by)?.close();
       this.#clients.delete(by);
@@ -104,6 +106,7 @@ for (const intended of INTENDED) {
     process.stdout.write(`no longer differs: ${intended.step} ${intended.path}\n`);
 }
 process.stdout.write(
-  `${STEPS.length} requests compared, ${differing} with unintended differences, ${used.size} ` + 'intended differences\n',
+  `${STEPS.length} requests compared, ${differing} with unintended differences, ${used.size} ` +
+    'intended differences\n',
 );
 process.exitCode = differing === 0 ? 0 : 1;

@@ -1,15 +1,15 @@
 // All steps, in order. Both servers get the same requests, except for IDs taken from their own earlier
 // responses.
 import type { Step } from './step.ts';
-import { access } from './steps/access.ts';
+import { access } from './steps/acls-and-users.ts';
 import { batches } from './steps/batches.ts';
-import { brokerConfigs } from './steps/broker-settings.ts';
+import { brokerConfigs } from './steps/broker-configs.ts';
 import { clientMetrics } from './steps/client-metrics.ts';
 import { configs } from './steps/configs.ts';
 import { consumerGroups } from './steps/consumer-groups.ts';
-import { finalSteps } from './steps/ending.ts';
+import { finalSteps } from './steps/final-steps.ts';
 import { features } from './steps/features.ts';
-import { groupConfigs } from './steps/group-settings.ts';
+import { groupConfigs } from './steps/group-configs.ts';
 import { groups } from './steps/groups.ts';
 import { kafka44 } from './steps/kafka-4-4.ts';
 import { producing } from './steps/producing.ts';

@@ -1,9 +1,9 @@
 // `npm run test:pipeline`: streams clicks into a search engine, HDFS, a bucket and a database, and kills each
 // component once. See README.md.
 import { parseArgs } from 'node:util';
-import { startBrokerUnderTest } from '../crash/tested-broker.ts';
-import { isSkippable } from '../interop/missing-tool.ts';
-import { KillableService } from './killable-service.ts';
+import { startBrokerUnderTest } from '../harness/broker-under-test.ts';
+import { isSkippable } from '../harness/missing-tool.ts';
+import { KillableService } from '../harness/killable-service.ts';
 import { runPipeline } from './run-pipeline.ts';
 import { TARGETS } from './targets.ts';
 

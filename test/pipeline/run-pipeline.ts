@@ -10,12 +10,46 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { connect, json, string, topic, type Kafka } from '@moldau/client';
-import type { BrokerUnderTest } from '../crash/tested-broker.ts';
-import { root } from '../interop/cache-folder.ts';
-import { readArchivedLines } from './archived-lines.ts';
-import type { KillableService } from './killable-service.ts';
+import { connect, json, type Kafka, string, topic } from '@moldau/client';
+import type { BrokerUnderTest } from '../harness/broker-under-test.ts';
+import { installPythonEnvironment, root } from '../harness/install-cache.ts';
+import type { KillableService } from '../harness/killable-service.ts';
+import { runCommand } from '../harness/run-command.ts';
 import { TARGETS } from './targets.ts';
+
+// Reads archived files as JSON lines. Parquet and Avro files are read with Python's libraries.
+
+const pythonDirectory = join(import.meta.dirname, 'python');
+
+export async function readArchivedLines(
+  files: ReadonlyMap<string, Uint8Array>,
+): Promise<ReadonlyMap<string, readonly string[]>> {
+  const [first = ''] = files.keys();
+  if (first.endsWith('.jsonl'))
+    return new Map(
+      [...files].map(([name, bytes]) => [name, Buffer.from(bytes).toString().trimEnd().split('\n')]),
+    );
+  const python = await installPythonEnvironment(
+    'pipeline-readers',
+    join(pythonDirectory, 'requirements.txt'),
+  );
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-archived-'));
+  try {
+    for (const [name, bytes] of files) writeFileSync(join(directory, name), bytes);
+    const lines = new Map<string, string[]>();
+    for (const line of (await runCommand(python, [join(pythonDirectory, 'read_files.py'), directory]))
+      .trimEnd()
+      .split('\n')) {
+      const [name = '', record = ''] = line.split('\t');
+      const existing = lines.get(name);
+      if (existing === undefined) lines.set(name, [record]);
+      else existing.push(record);
+    }
+    return lines;
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+}
 
 const PARTITIONS = 3;
 const BATCH_SIZE = 2000;
@@ -123,7 +157,10 @@ async function send(kafka: Kafka, from: number, to: number): Promise<void> {
   }
 }
 
-const TOPIC_PARTITIONS = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: 'clicks', partition }));
+const TOPIC_PARTITIONS = Array.from({ length: PARTITIONS }, (_, partition) => ({
+  topic: 'clicks',
+  partition,
+}));
 
 /** Waits until the connectors' total committed offset exceeds `before`, and returns the new total. */
 async function waitForProgress(kafka: Kafka, names: readonly string[], before: number): Promise<number> {
@@ -164,12 +201,17 @@ async function poll<T>(
   for (const deadline = performance.now() + DELIVERY_TIMEOUT_MS; ;) {
     const { value, remaining } = await check();
     if (value !== undefined) return value;
-    if (performance.now() > deadline) throw new Error(`${description}: timed out after ${DELIVERY_TIMEOUT_MS} ms; ${remaining}`);
+    if (performance.now() > deadline)
+      throw new Error(`${description}: timed out after ${DELIVERY_TIMEOUT_MS} ms; ${remaining}`);
     await delay(200);
   }
 }
 
-async function findViolations(kafka: Kafka, services: PipelineOptions['services'], expected: number): Promise<string[]> {
+async function findViolations(
+  kafka: Kafka,
+  services: PipelineOptions['services'],
+  expected: number,
+): Promise<string[]> {
   const stored = await readTopic(kafka);
   const numbers = stored.flat().map((line) => (JSON.parse(line) as { n: number }).n);
   const problems = checkNumbers('the topic', numbers, expected);
@@ -188,7 +230,9 @@ function checkNumbers(destination: string, found: readonly number[], expected: n
   const sorted = Float64Array.from(found).sort();
   const at = sorted.findIndex((number, position) => number !== position);
   if (at < 0 && sorted.length === expected) return [];
-  return [`${destination} has ${sorted.length} clicks, expected ${expected}; position ${at} holds ${sorted[at]}`];
+  return [
+    `${destination} has ${sorted.length} clicks, expected ${expected}; position ${at} holds ${sorted[at]}`,
+  ];
 }
 
 /** Checks that each partition's files, concatenated, equal the topic's records. */

@@ -3,7 +3,7 @@ import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { Client } from 'pg';
-import type { ServiceName } from './killable-service.ts';
+import type { ServiceName } from '../harness/killable-service.ts';
 
 /** File contents by name. */
 export type Files = ReadonlyMap<string, Uint8Array>;

@@ -3,12 +3,11 @@
 // README.md.
 import { parseArgs } from 'node:util';
 import { JavaPrograms } from '../crash/java-programs.ts';
-import { startBrokerUnderTest } from '../crash/tested-broker.ts';
+import { startBrokerUnderTest } from '../harness/broker-under-test.ts';
+import { isSkippable } from '../harness/missing-tool.ts';
 import { JavaTools } from '../interop/java/tools.ts';
-import { isSkippable } from '../interop/missing-tool.ts';
+import { windowedJoin, wordCount } from './cases.ts';
 import { runStreams } from './run-streams.ts';
-import { windowedJoin } from './windowed-join.ts';
-import { wordCount } from './word-count.ts';
 
 const PARTITIONS = 4;
 
@@ -50,7 +49,9 @@ async function runAll(): Promise<void> {
       const broker = await startBrokerUnderTest(brokerOptions);
       const withTools = values.protocol === 'streams' && !faults;
       const tools = withTools ? await JavaTools.install(broker.bootstrap) : undefined;
-      const name = `${streamsCase.program} with the ${values.protocol} protocol, ` + `${faults ? 'with faults' : 'without faults'}`;
+      const name =
+        `${streamsCase.program} with the ${values.protocol} protocol, ` +
+        `${faults ? 'with faults' : 'without faults'}`;
       try {
         const kills = faults ? Number(values.kills) : 0;
         const { summary, violations } = await runStreams({

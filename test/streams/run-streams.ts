@@ -3,14 +3,51 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import type { JavaPrograms } from '../crash/java-programs.ts';
-import { killDuringWork, Progress } from '../crash/kills-under-way.ts';
-import { ProgramProcess } from '../crash/program-process.ts';
-import type { BrokerUnderTest } from '../crash/tested-broker.ts';
+import { killDuringWork, Progress } from '../crash/kill-during-work.ts';
 import { TopicTool } from '../crash/topic-tool.ts';
-import { cacheDirectory } from '../interop/cache-folder.ts';
+import type { BrokerUnderTest } from '../harness/broker-under-test.ts';
+import { cacheDirectory } from '../harness/install-cache.ts';
+import { ProgramProcess } from '../harness/program-process.ts';
 import type { JavaTools } from '../interop/java/tools.ts';
-import type { StreamsCase } from './streams-case.ts';
-import { checkGroupDeletion, checkRunningGroup } from './streams-tool.ts';
+import type { StreamsCase } from './cases.ts';
+
+// Checks the application's group with Kafka's `kafka-streams-groups` tool.
+
+/** Checks the tool's description of a group that has members. */
+export async function checkRunningGroup(tools: JavaTools, group: string): Promise<string[]> {
+  const describeArgs = ['--describe', '--group', group];
+  const violations = [
+    expectMatch('the group list', await tools.run('streams', ['--list', '--state']), `^${group}\\s+Stable`),
+    expectMatch(
+      'the state',
+      await tools.run('streams', [...describeArgs, '--state']),
+      `^${group}\\s.*\\sStable\\s`,
+    ),
+    expectMatch(
+      'the members',
+      await tools.run('streams', [...describeArgs, '--members']),
+      `^${group}\\s.*\\d`,
+    ),
+    expectMatch(
+      'the offsets',
+      await tools.run('streams', describeArgs),
+      `^${group}\\s+${group}-\\w+\\s+0\\s+\\d+`,
+    ),
+  ];
+  return violations.flat();
+}
+
+/** Deletes the group of a stopped application and checks that it is no longer listed. */
+export async function checkGroupDeletion(tools: JavaTools, group: string): Promise<string[]> {
+  await tools.run('streams', ['--delete', '--group', group]);
+  const remaining = await tools.run('streams', ['--list']);
+  return remaining.split('\n').includes(group) ? [`${group} is still listed after its deletion`] : [];
+}
+
+const expectMatch = (subject: string, text: string, pattern: string): string[] =>
+  new RegExp(pattern, 'm').test(text)
+    ? []
+    : [`unexpected kafka-streams-groups output for ${subject}: ${text}`];
 
 /** Timeout for any step. The clients' own timeouts are up to one minute. */
 const TIMEOUT_S = 150;
@@ -113,7 +150,8 @@ export async function runStreams(options: RunOptions): Promise<RunResult> {
         print,
         timeoutMs: TIMEOUT_S * 1000,
       });
-      const paused = options.pausesSecondInstance && second !== undefined && pauseDuringWork(second, progress, print);
+      const paused =
+        options.pausesSecondInstance && second !== undefined && pauseDuringWork(second, progress, print);
       [slowestMs] = await Promise.all([killed, paused]);
     }
     const secondExit = await second?.stop();

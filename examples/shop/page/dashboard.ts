@@ -1,7 +1,7 @@
 // The dashboard page. It renders the updates that the server pushes.
 
 import * as echarts from 'echarts';
-import type { DashboardUpdate } from '../page-news.ts';
+import type { DashboardUpdate } from '../shop-stats.ts';
 import type { Step } from '../shop-event.ts';
 import { isDark, language, renderPicture, initPage, isProduct, shortWon, won, WORDS } from './words.ts';
 
@@ -127,7 +127,9 @@ function drawFlow({ stored, destinations, stale }: DashboardUpdate): void {
   });
   element('flow').innerHTML =
     `<h2>${words.flow}</h2><div><b>${words.collect}</b><span>${words.collected(count(stored))}</span></div>${parts.join('')}`;
-  showError(stale ? words.away(count(destinations.find(({ name }) => name === 'index')?.lag ?? 0)) : undefined);
+  showError(
+    stale ? words.away(count(destinations.find(({ name }) => name === 'index')?.lag ?? 0)) : undefined,
+  );
 }
 
 function showError(text: string | undefined): void {

@@ -25,7 +25,9 @@ function drawShelf(): void {
   const shelf = document.querySelector('#shelf')!;
   shelf.innerHTML = (Object.keys(prices) as Product[])
     .map(
-      (product) => `<article data-product="${product}">${renderPicture(product)}<h2>${words.names[product]}</h2>
+      (
+        product,
+      ) => `<article data-product="${product}">${renderPicture(product)}<h2>${words.names[product]}</h2>
       <p>${won(prices[product])}</p><button>${words.add}</button></article>`,
     )
     .join('');

@@ -42,7 +42,8 @@ export const WORDS = {
     behind: (count: string) => `${count} pending`,
     waits: (count: string) => `Not responding. ${count} pending`,
     away: (count: string) =>
-      `The search engine is not responding. ${count} clicks are pending, and none are lost. These ` + 'are the last known numbers.',
+      `The search engine is not responding. ${count} clicks are pending, and none are lost. These ` +
+      'are the last known numbers.',
     lost: 'The shop server is not responding. This page will reconnect automatically.',
     add: 'Add to cart',
     pay: (count: number, money: string) => `Pay ${money} for ${count} ${count === 1 ? 'item' : 'items'}`,

@@ -1,3 +1,3 @@
 // The broker as a library. `startBrokers` is the entry point.
-export { startBrokers, type RunningBrokers, type StartOptions } from './start-brokers.ts';
-export type { Broker } from './broker.ts';
+export { startBrokers, type RunningBrokers, type StartOptions } from './process/start-brokers.ts';
+export type { Broker } from './process/broker.ts';

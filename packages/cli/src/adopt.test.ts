@@ -68,7 +68,10 @@ describe('adopt and dump-log on a Kafka log directory', () => {
       join(directory, 'kafka', 'meta.properties'),
     );
     assert.equal(corrupt.status, 1);
-    assert.match(corrupt.out, /^corruption position=\d+ .* next=null advice="All earlier batches are intact/m);
+    assert.match(
+      corrupt.out,
+      /^corruption position=\d+ .* next=null advice="All earlier batches are intact/m,
+    );
     assert.match(corrupt.err, /1 corrupt region/);
     assert.match(corrupt.err, /unrecognized file name/);
   });

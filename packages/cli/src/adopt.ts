@@ -4,12 +4,12 @@
 // Exit codes: 0 success (including a successful --dry-run), 1 failure with nothing adopted, 2 invalid
 // arguments.
 import { resolve } from 'node:path';
-import type { AdoptProgress, AdoptReport } from '@moldau/broker/adopt/adopt.ts';
+import type { AdoptProgress, AdoptReport } from '@moldau/storage-tools/adopt/adopt.ts';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { Option, type Command } from 'commander';
-import { formatByteSize } from './output/number-text.ts';
+import { formatByteSize } from './output/format.ts';
 import { renderTable } from './output/table.ts';
 
 const DEFAULT_DATA = './data';
@@ -33,14 +33,16 @@ export function addAdopt(program: Command): void {
   program
     .command('adopt')
     .description(
-      'copy the topics of a stopped Kafka node (3.x or 4.x) into a data directory, preserving record ' + 'offsets, committed offsets and producer state',
+      'copy the topics of a stopped Kafka node (3.x or 4.x) into a data directory, preserving record ' +
+        'offsets, committed offsets and producer state',
     )
     .requiredOption(
       '--from <dir>',
-      'an entry of the node\'s log.dirs; may be repeated. The directory is only read, and Kafka ' + 'cannot start on it during the copy',
+      "an entry of the node's log.dirs; may be repeated. The directory is only read, and Kafka " +
+        'cannot start on it during the copy',
       collect,
     )
-    .option('--data <dir>', 'Moldau\'s data directory (created if missing)', DEFAULT_DATA)
+    .option('--data <dir>', "Moldau's data directory (created if missing)", DEFAULT_DATA)
     .addOption(
       new Option(
         '--link',
@@ -52,7 +54,8 @@ export function addAdopt(program: Command): void {
     .option('--dry-run', 'read and validate everything without writing')
     .option(
       '--topic <name>',
-      'adopt only these topics (* is a wildcard); may be repeated. The internal group and ' + 'transaction topics are always included',
+      'adopt only these topics (* is a wildcard); may be repeated. The internal group and ' +
+        'transaction topics are always included',
       collect,
     )
     .option('--without-groups', 'skip committed offsets and transaction state')
@@ -62,8 +65,8 @@ export function addAdopt(program: Command): void {
 }
 
 async function run(options: AdoptCommandOptions): Promise<void> {
-  const { adopt } = await import('@moldau/broker/adopt/adopt.ts');
-  const { AdoptError } = await import('@moldau/broker/adopt/adopt-error.ts');
+  const { adopt } = await import('@moldau/storage-tools/adopt/adopt.ts');
+  const { AdoptError } = await import('@moldau/storage-tools/adopt/adopt-error.ts');
   const data = resolve(options.data);
   const progress = new ProgressLine();
   try {
@@ -114,7 +117,8 @@ function reportText(report: AdoptReport, data: string, dryRun: boolean): string 
   const groups = `${report.groups} groups with committed offsets\n`;
   const end = dryRun
     ? 'This was a dry run: nothing was written.\n'
-    : `Adopted into ${data}. Start it with "moldau serve --data ${data}". Pass Kafka's ` + 'server.properties with --config to keep its retention configs; otherwise the defaults apply.\n';
+    : `Adopted into ${data}. Start it with "moldau serve --data ${data}". Pass Kafka's ` +
+      'server.properties with --config to keep its retention configs; otherwise the defaults apply.\n';
   return `${table}${groups}${notices}${end}`;
 }
 

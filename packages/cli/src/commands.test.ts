@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { isCommandGroup } from './command/command-entry.ts';
 import { EXIT } from './command/exit-code.ts';
-import { createProgram, createFullProgram } from './command/program.ts';
+import { createFullProgram, createProgram, isCommandGroup } from './command/program.ts';
 import { COMMANDS } from './commands.ts';
 
 const PAGE = readFileSync(new URL('../../../docs/reference/cli.md', import.meta.url), 'utf8');

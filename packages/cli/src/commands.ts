@@ -82,7 +82,7 @@ export const COMMANDS: CommandTable = {
         add: async (parent) => (await import('./groups/lag.ts')).addGroupsLag(parent),
       },
       seek: {
-        summary: 'reset a group\'s committed offsets',
+        summary: "reset a group's committed offsets",
         add: async (parent) => (await import('./groups/seek.ts')).addGroupsSeek(parent),
       },
       delete: {
@@ -185,23 +185,24 @@ export const COMMANDS: CommandTable = {
       },
       pause: {
         summary: 'pause connectors of a running worker',
-        add: async (parent) => (await import('./connect/turn.ts')).addConnectLifecycle(parent, 'pause'),
+        add: async (parent) => (await import('./connect/lifecycle.ts')).addConnectLifecycle(parent, 'pause'),
       },
       resume: {
         summary: 'resume paused or stopped connectors',
-        add: async (parent) => (await import('./connect/turn.ts')).addConnectLifecycle(parent, 'resume'),
+        add: async (parent) => (await import('./connect/lifecycle.ts')).addConnectLifecycle(parent, 'resume'),
       },
       stop: {
         summary: 'stop connectors, so that their offsets can be changed',
-        add: async (parent) => (await import('./connect/turn.ts')).addConnectLifecycle(parent, 'stop'),
+        add: async (parent) => (await import('./connect/lifecycle.ts')).addConnectLifecycle(parent, 'stop'),
       },
       restart: {
         summary: 'restart connectors and their tasks',
-        add: async (parent) => (await import('./connect/turn.ts')).addConnectLifecycle(parent, 'restart'),
+        add: async (parent) =>
+          (await import('./connect/lifecycle.ts')).addConnectLifecycle(parent, 'restart'),
       },
       delete: {
         summary: 'delete connectors of a running worker',
-        add: async (parent) => (await import('./connect/turn.ts')).addConnectLifecycle(parent, 'delete'),
+        add: async (parent) => (await import('./connect/lifecycle.ts')).addConnectLifecycle(parent, 'delete'),
       },
     },
   },
@@ -239,28 +240,29 @@ export const COMMANDS: CommandTable = {
       },
     },
   },
-  acls: { summary: 'list, add, remove and explain ACLs',
+  acls: {
+    summary: 'list, add, remove and explain ACLs',
     aliases: ['acl', 'rules', 'rule'],
     commands: {
       list: {
         summary: 'list ACLs',
         aliases: ['ls'],
-        add: async (parent) => (await import('./rules/list.ts')).addAclsList(parent),
+        add: async (parent) => (await import('./acls/list.ts')).addAclsList(parent),
       },
       add: {
         summary: 'add ACLs',
         aliases: ['create'],
-        add: async (parent) => (await import('./rules/add.ts')).addAclsAdd(parent),
+        add: async (parent) => (await import('./acls/add.ts')).addAclsAdd(parent),
       },
       remove: {
         summary: 'remove ACLs',
         aliases: ['rm', 'delete'],
-        add: async (parent) => (await import('./rules/remove.ts')).addAclsRemove(parent),
+        add: async (parent) => (await import('./acls/remove.ts')).addAclsRemove(parent),
       },
       explain: {
         summary: 'show what a principal is allowed to do, and which ACL decides it',
         aliases: ['why'],
-        add: async (parent) => (await import('./rules/explain.ts')).addAclsExplain(parent),
+        add: async (parent) => (await import('./acls/explain.ts')).addAclsExplain(parent),
       },
     },
   },
@@ -303,7 +305,8 @@ export const COMMANDS: CommandTable = {
         summary: 'renew a delegation token',
         add: async (parent) => (await import('./tokens/tokens.ts')).addTokensRenew(parent),
       },
-      expire: { summary: 'expire a delegation token',
+      expire: {
+        summary: 'expire a delegation token',
         aliases: ['rm', 'delete', 'end'],
         add: async (parent) => (await import('./tokens/tokens.ts')).addTokensExpire(parent),
       },
@@ -330,7 +333,8 @@ export const COMMANDS: CommandTable = {
   },
   doctor: {
     summary:
-      'diagnose broker connections (address, DNS, TLS, authentication, clock, versions) or a stopped ' + 'broker\'s files',
+      'diagnose broker connections (address, DNS, TLS, authentication, clock, versions) or a stopped ' +
+      "broker's files",
     add: async (parent) => (await import('./doctor/doctor.ts')).addDoctor(parent),
   },
   trace: {
@@ -338,7 +342,7 @@ export const COMMANDS: CommandTable = {
     add: async (parent) => (await import('./trace/trace.ts')).addTrace(parent),
   },
   bench: {
-    summary: 'benchmark a cluster, with the same metrics as Kafka\'s perf-test tools',
+    summary: "benchmark a cluster, with the same metrics as Kafka's perf-test tools",
     commands: {
       produce: {
         summary: 'measure produce throughput and acknowledgement latency',

@@ -2,9 +2,9 @@
 //
 // Exit codes: 0 all files are readable, 1 a file is corrupt or unreadable, 2 invalid arguments.
 import { resolve } from 'node:path';
-import { SUPPORTED_FILE_NAMES } from '@moldau/broker/dump/dumped-names.ts';
-import type { DumpRow } from '@moldau/broker/dump/dump-row.ts';
-import type { RecordDecoder } from '@moldau/broker/dump/record-decoders.ts';
+import { SUPPORTED_FILE_NAMES } from '@moldau/storage-tools/dump/supported-file-names.ts';
+import type { DumpRow } from '@moldau/storage-tools/dump/dump-row.ts';
+import type { RecordDecoder } from '@moldau/storage-tools/dump/record-decoders.ts';
 import { DiskError } from '@moldau/runtime';
 import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
 import { Option, type Command } from 'commander';
@@ -30,9 +30,7 @@ export function addDumpLog(program: Command): void {
     .argument('<files...>', 'files to print; they must keep the names that the broker gave them')
     .option('--print-data-log', 'print records as well as batch headers')
     .option('--json', 'print one JSON object per line')
-    .addOption(
-      new Option('--offsets-decoder', 'decode records as __consumer_offsets').conflicts(others),
-    )
+    .addOption(new Option('--offsets-decoder', 'decode records as __consumer_offsets').conflicts(others))
     .addOption(
       new Option('--transaction-log-decoder', 'decode records as __transaction_state').conflicts(
         others.slice(1),
@@ -53,8 +51,8 @@ export function addDumpLog(program: Command): void {
 }
 
 async function run(files: readonly string[], options: DumpLogOptions): Promise<void> {
-  const { dumpFile } = await import('@moldau/broker/dump/dump-file.ts');
-  const { rowAsJson, rowAsText } = await import('@moldau/broker/dump/dump-row.ts');
+  const { dumpFile } = await import('@moldau/storage-tools/dump/dump-file.ts');
+  const { rowAsJson, rowAsText } = await import('@moldau/storage-tools/dump/dump-row.ts');
   const output = new RowWriter(options.json === true ? rowAsJson : rowAsText);
   const disk = new NodeDisk();
   const decoder = selectDecoder(options);

@@ -8,7 +8,8 @@ const MIN_NODE_VERSION = 24;
 
 if (Number.parseInt(process.versions.node, 10) < MIN_NODE_VERSION) {
   process.stderr.write(
-    `moldau: Node.js ${MIN_NODE_VERSION} or newer is required, but ${process.execPath} is version ` + `${process.versions.node}.\n`,
+    `moldau: Node.js ${MIN_NODE_VERSION} or newer is required, but ${process.execPath} is version ` +
+      `${process.versions.node}.\n`,
   );
   process.exit(2);
 }
@@ -21,7 +22,9 @@ nodeModule.enableCompileCache();
 const directory = new URL('.', import.meta.url).href;
 nodeModule.registerHooks({
   resolve: (specifier, context, next) =>
-    specifier.startsWith('./') && specifier.endsWith('.js') && context.parentURL?.startsWith(directory) === true
+    specifier.startsWith('./') &&
+    specifier.endsWith('.js') &&
+    context.parentURL?.startsWith(directory) === true
       ? { url: new URL(specifier, directory).href, format: 'module', shortCircuit: true }
       : next(specifier, context),
 });

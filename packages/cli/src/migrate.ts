@@ -2,13 +2,17 @@
 // options, the progress display and the summary; the storage tools do the copying.
 import { resolve } from 'node:path';
 import { Option, type Command } from 'commander';
-import type { MigrateProgress, MigrateReport, MigrationEndpoint } from '@moldau/broker/migrate/migrate.ts';
+import type {
+  MigrateProgress,
+  MigrateReport,
+  MigrationEndpoint,
+} from '@moldau/storage-tools/migrate/migrate.ts';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { localCommand, commandAction } from './command/client-command.ts';
 import { usageFailure } from './command/command-failure.ts';
-import { formatByteSize, pluralize, formatCount } from './output/number-text.ts';
+import { formatByteSize, pluralize, formatCount } from './output/format.ts';
 import type { View } from './output/output.ts';
 import { Progress } from './output/progress.ts';
 import type { Terminal } from './output/terminal.ts';
@@ -28,23 +32,26 @@ interface MigrateCommandOptions {
 export function addMigrate(program: Command): void {
   localCommand(program, 'migrate')
     .description(
-      "Copy everything from a data directory to a cluster, or the reverse: topics and their ids, records and their offsets, committed offsets, configs, ACLs, quotas and users. " +
+      'Copy everything from a data directory to a cluster, or the reverse: topics and their ids, records and their offsets, committed offsets, configs, ACLs, quotas and users. ' +
         'No broker may be running on either side. If interrupted, run the command again to resume.',
     )
     .requiredOption(
       '--from <location>',
-      'source: a data directory or a cluster\'s PostgreSQL URL (postgres://user@host/database)',
+      "source: a data directory or a cluster's PostgreSQL URL (postgres://user@host/database)",
     )
     .requiredOption('--to <location>', 'destination, in the same form; no broker may have started on it yet')
     .addOption(
-      new Option('--bucket <url>', 'the cluster\'s bucket, s3://name or s3://name/prefix').env(
+      new Option('--bucket <url>', "the cluster's bucket, s3://name or s3://name/prefix").env(
         'MOLDAU_BUCKET',
       ),
     )
     .option('--s3-endpoint <url>', 'the endpoint of an S3-compatible object store')
     .action(
       commandAction<MigrateCommandOptions>(async ({ output, terminal }, options) => {
-        const [from, to] = [await resolveLocation(options.from, options), await resolveLocation(options.to, options)];
+        const [from, to] = [
+          await resolveLocation(options.from, options),
+          await resolveLocation(options.to, options),
+        ];
         await output.show(toView(await run(from, to, terminal), options));
       }),
     );
@@ -54,7 +61,7 @@ async function resolveLocation(
   location: string,
   { bucket, s3Endpoint }: MigrateCommandOptions,
 ): Promise<() => Promise<MigrationEndpoint>> {
-  const { createLogger } = await import('@moldau/broker/telemetry/logger.ts');
+  const { createLogger } = await import('@moldau/broker/observability/logger.ts');
   const clock = new NodeClock({ keepAlive: true });
   const common = {
     clock,
@@ -68,7 +75,7 @@ async function resolveLocation(
   if (POSTGRES.test(location)) {
     if (bucket === undefined)
       throw usageFailure('A cluster requires a bucket.', 'Specify it, for example --bucket s3://name');
-    const { openClusterEndpoint } = await import('@moldau/broker/migrate/cluster-place.ts');
+    const { openClusterEndpoint } = await import('@moldau/storage-tools/migrate/cluster-endpoint.ts');
     return () => openClusterEndpoint({ ...common, postgres: location, bucket, endpoint: s3Endpoint });
   }
   // Otherwise the URL would become a directory name, password included.
@@ -77,10 +84,15 @@ async function resolveLocation(
       '--from or --to is a URL, but neither a directory nor a PostgreSQL URL.',
       'A cluster is specified as postgres://user@host/database.',
     );
-  const { localStorageEngine } = await import('@moldau/broker/embedded-storage.ts');
-  const { parseBrokerConfig } = await import('@moldau/broker/settings/broker-settings.ts');
+  const { localStorageEngine } = await import('@moldau/broker/process/local-storage.ts');
+  const { parseBrokerConfig } = await import('@moldau/broker/config/broker-config.ts');
   const { config } = parseBrokerConfig('', []);
-  const directory = { disk: new NodeDisk(), dir: resolve(location), brokers: 1, maxOpenFiles: MAX_OPEN_FILES };
+  const directory = {
+    disk: new NodeDisk(),
+    dir: resolve(location),
+    brokers: 1,
+    maxOpenFiles: MAX_OPEN_FILES,
+  };
   return () => localStorageEngine('fsync')({ ...common, ...directory, config });
 }
 
@@ -89,8 +101,8 @@ async function run(
   to: () => Promise<MigrationEndpoint>,
   terminal: Terminal,
 ): Promise<MigrateReport> {
-  const { migrate } = await import('@moldau/broker/migrate/migrate.ts');
-  const { parseBrokerConfig } = await import('@moldau/broker/settings/broker-settings.ts');
+  const { migrate } = await import('@moldau/storage-tools/migrate/migrate.ts');
+  const { parseBrokerConfig } = await import('@moldau/broker/config/broker-config.ts');
   const { config } = parseBrokerConfig('', []);
   const steps = { copied: new Progress(terminal, 'copy'), compared: new Progress(terminal, 'compare') };
   const onProgress = ({ step, partition, bytes, totalBytes }: MigrateProgress): void =>

@@ -5,23 +5,109 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { startBrokers, type RunningBrokers } from '@moldau/broker';
-import { parseBrokerConfig, type BrokerConfig } from '@moldau/broker/settings/broker-settings.ts';
-import { LOG_LEVELS, type LogLevel } from '@moldau/broker/telemetry/log-level.ts';
-import { createLogger, type Logger } from '@moldau/broker/telemetry/logger.ts';
-import type { OpenStorage } from '@moldau/broker/storage.ts';
+import { type RunningBrokers, startBrokers } from '@moldau/broker';
+import { type BrokerConfig, parseBrokerConfig } from '@moldau/broker/config/broker-config.ts';
+import { LOG_LEVELS, type LogLevel } from '@moldau/broker/observability/log-level.ts';
+import { createLogger, type Logger } from '@moldau/broker/observability/logger.ts';
+import type { OpenStorage } from '@moldau/broker/process/storage.ts';
 import type { Address, Clock } from '@moldau/runtime';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
 import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
+import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { openFileLimit } from '@moldau/runtime/node/open-file-limit.ts';
 import { readUrl } from '@moldau/runtime/node/read-url.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import { InvalidArgumentError, Option, type Command } from 'commander';
-import type { SecureMode } from './secure/secure-serving.ts';
-import { addDeploymentOptions, selectStorage, toDeploymentConfigs, type DeploymentOptions } from './serve-place.ts';
-import { parseAddress } from './values/address.ts';
-import { collect } from './values/count.ts';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { collect, parseAddress, parseDuration } from './command/option-values.ts';
+import type { SecureMode } from './secure/secure-mode.ts';
+import { VERSION } from './version.ts';
+
+// The `moldau serve` options for the advertised address, the rack and cluster mode.
+
+const DEFAULT_LEASE = '6s';
+const MIN_LEASE_MS = 1000;
+
+export interface DeploymentOptions {
+  readonly advertise?: Address;
+  readonly secure?: boolean;
+  readonly rack?: string;
+  readonly cluster?: string;
+  readonly bucket?: string;
+  readonly s3Endpoint?: string;
+  readonly lease: number;
+  readonly readOnly?: boolean;
+}
+
+export function addDeploymentOptions(command: Command): void {
+  command
+    .option(
+      '--advertise <host:port>',
+      'the address that clients and other brokers connect to, if it differs from --listen',
+      parseAddress,
+    )
+    .option('--rack <name>', 'the rack or availability zone of this machine')
+    .addOption(
+      new Option(
+        '--cluster <url>',
+        'run in cluster mode, coordinated through this PostgreSQL database (postgres://user@host/database)',
+      ).env('MOLDAU_CLUSTER'),
+    )
+    .addOption(
+      new Option(
+        '--bucket <url>',
+        'cluster mode: the bucket that stores the records, s3://name or s3://name/prefix',
+      ).env('MOLDAU_BUCKET'),
+    )
+    .option('--s3-endpoint <url>', 'cluster mode: the endpoint of an S3-compatible object store')
+    .option(
+      '--lease <duration>',
+      'cluster mode: how long a broker may be unresponsive before its partitions fail over',
+      parseLease,
+      parseLease(DEFAULT_LEASE),
+    )
+    .option(
+      '--read-only',
+      'cluster mode: serve a restored copy of the database without modifying the bucket',
+    );
+}
+
+function parseLease(text: string): number {
+  const lease = parseDuration(text);
+  if (lease < MIN_LEASE_MS) throw new InvalidArgumentError('The lease must be at least 1 second.');
+  return lease;
+}
+
+/** Converts --advertise and --rack to `key=value` broker configs. */
+export function toDeploymentConfigs({ advertise, rack, secure }: DeploymentOptions): string[] {
+  const host = advertise?.host.includes(':') ? `[${advertise.host}]` : advertise?.host;
+  return [
+    // A secured listener has a different name, so secure-mode.ts advertises it.
+    ...(advertise === undefined || secure === true
+      ? []
+      : [`advertised.listeners=PLAINTEXT://${host}:${advertise.port}`]),
+    ...(rack === undefined ? [] : [`broker.rack=${rack}`]),
+  ];
+}
+
+/** Returns the cluster storage engine if --cluster is set, or undefined for the local engine. */
+export async function selectStorage(options: DeploymentOptions): Promise<OpenStorage | undefined> {
+  const { cluster, bucket, s3Endpoint, lease, readOnly } = options;
+  if (cluster === undefined) {
+    if (readOnly === true) throw new Error('--read-only requires --cluster');
+    if (bucket === undefined && s3Endpoint === undefined) return undefined;
+    throw new Error('--bucket and --s3-endpoint require --cluster');
+  }
+  if (bucket === undefined) throw new Error('--cluster requires --bucket, for example --bucket s3://name');
+  const { clusterStorageEngine } = await import('@moldau/broker/process/cluster-storage.ts');
+  return clusterStorageEngine({
+    postgres: cluster,
+    bucket,
+    endpoint: s3Endpoint,
+    leaseMs: lease,
+    program: VERSION,
+    readOnly,
+  });
+}
 
 /**
  * The process exits after this many ms even if shutdown has not finished. Acknowledged data is already
@@ -51,19 +137,23 @@ interface ServeOptions extends DeploymentOptions {
 export function addServe(program: Command): void {
   const command = program
     .command('serve')
-    .description('run the broker in the foreground; prints "READY host:port" once all brokers accept requests')
+    .description(
+      'run the broker in the foreground; prints "READY host:port" once all brokers accept requests',
+    )
     .option(
       '--listen <host:port>',
-      'listen address; additional brokers use the following ports, and port 0 picks free ports ' + '(default: the listeners config, or 127.0.0.1:9092)',
+      'listen address; additional brokers use the following ports, and port 0 picks free ports ' +
+        '(default: the listeners config, or 127.0.0.1:9092)',
       parseAddress,
     )
     .option('--data <dir>', 'data directory, created if missing (default: log.dirs, or ./data)')
     .option('--brokers <n>', 'number of brokers to run in this process', parseBrokers, 1)
     .option(
       '--secure',
-      'enable TLS, SASL authentication and ACLs; creates certificates and an admin user, and prints ' + 'how to connect',
+      'enable TLS, SASL authentication and ACLs; creates certificates and an admin user, and prints ' +
+        'how to connect',
     )
-    .option('--config <file>', 'a config file in the format of Kafka\'s server.properties')
+    .option('--config <file>', "a config file in the format of Kafka's server.properties")
     .option('--set <key=value>', 'set one config, overriding the file; may be repeated', collect)
     .addOption(
       new Option(
@@ -74,7 +164,9 @@ export function addServe(program: Command): void {
         .default('fsync'),
     )
     .addOption(
-      new Option('--log-level <level>', 'minimum level of the log on stderr').choices([...LOG_LEVELS]).default('info'),
+      new Option('--log-level <level>', 'minimum level of the log on stderr')
+        .choices([...LOG_LEVELS])
+        .default('info'),
     )
     .action((options: ServeOptions) => serve(options));
   addDeploymentOptions(command);
@@ -94,7 +186,8 @@ async function serve(options: ServeOptions): Promise<void> {
   const logger = createLogger(options.logLevel, process.stderr.isTTY, clock);
   const userConfig = readConfig(options, logger);
   const location = userConfig && resolveLocation(options, userConfig);
-  const secured = options.secure === true && location && (await secure(options, location, userConfig, clock, logger));
+  const secured =
+    options.secure === true && location && (await secure(options, location, userConfig, clock, logger));
   const config = secured ? readConfig(options, logger, secured.config) : userConfig;
   if (config === undefined || location === undefined || (options.secure === true && !secured)) {
     process.exitCode = 2;
@@ -127,14 +220,19 @@ async function serve(options: ServeOptions): Promise<void> {
       config,
       logger,
       onFatal: (reason) => {
-        logger.fatal({ event: 'broker.fatal_error', err: reason }, 'broker cannot store data durably, exiting');
+        logger.fatal(
+          { event: 'broker.fatal_error', err: reason },
+          'broker cannot store data durably, exiting',
+        );
         process.exit(1);
       },
     });
     if (secured) await secured.onStarted(running);
   } catch (error) {
     logger.debug({ event: 'broker.startup_failed', err: error }, 'broker startup failed');
-    process.stderr.write(`moldau: the broker could not start: ${describeStartupError(error as NodeJS.ErrnoException)}\n`);
+    process.stderr.write(
+      `moldau: the broker could not start: ${describeStartupError(error as NodeJS.ErrnoException)}\n`,
+    );
     process.exit(1);
   }
   scheduleStartupGc();
@@ -150,9 +248,10 @@ async function secure(
   clock: Clock,
   logger: Logger,
 ): Promise<SecureMode | undefined> {
-  const { findSecureModeConflict, createSecureMode } = await import('./secure/secure-serving.ts');
+  const { findSecureModeConflict, createSecureMode } = await import('./secure/secure-mode.ts');
   const problem = findSecureModeConflict(userConfig);
-  if (problem === undefined) return createSecureMode({ ...location, advertise: options.advertise, clock, logger });
+  if (problem === undefined)
+    return createSecureMode({ ...location, advertise: options.advertise, clock, logger });
   process.stderr.write(`moldau: ${problem}\n`);
   return undefined;
 }
@@ -209,12 +308,18 @@ function describeStartupError(error: NodeJS.ErrnoException): string {
 }
 
 /** Logs the addresses and the data directory, and prints the READY line for scripts. */
-function announce(running: RunningBrokers, options: ServeOptions, location: BrokerLocation, logger: Logger): void {
+function announce(
+  running: RunningBrokers,
+  options: ServeOptions,
+  location: BrokerLocation,
+  logger: Logger,
+): void {
   const addresses = running.addresses
     .map(({ host, port }) => (host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`))
     .join(',');
   logger.info(
-    { event: 'broker.ready',
+    {
+      event: 'broker.ready',
       bootstrapServers: addresses,
       data: location.data,
       durability: options.durability,
@@ -248,7 +353,10 @@ function stopOnSignal(running: RunningBrokers, logger: Logger): void {
     if (stopping) return;
     stopping = true;
     setTimeout(() => {
-      logger.error({ event: 'broker.shutdown_timed_out' }, 'shutdown timed out, no acknowledged data is lost');
+      logger.error(
+        { event: 'broker.shutdown_timed_out' },
+        'shutdown timed out, no acknowledged data is lost',
+      );
       process.exit(1);
     }, SHUTDOWN_TIMEOUT_MS).unref();
     running.stop().then(
@@ -257,7 +365,10 @@ function stopOnSignal(running: RunningBrokers, logger: Logger): void {
         process.exit(0);
       },
       (error: unknown) => {
-        logger.error({ event: 'broker.shutdown_failed', err: error }, 'shutdown failed, no acknowledged data is lost');
+        logger.error(
+          { event: 'broker.shutdown_failed', err: error },
+          'shutdown failed, no acknowledged data is lost',
+        );
         process.exit(1);
       },
     );

@@ -7,12 +7,12 @@
  *     for await (const record of kafka.consumer({ group: 'billing', topics: [orders] })) bill(record.value);
  */
 
-export { connect } from './connect.ts';
+export { connect } from './kafka.ts';
 export type { ConnectOptions, ExactlyOnceRunOptions, Kafka } from './kafka.ts';
 export type { CloseOptions } from './cluster/close-options.ts';
-export type { ClusterHealth } from './cluster/cluster-health.ts';
+export type { ClusterHealth } from './cluster/cluster-status.ts';
 export type { BrokerStatus, ClusterStatus } from './cluster/cluster-status.ts';
-export type { SaslExchange } from './connection/sasl/sasl-exchange.ts';
+export type { SaslExchange } from './connection/sasl/sasl-options.ts';
 export type {
   SaslCustomOptions,
   OauthToken,
@@ -35,31 +35,27 @@ export type {
   TopicPartition,
 } from './record.ts';
 export type { InferSerde, Serde } from './serde/serde.ts';
-export { boolean } from './serde/boolean.ts';
-export { bytes } from './serde/bytes.ts';
-export { custom, type CustomSerde } from './serde/custom.ts';
+export { boolean } from './serde/primitives.ts';
+export { bytes } from './serde/primitives.ts';
+export { custom, type CustomSerde } from './serde/serde.ts';
 export { json, type JsonOptions } from './serde/json.ts';
-export { nullable } from './serde/nullable.ts';
-export { bigint, double, float, int, long, short } from './serde/numbers.ts';
-export type { StandardSchema } from './serde/standard-schema.ts';
-export { string } from './serde/string.ts';
-export { uuid } from './serde/uuid.ts';
+export { nullable } from './serde/serde.ts';
+export { bigint, double, float, int, long, short } from './serde/primitives.ts';
+export type { StandardSchema } from './serde/json.ts';
+export { string } from './serde/primitives.ts';
+export { uuid } from './serde/primitives.ts';
 
 export type { Producer, Sendable, SendOptions } from './producer/producer.ts';
 export type { ProducerOptions } from './producer/producer-options.ts';
-export { UnacknowledgedRecords, type UnacknowledgedTopic } from './producer/unacknowledged-records.ts';
-export type { ProducerStatus } from './producer/producer-status.ts';
-export type {
-  Partitioner,
-  PartitionerContext,
-  PartitionerFunction,
-} from './producer/partitioner/partitioner.ts';
-export { murmur2 } from './producer/partitioner/murmur2.ts';
+export { UnacknowledgedRecords, type UnacknowledgedTopic } from './producer/producer-api.ts';
+export type { ProducerStatus } from './producer/producer-api.ts';
+export type { Partitioner, PartitionerContext, PartitionerFunction } from './producer/partitioner.ts';
+export { murmur2 } from './producer/partitioner.ts';
 export type {
   TransactionalProducer,
   TransactionalProducerOptions,
 } from './producer/transaction/transactional-producer.ts';
-export type { Transaction, TransactionOptions } from './producer/transaction/transaction.ts';
+export type { Transaction, TransactionOptions } from './producer/transaction/transactional-producer.ts';
 export type { ExactlyOnceHandler, ExactlyOnceOptions } from './exactly-once/exactly-once.ts';
 
 export type {
@@ -79,9 +75,9 @@ export type {
   Subscribable,
 } from './consumer/consumer-options.ts';
 export type { ConsumerStatus } from './consumer/consumer-status.ts';
-export type { CustomAssignor, SubscribedMember } from './consumer/group/assignor/own-assignor.ts';
-export { DeserializationError } from './consumer/deserialization-error.ts';
-export type { RecordBatch } from './consumer/delivery/batch-loop.ts';
+export type { CustomAssignor, SubscribedMember } from './consumer/group/assignor/custom-assignor.ts';
+export { DeserializationError } from './consumer/record-source.ts';
+export type { RecordBatch } from './consumer/delivery/loops.ts';
 export type { OwnedPartition, RecordSource, FetchedRecords } from './consumer/record-source.ts';
 export { deadLetter, type DeadLetter, type DeadLetterOptions } from './consumer/run/dead-letter.ts';
 export type { RetryOptions } from './consumer/run/retry-policy.ts';

@@ -8,34 +8,33 @@
 // - No connection, timer or group member remains after `close()`.
 
 import { type Admin, createAdmin } from './admin/admin.ts';
-import { waitAtMost, type CloseOptions } from './cluster/close-options.ts';
-import type { ClusterHealth } from './cluster/cluster-health.ts';
+import { type CloseOptions, waitAtMost } from './cluster/close-options.ts';
 import type { ClusterOptions } from './cluster/cluster-options.ts';
-import type { ClusterStatus } from './cluster/cluster-status.ts';
-import type { OpenCluster } from './cluster/open-cluster.ts';
+import type { ClusterHealth, ClusterStatus } from './cluster/cluster-status.ts';
+import { type OpenCluster, openCluster } from './cluster/open-cluster.ts';
 import type { Consumer } from './consumer/consumer-api.ts';
 import type { ConsumerOptions, RecordsOf, Subscribable } from './consumer/consumer-options.ts';
 import { createConsumer } from './consumer/consumer.ts';
-import { isInHandler, runOutsideHandlers } from './consumer/processing-flow.ts';
-import { createMembership } from './consumer/group/create-membership.ts';
+import { createMembership } from './consumer/group/group-membership.ts';
+import { isInHandler, runOutsideHandlers } from './consumer/handler-scope.ts';
 import {
   exactlyOnce,
   type ExactlyOnceConsumer,
   type ExactlyOnceHandler,
   type ExactlyOnceOptions,
 } from './exactly-once/exactly-once.ts';
-import type { ConsumerRecord } from './record.ts';
-import { createShareConsumer, type ShareConsumer } from './share/share-consumer.ts';
-import type { ShareConsumerOptions } from './share/share-options.ts';
-import type { AnyTopic } from './topic.ts';
+import { UnacknowledgedRecords } from './producer/producer-api.ts';
 import type { ProducerOptions } from './producer/producer-options.ts';
 import { createProducer, type Producer } from './producer/producer.ts';
-import { UnacknowledgedRecords } from './producer/unacknowledged-records.ts';
 import {
   createTransactionalProducer,
   type TransactionalProducer,
   type TransactionalProducerOptions,
 } from './producer/transaction/transactional-producer.ts';
+import type { ConsumerRecord } from './record.ts';
+import { createShareConsumer, type ShareConsumer } from './share/share-consumer.ts';
+import type { ShareConsumerOptions } from './share/share-options.ts';
+import type { AnyTopic } from './topic.ts';
 
 /** Options for `connect()`. All durations are in milliseconds. */
 export type ConnectOptions = ClusterOptions;
@@ -64,7 +63,9 @@ export class Kafka {
    * Active ones stay reachable through their listener on `cluster.closed`.
    */
   readonly #children = new Map<WeakRef<Closable>, 'consumer' | 'producer'>();
-  readonly #finalizer = new FinalizationRegistry<WeakRef<Closable>>((reference) => this.#children.delete(reference));
+  readonly #finalizer = new FinalizationRegistry<WeakRef<Closable>>((reference) =>
+    this.#children.delete(reference),
+  );
   #deadLetters: Producer | undefined;
   #admin: Admin | undefined;
   #closing: Promise<void> | undefined;
@@ -247,4 +248,21 @@ export class Kafka {
     this.#finalizer.register(child, reference);
     return child;
   }
+}
+
+/**
+ * Creates a client for one cluster. Its producers, consumers and admin client share connections and metadata.
+ *
+ * Connections are opened lazily. The first call that needs a broker keeps trying to connect until its own
+ * timeout expires, so the broker may start after the application.
+ *     await using kafka = connect({ brokers: ['localhost:9092'], clientId: 'shop' });
+ *
+ * @throws KafkaError INVALID_ARGUMENT if an option is invalid
+ */
+export function connect(options: ConnectOptions): Kafka {
+  // Aborting the signal closes the client gracefully, like `close()`.
+  const { signal, ...rest } = options;
+  const kafka = new Kafka(openCluster(rest));
+  if (signal !== undefined) kafka.closeWith(signal);
+  return kafka;
 }

@@ -88,9 +88,9 @@ import {
 } from '@moldau/protocol/generated/sync-group.ts';
 
 import { Kafka } from './kafka.ts';
-import { forEachSeed, type ReceivedRequest } from './testing/scripted-broker.ts';
-import { KAFKA_2_1, KAFKA_2_8, KAFKA_3_9, type Release } from './testing/kafka-releases.ts';
-import { ScriptedCluster, type ScriptedPartition } from './testing/scripted-cluster.ts';
+import { forEachSeed, type ReceivedRequest } from '../test-support/scripted/scripted-broker.ts';
+import { KAFKA_2_1, KAFKA_2_8, KAFKA_3_9, type Release } from '../test-support/scripted/kafka-releases.ts';
+import { ScriptedCluster, type ScriptedPartition } from '../test-support/scripted/scripted-cluster.ts';
 
 /** First JoinGroup version that returns MEMBER_ID_REQUIRED (KIP-394). */
 const MEMBER_ID_REQUIRED_VERSION = 4;
@@ -305,19 +305,24 @@ for (const [name, release] of [
       );
     };
 
-    scenario('produces idempotent and transactional records without duplicates', async ({ cluster, kafka, partition }) => {
-      const producer = kafka.producer();
-      let losses = 1;
-      await producer.send('t', { value: 'a', headers: { h: 'x' } });
-      for (const connection of cluster.broker(1).connections) if (losses-- > 0) connection.destroy();
-      await Promise.all(['b', 'c'].map((value) => producer.send('t', { value })));
-      const transactional = kafka.producer({ transactionalId: 'x' });
-      await transactional.transaction(async (tx) => {
-        await tx.send('t', { value: 'd' });
-      });
-      assert.deepEqual(partition.values, ['a', 'b', 'c', 'd']);
-      assert.ok(cluster.requests('EndTxn').length === 1 && cluster.requests('AddPartitionsToTxn').length === 1);
-    });
+    scenario(
+      'produces idempotent and transactional records without duplicates',
+      async ({ cluster, kafka, partition }) => {
+        const producer = kafka.producer();
+        let losses = 1;
+        await producer.send('t', { value: 'a', headers: { h: 'x' } });
+        for (const connection of cluster.broker(1).connections) if (losses-- > 0) connection.destroy();
+        await Promise.all(['b', 'c'].map((value) => producer.send('t', { value })));
+        const transactional = kafka.producer({ transactionalId: 'x' });
+        await transactional.transaction(async (tx) => {
+          await tx.send('t', { value: 'd' });
+        });
+        assert.deepEqual(partition.values, ['a', 'b', 'c', 'd']);
+        assert.ok(
+          cluster.requests('EndTxn').length === 1 && cluster.requests('AddPartitionsToTxn').length === 1,
+        );
+      },
+    );
 
     scenario('commits a transaction after an aborted one', async ({ cluster, kafka, partition }) => {
       const producer = kafka.producer({ transactionalId: 'x' });
@@ -340,63 +345,69 @@ for (const [name, release] of [
       assert.equal(second === -1, release[22]! < EPOCH_BUMP_VERSION);
     });
 
-    scenario('consumes in a group and resumes from the committed offset', async ({ cluster, kafka, partition, commits }) => {
-      partition.write('a', 'b', 'c');
-      for (const observed of ['a b', 'b c']) {
-        const consumer = kafka.consumer({ group: 'g', topics: ['t'], from: 'earliest' });
-        const values: string[] = [];
-        for await (const { value } of consumer) {
-          values.push(Buffer.from(value as Uint8Array).toString());
-          if (values.length === 2) break;
+    scenario(
+      'consumes in a group and resumes from the committed offset',
+      async ({ cluster, kafka, partition, commits }) => {
+        partition.write('a', 'b', 'c');
+        for (const observed of ['a b', 'b c']) {
+          const consumer = kafka.consumer({ group: 'g', topics: ['t'], from: 'earliest' });
+          const values: string[] = [];
+          for await (const { value } of consumer) {
+            values.push(Buffer.from(value as Uint8Array).toString());
+            if (values.length === 2) break;
+          }
+          assert.equal(values.join(' '), observed);
+          await consumer.close();
         }
-        assert.equal(values.join(' '), observed);
-        await consumer.close();
-      }
-      assert.deepEqual(commits, [1, 2]);
-      assert.ok(cluster.requests('LeaveGroup').length === 2);
-      for (const { message } of cluster.requests('Fetch'))
-        for (const { topic, topicId } of (message as { topics: { topic: string; topicId: Uint8Array }[] })
-          .topics)
-          assert.equal(isZeroUuid(topicId) && topic === 't', release[1]! < FETCH_TOPIC_ID_VERSION);
-    });
+        assert.deepEqual(commits, [1, 2]);
+        assert.ok(cluster.requests('LeaveGroup').length === 2);
+        for (const { message } of cluster.requests('Fetch'))
+          for (const { topic, topicId } of (message as { topics: { topic: string; topicId: Uint8Array }[] })
+            .topics)
+            assert.equal(isZeroUuid(topicId) && topic === 't', release[1]! < FETCH_TOPIC_ID_VERSION);
+      },
+    );
 
-    scenario('creates topics, describes the cluster and alters configs', async ({ cluster, kafka, configs }) => {
-      await kafka.admin.topics.create({ topic: 'new', partitions: 1, replicationFactor: 1 });
-      configs.set('num.partitions', '4').set('default.replication.factor', '1');
-      const created = await kafka.admin.topics.create('with-defaults');
-      const [, { message }] = cluster.requests('CreateTopics') as [ReceivedRequest, ReceivedRequest];
-      const [{ numPartitions, replicationFactor }] = (message as CreateTopicsRequest).topics as [
-        CreatableTopic,
-      ];
-      const clientFillsDefaults = release[19]! < BROKER_DEFAULTS_VERSION;
-      assert.deepEqual([numPartitions, replicationFactor], clientFillsDefaults ? [4, 1] : [-1, -1]);
-      assert.deepEqual([created.partitions, created.replicationFactor], [numPartitions, replicationFactor]);
-      configs.delete('num.partitions');
-      configs.delete('default.replication.factor');
-      if (clientFillsDefaults)
-        await assert.rejects(kafka.admin.topics.create({ topic: 'unsaid', partitions: 1 }), {
-          code: 'UNSUPPORTED_BY_BROKER',
-          hint: /replicationFactor/,
-        });
-      assert.deepEqual(await kafka.admin.cluster.features(), []);
-      const described = await kafka.admin.cluster.describe();
-      assert.deepEqual(
-        described.brokers.map(({ id, host }) => [id, host]),
-        [[1, 'b1']],
-      );
-      if (release[44] !== undefined) return;
-      // Without IncrementalAlterConfigs the client sends all configs, so that unchanged ones keep their
-      // values.
-      configs.set('cleanup.policy', 'compact');
-      await kafka.admin.configs.alter([{ type: 'topic', name: 't', set: { 'retention.ms': '5' } }]);
-      const [requested] = cluster.requests('AlterConfigs');
-      assert.deepEqual(
-        (requested!.message as AlterConfigsRequest).resources[0]!.configs.map(
-          ({ name: key, value }) => `${key}=${value}`,
-        ),
-        ['retention.ms=5', 'cleanup.policy=compact'],
-      );
-    });
+    scenario(
+      'creates topics, describes the cluster and alters configs',
+      async ({ cluster, kafka, configs }) => {
+        await kafka.admin.topics.create({ topic: 'new', partitions: 1, replicationFactor: 1 });
+        configs.set('num.partitions', '4').set('default.replication.factor', '1');
+        const created = await kafka.admin.topics.create('with-defaults');
+        const [, { message }] = cluster.requests('CreateTopics') as [ReceivedRequest, ReceivedRequest];
+        const [{ numPartitions, replicationFactor }] = (message as CreateTopicsRequest).topics as [
+          CreatableTopic,
+        ];
+        const clientFillsDefaults = release[19]! < BROKER_DEFAULTS_VERSION;
+        assert.deepEqual([numPartitions, replicationFactor], clientFillsDefaults ? [4, 1] : [-1, -1]);
+        assert.deepEqual([created.partitions, created.replicationFactor], [numPartitions, replicationFactor]);
+        configs.delete('num.partitions');
+        configs.delete('default.replication.factor');
+        if (clientFillsDefaults)
+          await assert.rejects(kafka.admin.topics.create({ topic: 'unsaid', partitions: 1 }), {
+            code: 'UNSUPPORTED_BY_BROKER',
+            hint: /replicationFactor/,
+          });
+        assert.deepEqual(await kafka.admin.cluster.features(), []);
+        const described = await kafka.admin.cluster.describe();
+        assert.deepEqual(
+          described.brokers.map(({ id, host }) => [id, host]),
+          [[1, 'b1']],
+        );
+        if (release[44] !== undefined) return;
+        // Without IncrementalAlterConfigs the client sends all configs, so that unchanged ones keep their
+        // values.
+        configs.set('cleanup.policy', 'compact');
+        await kafka.admin.configs.alter([{ type: 'topic', name: 't', set: { 'retention.ms': '5' } }]);
+        const [requested] = cluster.requests('AlterConfigs');
+        assert.deepEqual(
+          (requested!.message as AlterConfigsRequest).resources[0]!.configs.map(
+            ({ name: key, value }) => `${key}=${value}`,
+          ),
+          ['retention.ms=5', 'cleanup.policy=compact'],
+        );
+      },
+    );
 
     scenario('removes group members', async ({ cluster, kafka }) => {
       const removed = await kafka.admin.groups.removeMembers('g', [{ memberId: 'm1' }, { memberId: 'm2' }]);

@@ -3,15 +3,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { PartitionStream } from './consumer/consumer-api.ts';
-import type { RecordBatch } from './consumer/delivery/batch-loop.ts';
+import type { RecordBatch } from './consumer/delivery/loops.ts';
 import type { RecordFor, RecordOf } from './record.ts';
-import { custom } from './serde/custom.ts';
-import { json } from './serde/json.ts';
-import { nullable } from './serde/nullable.ts';
-import { int } from './serde/numbers.ts';
-import type { InferSerde } from './serde/serde.ts';
-import type { StandardSchema } from './serde/standard-schema.ts';
-import { string } from './serde/string.ts';
+import { json, type StandardSchema } from './serde/json.ts';
+import { int, string } from './serde/primitives.ts';
+import { custom, type InferSerde, nullable } from './serde/serde.ts';
 import { topic } from './topic.ts';
 
 interface Order {

@@ -1,9 +1,8 @@
 // Typed topic definitions. Producers and consumers share one definition, so they agree on key and value
 // types.
 
-import { bytes } from './serde/bytes.ts';
-import { nullable } from './serde/nullable.ts';
-import type { Serde } from './serde/serde.ts';
+import { bytes } from './serde/primitives.ts';
+import { nullable, type Serde } from './serde/serde.ts';
 
 /** A topic name with the serdes for its keys and values. */
 export interface Topic<Name extends string = string, K = unknown, V = unknown> {

@@ -20,8 +20,8 @@ import {
   fileProvider,
   namePattern,
 } from '@moldau/primitives/config-providers.ts';
-import { type RawConfig, ConfigError } from './settings/check-settings.ts';
-import type { ConfigDef, ParsedConfig } from './settings/setting.ts';
+import { type RawConfig, ConfigError } from './config/parse-config.ts';
+import type { ConfigDef, ParsedConfig } from './config/config-def.ts';
 
 /** The resources that the connectors of a worker may use. Each list is empty by default. */
 export interface Allowlists {

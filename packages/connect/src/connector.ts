@@ -23,8 +23,8 @@
 import type { Headers, HeadersToSend, StoredRecord, TopicPartition } from '@moldau/client';
 import type { Clock, Random } from '@moldau/runtime';
 import type { DataSchema } from './data/schema.ts';
-import type { RawConfig } from './settings/check-settings.ts';
-import type { ConfigDef, ParsedConfig } from './settings/setting.ts';
+import type { RawConfig } from './config/parse-config.ts';
+import type { ConfigDef, ParsedConfig } from './config/config-def.ts';
 import type { SourceOffsets } from './source/source-offsets.ts';
 
 /** A record that a sink writes to its destination. */
@@ -164,7 +164,10 @@ export interface SinkDefinition<S extends ConfigDef = ConfigDef> {
    *
    * @param partitions the partitions to reset, or undefined for all
    */
-  resetOffsets?(context: ConnectorContext<S>, partitions: readonly TopicPartition[] | undefined): Promise<void>;
+  resetOffsets?(
+    context: ConnectorContext<S>,
+    partitions: readonly TopicPartition[] | undefined,
+  ): Promise<void>;
   /** Returns the maximum number of records per call of `write`. Default: 1000. */
   batchSize?(configDef: ParsedConfig<S>): number;
   /**

@@ -65,10 +65,10 @@ export {
 } from './data/schema.ts';
 export { valueKey } from './data/value-key.ts';
 export type { Allowlists } from './connector-access.ts';
-export { loadConnector } from './known-connectors.ts';
+export { loadConnector } from './connector-registry.ts';
 export { serveConnectors, type ServedConnectors, type ServeOptions } from './serve-connectors.ts';
 export type { SourceOffsets, SourcePartition, SourceOffset } from './source/source-offsets.ts';
-export { ConfigError, type RawConfig } from './settings/check-settings.ts';
+export { ConfigError, type RawConfig } from './config/parse-config.ts';
 export {
   string,
   oneOf,
@@ -85,4 +85,4 @@ export {
   type ConfigKey,
   type ConfigDef,
   type ParsedConfig,
-} from './settings/setting.ts';
+} from './config/config-def.ts';

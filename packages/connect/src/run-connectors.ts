@@ -8,10 +8,10 @@
 import { connect, type ConnectOptions, type Kafka, type Producer } from '@moldau/client';
 import type { ConnectorDefinition } from './connector.ts';
 import { trustedAccess } from './connector-access.ts';
-import { pluginPath } from './known-connectors.ts';
-import { planConnectors, type PlannedSink, type PlannedSource } from './planned-connectors.ts';
+import { pluginPath } from './connector-registry.ts';
+import { planConnectors, type PlannedSink, type PlannedSource } from './connector-plan.ts';
 import { type ConnectorStatus, openConnector, type RunningConnector } from './running-connector.ts';
-import type { RawConfig } from './settings/check-settings.ts';
+import type { RawConfig } from './config/parse-config.ts';
 import { SourceOffsetStore } from './source/source-offsets.ts';
 import { CompactedTopic, OFFSETS_TOPIC } from './worker/compacted-topic.ts';
 
@@ -51,7 +51,11 @@ function plan(options: Omit<RunOptions, 'kafka'>): ReturnType<typeof planConnect
   const pluginPaths = Object.values(options.connectors).flatMap(
     (config) => pluginPath(config['connector.class'], directory) ?? [],
   );
-  return planConnectors(options.connectors, { directory, access: trustedAccess(environment, pluginPaths), plugins });
+  return planConnectors(options.connectors, {
+    directory,
+    access: trustedAccess(environment, pluginPaths),
+    plugins,
+  });
 }
 
 /**

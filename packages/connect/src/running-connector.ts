@@ -5,12 +5,17 @@
 // - close() flushes buffered records to the destination, within a time limit.
 
 import { type Kafka, KafkaError, type Producer } from '@moldau/client';
-import { ConnectorFailure, type BufferingSinkWriter, RetriableError, type RunningSource } from './connector.ts';
-import type { PlannedSink, PlannedSource } from './planned-connectors.ts';
+import {
+  ConnectorFailure,
+  type BufferingSinkWriter,
+  RetriableError,
+  type RunningSource,
+} from './connector.ts';
+import type { PlannedSink, PlannedSource } from './connector-plan.ts';
 import { toBufferingWriter } from './sink/direct-writer.ts';
-import { isRetriableKafkaError, errorMessage, asSentence } from './sink/patience.ts';
+import { isRetriableKafkaError, errorMessage, asSentence } from './sink/retry.ts';
 import { SinkTask } from './sink/sink-task.ts';
-import { serializeRecord } from './source/sent-record.ts';
+import { serializeRecord } from './source/source-record.ts';
 import type { SourceOffsets } from './source/source-offsets.ts';
 
 export interface ConnectorStatus {
@@ -120,7 +125,8 @@ async function openSink(
     stopped = true;
     await writer.close?.();
   });
-  const sum = (getValue: (task: SinkTask) => number): number => tasks.reduce((total, task) => total + getValue(task), 0);
+  const sum = (getValue: (task: SinkTask) => number): number =>
+    tasks.reduce((total, task) => total + getValue(task), 0);
   return {
     ended,
     close: async () => {
@@ -131,7 +137,13 @@ async function openSink(
     status: () => {
       const lastError = failure ?? tasks.find((task) => task.lastError !== undefined)?.lastError;
       const state =
-        failure !== undefined ? 'failed' : stopped ? 'stopped' : lastError === undefined ? 'running' : 'retrying';
+        failure !== undefined
+          ? 'failed'
+          : stopped
+            ? 'stopped'
+            : lastError === undefined
+              ? 'running'
+              : 'retrying';
       return {
         name,
         kind: 'sink',
@@ -172,7 +184,8 @@ async function openSource(
     log: (message, level = 'info') => log(level, message),
     send: async (record) => {
       const topic = record.topic ?? common.topic;
-      if (topic === undefined) throw new TypeError('The record has no topic. Set one on the record, or set the "topic" config.');
+      if (topic === undefined)
+        throw new TypeError('The record has no topic. Set one on the record, or set the "topic" config.');
       const sent = await serializeRecord(record, topic, pipeline);
       if (sent === undefined) return undefined;
       const stored = await producer().send(sent.topic, sent.record);

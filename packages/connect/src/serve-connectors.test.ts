@@ -4,7 +4,7 @@ import { connect, type ConsumerRecord, type Kafka } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { defineSink, defineSource } from './connector.ts';
 import { type ServedConnectors, serveConnectors } from './serve-connectors.ts';
-import { optional, secret, nonEmptyString } from './settings/setting.ts';
+import { optional, secret, nonEmptyString } from './config/config-def.ts';
 
 /** The written values, by the name of the worker that wrote them. */
 type Written = Map<string, unknown[]>;
@@ -96,7 +96,12 @@ const waitForTaskStates = (
     return JSON.stringify(tasks?.map(({ state }) => state)) === JSON.stringify(states) && tasks;
   });
 
-const SINK_CONFIG = { 'connector.class': 'kept', topics: 'clicks', 'tasks.max': 2, 'value.converter': 'json' };
+const SINK_CONFIG = {
+  'connector.class': 'kept',
+  topics: 'clicks',
+  'tasks.max': 2,
+  'value.converter': 'json',
+};
 
 async function send(broker: TestBroker, ...values: readonly number[]): Promise<void> {
   await using kafka = connect({ brokers: broker.brokers });
@@ -271,7 +276,7 @@ void test('resumes the connectors that Kafka Connect workers stored', async () =
   const written: Written = new Map();
   await using one = await startWorker(broker, written, 'one');
   await until(() => written.get('one')!.length === 1);
-  assert.deepEqual(written.get('one'), ['1'], 'converted by the worker\'s default converter');
+  assert.deepEqual(written.get('one'), ['1'], "converted by the worker's default converter");
   const unknown = await until(async () => {
     const { status, body } = await request(one, 'GET /connectors/cassandra/status');
     return status === 200 && body;
@@ -293,7 +298,10 @@ void test('a dead letter names the connector and the task that rejected the reco
   await using kafka = connect({ brokers: broker.brokers });
   await using one = await startWorker(broker, new Map(), 'one');
   const letters = { 'errors.tolerance': 'all', 'errors.deadletterqueue.topic.name': 'letters' };
-  assert.equal((await request(one, 'PUT /connectors/shop/config', { ...SINK_CONFIG, ...letters })).status, 201);
+  assert.equal(
+    (await request(one, 'PUT /connectors/shop/config', { ...SINK_CONFIG, ...letters })).status,
+    201,
+  );
   await kafka.producer().send('clicks', { key: null, value: Buffer.from('{') });
   const deadLetter = await first(kafka, 'letters');
   assert.equal(deadLetter.headers.text('__connect.errors.connector.name'), 'shop');

@@ -11,15 +11,14 @@ import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { hostname } from 'node:os';
 import { connect, type ConnectOptions, type Kafka } from '@moldau/client';
+import { ConfigError, type RawConfig } from './config/parse-config.ts';
 import { limitConnections } from './connection-limit.ts';
 import { type Allowlists, type ConnectorAccess, workerAccess } from './connector-access.ts';
 import type { ConnectorDefinition } from './connector.ts';
 import { type Level, Loggers } from './rest/loggers.ts';
-import type { RestCredentials } from './rest/rest-login.ts';
-import { RestServer } from './rest/rest-server.ts';
+import { type RestCredentials, RestServer } from './rest/rest-server.ts';
 import { createRoutes } from './rest/routes.ts';
 import type { ConnectorLogEvent } from './run-connectors.ts';
-import { type RawConfig, ConfigError } from './settings/check-settings.ts';
 import { ConnectWorker, type WorkerOptions } from './worker/worker.ts';
 
 export interface ServeOptions {

@@ -43,7 +43,10 @@ export type Mechanism = {
 const LENGTH_BYTES = 4;
 
 /** Converts a custom mechanism to the client's SASL options. */
-export function toCustomSasl({ mechanism, authenticationProvider }: Mechanism, logger: Logger): SaslCustomOptions {
+export function toCustomSasl(
+  { mechanism, authenticationProvider }: Mechanism,
+  logger: Logger,
+): SaslCustomOptions {
   const name = mechanism.toUpperCase();
   return {
     mechanism: name,
@@ -71,7 +74,9 @@ export function toAwsSasl(options: {
   readonly sessionToken?: string;
 }): SaslCustomOptions {
   const { authorizationIdentity, accessKeyId, secretAccessKey, sessionToken = '' } = options;
-  const outgoing = Buffer.from([authorizationIdentity, accessKeyId, secretAccessKey, sessionToken].join('\0'));
+  const outgoing = Buffer.from(
+    [authorizationIdentity, accessKeyId, secretAccessKey, sessionToken].join('\0'),
+  );
   return {
     mechanism: 'AWS',
     exchange: () => ({ first: () => outgoing, next: () => Promise.resolve(undefined) }),
@@ -89,7 +94,8 @@ async function startExchange(
     return response?.parse(await response.decode(addLengthPrefix(challenge)));
   };
   const finished = Promise.resolve().then(() => provide(saslAuthenticate).authenticate());
-  const next = (): Promise<Buffer | undefined> => Promise.race([finished.then(() => undefined), outgoing.promise]);
+  const next = (): Promise<Buffer | undefined> =>
+    Promise.race([finished.then(() => undefined), outgoing.promise]);
   const first = await next();
   if (first === undefined)
     throw new KafkaJSNonRetriableError('authenticate() returned without a call to saslAuthenticate');

@@ -9,7 +9,6 @@
 //   application error            unchanged
 
 import { KafkaError } from '@moldau/client';
-
 import {
   KafkaJSConnectionError,
   KafkaJSError,
@@ -32,7 +31,8 @@ export function asKafkaJSError(error: unknown): unknown {
   if (!(error instanceof KafkaError)) return error;
   const { message, code, broker } = error;
   if (AUTHENTICATION_ERRORS.has(code)) return new KafkaJSSASLAuthenticationError(message, { cause: error });
-  if (error.errorCode !== undefined) return new KafkaJSProtocolError(toProtocolErrorInit(error), { cause: error });
+  if (error.errorCode !== undefined)
+    return new KafkaJSProtocolError(toProtocolErrorInit(error), { cause: error });
   switch (code) {
     case 'CONNECTION_FAILED': {
       const reason = findSystemCode(error);
@@ -68,7 +68,8 @@ function findSystemCode(error: KafkaError): string | undefined {
 export function asFinalError(error: unknown, retries: number, retryTime: number): unknown {
   if (!(error instanceof KafkaError)) return error;
   const converted = asKafkaJSError(error);
-  if (!(converted instanceof KafkaJSError) || !converted.retriable || converted.name === 'KafkaJSError') return converted;
+  if (!(converted instanceof KafkaJSError) || !converted.retriable || converted.name === 'KafkaJSError')
+    return converted;
   return new KafkaJSNumberOfRetriesExceeded(converted, { retryCount: retries, retryTime });
 }
 
@@ -96,4 +97,16 @@ export function isRestartable(error: Error): boolean {
   let rootCause: unknown = error;
   while ((rootCause as Error).cause !== undefined) rootCause = (rootCause as Error).cause;
   return (rootCause as { retriable?: boolean }).retriable === true;
+}
+
+const UNREACHABLE_CODES = new Set(['CONNECTION_FAILED', 'TIMED_OUT']);
+
+/**
+ * If every item of a batch request failed because no broker was reachable, throws that one error, as KafkaJS
+ * does. @throws KafkaError
+ */
+export function throwIfUnreachable(results: Iterable<{ readonly error?: KafkaError | undefined }>): void {
+  const errors = [...results].map(({ error }) => error);
+  if (errors.every((error) => error !== undefined && UNREACHABLE_CODES.has(error.code)) && errors.length > 0)
+    throw errors[0]!;
 }

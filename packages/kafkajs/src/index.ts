@@ -39,7 +39,7 @@ export type {
   LegacyPartitioner,
   PartitionerArgs,
   PartitionMetadata,
-} from './partitioners.ts';
+} from './producer/partitioners.ts';
 export type {
   Assigner,
   Cluster,
@@ -47,8 +47,13 @@ export type {
   GroupMemberAssignment,
   GroupState,
   PartitionAssigner,
-} from './assigners.ts';
-export type { Assignment, ISerializer, MemberAssignment, MemberMetadata } from './assigner-protocol.ts';
+} from './consumer/assigners.ts';
+export type {
+  Assignment,
+  ISerializer,
+  MemberAssignment,
+  MemberMetadata,
+} from './consumer/assigner-protocol.ts';
 export type {
   Offsets,
   OffsetsByTopicPartition,
@@ -60,7 +65,7 @@ export type {
   TopicPartitions,
 } from './offsets.ts';
 export type { InstrumentationEvent, RemoveInstrumentationEventListener } from './instrumentation.ts';
-export type { RequestEvent, RequestQueueSizeEvent, RequestTimeoutEvent } from './network-events.ts';
+export type { RequestEvent, RequestQueueSizeEvent, RequestTimeoutEvent } from './instrumentation.ts';
 
 export type {
   ConnectEvent,
@@ -74,11 +79,11 @@ export type {
   Sender,
   TopicMessages,
   Transaction,
-} from './producer-api.ts';
-export type { Batch } from './batch.ts';
-export type * from './consumer-api.ts';
+} from './producer/api.ts';
+export type { Batch } from './consumer/batch.ts';
+export type * from './consumer/api.ts';
 
 export type * from './group-description.ts';
-export type * from './admin-api.ts';
-export type * from './admin-acls.ts';
-export type * from './admin-configs.ts';
+export type * from './admin/api.ts';
+export type * from './admin/acls.ts';
+export type * from './admin/configs.ts';

@@ -4,6 +4,8 @@
 // - An error from a listener is logged and has no other effect.
 // - An event without listeners is not created.
 
+import { KafkaError } from '@moldau/client';
+import { requestChannel, type RequestContext } from '@moldau/client/diagnostics/channels.ts';
 import { KafkaJSNonRetriableError } from './errors.ts';
 import type { Logger } from './logger.ts';
 
@@ -72,5 +74,202 @@ export class Instrumentation {
       const { message, stack } = error as Error;
       this.#logger.error(`Failed to execute listener: ${message}`, { eventName, stack });
     }
+  }
+}
+
+// KafkaJS request events, derived from the client's diagnostics channel. The channel is process-wide, so the
+// events cover all clients in the process that have the same client id.
+
+export type RequestEvent = InstrumentationEvent<{
+  apiKey: number;
+  apiName: string;
+  apiVersion: number;
+  broker: string;
+  clientId: string;
+  correlationId: number;
+  createdAt: number;
+  duration: number;
+  pendingDuration: number;
+  sentAt: number;
+  size: number;
+}>;
+export type RequestTimeoutEvent = InstrumentationEvent<{
+  apiKey: number;
+  apiName: string;
+  apiVersion: number;
+  broker: string;
+  clientId: string;
+  correlationId: number;
+  createdAt: number;
+  pendingDuration: number;
+  sentAt: number;
+}>;
+export type RequestQueueSizeEvent = InstrumentationEvent<{
+  broker: string;
+  clientId: string;
+  queueSize: number;
+}>;
+
+/** A request that has completed, failed or timed out. */
+export interface CompletedRequest {
+  readonly context: RequestContext;
+  /** A Unix timestamp in ms. */
+  readonly sentAt: number;
+  readonly timedOut: boolean;
+  readonly failed: boolean;
+}
+
+/** Reports the start and end of each request with this client id, until the returned function is called. */
+export function watchRequests(
+  clientId: string,
+  onEnd: (request: CompletedRequest) => void,
+  onStart: (context: RequestContext) => void = () => {},
+): () => void {
+  const sent = new WeakMap<RequestContext, number>();
+  const subscribers = {
+    start(context: RequestContext): void {
+      if (context.clientId !== clientId) return;
+      sent.set(context, Date.now());
+      onStart(context);
+    },
+    asyncEnd(context: RequestContext): void {
+      const sentAt = sent.get(context);
+      if (sentAt === undefined) return;
+      const { error } = context;
+      const timedOut = error instanceof KafkaError && error.code === 'TIMED_OUT';
+      onEnd({ context, sentAt, timedOut, failed: error !== undefined });
+    },
+  };
+  requestChannel.subscribe(subscribers);
+  return () => {
+    requestChannel.unsubscribe(subscribers);
+  };
+}
+
+export function toRequestPayload({ context, sentAt }: CompletedRequest): RequestEvent['payload'] {
+  return {
+    ...toTimeoutPayload(context, sentAt),
+    duration: Date.now() - sentAt,
+    size: context.responseBytes ?? 0,
+  };
+}
+
+export function toTimeoutPayload(context: RequestContext, sentAt: number): RequestTimeoutEvent['payload'] {
+  return {
+    apiKey: API_KEYS[context.api] ?? -1,
+    apiName: context.api,
+    apiVersion: context.version,
+    broker: `${context.host}:${context.port}`,
+    clientId: context.clientId,
+    correlationId: context.correlationId,
+    createdAt: sentAt,
+    pendingDuration: 0,
+    sentAt,
+  };
+}
+
+/** The API keys that KafkaJS supports. */
+const API_KEYS: Readonly<Record<string, number>> = {
+  Produce: 0,
+  Fetch: 1,
+  ListOffsets: 2,
+  Metadata: 3,
+  OffsetCommit: 8,
+  OffsetFetch: 9,
+  FindCoordinator: 10,
+  JoinGroup: 11,
+  Heartbeat: 12,
+  LeaveGroup: 13,
+  SyncGroup: 14,
+  DescribeGroups: 15,
+  ListGroups: 16,
+  SaslHandshake: 17,
+  ApiVersions: 18,
+  CreateTopics: 19,
+  DeleteTopics: 20,
+  DeleteRecords: 21,
+  InitProducerId: 22,
+  AddPartitionsToTxn: 24,
+  AddOffsetsToTxn: 25,
+  EndTxn: 26,
+  TxnOffsetCommit: 28,
+  DescribeAcls: 29,
+  CreateAcls: 30,
+  DeleteAcls: 31,
+  DescribeConfigs: 32,
+  AlterConfigs: 33,
+  SaslAuthenticate: 36,
+  CreatePartitions: 37,
+  DeleteGroups: 42,
+  IncrementalAlterConfigs: 44,
+  AlterPartitionReassignments: 45,
+  ListPartitionReassignments: 46,
+};
+
+/** The names of the request events of a producer, consumer or admin. */
+export interface NetworkEventNames {
+  readonly REQUEST: string;
+  readonly REQUEST_TIMEOUT: string;
+}
+
+/** Emits request events. It subscribes to the channel only while it is started and has listeners. */
+export class NetworkEvents {
+  readonly #instrumentation: Instrumentation;
+  readonly #names: NetworkEventNames;
+  readonly #clientId: string;
+  readonly #extra: ReadonlySet<string>;
+  readonly #onEnd: (request: CompletedRequest) => void;
+  readonly #onStart: ((context: RequestContext) => void) | undefined;
+  #started = false;
+  #stop: (() => void) | undefined;
+
+  /** `extra` defines additional events that its callbacks derive from requests. */
+  constructor(
+    instrumentation: Instrumentation,
+    names: NetworkEventNames,
+    clientId: string,
+    extra: {
+      readonly names: readonly string[];
+      readonly onEnd: (request: CompletedRequest) => void;
+      readonly onStart: (context: RequestContext) => void;
+    } = { names: [], onEnd: () => {}, onStart: () => {} },
+  ) {
+    this.#instrumentation = instrumentation;
+    this.#names = names;
+    this.#clientId = clientId;
+    this.#extra = new Set([...extra.names, names.REQUEST, names.REQUEST_TIMEOUT]);
+    this.#onEnd = extra.onEnd;
+    this.#onStart = extra.onStart;
+    instrumentation.onListenersChanged = () => this.#updateSubscription();
+  }
+
+  start(): void {
+    this.#started = true;
+    this.#updateSubscription();
+  }
+
+  stop(): void {
+    this.#started = false;
+    this.#updateSubscription();
+  }
+
+  #updateSubscription(): void {
+    const wanted = this.#started && [...this.#extra].some((name) => this.#instrumentation.has(name));
+    if (wanted) {
+      this.#stop ??= watchRequests(this.#clientId, (request) => this.#onRequest(request), this.#onStart);
+    } else {
+      this.#stop?.();
+      this.#stop = undefined;
+    }
+  }
+
+  #onRequest(request: CompletedRequest): void {
+    if (request.timedOut)
+      this.#instrumentation.emit(
+        this.#names.REQUEST_TIMEOUT,
+        toTimeoutPayload(request.context, request.sentAt),
+      );
+    else if (!request.failed) this.#instrumentation.emit(this.#names.REQUEST, toRequestPayload(request));
+    this.#onEnd(request);
   }
 }

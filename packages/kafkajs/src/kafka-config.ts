@@ -150,7 +150,9 @@ function toSaslOptions(sasl: KafkaConfig['sasl'], logger: Logger | undefined): S
     case 'scram-sha-512': {
       const { username, password } = sasl as SASLMechanismOptionsMap['plain'];
       if (typeof username !== 'string' || typeof password !== 'string')
-        throw new KafkaJSNonRetriableError(`SASL ${name.toUpperCase()}: username and password must be strings`);
+        throw new KafkaJSNonRetriableError(
+          `SASL ${name.toUpperCase()}: username and password must be strings`,
+        );
       const mechanism = name.toUpperCase() as 'PLAIN' | 'SCRAM-SHA-256' | 'SCRAM-SHA-512';
       return { mechanism, username, password };
     }

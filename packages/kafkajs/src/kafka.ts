@@ -1,13 +1,13 @@
 // The KafkaJS entry point.
 
-import type { Admin, AdminConfig } from './admin-api.ts';
-import { createAdmin } from './admin.ts';
-import { createConsumer } from './consumer.ts';
-import type { Consumer, ConsumerConfig } from './consumer-api.ts';
+import type { Admin, AdminConfig } from './admin/api.ts';
+import { createAdmin } from './admin/admin.ts';
+import { createConsumer } from './consumer/consumer.ts';
+import type { Consumer, ConsumerConfig } from './consumer/api.ts';
 import { checkConfig, type KafkaConfig } from './kafka-config.ts';
 import { createLogger, type Logger } from './logger.ts';
-import { createProducer } from './producer.ts';
-import type { Producer, ProducerConfig } from './producer-api.ts';
+import { createProducer } from './producer/producer.ts';
+import type { Producer, ProducerConfig } from './producer/api.ts';
 
 /**
  * Creates producers, consumers and admins from one config. Each of them has its own connections.

@@ -77,7 +77,9 @@ function toBytes(value: unknown): Uint8Array | string | null {
   if (typeof value === 'string' || value instanceof Uint8Array) return value;
   if (value instanceof ArrayBuffer) return new Uint8Array(value);
   throw new TypeError(
-    'Message keys, values and headers must be strings or Buffers, not ' + `${inspect(value, { breakLength: Infinity }).slice(0, 100)}. Convert it with JSON.stringify or ` + 'String.',
+    'Message keys, values and headers must be strings or Buffers, not ' +
+      `${inspect(value, { breakLength: Infinity }).slice(0, 100)}. Convert it with JSON.stringify or ` +
+      'String.',
   );
 }
 
@@ -86,7 +88,8 @@ function parseTimestamp(topic: string, timestamp: unknown, now: number): number 
   const time = Number(timestamp);
   if (Number.isSafeInteger(time)) return time;
   throw new KafkaJSNonRetriableError(
-    `Invalid timestamp ${inspect(timestamp)} in a message for topic "${topic}": expected a Unix ` + 'timestamp in ms, as a string',
+    `Invalid timestamp ${inspect(timestamp)} in a message for topic "${topic}": expected a Unix ` +
+      'timestamp in ms, as a string',
   );
 }
 

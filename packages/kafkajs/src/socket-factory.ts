@@ -6,10 +6,8 @@
 
 import type net from 'node:net';
 import type tls from 'node:tls';
-
 import type { Address, Connection, ConnectionHandler, Dialer } from '@moldau/runtime';
-import { destroyOnAbort } from '@moldau/runtime/node/abandon-socket.ts';
-import { NodeConnection } from '@moldau/runtime/node/node-connection.ts';
+import { destroyOnAbort, NodeConnection } from '@moldau/runtime/node/node-connection.ts';
 
 export interface ISocketFactoryArgs {
   host: string;

@@ -2,8 +2,8 @@
 
 export { Kafka } from './kafka.ts';
 export { logLevel } from './logger.ts';
-export * from './numbers-of-kafka.ts';
+export * from './constants.ts';
 export * from './errors.ts';
-export { Partitioners } from './partitioners.ts';
-export { PartitionAssigners } from './assigners.ts';
-export { AssignerProtocol } from './assigner-protocol.ts';
+export { Partitioners } from './producer/partitioners.ts';
+export { PartitionAssigners } from './consumer/assigners.ts';
+export { AssignerProtocol } from './consumer/assigner-protocol.ts';

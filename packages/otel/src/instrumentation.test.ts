@@ -3,14 +3,14 @@
 
 import assert from 'node:assert/strict';
 import { afterEach, beforeEach, describe, it } from 'node:test';
-
 import {
-  processChannel,
-  sendChannel,
   commitChannel,
   fetchChannel,
+  processChannel,
+  type ProcessContext,
+  sendChannel,
+  type SendContext,
 } from '@moldau/client/diagnostics/channels.ts';
-import type { ProcessContext, SendContext } from '@moldau/client/diagnostics/channels.ts';
 import { context, propagation, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
 import { W3CTraceContextPropagator } from '@opentelemetry/core';
@@ -20,8 +20,7 @@ import {
   MeterProvider,
   PeriodicExportingMetricReader,
 } from '@opentelemetry/sdk-metrics';
-import { TracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace';
-
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import { inProcessSpan, instrument } from './instrumentation.ts';
 
 const decoder = new TextDecoder();
@@ -75,7 +74,7 @@ describe('instrumentation', () => {
   beforeEach(() => spans.reset());
   afterEach(() => stop());
 
-  it('creates a producer span for a send and adds its context to the record\'s headers', async () => {
+  it("creates a producer span for a send and adds its context to the record's headers", async () => {
     start({ keys: true });
     const sent = sendContext();
     await send(sent);

@@ -15,8 +15,18 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import {
-  context,
+  commitChannel,
+  type CommitContext,
+  fetchChannel,
+  type FetchedMessage,
+  processChannel,
+  type ProcessContext,
+  sendChannel,
+  type SendContext,
+} from '@moldau/client/diagnostics/channels.ts';
+import {
   type Attributes,
+  context,
   type Context,
   type Meter,
   metrics,
@@ -25,21 +35,38 @@ import {
   type Span,
   SpanKind,
   SpanStatusCode,
+  type TextMapGetter,
+  type TextMapSetter,
   trace,
   type Tracer,
 } from '@opentelemetry/api';
-import {
-  commitChannel,
-  fetchChannel,
-  type CommitContext,
-  type FetchedMessage,
-  processChannel,
-  type ProcessContext,
-  sendChannel,
-  type SendContext,
-} from '@moldau/client/diagnostics/channels.ts';
 import * as conventions from './conventions.ts';
-import { headerGetter, headerSetter } from './record-headers.ts';
+
+// Carriers that let an OpenTelemetry propagator read and write record headers.
+
+type HeaderList = { key: string; value: Uint8Array | null }[];
+type ReadonlyHeaders = Iterable<readonly [string, Uint8Array | null]>;
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+/** Replaces an existing header, so that a forwarded record carries the context of its new send. */
+export const headerSetter: TextMapSetter<HeaderList> = {
+  set(headers, key, value) {
+    const at = headers.findIndex((header) => header.key === key);
+    if (at >= 0) headers.splice(at, 1);
+    headers.push({ key, value: encoder.encode(value) });
+  },
+};
+
+export const headerGetter: TextMapGetter<ReadonlyHeaders> = {
+  keys: (headers) => Array.from(headers, ([key]) => key),
+  get(headers, key) {
+    let found: string | undefined;
+    for (const [name, value] of headers) if (name === key && value !== null) found = decoder.decode(value);
+    return found;
+  },
+};
 
 export interface InstrumentationOptions {
   /** Default: a tracer from the global tracer provider. */
@@ -95,7 +122,8 @@ export function instrument(options: InstrumentationOptions = {}): () => void {
 export function inProcessSpan<Args extends unknown[], Result>(
   handler: (...args: Args) => Result,
 ): (...args: Args) => Result {
-  return (...args) => context.with(processContextStore.getStore() ?? context.active(), () => handler(...args));
+  return (...args) =>
+    context.with(processContextStore.getStore() ?? context.active(), () => handler(...args));
 }
 
 class Instrumentation {

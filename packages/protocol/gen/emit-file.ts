@@ -1,7 +1,14 @@
 /** The names that a generated file may import: the module, whether the import is type-only, and the names. */
 
-import { emitRead, emitReadArray, emitReadArrayOrNull, emitReadField } from './emit-decode.ts';
-import { emitWrite, emitWriteArray, emitWriteField } from './emit-encode.ts';
+import {
+  emitRead,
+  emitReadArray,
+  emitReadArrayOrNull,
+  emitReadField,
+  emitWrite,
+  emitWriteArray,
+  emitWriteField,
+} from './emit-codec.ts';
 import { codecName, emitInterface, emitIsDefault, emitNew } from './emit-types.ts';
 import { lowerCamel } from './names.ts';
 import type { MessageSchema, SchemaFile, StructSchema } from './schema.ts';
@@ -26,7 +33,8 @@ export function emitFile(path: string, schema: SchemaFile): string {
   const parts = schema.messages.flatMap(emitMessage);
   if (schema.kind === 'record') {
     parts.push(
-      '/** The record type, which is stored in the version field at the start of the key. */\nexport ' + `const ${lowerCamel(schema.name)}Type = ${schema.type};`,
+      '/** The record type, which is stored in the version field at the start of the key. */\nexport ' +
+        `const ${lowerCamel(schema.name)}Type = ${schema.type};`,
     );
   }
   const body = prune(parts).join('\n\n');

@@ -58,7 +58,9 @@ export function emitNew(message: MessageSchema, struct: StructSchema): string {
     const provided = `init.${field.name}`;
     const defaultValue = defaultExpression(field);
     const keepsNull = isNullable(field) && field.default !== null;
-    const value = keepsNull ? `${provided} === undefined ? ${defaultValue} : ${provided}` : `${provided} ?? ${defaultValue}`;
+    const value = keepsNull
+      ? `${provided} === undefined ? ${defaultValue} : ${provided}`
+      : `${provided} ?? ${defaultValue}`;
     return `    ${field.name}: ${value},`;
   });
   return [
@@ -141,7 +143,9 @@ function versionNote(struct: StructSchema, field: FieldSchema): string {
   const { from, to } = field.versions;
   if (from !== struct.versions.from || to !== struct.versions.to) {
     notes.push(to === struct.versions.to ? `versions ${from}+` : versions(from, to));
-    notes.push(field.ignorable ? 'omitted in other versions' : 'must have its default value in other versions');
+    notes.push(
+      field.ignorable ? 'omitted in other versions' : 'must have its default value in other versions',
+    );
   }
   if (isNullable(field) && field.nullable.from > from)
     notes.push(`nullable since version ${field.nullable.from}`);

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { DecodeError } from '../src/protocol-error.ts';
 import { Reader } from '../src/reader.ts';
 import { Writer } from '../src/writer.ts';
-import { type CodecUnderTest, loadGeneratedCodecs } from './generated-codecs.ts';
-import { type RandomBelow, randomBelow, randomMessage } from './random-message.ts';
+import { type CodecUnderTest, loadGeneratedCodecs } from '../test-support/generated-codecs.ts';
+import { type RandomBelow, randomBelow, randomMessage } from '../test-support/random-message.ts';
 
 /** The number of corrupted inputs per message type and version. */
 const RUNS = 60;
@@ -42,7 +42,11 @@ function corrupt(bytes: Uint8Array, random: RandomBelow): Uint8Array {
       corrupted[at] = corrupted[at]! ^ (1 << random(8));
       return corrupted;
     case 2:
-      corrupted.fill([0x00, 0x7f, 0x80, 0xff][random(4)]!, at, Math.min(at + 1 + random(8), corrupted.length));
+      corrupted.fill(
+        [0x00, 0x7f, 0x80, 0xff][random(4)]!,
+        at,
+        Math.min(at + 1 + random(8), corrupted.length),
+      );
       return corrupted;
     case 3:
       return Buffer.concat([corrupted.subarray(0, at), corrupted.subarray(at + 1 + random(4))]);

@@ -4,9 +4,9 @@ import fc from 'fast-check';
 import { EncodeError } from '../src/protocol-error.ts';
 import { Reader } from '../src/reader.ts';
 import { Writer } from '../src/writer.ts';
-import { type CodecUnderTest, loadGeneratedCodecs } from './generated-codecs.ts';
-import { interpretDecode, interpretEncode, type StructValue } from './interpreter.ts';
-import { randomBelow, randomMessage } from './random-message.ts';
+import { type CodecUnderTest, loadGeneratedCodecs } from '../test-support/generated-codecs.ts';
+import { interpretDecode, interpretEncode, type StructValue } from '../test-support/interpreter.ts';
+import { randomBelow, randomMessage } from '../test-support/random-message.ts';
 
 /** The number of random messages per message type and version. */
 const RUNS = 12;

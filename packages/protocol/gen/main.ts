@@ -6,13 +6,27 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { emitApiCodecs } from './emit-api-codecs.ts';
-import { emitApis } from './emit-apis.ts';
-import { emitErrors } from './emit-errors.ts';
+import { format, type FormatConfig } from 'oxfmt';
 import { emitFile } from './emit-file.ts';
-import { emitIncremental, emitIncrementalTable } from './emit-in-steps.ts';
-import { formatCode } from './format-code.ts';
+import { emitIncremental, emitIncrementalTable } from './emit-incremental.ts';
+import { emitApiCodecs, emitApis, emitErrors } from './emit-tables.ts';
 import { apiSchemas, loadSchemas } from './load-schemas.ts';
+
+/**
+ * The formatter config of the repository. Formatting the output lets the emitters ignore line breaks and
+ * indentation.
+ */
+
+const configuration = JSON.parse(
+  readFileSync(new URL('../../../.oxfmtrc.json', import.meta.url), 'utf8'),
+) as FormatConfig & { ignorePatterns?: unknown };
+delete configuration.ignorePatterns;
+
+export async function formatCode(path: string, text: string): Promise<string> {
+  const { code, errors } = await format(path, text, configuration);
+  if (errors.length > 0) throw new Error(`${path}: emitted code does not parse: ${JSON.stringify(errors)}`);
+  return code;
+}
 
 const output = fileURLToPath(new URL('../src/generated/', import.meta.url));
 const check = process.argv.includes('--check');

@@ -138,7 +138,10 @@ test('rejects null for a required value and any length below -1', () => {
   const invalidLength = [0xff, 0xff, 0xff, 0xfe];
   assert.match(captureError(() => reader(...nullLength).arrayLength('a', 1)).message, /^a: null/);
   assert.equal(reader(...nullLength).nullableArrayLength('a', 1), -1);
-  assert.match(captureError(() => reader(...invalidLength).nullableArrayLength('a', 1)).message, /^a: invalid length -2/);
+  assert.match(
+    captureError(() => reader(...invalidLength).nullableArrayLength('a', 1)).message,
+    /^a: invalid length -2/,
+  );
   assert.throws(() => reader(...nullLength).byteString('b'), DecodeError);
   assert.equal(reader(...nullLength).nullableByteString('b'), null);
   assert.throws(() => reader(...invalidLength).nullableByteString('b'), DecodeError);
@@ -157,7 +160,9 @@ test('rejects a varint of more than 32 bits', () => {
 });
 
 test('rejects a string above the protocol limit', () => {
-  const bytes = writeAndOpen((writer) => writer.compactByteString(new Uint8Array(MAX_STRING_LENGTH + 1), 'b'));
+  const bytes = writeAndOpen((writer) =>
+    writer.compactByteString(new Uint8Array(MAX_STRING_LENGTH + 1), 'b'),
+  );
   assert.match(captureError(() => bytes.compactString('s')).message, /more than 32767/);
 });
 

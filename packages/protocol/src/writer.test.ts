@@ -26,7 +26,8 @@ test('copies small byte fields', () => {
 
 test('toBytes() equals the concatenated chunks', () => {
   const write = (writer: Writer): Writer => {
-    for (let i = 0; i < 5; i++) writer.byteString(new Uint8Array(ZERO_COPY_MIN_BYTES * (i % 2) + 3).fill(i), 'b');
+    for (let i = 0; i < 5; i++)
+      writer.byteString(new Uint8Array(ZERO_COPY_MIN_BYTES * (i % 2) + 3).fill(i), 'b');
     return writer;
   };
   assert.deepEqual(Buffer.from(write(new Writer(1)).toBytes()), Buffer.concat(write(new Writer()).finish()));

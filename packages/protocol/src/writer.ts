@@ -451,7 +451,9 @@ export class Writer {
  * the response impossible to encode.
  */
 function truncateErrorMessage(value: string, field: string): string {
-  return field === 'errorMessage' && value.length > MAX_ERROR_MESSAGE_LENGTH ? value.slice(0, MAX_ERROR_MESSAGE_LENGTH) : value;
+  return field === 'errorMessage' && value.length > MAX_ERROR_MESSAGE_LENGTH
+    ? value.slice(0, MAX_ERROR_MESSAGE_LENGTH)
+    : value;
 }
 
 function nullError(field: string): EncodeError {

@@ -300,7 +300,11 @@ async function readAll(file: DiskFile): Promise<number[]> {
   return [...target];
 }
 
-async function assertDiskError(promise: Promise<unknown>, code: DiskErrorCode, message: RegExp): Promise<void> {
+async function assertDiskError(
+  promise: Promise<unknown>,
+  code: DiskErrorCode,
+  message: RegExp,
+): Promise<void> {
   await assert.rejects(promise, (error) => {
     assert.ok(error instanceof DiskError, `not a DiskError: ${String(error)}`);
     assert.equal(error.code, code, error.message);

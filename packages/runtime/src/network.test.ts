@@ -9,7 +9,7 @@ import type { Address, Connection, ConnectionHandler, Network } from './network.
 import { NodeNetwork } from './node/node-network.ts';
 import { SimulatedNetwork } from './simulated/simulated-network.ts';
 import { SimulatedScheduler } from './simulated/simulated-scheduler.ts';
-import { createTestCa } from './testing/test-certificates.ts';
+import { createTestCa } from '../test-support/test-certificates.ts';
 
 /** Runs `work` to completion. For the simulated network, this drives the scheduler. */
 type Run = <T>(work: Promise<T>) => Promise<T>;
@@ -148,11 +148,13 @@ function conformance(createFixture: () => { network: Network; run: Run }, hasHan
       const buffer = new Uint8Array(3000);
       const sent = Buffer.from(Array.from({ length: 5000 }, (_, at) => at % 251));
       let filled = 0;
-      serverHandler.readBuffer = () => (filled > 0 && filled < buffer.length ? buffer.subarray(filled) : undefined);
+      serverHandler.readBuffer = () =>
+        filled > 0 && filled < buffer.length ? buffer.subarray(filled) : undefined;
       serverHandler.onData = (bytes) => {
         // The first bytes arrive before the handler supplies a buffer.
         if (filled === 0) buffer.set(bytes);
-        else if (filled < buffer.length && bytes.buffer === buffer.buffer) assert.equal(bytes.byteOffset, filled);
+        else if (filled < buffer.length && bytes.buffer === buffer.buffer)
+          assert.equal(bytes.byteOffset, filled);
         else if (filled < buffer.length) buffer.set(bytes.subarray(0, buffer.length - filled), filled);
         filled += bytes.length;
       };

@@ -1,9 +1,12 @@
 // Each test injects faults, sends requests and checks the outcome of each request.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { testBatch } from '@moldau/broker/testing/batches.ts';
-import { fetch, produce, readAll } from '@moldau/broker/testing/calls.ts';
-import { DisconnectedError, SimulatedClient } from '@moldau/broker/testing/simulated-client.ts';
+import { testBatch } from '@moldau/broker/test-support/batches.ts';
+import { fetch, produce, readAll } from '@moldau/broker/test-support/requests/topics.ts';
+import {
+  DisconnectedError,
+  SimulatedClient,
+} from '@moldau/broker/test-support/simulation/simulated-client.ts';
 import { ApiKey } from '@moldau/protocol';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { newMetadataRequest, newMetadataRequestTopic } from '@moldau/protocol/generated/metadata.ts';
@@ -58,9 +61,18 @@ describe('a fault', () => {
     faults.disconnect({ api: 'Metadata', clientId: 'other' });
     faults.disconnect({ api: 'Heartbeat', broker: 2 });
     const produceTo = (name: string) => newProduceRequest({ topicData: [newTopicProduceData({ name })] });
-    assert.deepEqual([send('Produce', produceTo('orders')), send('Produce', produceTo('users'))], ['disconnected', 'handled']);
-    assert.deepEqual([send('Metadata'), send('Metadata', {}, { clientId: 'other' })], ['handled', 'disconnected']);
-    assert.deepEqual([send('Heartbeat'), send('Heartbeat', {}, { brokerId: 2 })], ['handled', 'disconnected']);
+    assert.deepEqual(
+      [send('Produce', produceTo('orders')), send('Produce', produceTo('users'))],
+      ['disconnected', 'handled'],
+    );
+    assert.deepEqual(
+      [send('Metadata'), send('Metadata', {}, { clientId: 'other' })],
+      ['handled', 'disconnected'],
+    );
+    assert.deepEqual(
+      [send('Heartbeat'), send('Heartbeat', {}, { brokerId: 2 })],
+      ['handled', 'disconnected'],
+    );
   });
 
   it('matches topics that are identified by id', () => {
@@ -76,7 +88,10 @@ describe('a fault', () => {
     const second = faults.disconnect();
     faults.disconnect();
     second.clear();
-    assert.deepEqual([send('Metadata'), send('Metadata'), send('Metadata')], ['disconnected', 'disconnected', 'handled']);
+    assert.deepEqual(
+      [send('Metadata'), send('Metadata'), send('Metadata')],
+      ['disconnected', 'disconnected', 'handled'],
+    );
     faults.disconnect();
     faults.clear();
     assert.equal(send('Metadata'), 'handled');

@@ -7,13 +7,69 @@
 // Requests between brokers are never affected.
 //
 // Invariant: requests on one connection are handled in order, even if some responses are delayed.
-import { InvalidRequestError } from '@moldau/broker/server/dispatch.ts';
-import type { InterceptedRequest, RequestInterceptor } from '@moldau/broker/server/request-interceptor.ts';
-import { ApiKey, type ApiName } from '@moldau/protocol';
+import {
+  type InterceptedRequest,
+  InvalidRequestError,
+  type RequestInterceptor,
+} from '@moldau/broker/network/dispatcher.ts';
+import { ApiKey, type ApiName, uuidEquals, ZERO_UUID } from '@moldau/protocol';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock } from '@moldau/runtime';
-import { isRejectable, createErrorResponse, type RejectableApi } from './refused-answer.ts';
-import { getRequestTopics } from './topics-of-request.ts';
+import { createErrorResponse, isRejectable, type RejectableApi } from './error-responses.ts';
+
+// Extracts the topics from a request of any API, for matching a fault's `topic`.
+
+/** The fields that contain topics, directly or nested. */
+const TOPIC_LIST_FIELDS = ['topicData', 'topics', 'topicNames', 'groups', 'transactions'] as const;
+
+/** @param findTopicName returns the name of a topic id, or undefined if it is unknown */
+export function getRequestTopics(
+  message: unknown,
+  findTopicName: (id: Uint8Array) => string | undefined,
+): ReadonlySet<string> {
+  const names = new Set<string>();
+  collectTopics(message, findTopicName, names);
+  return names;
+}
+
+function collectTopics(
+  message: unknown,
+  findTopicName: (id: Uint8Array) => string | undefined,
+  names: Set<string>,
+): void {
+  if (typeof message !== 'object' || message === null) return;
+  for (const list of TOPIC_LIST_FIELDS) {
+    const entries = (message as Record<string, unknown>)[list];
+    if (!Array.isArray(entries)) continue;
+    for (const entry of entries as unknown[]) {
+      if (typeof entry === 'string') {
+        if (list !== 'groups') names.add(entry);
+        continue;
+      }
+      if (list === 'groups' || list === 'transactions') collectTopics(entry, findTopicName, names);
+      else addTopic(entry as TopicEntry, findTopicName, names);
+    }
+  }
+}
+
+interface TopicEntry {
+  readonly name?: string | null;
+  readonly topic?: string;
+  readonly topicId?: Uint8Array;
+}
+
+function addTopic(
+  { name, topic, topicId }: TopicEntry,
+  findTopicName: (id: Uint8Array) => string | undefined,
+  names: Set<string>,
+): void {
+  const explicitName = name ?? topic ?? '';
+  const resolvedName =
+    explicitName !== '' || topicId === undefined || uuidEquals(topicId, ZERO_UUID)
+      ? explicitName
+      : findTopicName(topicId);
+  if (resolvedName !== undefined && resolvedName !== '') names.add(resolvedName);
+}
 
 /** The name of a Kafka protocol error code. */
 export type ErrorName = Exclude<keyof typeof ErrorCode, 'NONE'>;
@@ -74,8 +130,7 @@ class ActiveFault implements Fault {
   constructor(match: FaultMatch, effect: Effect) {
     const { times = 1, api } = match;
     if (!(times >= 1)) throw new RangeError(`times must be at least 1, but is ${times}`);
-    if (api !== undefined && !Object.hasOwn(ApiKey, api))
-      throw new TypeError(`unknown Kafka API ${api}`);
+    if (api !== undefined && !Object.hasOwn(ApiKey, api)) throw new TypeError(`unknown Kafka API ${api}`);
     this.match = match;
     this.effect = effect;
     this.#remaining = times;
@@ -118,7 +173,8 @@ export class Faults {
    * @throws TypeError if the API cannot be rejected or the error name is unknown
    */
   reject(options: RejectFault): Fault {
-    if (!isRejectable(options.api)) throw new TypeError(`faults.reject() does not support the API ${String(options.api)}`);
+    if (!isRejectable(options.api))
+      throw new TypeError(`faults.reject() does not support the API ${String(options.api)}`);
     const errorCode = ErrorCode[options.error];
     if (errorCode === undefined) throw new TypeError(`unknown Kafka error ${options.error}`);
     return this.#add(options, { kind: 'reject', api: options.api, errorCode });
@@ -163,7 +219,9 @@ export class Faults {
   }
 
   #takeEffect(request: InterceptedRequest): Effect | undefined {
-    const fault = this.#active.find((candidate) => !candidate.exhausted && this.#matches(candidate.match, request));
+    const fault = this.#active.find(
+      (candidate) => !candidate.exhausted && this.#matches(candidate.match, request),
+    );
     if (fault === undefined) return undefined;
     fault.recordHit();
     if (fault.exhausted) this.#active = this.#active.filter((candidate) => !candidate.exhausted);

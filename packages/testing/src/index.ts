@@ -2,6 +2,14 @@
 export { startBroker, type ShutdownMode, type StartBrokerOptions, type TestBroker } from './start-broker.ts';
 export type { NewTopic } from './create-topic.ts';
 export type { ClockMode, ControllableClock } from './test-clock.ts';
-export type { DisconnectFault, DelayFault, ErrorName, Fault, FaultMatch, Faults, RejectFault } from './faults.ts';
-export type { RejectableApi } from './refused-answer.ts';
-export type { TestConnection } from './secured.ts';
+export type {
+  DisconnectFault,
+  DelayFault,
+  ErrorName,
+  Fault,
+  FaultMatch,
+  Faults,
+  RejectFault,
+} from './faults.ts';
+export type { RejectableApi } from './error-responses.ts';
+export type { TestConnection } from './test-security.ts';

@@ -1,16 +1,19 @@
 // Tests the broker through wire-protocol requests over a real socket.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { describeTopic, fetch, produce, readAll } from '@moldau/broker/testing/calls.ts';
-import { testBatch } from '@moldau/broker/testing/batches.ts';
+import { describeTopic, fetch, produce, readAll } from '@moldau/broker/test-support/requests/topics.ts';
+import { testBatch } from '@moldau/broker/test-support/batches.ts';
 import {
   commitOffset,
   committedOffset,
   findCoordinator,
   heartbeat,
   joinAsOnlyMember,
-} from '@moldau/broker/testing/group-calls.ts';
-import { DisconnectedError, SimulatedClient } from '@moldau/broker/testing/simulated-client.ts';
+} from '@moldau/broker/test-support/requests/groups.ts';
+import {
+  DisconnectedError,
+  SimulatedClient,
+} from '@moldau/broker/test-support/simulation/simulated-client.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
 import { startBroker, type TestBroker } from './start-broker.ts';
@@ -65,8 +68,8 @@ describe('the test broker', () => {
   });
 });
 
-describe('the test broker\'s clock', () => {
-  it('expires a member\'s session when advanced past its timeout', async () => {
+describe("the test broker's clock", () => {
+  it("expires a member's session when advanced past its timeout", async () => {
     await using broker = await startBroker({ clock: 'manual' });
     const client = await connect(broker);
     const member = await joinAsOnlyMember(client, 'g');
@@ -97,7 +100,7 @@ describe('the test broker\'s clock', () => {
   });
 });
 
-describe('the test broker\'s network', () => {
+describe("the test broker's network", () => {
   it('pauses and resumes without losing data', async () => {
     await using broker = await startBroker({ topics: { orders: 1 } });
     const client = await connect(broker);
@@ -124,7 +127,7 @@ describe('the test broker\'s network', () => {
 });
 
 describe('several brokers', () => {
-  it('move a partition\'s leadership', async () => {
+  it("move a partition's leadership", async () => {
     await using broker = await startBroker({ brokers: 3, topics: { orders: 1 } });
     const clients = await Promise.all([0, 1, 2].map((index) => connect(broker, index)));
     const [first] = clients as [SimulatedClient];
@@ -138,7 +141,7 @@ describe('several brokers', () => {
     for (const client of clients) client.disconnect();
   });
 
-  it('move a group\'s coordinator and keep its offsets', async () => {
+  it("move a group's coordinator and keep its offsets", async () => {
     await using broker = await startBroker({ brokers: 3, topics: { orders: 1 } });
     const clients = await Promise.all([0, 1, 2].map((index) => connect(broker, index)));
     const [first] = clients as [SimulatedClient];

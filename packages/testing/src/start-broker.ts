@@ -9,18 +9,18 @@
 // - Acknowledged data survives even a simulated power failure.
 // - `close` releases all resources.
 import assert from 'node:assert/strict';
-import { ensureUser } from '@moldau/broker/first-user.ts';
+import { ensureUser } from '@moldau/broker/process/first-user.ts';
 import { startBrokers, type Broker, type RunningBrokers } from '@moldau/broker';
-import { parseBrokerConfig, type BrokerConfig } from '@moldau/broker/settings/broker-settings.ts';
-import type { LogLevel } from '@moldau/broker/telemetry/log-level.ts';
-import { createLogger, type Logger } from '@moldau/broker/telemetry/logger.ts';
+import { parseBrokerConfig, type BrokerConfig } from '@moldau/broker/config/broker-config.ts';
+import type { LogLevel } from '@moldau/broker/observability/log-level.ts';
+import { createLogger, type Logger } from '@moldau/broker/observability/logger.ts';
 import { uuidToString } from '@moldau/protocol';
 import { readUrl } from '@moldau/runtime/node/read-url.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
 import { createTopic, type NewTopic } from './create-topic.ts';
 import { Faults } from './faults.ts';
-import { createTestSecurity, type TestSecurity, type TestConnection } from './secured.ts';
+import { createTestSecurity, type TestSecurity, type TestConnection } from './test-security.ts';
 import { moveLeader } from './move-leader.ts';
 import { TestClock, type ClockMode, type ControllableClock, type ProcessClock } from './test-clock.ts';
 import { TestNetwork } from './test-network.ts';
@@ -264,7 +264,9 @@ function parseTestConfig(overrides: NonNullable<StartBrokerOptions['config']>): 
 export async function startBroker(options: StartBrokerOptions = {}): Promise<TestBroker> {
   // A JavaScript caller could pass an array, which would create topics named 0, 1, …
   if (Array.isArray(options.topics))
-    throw new TypeError('`topics` must be an object that lists topics by name, such as { orders: 3 }, not an array');
+    throw new TypeError(
+      '`topics` must be an object that lists topics by name, such as { orders: 3 }, not an array',
+    );
   const broker = new TestBroker(options);
   try {
     await broker.start();

@@ -104,7 +104,9 @@ export class TestNetwork implements Network {
 
   #onAccept(connection: Connection, accept: Accept | undefined): ConnectionHandler | undefined {
     if (accept === undefined) return undefined;
-    const pausable: PausableConnection = new PausableConnection(connection, () => this.#connections.delete(pausable));
+    const pausable: PausableConnection = new PausableConnection(connection, () =>
+      this.#connections.delete(pausable),
+    );
     const handler = accept(pausable);
     if (handler === undefined) return undefined;
     pausable.handler = handler;

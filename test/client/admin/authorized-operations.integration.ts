@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '@moldau/client';
-import { skipUnlessSupported } from '../skip-without.ts';
+import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { adminUnderTest } from './admin-under-test.ts';
 import { eventually } from './eventually.ts';
 
@@ -24,10 +24,16 @@ test('topic, group and cluster descriptions include authorized operations (KIP-4
       const identified = await fixture.admin.topics.describe({ id }, withOperations);
       assert.deepEqual(identified.authorizedOperations, named.authorizedOperations);
     }
-    assert.ok((await fixture.admin.groups.describe(group, withOperations)).authorizedOperations?.includes('read'));
+    assert.ok(
+      (await fixture.admin.groups.describe(group, withOperations)).authorizedOperations?.includes('read'),
+    );
   });
   assert.ok((await fixture.admin.cluster.describe(withOperations)).authorizedOperations?.includes('alter'));
-  assert.equal((await fixture.admin.topics.describe(topic)).authorizedOperations, undefined, 'operations were not requested');
+  assert.equal(
+    (await fixture.admin.topics.describe(topic)).authorizedOperations,
+    undefined,
+    'operations were not requested',
+  );
   await fixture.admin.groups.delete(group);
   await fixture.admin.topics.delete(topic);
 });
@@ -42,7 +48,10 @@ test('fencing a producer aborts its open transaction and fails it permanently', 
   const written = producer.transaction(async (tx) => {
     await tx.send(topic, { value: 'never read', partition: 0 });
     const { producerEpoch } = await fixture.admin.transactions.describe(transactionalId);
-    const [fenced, other] = await fixture.admin.transactions.fence([transactionalId, `${transactionalId}-new`]);
+    const [fenced, other] = await fixture.admin.transactions.fence([
+      transactionalId,
+      `${transactionalId}-new`,
+    ]);
     assert.ok(fenced!.value!.producerEpoch > producerEpoch);
     assert.equal(other!.value!.producerEpoch, 0);
   });

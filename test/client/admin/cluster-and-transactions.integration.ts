@@ -9,7 +9,7 @@ import {
 } from '@moldau/protocol/generated/init-producer-id.ts';
 import { eventually } from './eventually.ts';
 import { adminUnderTest } from './admin-under-test.ts';
-import { skipUnlessSupported } from '../skip-without.ts';
+import { skipUnlessSupported } from '../skip-unless-supported.ts';
 
 const fixture = adminUnderTest();
 
@@ -21,7 +21,8 @@ test('describes the cluster', async () => {
 });
 
 test('describes features and the metadata quorum', async (t) => {
-  if (await skipUnlessSupported(t, fixture.testCluster.brokers, { DescribeQuorum: 0, UpdateFeatures: 1 })) return;
+  if (await skipUnlessSupported(t, fixture.testCluster.brokers, { DescribeQuorum: 0, UpdateFeatures: 1 }))
+    return;
   const features = await fixture.admin.cluster.features();
   assert.ok(features.some(({ name, level }) => name === 'metadata.version' && level > 0));
   const quorum = await fixture.admin.quorum.describe();
@@ -46,7 +47,13 @@ test('log directories list the replicas of a topic', async () => {
 });
 
 test('handles an election that is not needed and a reassignment that is not in progress', async (t) => {
-  if (await skipUnlessSupported(t, fixture.testCluster.brokers, { ElectLeaders: 0, AlterPartitionReassignments: 0 })) return;
+  if (
+    await skipUnlessSupported(t, fixture.testCluster.brokers, {
+      ElectLeaders: 0,
+      AlterPartitionReassignments: 0,
+    })
+  )
+    return;
   const topic = fixture.testCluster.uniqueName('admin-place');
   await fixture.admin.topics.create({ topic, partitions: 2 });
   await fixture.admin.topics.describe(topic);
@@ -60,7 +67,13 @@ test('handles an election that is not needed and a reassignment that is not in p
 });
 
 test('lists and describes transactions and rejects aborting a nonexistent one', async (t) => {
-  if (await skipUnlessSupported(t, fixture.testCluster.brokers, { ListTransactions: 0, DescribeTransactions: 0 })) return;
+  if (
+    await skipUnlessSupported(t, fixture.testCluster.brokers, {
+      ListTransactions: 0,
+      DescribeTransactions: 0,
+    })
+  )
+    return;
   const transactionalId = fixture.testCluster.uniqueName('admin-tx');
   const topic = fixture.testCluster.uniqueName('admin-tx-topic');
   await fixture.admin.topics.create({ topic, partitions: 1 });
@@ -81,7 +94,10 @@ test('lists and describes transactions and rejects aborting a nonexistent one', 
   } while (code !== 0);
   const listed = await fixture.admin.transactions.list({ states: ['Empty'] });
   assert.ok(listed.some((entry) => entry.transactionalId === transactionalId && entry.state === 'Empty'));
-  const described = await fixture.admin.transactions.describe([transactionalId, fixture.testCluster.uniqueName('unknown')]);
+  const described = await fixture.admin.transactions.describe([
+    transactionalId,
+    fixture.testCluster.uniqueName('unknown'),
+  ]);
   assert.equal(described.values[0]?.timeout, 20_000);
   assert.equal(described.errors[0]?.code, 'TRANSACTIONAL_ID_NOT_FOUND');
   await assert.rejects(fixture.admin.transactions.list({ states: ['NoSuch'] }), { code: 'INVALID_ARGUMENT' });

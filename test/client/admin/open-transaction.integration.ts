@@ -22,7 +22,7 @@ import {
 import { buildBatch } from '@moldau/protocol/records/index.ts';
 import { eventually } from './eventually.ts';
 import { adminUnderTest } from './admin-under-test.ts';
-import { skipUnlessSupported } from '../skip-without.ts';
+import { skipUnlessSupported } from '../skip-unless-supported.ts';
 
 const fixture = adminUnderTest();
 
@@ -43,7 +43,13 @@ test('read_committed lag stops at the start of an open transaction', async () =>
 });
 
 test('describes an open transaction and aborts it with a marker', async (t) => {
-  if (await skipUnlessSupported(t, fixture.testCluster.brokers, { DescribeTransactions: 0, DescribeProducers: 0 })) return;
+  if (
+    await skipUnlessSupported(t, fixture.testCluster.brokers, {
+      DescribeTransactions: 0,
+      DescribeProducers: 0,
+    })
+  )
+    return;
   const topic = fixture.testCluster.uniqueName('admin-open-tx');
   const transactionalId = fixture.testCluster.uniqueName('admin-open-tx-id');
   const group = fixture.testCluster.uniqueName('admin-open-tx-group');

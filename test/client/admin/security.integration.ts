@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { KafkaError } from '@moldau/client/errors/kafka-error.ts';
 import { eventually } from './eventually.ts';
 import { adminUnderTest } from './admin-under-test.ts';
-import { skipUnlessSupported } from '../skip-without.ts';
+import { skipUnlessSupported } from '../skip-unless-supported.ts';
 
 const fixture = adminUnderTest();
 
@@ -19,7 +19,9 @@ test('SCRAM users are set, described and deleted', async (t) => {
     { mechanism: 'SCRAM-SHA-256', iterations: 8_192 },
     { mechanism: 'SCRAM-SHA-512', iterations: 4_096 },
   ];
-  await eventually(async () => assert.deepEqual(await fixture.admin.users.describe(user), { user, credentials }));
+  await eventually(async () =>
+    assert.deepEqual(await fixture.admin.users.describe(user), { user, credentials }),
+  );
   assert.ok((await fixture.admin.users.list()).some((entry) => entry.user === user));
   await fixture.admin.users.delete({ user, mechanism: 'SCRAM-SHA-256' });
   await fixture.admin.users.delete({ user, mechanism: 'SCRAM-SHA-512' });

@@ -9,7 +9,7 @@ import {
 } from '@moldau/protocol/generated/join-group.ts';
 import { adminUnderTest } from './admin-under-test.ts';
 import { eventually } from './eventually.ts';
-import { highestVersions, skipUnlessSupported } from '../skip-without.ts';
+import { highestVersions, skipUnlessSupported } from '../skip-unless-supported.ts';
 
 const fixture = adminUnderTest();
 /** The first DescribeConfigs version that returns config types. */
@@ -32,11 +32,18 @@ describe('topics', () => {
     );
     const paged = await fixture.admin.topics.describe(name, { pageSize: 2 });
     assert.equal(paged.partitions.length, 3, 'over two pages');
-    assert.ok((await fixture.admin.topics.list()).some((topic) => topic.name === name && topic.partitions === 3));
+    assert.ok(
+      (await fixture.admin.topics.list()).some((topic) => topic.name === name && topic.partitions === 3),
+    );
     await fixture.admin.topics.addPartitions({ topic: name, total: 5 });
-    await eventually(async () => assert.equal((await fixture.admin.topics.describe(name)).partitions.length, 5));
+    await eventually(async () =>
+      assert.equal((await fixture.admin.topics.describe(name)).partitions.length, 5),
+    );
     await fixture.admin.topics.delete(name);
-    await assert.rejects(fixture.admin.topics.delete(name), { code: 'UNKNOWN_TOPIC_OR_PARTITION', topic: name });
+    await assert.rejects(fixture.admin.topics.delete(name), {
+      code: 'UNKNOWN_TOPIC_OR_PARTITION',
+      topic: name,
+    });
   });
 
   test('are described and deleted by id', async (t) => {
@@ -46,7 +53,9 @@ describe('topics', () => {
     assert.ok(id !== undefined);
     await eventually(async () => assert.equal((await fixture.admin.topics.describe({ id })).name, name));
     await fixture.admin.topics.delete({ id });
-    await eventually(() => assert.rejects(fixture.admin.topics.describe({ id }), { code: 'UNKNOWN_TOPIC_ID' }));
+    await eventually(() =>
+      assert.rejects(fixture.admin.topics.describe({ id }), { code: 'UNKNOWN_TOPIC_ID' }),
+    );
   });
 
   test('each get their own result in a batch call', async () => {
@@ -118,7 +127,8 @@ describe('configs', () => {
       append: { 'cleanup.policy': 'compact' },
       remove: ['retention.ms'],
     });
-    const types = (await highestVersions(fixture.testCluster.brokers)).get('DescribeConfigs')! >= WITH_CONFIG_TYPES;
+    const types =
+      (await highestVersions(fixture.testCluster.brokers)).get('DescribeConfigs')! >= WITH_CONFIG_TYPES;
     const type = types ? 'int' : 'unknown';
     await eventually(async () => {
       const found = await fixture.admin.configs.describe(resource, { synonyms: true, documentation: true });

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { eventually } from '../admin/eventually.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { createCli } from './command.ts';
+import { createCli } from './run-cli.ts';
 
 describe('moldau diagnostic commands', () => {
   let cluster: ClusterUnderTest;
@@ -24,7 +24,10 @@ describe('moldau diagnostic commands', () => {
     );
     const unreachable = await moldau(['doctor', '-b', 'localhost:1']);
     assert.equal(unreachable.status, 1);
-    assert.match(unreachable.out, /✗ TCP to localhost:1 +connection refused[^\n]*\n +→ Check that the broker is running/);
+    assert.match(
+      unreachable.out,
+      /✗ TCP to localhost:1 +connection refused[^\n]*\n +→ Check that the broker is running/,
+    );
     const secure = await moldau(['doctor', '--tls', '-b', cluster.brokers[0]!]);
     assert.match(secure.out, /speaks Kafka without TLS\n +→ Omit --tls/);
   });

@@ -5,7 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { after, before, describe, it } from 'node:test';
 import { connect } from '@moldau/client';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { createCli } from './command.ts';
+import { createCli } from './run-cli.ts';
 
 describe('moldau produce and consume', () => {
   let cluster: ClusterUnderTest;
@@ -144,10 +144,12 @@ describe('moldau produce and consume', () => {
     const [topic, group] = [await createTopic(2), cluster.uniqueName('cli-live')];
     const lines = Array.from({ length: 1500 }, (_, at) => String(at));
     let sent = false;
-    const sending = moldau(['produce', topic, '--rate', '500'], { input: lines.join('\n') }).then((result) => {
-      assert.equal(result.status, 0, result.err);
-      sent = true;
-    });
+    const sending = moldau(['produce', topic, '--rate', '500'], { input: lines.join('\n') }).then(
+      (result) => {
+        assert.equal(result.status, 0, result.err);
+        sent = true;
+      },
+    );
     const read: string[] = [];
     for (let last = false; !last;) {
       last = sent;

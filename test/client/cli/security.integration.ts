@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { after, before, describe, it, type TestContext } from 'node:test';
 import { eventually } from '../admin/eventually.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { skipUnlessSupported } from '../skip-without.ts';
-import { createCli } from './command.ts';
+import { skipUnlessSupported } from '../skip-unless-supported.ts';
+import { createCli } from './run-cli.ts';
 
 describe('moldau security commands', () => {
   let cluster: ClusterUnderTest;
@@ -24,7 +24,11 @@ describe('moldau security commands', () => {
     const user = cluster.uniqueName('cli-user');
     const file = join(mkdtempSync(join(tmpdir(), 'moldau-password-')), 'password');
     writeFileSync(file, 'secret\n');
-    assert.equal((await moldau(['users', 'set', user])).status, 2, 'there is no terminal to prompt for the password');
+    assert.equal(
+      (await moldau(['users', 'set', user])).status,
+      2,
+      'there is no terminal to prompt for the password',
+    );
     const set = await moldau(['users', 'set', user, '--password-file', file]);
     assert.equal(set.status, 0, set.err);
     await eventually(async () => {

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { connect } from '@moldau/client';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { skipUnlessSupported } from '../skip-without.ts';
-import { createCli } from './command.ts';
+import { skipUnlessSupported } from '../skip-unless-supported.ts';
+import { createCli } from './run-cli.ts';
 
 describe('moldau groups with share groups', () => {
   let cluster: ClusterUnderTest;
@@ -17,7 +17,8 @@ describe('moldau groups with share groups', () => {
   after(() => cluster.close());
 
   it('shows members and lag, and resets and deletes the group once it is empty', async (t) => {
-    if (await skipUnlessSupported(t, cluster.brokers, { ShareGroupDescribe: 1, AlterShareGroupOffsets: 0 })) return;
+    if (await skipUnlessSupported(t, cluster.brokers, { ShareGroupDescribe: 1, AlterShareGroupOffsets: 0 }))
+      return;
     const [topic, group] = [cluster.uniqueName('cli-jobs'), cluster.uniqueName('cli-workers')];
     await using kafka = connect({ brokers: cluster.brokers });
     await kafka.admin.configs.alter({

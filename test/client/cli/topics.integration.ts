@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { eventually } from '../admin/eventually.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { createCli } from './command.ts';
+import { createCli } from './run-cli.ts';
 
 describe('moldau topics', () => {
   let cluster: ClusterUnderTest;

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { connect } from '@moldau/client';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { skipUnlessSupported } from '../skip-without.ts';
-import { createCli } from './command.ts';
+import { skipUnlessSupported } from '../skip-unless-supported.ts';
+import { createCli } from './run-cli.ts';
 
 describe('moldau transactions', () => {
   let cluster: ClusterUnderTest;

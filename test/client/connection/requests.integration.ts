@@ -23,7 +23,7 @@ import {
 import type { Connection, Dialer } from '@moldau/runtime';
 import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { highestVersions } from '../skip-without.ts';
+import { highestVersions } from '../skip-unless-supported.ts';
 
 const LIST = { request: listGroupsRequest, response: listGroupsResponse };
 const DESCRIBE = { request: describeGroupsRequest, response: describeGroupsResponse };
@@ -79,7 +79,10 @@ describe('requests', () => {
     );
     await cluster.refreshMetadata('to know the brokers');
     for (const id of cluster.image.brokers.keys()) {
-      assert.equal((await cluster.request(id, LIST, newListGroupsRequest(), { connectionKey: 'fetch 0' })).broker, id);
+      assert.equal(
+        (await cluster.request(id, LIST, newListGroupsRequest(), { connectionKey: 'fetch 0' })).broker,
+        id,
+      );
     }
     const groups = Array.from({ length: 20 }, () => testCluster.uniqueName('group'));
     const responses = await Promise.all(
@@ -148,13 +151,18 @@ describe('requests', () => {
     };
     requestChannel.asyncEnd.subscribe(listen);
     try {
-      await using cluster = openCluster({ brokers: testCluster.brokers, clientId: testCluster.uniqueName('told') });
+      await using cluster = openCluster({
+        brokers: testCluster.brokers,
+        clientId: testCluster.uniqueName('told'),
+      });
       await cluster.request('any', LIST, newListGroupsRequest());
       const ownRequests = seen.filter(({ clientId }) => clientId === cluster.clientId);
       // ApiVersions is repeated if the broker does not support the first version that the client tries.
       const apis = [...new Set(ownRequests.map(({ api }) => api))];
       assert.deepEqual(apis.slice(0, 2), ['ApiVersions', 'ListGroups']);
-      assert.ok(ownRequests.every(({ requestBytes, responseBytes }) => requestBytes > 10 && responseBytes! > 4));
+      assert.ok(
+        ownRequests.every(({ requestBytes, responseBytes }) => requestBytes > 10 && responseBytes! > 4),
+      );
     } finally {
       requestChannel.asyncEnd.unsubscribe(listen);
     }

@@ -4,9 +4,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { BrokerProcess } from '../../crash/broker-process.ts';
-import { createCertificates } from './certificates.ts';
-import { freePorts, securedConfigs, type SecuredKafka } from './secured-kafka.ts';
+import { BrokerProcess } from '../../harness/broker-process.ts';
+import { createCertificates, freePorts, securedConfigs, type SecuredKafka } from './secured-kafka.ts';
 import { createTokenIssuer } from './token-issuer.ts';
 
 /** @throws MissingToolError if openssl is missing */

@@ -18,7 +18,7 @@ import {
   findCoordinatorResponse,
   newFindCoordinatorRequest,
 } from '@moldau/protocol/generated/find-coordinator.ts';
-import { isSkippable } from '../../interop/missing-tool.ts';
+import { isSkippable } from '../../harness/missing-tool.ts';
 import { Relay } from './relay.ts';
 import { selectedBroker } from './secured-broker.ts';
 import { SESSION_MS, type SecuredKafka } from './secured-kafka.ts';
@@ -51,7 +51,10 @@ function secured(name: string, body: (kafka: SecuredKafka) => Promise<void>): vo
   });
 }
 
-async function withCluster<T>(options: ClusterOptions, body: (cluster: OpenCluster) => Promise<T>): Promise<T> {
+async function withCluster<T>(
+  options: ClusterOptions,
+  body: (cluster: OpenCluster) => Promise<T>,
+): Promise<T> {
   await using cluster = openCluster({ requestTimeout: 5_000, ...options });
   return await body(cluster);
 }
@@ -115,10 +118,8 @@ describe('TLS', () => {
   );
   for (const version of VERSIONS) {
     const only = { minVersion: version, maxVersion: version };
-    secured(
-      `presents a client certificate with ${version}`,
-      ({ mutualTls, certificates: { ca, client } }) =>
-        assertConnects({ brokers: [mutualTls], tls: { ca, ...client, ...only } }),
+    secured(`presents a client certificate with ${version}`, ({ mutualTls, certificates: { ca, client } }) =>
+      assertConnects({ brokers: [mutualTls], tls: { ca, ...client, ...only } }),
     );
   }
   secured('reports an unknown CA', ({ tls }) =>
@@ -136,7 +137,11 @@ describe('TLS', () => {
     ),
   );
   secured('reports an expired certificate', ({ expiredTls, certificates: { ca } }) =>
-    assertFails({ brokers: [expiredTls], tls: { ca } }, 'CONNECTION_FAILED', /certificate has expired.*clock/),
+    assertFails(
+      { brokers: [expiredTls], tls: { ca } },
+      'CONNECTION_FAILED',
+      /certificate has expired.*clock/,
+    ),
   );
   secured('reports a plaintext port', ({ plain, certificates: { ca } }) =>
     assertFails(
@@ -255,7 +260,11 @@ describe('SASL', () => {
     ),
   );
   secured('reports that SASL is required', ({ sasl: saslAddress }) =>
-    assertFails({ brokers: [saslAddress], requestTimeout: 2_000 }, 'CONNECTION_FAILED', /requires authentication, set `sasl`/),
+    assertFails(
+      { brokers: [saslAddress], requestTimeout: 2_000 },
+      'CONNECTION_FAILED',
+      /requires authentication, set `sasl`/,
+    ),
   );
   secured('reports that SASL is not enabled', ({ plain }) =>
     assertFails(
@@ -265,59 +274,59 @@ describe('SASL', () => {
     ),
   );
 
-  secured('reauthenticates before the session expires without failing a request', async ({ sasl: saslAddress }) => {
-    const connected: string[] = [];
-    const listen = (message: unknown): void => {
-      const { clientId, event } = message as ConnectionMessage;
-      if (event === 'connected') connected.push(clientId);
-    };
-    const sendRequests = async (clientId: string, sasl: ClusterOptions['sasl']): Promise<void> => {
-      await withCluster({ brokers: [saslAddress], clientId, sasl }, async (cluster) => {
-        await cluster.allTopics();
-        const [id] = cluster.image.brokers.keys();
-        // Run well into the second session.
-        const end = performance.now() + 1.25 * SESSION_MS;
-        while (performance.now() < end) {
-          const request = newFindCoordinatorRequest({ coordinatorKeys: ['g'] });
-          await Promise.all([1, 2, 3].map(() => cluster.request(id!, FIND, request, { minVersion: 4 })));
-        }
-      });
-    };
-    connectionChannel.subscribe(listen);
-    try {
-      await Promise.all(saslOptions.map(([name, sasl]) => sendRequests(name, sasl)));
-    } finally {
-      connectionChannel.unsubscribe(listen);
-    }
-    assert.deepEqual(
-      connected.sort(),
-      saslOptions.map(([name]) => name).sort(),
-      'one connection each served all requests',
-    );
-  });
+  secured(
+    'reauthenticates before the session expires without failing a request',
+    async ({ sasl: saslAddress }) => {
+      const connected: string[] = [];
+      const listen = (message: unknown): void => {
+        const { clientId, event } = message as ConnectionMessage;
+        if (event === 'connected') connected.push(clientId);
+      };
+      const sendRequests = async (clientId: string, sasl: ClusterOptions['sasl']): Promise<void> => {
+        await withCluster({ brokers: [saslAddress], clientId, sasl }, async (cluster) => {
+          await cluster.allTopics();
+          const [id] = cluster.image.brokers.keys();
+          // Run well into the second session.
+          const end = performance.now() + 1.25 * SESSION_MS;
+          while (performance.now() < end) {
+            const request = newFindCoordinatorRequest({ coordinatorKeys: ['g'] });
+            await Promise.all([1, 2, 3].map(() => cluster.request(id!, FIND, request, { minVersion: 4 })));
+          }
+        });
+      };
+      connectionChannel.subscribe(listen);
+      try {
+        await Promise.all(saslOptions.map(([name, sasl]) => sendRequests(name, sasl)));
+      } finally {
+        connectionChannel.unsubscribe(listen);
+      }
+      assert.deepEqual(
+        connected.sort(),
+        saslOptions.map(([name]) => name).sort(),
+        'one connection each served all requests',
+      );
+    },
+  );
 });
 
 describe('re-bootstrap (KIP-1102)', () => {
   // This must be the last test, because it changes the broker addresses.
-  secured(
-    'reconnects through the bootstrap address after all brokers have moved',
-    async (kafka) => {
-      await using relay = await Relay.open(kafka.plain);
-      await using client = connect({ brokers: [relay.address] });
-      const producer = client.producer();
-      await producer.send('moving', { key: 'before', value: 'x' });
-      const { plain } = await kafka.restartOnNewPorts();
-      relay.setTarget(plain);
-      await producer.send('moving', { key: 'after', value: 'x' });
-      const [broker] = client.status.brokers;
-      assert.equal(`${broker?.host}:${broker?.port}`, plain);
-      const consumer = client.consumer({ assign: [{ topic: 'moving', partition: 0 }], from: 'earliest' });
-      const keys: string[] = [];
-      for await (const { key } of consumer) {
-        keys.push(Buffer.from(key!).toString());
-        if (keys.length === 2) break;
-      }
-      assert.deepEqual(keys, ['before', 'after']);
-    },
-  );
+  secured('reconnects through the bootstrap address after all brokers have moved', async (kafka) => {
+    await using relay = await Relay.open(kafka.plain);
+    await using client = connect({ brokers: [relay.address] });
+    const producer = client.producer();
+    await producer.send('moving', { key: 'before', value: 'x' });
+    const { plain } = await kafka.restartOnNewPorts();
+    relay.setTarget(plain);
+    await producer.send('moving', { key: 'after', value: 'x' });
+    const [broker] = client.status.brokers;
+    assert.equal(`${broker?.host}:${broker?.port}`, plain);
+    const consumer = client.consumer({ assign: [{ topic: 'moving', partition: 0 }], from: 'earliest' });
+    const keys: string[] = [];
+    for await (const { key } of consumer) {
+      keys.push(Buffer.from(key!).toString());
+      if (keys.length === 2) break;
+    }
+    assert.deepEqual(keys, ['before', 'after']);
+  });
 });

@@ -7,7 +7,7 @@ import { createConsumer } from '@moldau/client/consumer/consumer.ts';
 import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
 import type { CommonConsumerOptions } from '@moldau/client/consumer/consumer-options.ts';
 import { topic, type ConsumerRecord, type KafkaError } from '@moldau/client';
-import { string } from '@moldau/client/serde/string.ts';
+import { string } from '@moldau/client/serde/primitives.ts';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { RawProducer } from './raw-producer.ts';
@@ -29,7 +29,11 @@ after(async () => {
 
 const createMembership = (): never => assert.fail('a manually assigned consumer must not join a group');
 
-function createAssignedConsumer(name: string, partitions: number[], options: CommonConsumerOptions = {}): Consumer<Raw> {
+function createAssignedConsumer(
+  name: string,
+  partitions: number[],
+  options: CommonConsumerOptions = {},
+): Consumer<Raw> {
   const assign = partitions.map((partition) => ({ topic: name, partition }));
   return createConsumer(
     raw.cluster,

@@ -4,11 +4,11 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { BrokerProcess } from '../../crash/broker-process.ts';
-import { freePorts } from '../../crash/free-ports.ts';
+import { BrokerProcess } from '../../harness/broker-process.ts';
+import { freePorts } from '../../harness/free-ports.ts';
 import { KafkaProcess } from '../../interop/adopt/kafka-process.ts';
 import { installKafka } from '../../interop/java/tools.ts';
-import { KAFKA_TEST_CONFIGS, TEST_CONFIGS } from '../test-settings.ts';
+import { KAFKA_TEST_CONFIGS, TEST_CONFIGS } from '../test-configs.ts';
 import { DEFAULT_PLAN, FlakyProxy, NO_FAULTS_PLAN, type FaultPlan } from './flaky-proxy.ts';
 
 /** The broker process behind the proxies. */
@@ -65,7 +65,8 @@ export class FaultyCluster {
   get faultCounts(): Record<string, number> {
     const faultCounts: Record<string, number> = {};
     for (const proxy of this.#proxies)
-      for (const [fault, count] of Object.entries(proxy.faultCounts)) faultCounts[fault] = (faultCounts[fault] ?? 0) + count;
+      for (const [fault, count] of Object.entries(proxy.faultCounts))
+        faultCounts[fault] = (faultCounts[fault] ?? 0) + count;
     return faultCounts;
   }
 

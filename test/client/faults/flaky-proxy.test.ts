@@ -15,7 +15,10 @@ before(async () => {
 });
 after(() => echo.close());
 
-async function withProxy(plan: Partial<FaultPlan>, body: (socket: Socket, proxy: FlakyProxy) => Promise<void>) {
+async function withProxy(
+  plan: Partial<FaultPlan>,
+  body: (socket: Socket, proxy: FlakyProxy) => Promise<void>,
+) {
   const target = { host: '127.0.0.1', port: (echo.address() as AddressInfo).port };
   const proxy = await FlakyProxy.listen(0, target, { ...NO_FAULTS_PLAN, afterMs: [0, 0], ...plan }, 1);
   const socket = connect(proxy.port, '127.0.0.1');

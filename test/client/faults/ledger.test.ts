@@ -21,7 +21,10 @@ describe('Ledger', () => {
   });
 
   it('round-trips the record identity through the value', () => {
-    assert.deepEqual(decodeValue(encodeValue(3, 4_000_000_000, 100)), { producer: 3, sequence: 4_000_000_000 });
+    assert.deepEqual(decodeValue(encodeValue(3, 4_000_000_000, 100)), {
+      producer: 3,
+      sequence: 4_000_000_000,
+    });
     assert.equal(encodeValue(1, 2, 100).length, 100);
   });
 });

@@ -15,11 +15,8 @@ import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { FaultyCluster } from './faulty-cluster.ts';
 import { Ledger } from './ledger.ts';
 import { memoryInUse, memoryTrend, mib, type Sample } from './memory-trend.ts';
-import { movePartitions } from './move-partitions.ts';
-import { readBack } from './read-back.ts';
-import { Readers } from './readers.ts';
 import { StallWatch } from './stall-watch.ts';
-import { Writers } from './writers.ts';
+import { movePartitions, readBack, Readers, Writers } from './workload.ts';
 
 const { values } = parseArgs({
   options: {
@@ -139,7 +136,8 @@ async function waitForCatchUp(): Promise<void> {
   const missing = ledger.missing();
   if (missing.length > 0)
     violations.push(
-      `${missing.length} acknowledged records were not consumed, including ` + `${JSON.stringify(missing.slice(0, 5))}; members: ${JSON.stringify(readers.status())}`,
+      `${missing.length} acknowledged records were not consumed, including ` +
+        `${JSON.stringify(missing.slice(0, 5))}; members: ${JSON.stringify(readers.status())}`,
     );
 }
 
@@ -170,7 +168,9 @@ function checkResults(readBackResult: Awaited<ReturnType<typeof readBack>>): voi
   report();
   const counts = (map: Iterable<readonly [string, number]>): string =>
     [...map].map(([name, count]) => `${count} ${name}`).join(', ') || 'none';
-  print(`sent ${writers.sent}, in the topic ${readBackResult.records}; sends that failed: ${counts(writers.failed)}`);
+  print(
+    `sent ${writers.sent}, in the topic ${readBackResult.records}; sends that failed: ${counts(writers.failed)}`,
+  );
   for (const error of writers.firstFailures) print(`  ${inspect(error, { depth: 4 })}`);
   print(
     `loops that failed: ${counts(readers.failed)}; kills ${cluster.kills}; connections: ${counts(Object.entries(cluster.faultCounts))}`,

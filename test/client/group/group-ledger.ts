@@ -64,7 +64,8 @@ export class GroupLedger {
   }
 
   #free(name: string, partitions: readonly TopicPartition[]): void {
-    for (const key of partitions.map(partitionKey)) if (this.owners.get(key) === name) this.owners.delete(key);
+    for (const key of partitions.map(partitionKey))
+      if (this.owners.get(key) === name) this.owners.delete(key);
   }
 
   #log(name: string, event: string, partitions: readonly TopicPartition[]): void {

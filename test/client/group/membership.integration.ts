@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
-import { createMembership, createOffsetStore } from '@moldau/client/consumer/group/create-membership.ts';
+import { createMembership, createOffsetStore } from '@moldau/client/consumer/group/group-membership.ts';
 import type { GroupOptions, Membership } from '@moldau/client/consumer/membership.ts';
 import { KafkaError } from '@moldau/client/errors/kafka-error.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { skipUnlessSupported } from '../skip-without.ts';
+import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { createTopic } from './create-topic.ts';
 import { GroupLedger } from './group-ledger.ts';
 
@@ -41,7 +41,8 @@ const options = (groupId: string, more: Partial<GroupOptions> = {}): GroupOption
 async function until(description: string, condition: () => boolean, ledger: GroupLedger): Promise<void> {
   const end = performance.now() + TIMEOUT_MS;
   while (!condition()) {
-    if (performance.now() > end) assert.fail(`timed out waiting for ${description}\n${ledger.events.join('\n')}`);
+    if (performance.now() > end)
+      assert.fail(`timed out waiting for ${description}\n${ledger.events.join('\n')}`);
     await sleep(20);
   }
 }

@@ -8,9 +8,14 @@ import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, type ConsumerOptions, type Kafka } from '@moldau/client';
-import { isSkippable } from '../../interop/missing-tool.ts';
+import { isSkippable } from '../../harness/missing-tool.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { javaMember, librdkafkaMember, type ThirdPartyMember, type MemberOptions } from './foreign-member.ts';
+import {
+  javaMember,
+  librdkafkaMember,
+  type ThirdPartyMember,
+  type MemberOptions,
+} from './third-party-member.ts';
 
 const RECORDS = 30_000;
 const PARTITIONS = 7;
@@ -138,7 +143,8 @@ class RecordGroup {
   async waitForRecordsFrom(...names: readonly string[]): Promise<void> {
     const end = performance.now() + CATCH_UP_TIMEOUT_MS;
     while (performance.now() < end && !names.every((name) => this.#readers.has(name))) await sleep(50);
-    for (const name of names) assert.ok(this.#readers.has(name), `${name} consumed no records; ${this.#thirdPartyOutput()}`);
+    for (const name of names)
+      assert.ok(this.#readers.has(name), `${name} consumed no records; ${this.#thirdPartyOutput()}`);
   }
 
   async waitForAllRecords(): Promise<void> {
@@ -148,13 +154,21 @@ class RecordGroup {
 
   verify(): void {
     const missing = this.#seen.flatMap((members, number) => (members.length === 0 ? [number] : []));
-    assert.deepEqual(missing.slice(0, 10), [], `${missing.length} records were not consumed; ${this.#thirdPartyOutput()}`);
+    assert.deepEqual(
+      missing.slice(0, 10),
+      [],
+      `${missing.length} records were not consumed; ${this.#thirdPartyOutput()}`,
+    );
     const unexplained = this.#seen.flatMap((members, number) =>
       members.filter((name) => !this.#killed.has(name)).length > 1
         ? [`${number}: ${members.join(', ')}`]
         : [],
     );
-    assert.deepEqual(unexplained.slice(0, 10), [], `${unexplained.length} records were consumed twice; ${this.#thirdPartyOutput()}`);
+    assert.deepEqual(
+      unexplained.slice(0, 10),
+      [],
+      `${unexplained.length} records were consumed twice; ${this.#thirdPartyOutput()}`,
+    );
     assert.deepEqual(this.#failures, []);
   }
 
@@ -165,7 +179,9 @@ class RecordGroup {
 
   /** Returns the recent output of the third-party members. */
   #thirdPartyOutput(): string {
-    return [...this.#thirdParty].map(([name, { lines }]) => `${name}: ${lines.slice(-8).join(' | ')}`).join('\n');
+    return [...this.#thirdParty]
+      .map(([name, { lines }]) => `${name}: ${lines.slice(-8).join(' | ')}`)
+      .join('\n');
   }
 
   #recordConsumed(name: string, value: string): void {
@@ -174,37 +190,41 @@ class RecordGroup {
   }
 }
 
-describe('a mixed group consumes every record, with duplicates only after a kill', { concurrency: true }, () => {
-  for (const assignor of ['cooperative-sticky', 'range', 'default'] as const) {
-    test(assignor, async (t) => {
-      const group = new RecordGroup(assignor);
-      try {
-        await group.create();
-        group.join('ours-1');
-        await group.joinThirdParty('java', javaMember);
-        await group.joinThirdParty('librdkafka', librdkafkaMember);
-        await group.waitForThirdParty();
-        const written = group.write();
-        group.join('ours-2');
-        await group.waitForRecordsFrom('ours-1', 'ours-2', 'java', 'librdkafka');
-        await group.leave('ours-1');
-        group.join('ours-3');
-        await sleep(STEP_DELAY_MS);
-        await group.kill('ours-2');
-        await sleep(STEP_DELAY_MS);
-        await group.kill('librdkafka');
-        group.join('ours-4');
-        await sleep(STEP_DELAY_MS);
-        await group.leave('java');
-        await written;
-        await group.waitForAllRecords();
-        group.verify();
-      } catch (error) {
-        if (!isSkippable(error)) throw error;
-        t.skip((error as Error).message);
-      } finally {
-        await group.end();
-      }
-    });
-  }
-});
+describe(
+  'a mixed group consumes every record, with duplicates only after a kill',
+  { concurrency: true },
+  () => {
+    for (const assignor of ['cooperative-sticky', 'range', 'default'] as const) {
+      test(assignor, async (t) => {
+        const group = new RecordGroup(assignor);
+        try {
+          await group.create();
+          group.join('ours-1');
+          await group.joinThirdParty('java', javaMember);
+          await group.joinThirdParty('librdkafka', librdkafkaMember);
+          await group.waitForThirdParty();
+          const written = group.write();
+          group.join('ours-2');
+          await group.waitForRecordsFrom('ours-1', 'ours-2', 'java', 'librdkafka');
+          await group.leave('ours-1');
+          group.join('ours-3');
+          await sleep(STEP_DELAY_MS);
+          await group.kill('ours-2');
+          await sleep(STEP_DELAY_MS);
+          await group.kill('librdkafka');
+          group.join('ours-4');
+          await sleep(STEP_DELAY_MS);
+          await group.leave('java');
+          await written;
+          await group.waitForAllRecords();
+          group.verify();
+        } catch (error) {
+          if (!isSkippable(error)) throw error;
+          t.skip((error as Error).message);
+        } finally {
+          await group.end();
+        }
+      });
+    }
+  },
+);

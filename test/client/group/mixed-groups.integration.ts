@@ -4,12 +4,17 @@ import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
-import { createMembership } from '@moldau/client/consumer/group/create-membership.ts';
+import { createMembership } from '@moldau/client/consumer/group/group-membership.ts';
 import type { Membership } from '@moldau/client/consumer/membership.ts';
-import { isSkippable } from '../../interop/missing-tool.ts';
+import { isSkippable } from '../../harness/missing-tool.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { createTopic } from './create-topic.ts';
-import { javaMember, librdkafkaMember, type ThirdPartyMember, type MemberOptions } from './foreign-member.ts';
+import {
+  javaMember,
+  librdkafkaMember,
+  type ThirdPartyMember,
+  type MemberOptions,
+} from './third-party-member.ts';
 import { GroupLedger } from './group-ledger.ts';
 
 const PARTITIONS = 7;
@@ -66,7 +71,8 @@ class MixedGroup {
     while (!this.#isStable()) {
       if (performance.now() > end) {
         assert.fail(
-          `${step}: the group did not stabilize; ours ${JSON.stringify([...this.ledger.owners])}, theirs ` + `${JSON.stringify(this.thirdParty.map(({ owned }) => owned))}\n` +
+          `${step}: the group did not stabilize; ours ${JSON.stringify([...this.ledger.owners])}, theirs ` +
+            `${JSON.stringify(this.thirdParty.map(({ owned }) => owned))}\n` +
             [...this.ledger.events, ...this.thirdParty.flatMap(({ lines }) => lines.slice(-12))].join('\n'),
         );
       }
@@ -146,7 +152,7 @@ describe('groups with third-party members', { concurrency: 4 }, () => {
   test('java, consumer protocol (KIP-848)', async (t) => {
     const version = await cluster.version(
       'any',
-      (await import('@moldau/client/consumer/group/consumer-protocol/running-epoch-member.ts'))
+      (await import('@moldau/client/consumer/group/consumer-protocol/running-consumer-protocol-member.ts'))
         .CONSUMER_GROUP_HEARTBEAT,
     );
     if (version === undefined || cluster.feature('group.version') < 1) {

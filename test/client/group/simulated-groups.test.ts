@@ -5,9 +5,13 @@
 //   GROUP_SEEDS=1000 node --test test/client/group/simulated-groups.test.ts     runs more seeds
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { BROKER_HOST, simulate, type SimulatedCluster } from '@moldau/broker/testing/simulated-cluster.ts';
+import {
+  BROKER_HOST,
+  simulate,
+  type SimulatedCluster,
+} from '@moldau/broker/test-support/simulation/simulated-cluster.ts';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
-import { createMembership } from '@moldau/client/consumer/group/create-membership.ts';
+import { createMembership } from '@moldau/client/consumer/group/group-membership.ts';
 import type { GroupOptions, Membership } from '@moldau/client/consumer/membership.ts';
 import type { TopicPartition } from '@moldau/client/record.ts';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
@@ -153,7 +157,10 @@ async function run(seed: number, options: GroupOptions): Promise<readonly string
       assert.equal(groups.ledger.owners.size, TOPICS.length * PARTITIONS, 'every partition has an owner');
       const sizes = groups.members.map(({ name }) => groups.ledger.ownedBy(name).length);
       if (options.assignors[0] === 'cooperative-sticky') {
-        assert.ok(Math.max(...sizes) - Math.min(...sizes) <= 1, `the assignment must be balanced: ${sizes.join(', ')}`);
+        assert.ok(
+          Math.max(...sizes) - Math.min(...sizes) <= 1,
+          `the assignment must be balanced: ${sizes.join(', ')}`,
+        );
       }
       for (const { name, membership } of groups.members) {
         assert.equal(groups.ledger.states.get(name)?.state, 'running');

@@ -5,6 +5,12 @@
 //   2.8 to 3.2   kafka_2.13   ZooKeeper (KRaft is a preview and lacks many admin APIs before 3.3)
 //   from 3.3     kafka_2.13   KRaft
 
+import { join } from 'node:path';
+import { cacheDirectory, installOnce } from '../../harness/install-cache.ts';
+import { requireCommand } from '../../harness/missing-tool.ts';
+import { runCommand } from '../../harness/run-command.ts';
+import type { KafkaInstallation } from '../../interop/adopt/kafka-process.ts';
+
 export interface KafkaRelease {
   readonly version: string;
   /** The artifact ID in the Maven group `org.apache.kafka`. */
@@ -35,4 +41,33 @@ export function kafkaRelease(version: string): KafkaRelease {
     metadata: since(FIRST_WITH_KRAFT) ? 'kraft' : 'zookeeper',
     needsNewerZookeeper: !since(FIRST_WITH_USABLE_ZOOKEEPER),
   };
+}
+
+// Downloads the jars of a Kafka release with Maven and caches them per version.
+
+const TIMEOUT_MS = 300_000;
+
+/** @throws MissingToolError if Java or Maven is missing, or Error if the download fails */
+export async function installRelease({
+  version,
+  artifact,
+  needsNewerZookeeper,
+}: KafkaRelease): Promise<KafkaInstallation> {
+  const java = requireCommand(['java'], `run Kafka ${version}`);
+  const maven = requireCommand(['mvn'], `fetch Kafka ${version}`);
+  const pom = join(import.meta.dirname, 'pom.xml');
+  const libraries = join(cacheDirectory, `kafka-${version}`);
+  await installOnce(`kafka-${version}`, libraries, [pom], async () => {
+    const properties = [`-Dkafka.artifact=${artifact}`, `-Dkafka.version=${version}`];
+    if (needsNewerZookeeper) properties.push('-Pnewer-zookeeper');
+    const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${libraries}`, '-DincludeScope=runtime'];
+    try {
+      await runCommand(maven, ['-q', '-B', '-f', pom, ...properties, ...goal], { deadlineMs: TIMEOUT_MS });
+    } catch (error) {
+      const output = (error as Error).message;
+      const reason = /Could not (?:find|transfer) artifact \S+/.exec(output)?.[0] ?? output;
+      throw new Error(`Cannot download Kafka ${version} with Maven: ${reason}`, { cause: error });
+    }
+  });
+  return { java, classPath: join(libraries, '*') };
 }

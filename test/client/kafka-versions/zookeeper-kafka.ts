@@ -1,9 +1,8 @@
 // Runs a single-node Kafka and its ZooKeeper as two processes on free ports.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { JavaServer } from '../../interop/adopt/java-server.ts';
-import { NODE_CONFIGS, type KafkaInstallation } from '../../interop/adopt/kafka-process.ts';
-import { freePort } from '../../interop/moldau-process.ts';
+import { freePort } from '../../harness/broker-under-test.ts';
+import { JavaServer, type KafkaInstallation, NODE_CONFIGS } from '../../interop/adopt/kafka-process.ts';
 
 const JVM = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Dorg.slf4j.simpleLogger.defaultLogLevel=error'];
 const logAtInfo = (logger: string): string => `-Dorg.slf4j.simpleLogger.log.${logger}=info`;

@@ -8,7 +8,7 @@ import { connect, type Kafka } from '@moldau/client';
 import * as facade from '@moldau/kafkajs';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { readAll, createExampleFixture, type ExampleFixture } from './scene.ts';
+import { readAll, createExampleFixture, type ExampleFixture } from './example-fixture.ts';
 
 const { CompressionTypes } = facade;
 

@@ -1,4 +1,4 @@
-// Verifies each documented difference from KafkaJS in docs/client/migrating-from-kafkajs.md.
+// Verifies each documented difference from KafkaJS in docs/guides/client/migrating-from-kafkajs.md.
 
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
@@ -8,7 +8,7 @@ import { processChannel, type ProcessContext } from '@moldau/client/diagnostics/
 import * as ours from '@moldau/kafkajs';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { readAll, createExampleFixture, type ExampleFixture } from './scene.ts';
+import { readAll, createExampleFixture, type ExampleFixture } from './example-fixture.ts';
 
 const { CompressionTypes, KafkaJSProtocolError } = ours;
 
@@ -33,7 +33,8 @@ describe('differences from KafkaJS', { timeout: 120_000 }, () => {
 
   it('supports all codecs without plugins and ignores registered codecs', async () => {
     const topic = await fixture.topic();
-    ours.CompressionCodecs[CompressionTypes.ZSTD] = () => assert.fail('a registered codec must not be called');
+    ours.CompressionCodecs[CompressionTypes.ZSTD] = () =>
+      assert.fail('a registered codec must not be called');
     const producer = fixture.kafka.producer();
     await producer.connect();
     const { None, GZIP, Snappy, LZ4, ZSTD } = CompressionTypes;

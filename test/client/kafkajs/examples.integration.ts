@@ -7,7 +7,7 @@ import { after, before, describe, it } from 'node:test';
 import * as ours from '@moldau/kafkajs';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { skipUnlessSupported, type RequiredApis } from '../skip-without.ts';
+import { skipUnlessSupported, type RequiredApis } from '../skip-unless-supported.ts';
 import * as administration from './examples/administration.ts';
 import * as assigning from './examples/assigning.ts';
 import * as connecting from './examples/connecting.ts';
@@ -15,7 +15,7 @@ import * as consuming from './examples/consuming.ts';
 import * as control from './examples/consumer-control.ts';
 import * as producing from './examples/producing.ts';
 import * as transactions from './examples/transactions.ts';
-import { realKafkajs, createExampleFixture, type Example, type Library } from './scene.ts';
+import { realKafkajs, createExampleFixture, type Example, type Library } from './example-fixture.ts';
 
 const EXAMPLES: Record<string, Record<string, Example>> = {
   connecting,

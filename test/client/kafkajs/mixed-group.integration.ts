@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import * as ours from '@moldau/kafkajs';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { realKafkajs, createExampleFixture, type Library, type ExampleFixture } from './scene.ts';
+import { realKafkajs, createExampleFixture, type Library, type ExampleFixture } from './example-fixture.ts';
 
 const PARTITIONS = 6;
 
@@ -47,7 +47,11 @@ describe('a group with both KafkaJS members and ours', () => {
       const members: Member[] = [];
       const join = async (library: Library): Promise<void> => {
         const memberFixture = createExampleFixture(library, cluster);
-        const consumer = memberFixture.kafka.consumer({ groupId, maxWaitTimeInMs: 100, heartbeatInterval: 200 });
+        const consumer = memberFixture.kafka.consumer({
+          groupId,
+          maxWaitTimeInMs: 100,
+          heartbeatInterval: 200,
+        });
         const member: Member = { fixture: memberFixture, consumer, assigned: [] };
         members.push(member);
         consumer.on(consumer.events.GROUP_JOIN, ({ payload }) => {

@@ -1,5 +1,5 @@
 // A typical KafkaJS application in TypeScript, which must compile against both our types and those of
-// KafkaJS. The normal type check covers ours, and `typed-program.alone.ts` covers KafkaJS.
+// KafkaJS. The normal type check covers ours, and `typed-program.isolated.ts` covers KafkaJS.
 
 import {
   CompressionTypes,

@@ -15,7 +15,7 @@ import {
   newFetchRequest,
   newFetchTopic,
 } from '@moldau/protocol/generated/fetch.ts';
-import { concatRecords } from '@moldau/protocol/records/record-pieces.ts';
+import { concatRecords } from '@moldau/protocol/records/record-buffers.ts';
 import {
   batchCodecId,
   batchSizeInBytes,

@@ -7,11 +7,11 @@ import { topic as topicOf, type ConsumerRecord } from '@moldau/client';
 import { createAdmin } from '@moldau/client/admin/admin.ts';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
 import { createConsumer } from '@moldau/client/consumer/consumer.ts';
-import { createMembership } from '@moldau/client/consumer/group/create-membership.ts';
+import { createMembership } from '@moldau/client/consumer/group/group-membership.ts';
 import { deadLetter } from '@moldau/client/consumer/run/dead-letter.ts';
 import { createProducer, type Producer } from '@moldau/client/producer/producer.ts';
 import { json } from '@moldau/client/serde/json.ts';
-import { string } from '@moldau/client/serde/string.ts';
+import { string } from '@moldau/client/serde/primitives.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 
 let testCluster: ClusterUnderTest;

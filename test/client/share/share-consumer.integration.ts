@@ -2,12 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { createAdmin, type Admin } from '@moldau/client/admin/admin.ts';
+import { type Admin, createAdmin } from '@moldau/client/admin/admin.ts';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
 import { createProducer, type Producer } from '@moldau/client/producer/producer.ts';
-import { bytes } from '@moldau/client/serde/bytes.ts';
-import { nullable } from '@moldau/client/serde/nullable.ts';
-import { string } from '@moldau/client/serde/string.ts';
+import { bytes, string } from '@moldau/client/serde/primitives.ts';
+import { nullable } from '@moldau/client/serde/serde.ts';
 import { createShareConsumer } from '@moldau/client/share/share-consumer.ts';
 import type { AcknowledgeResult } from '@moldau/client/share/share-options.ts';
 import { topic, type Topic } from '@moldau/client/topic.ts';

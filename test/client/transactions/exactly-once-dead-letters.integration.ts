@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test';
 import { connect, deadLetter, json, string, topic as topicOf, type Kafka } from '@moldau/client';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { skipUnlessSupported } from '../skip-without.ts';
+import { skipUnlessSupported } from '../skip-unless-supported.ts';
 
 let testCluster: ClusterUnderTest;
 let kafka: Kafka;

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, type Kafka } from '@moldau/client';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
-import { skipUnlessSupported } from '../skip-without.ts';
+import { skipUnlessSupported } from '../skip-unless-supported.ts';
 
 /** TxnOffsetCommit v3 identifies the member, so that the coordinator can fence former members (KIP-447). */
 const MEMBER_FENCING = { TxnOffsetCommit: 3 };

@@ -2,7 +2,7 @@
 
 import type { Cluster } from '@moldau/client/cluster/cluster.ts';
 import { createConsumer } from '@moldau/client/consumer/consumer.ts';
-import { createMembership } from '@moldau/client/consumer/group/create-membership.ts';
+import { createMembership } from '@moldau/client/consumer/group/group-membership.ts';
 
 /**
  * Returns the values of all committed records as sorted strings. Waits for in-flight transaction markers

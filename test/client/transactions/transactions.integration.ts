@@ -2,17 +2,17 @@
 
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
+import { KafkaError } from '@moldau/client';
 import { createAdmin } from '@moldau/client/admin/admin.ts';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
-import { KafkaError } from '@moldau/client';
-import type { Transaction } from '@moldau/client/producer/transaction/transaction.ts';
 import {
   createTransactionalProducer,
+  type Transaction,
   type TransactionalProducer,
 } from '@moldau/client/producer/transaction/transactional-producer.ts';
-import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { eventually } from '../admin/eventually.ts';
-import { highestVersions, skipUnlessSupported } from '../skip-without.ts';
+import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { highestVersions, skipUnlessSupported } from '../skip-unless-supported.ts';
 import { readCommitted } from './read-committed.ts';
 
 let testCluster: ClusterUnderTest;
@@ -142,7 +142,7 @@ describe('transactions', () => {
     assert.deepEqual(await readCommitted(cluster, topic, 1), ['first', 'second', 'third']);
   });
 
-  test('aborts when the caller\'s signal is aborted', async () => {
+  test("aborts when the caller's signal is aborted", async () => {
     const topic = await newTopic(1);
     await using p = producer();
     const stop = new AbortController();

@@ -54,7 +54,10 @@ describe('History', () => {
   });
 
   it('finds a lost record', () => {
-    assertFinds(without('R 8 end plain-0 1 w/1'), /1 acknowledged records are lost: w\/1 \(offset 1 of plain-0\)/);
+    assertFinds(
+      without('R 8 end plain-0 1 w/1'),
+      /1 acknowledged records are lost: w\/1 \(offset 1 of plain-0\)/,
+    );
     assertFinds(without('R 8 end moved-0 1 tx-w/1'), /acknowledged records are lost: tx-w\/1/);
   });
 
@@ -74,7 +77,10 @@ describe('History', () => {
     );
     // A record that was never acknowledged, but was read and later disappeared.
     assertFinds((lines) => ['R 0 group plain-0 1 other/0', ...lines], /offset 1 of plain-0 was other\/0/);
-    assertFinds((lines) => ['R 0 group plain-0 9 other/0', ...lines], /1 records read by group no longer exist/);
+    assertFinds(
+      (lines) => ['R 0 group plain-0 9 other/0', ...lines],
+      /1 records read by group no longer exist/,
+    );
   });
 
   it('finds an aborted record that was read', () => {
@@ -100,7 +106,10 @@ describe('History', () => {
     assert.deepEqual(check(unknown), []);
     assert.deepEqual(check(unknown.filter((line) => !/^R .* tx-w/.test(line))), []);
     const part = unknown.filter((line) => !/^R .* tx-w\/1/.test(line));
-    assert.match(check(part).join(), /partial transaction: 1 of the 2 records starting at tx-w\/0 are stored/);
+    assert.match(
+      check(part).join(),
+      /partial transaction: 1 of the 2 records starting at tx-w\/0 are stored/,
+    );
   });
 
   it('finds a reader position, committed offset or high watermark that decreased', () => {

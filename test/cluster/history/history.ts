@@ -9,7 +9,7 @@
 // Invariants:
 // - An outcome that was not reported to the client proves nothing. Such a transaction must still be atomic.
 import type { RecordName, Report } from './report.ts';
-import { findDecrease, type Observation } from './only-grows.ts';
+import { findDecrease, type Observation } from './monotonic.ts';
 
 /** Name of the reader that reads all records once after writing has stopped. */
 export const END = 'end';
@@ -66,7 +66,11 @@ export class History {
         const writer = this.#writer(record.writer);
         if (offset !== undefined) {
           this.#checkOffset(topicPartition, offset, record, 'acknowledged');
-          this.#observe(`the high watermark of ${topicPartition}`, { requestedAt: -Infinity, receivedAt: time, value: offset + 1 });
+          this.#observe(`the high watermark of ${topicPartition}`, {
+            requestedAt: -Infinity,
+            receivedAt: time,
+            value: offset + 1,
+          });
         }
         if (!writer.transactional) this.#expect(writer, record.number, record.number, MUST);
         return;
@@ -86,7 +90,11 @@ export class History {
       case 'offset committed': {
         const { time, reader, topicPartition, offset } = report;
         this.#reader(reader).committed.set(topicPartition, offset);
-        return this.observeCommitted(reader, topicPartition, { requestedAt: -Infinity, receivedAt: time, value: offset });
+        return this.observeCommitted(reader, topicPartition, {
+          requestedAt: -Infinity,
+          receivedAt: time,
+          value: offset,
+        });
       }
       case 'not sent':
       case 'error':
@@ -118,10 +126,14 @@ export class History {
       if (unseen.length > 0) found.push(`${unseen.length} ${what}: ${this.#formatRecords(unseen)}`);
       const aborted = this.#withExpectation(MUST_NOT, (writer, number) => seen(reader, writer, number));
       if (aborted.length > 0)
-        found.push(`${aborted.length} aborted records were read by ${reader.name}: ${this.#formatRecords(aborted)}`);
+        found.push(
+          `${aborted.length} aborted records were read by ${reader.name}: ${this.#formatRecords(aborted)}`,
+        );
       const missing = this.#seenOnlyBy(reader, end);
       if (missing.length > 0)
-        found.push(`${missing.length} records read by ${reader.name} no longer exist: ${this.#formatRecords(missing)}`);
+        found.push(
+          `${missing.length} records read by ${reader.name} no longer exist: ${this.#formatRecords(missing)}`,
+        );
     }
     for (const writer of this.#byIndex) found.push(...partialTransactions(writer, end));
     for (const [what, series] of this.#observations) {
@@ -129,7 +141,8 @@ export class History {
       if (decrease === undefined) continue;
       const { from, to } = decrease;
       found.push(
-        `${what} decreased from ${from.value} (received at ${from.receivedAt}) to ${to.value} (requested at ` + `${to.requestedAt})`,
+        `${what} decreased from ${from.value} (received at ${from.receivedAt}) to ${to.value} (requested at ` +
+          `${to.requestedAt})`,
       );
     }
     return found;
@@ -142,7 +155,9 @@ export class History {
     const next = reader.next.get(topicPartition) ?? 0;
     const committed = reader.committed.get(topicPartition) ?? 0;
     if (offset < committed)
-      this.#violations.push(`${name} read ${topicPartition} at ${offset}, below its committed offset ${committed}`);
+      this.#violations.push(
+        `${name} read ${topicPartition} at ${offset}, below its committed offset ${committed}`,
+      );
     reader.next.set(topicPartition, offset + 1);
     const numbers = (reader.seen[writer.index] ??= []);
     const times = (numbers[record.number] = (numbers[record.number] ?? 0) + 1);
@@ -174,7 +189,11 @@ export class History {
     if (expectation === MUST) this.#acknowledged += last - first + 1;
   }
 
-  #observe(what: string, value: Observation): void { const series = this.#observations.get(what); if (series === undefined) this.#observations.set(what, [value]); else series.push(value); }
+  #observe(what: string, value: Observation): void {
+    const series = this.#observations.get(what);
+    if (series === undefined) this.#observations.set(what, [value]);
+    else series.push(value);
+  }
 
   #unseen(reader: Reader): number[] {
     return this.#withExpectation(MUST, (writer, number) => !seen(reader, writer, number));
@@ -187,7 +206,10 @@ export class History {
   #skipped(reader: Reader, end: Reader): number[] {
     return [...reader.next].flatMap(([topicPartition, next]) =>
       (this.#records.get(topicPartition) ?? []).slice(0, next).filter((id) => {
-        const [writer, number] = [this.#byIndex[Math.floor(id / WRITER_STRIDE)] as Writer, id % WRITER_STRIDE];
+        const [writer, number] = [
+          this.#byIndex[Math.floor(id / WRITER_STRIDE)] as Writer,
+          id % WRITER_STRIDE,
+        ];
         return seen(end, writer, number) && !seen(reader, writer, number);
       }),
     );
@@ -206,7 +228,9 @@ export class History {
       const writer = this.#byIndex[index] as Writer;
       // A missing acknowledged record is already reported as lost.
       return numbers.flatMap((_, number) =>
-        seen(end, writer, number) || writer.expectations[number] !== undefined ? [] : [index * WRITER_STRIDE + number],
+        seen(end, writer, number) || writer.expectations[number] !== undefined
+          ? []
+          : [index * WRITER_STRIDE + number],
       );
     });
   }
@@ -259,6 +283,8 @@ function partialTransactions(writer: Writer, end: Reader): string[] {
     const all = last - first + 1;
     return stored === 0 || stored === all
       ? []
-      : [`partial transaction: ${stored} of the ${all} records starting at ${writer.name}/${first} are stored`];
+      : [
+          `partial transaction: ${stored} of the ${all} records starting at ${writer.name}/${first} are stored`,
+        ];
   });
 }

@@ -84,7 +84,13 @@ export function parseReport(line: string): Report {
       return { kind: 'read', time, reader: one, topicPartition: two, offset, record };
     }
     case 'C':
-      return { kind: 'offset committed', time, reader: one, topicPartition: two, offset: parseCount(three, line) };
+      return {
+        kind: 'offset committed',
+        time,
+        reader: one,
+        topicPartition: two,
+        offset: parseCount(three, line),
+      };
     case 'E':
       return { kind: 'error', time, client: one, reason: rest(3) };
     default:

@@ -3,9 +3,9 @@
 import { createWriteStream, type WriteStream } from 'node:fs';
 import { join } from 'node:path';
 import { JavaPrograms } from '../../crash/java-programs.ts';
-import { ProgramProcess } from '../../crash/program-process.ts';
-import { installConfluentKafka } from '../../interop/clients/confluent-kafka-python.ts';
-import { ChangeNotifier, until } from '../../interop/deadline.ts';
+import { ProgramProcess } from '../../harness/program-process.ts';
+import { installConfluentKafka } from '../../interop/clients/libraries.ts';
+import { ChangeNotifier, until } from '../../harness/wait.ts';
 import { parseReport, type Report } from '../history/report.ts';
 
 export const CLIENTS = ['java', 'librdkafka', 'moldau'] as const;
@@ -96,7 +96,11 @@ export class Load {
   }
 }
 
-function command(name: ClientName, args: readonly string[], { programs, python }: InstalledClients): string[] {
+function command(
+  name: ClientName,
+  args: readonly string[],
+  { programs, python }: InstalledClients,
+): string[] {
   if (name === 'java') return programs.command('ClusterLoad', ['load', ...args]);
   const commands = {
     librdkafka: [python, join(import.meta.dirname, 'cluster_load.py')],

@@ -1,7 +1,7 @@
 // Tests brokers with skewed wall clocks.
 import assert from 'node:assert/strict';
 import { connect } from '@moldau/client';
-import type { BrokerProcess } from '../../crash/broker-process.ts';
+import type { BrokerProcess } from '../../harness/broker-process.ts';
 import { numberedValues, until, type Deployment, type OperationsCase } from './deployment.ts';
 
 const DAY_MS = 86_400_000;

@@ -15,9 +15,9 @@ import type { ObjectStore } from '@moldau/runtime';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
-import { BrokerProcess } from '../../crash/broker-process.ts';
-import { freePorts } from '../../crash/free-ports.ts';
-import { root } from '../../interop/cache-folder.ts';
+import { BrokerProcess } from '../../harness/broker-process.ts';
+import { freePorts } from '../../harness/free-ports.ts';
+import { root } from '../../harness/install-cache.ts';
 import { BUCKET, Services } from '../services.ts';
 
 const run = promisify(execFile);
@@ -72,7 +72,8 @@ export class Deployment {
   }
 
   static async create(shared: Services, { name, dedicatedPostgres }: OperationsCase): Promise<Deployment> {
-    const postgres = dedicatedPostgres === true ? await Services.start({ store: false, standby: false }) : shared;
+    const postgres =
+      dedicatedPostgres === true ? await Services.start({ store: false, standby: false }) : shared;
     const directory = await mkdtemp(join(tmpdir(), `moldau-${name}-`));
     const deployment = new Deployment(shared, postgres, directory, name.replaceAll('-', '_'));
     await deployment.createDatabase(deployment.database);

@@ -1,7 +1,7 @@
 // `npm run test:operations`: routine operations and operator mistakes against a real PostgreSQL and a real
 // object store. See README.md.
 import { inspect, parseArgs } from 'node:util';
-import { isSkippable } from '../../interop/missing-tool.ts';
+import { isSkippable } from '../../harness/missing-tool.ts';
 import { Services } from '../services.ts';
 import { CLOCK_CASES } from './clock-cases.ts';
 import { Deployment, type OperationsCase } from './deployment.ts';

@@ -1,14 +1,14 @@
 // Cases for bucket ownership, backup and restore, and PostgreSQL failovers. restore-drill follows the steps
-// in docs/backup.md.
+// in docs/operations/backup-and-restore.md.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import type { TakeoverReport } from '@moldau/broker/recovery/takeover.ts';
-import type { VerifyReport } from '@moldau/broker/recovery/verify.ts';
+import type { TakeoverReport } from '@moldau/storage-tools/recovery/takeover.ts';
+import type { VerifyReport } from '@moldau/storage-tools/recovery/verify.ts';
 import { connect } from '@moldau/client';
-import type { BrokerProcess } from '../../crash/broker-process.ts';
-import { installConfluentKafka } from '../../interop/clients/confluent-kafka-python.ts';
+import type { BrokerProcess } from '../../harness/broker-process.ts';
+import { installConfluentKafka } from '../../interop/clients/libraries.ts';
 import { numberedValues, until, type Deployment, type OperationsCase } from './deployment.ts';
 
 const run = promisify(execFile);

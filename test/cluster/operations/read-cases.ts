@@ -1,8 +1,63 @@
 // Tests bad responses from the object store, lost objects, and the output of the diagnostics during outages.
 import assert from 'node:assert/strict';
-import type { BrokerProcess } from '../../crash/broker-process.ts';
-import { numberedValues, until, type Deployment, type OperationsCase } from './deployment.ts';
-import { StoreProxy } from './store-proxy.ts';
+import { once } from 'node:events';
+import { createServer, request, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { buffer } from 'node:stream/consumers';
+import type { BrokerProcess } from '../../harness/broker-process.ts';
+import { type Deployment, numberedValues, type OperationsCase, until } from './deployment.ts';
+
+// An HTTP proxy in front of the real object store that can change responses or reject all requests.
+
+export class StoreProxy implements Disposable {
+  /** Changes the body of each successful GET of a log object. */
+  tamper: ((body: Buffer) => Buffer) | undefined;
+  /** Requests with these methods fail with 503. */
+  rejectedMethods: readonly string[] = [];
+  readonly #server: Server;
+
+  static async start(storePort: number): Promise<StoreProxy> {
+    const proxy = new StoreProxy(storePort);
+    await once(proxy.#server.listen(0, '127.0.0.1'), 'listening');
+    return proxy;
+  }
+
+  private constructor(port: number) {
+    this.#server = createServer((incoming, outgoing) => {
+      const { url: path = '', method = '', headers } = incoming;
+      if (this.rejectedMethods.includes(method)) {
+        incoming.resume();
+        outgoing.writeHead(503).end('<Error><Code>ServiceUnavailable</Code></Error>');
+        return;
+      }
+      const upstream = request({ host: '127.0.0.1', port, path, method, headers }, (response) => {
+        const status = response.statusCode!;
+        const isLogRead = method === 'GET' && path.includes('/log/') && status < 300;
+        if (!isLogRead) {
+          response.pipe(outgoing.writeHead(status, response.headers));
+          return;
+        }
+        buffer(response).then(
+          (stored) => {
+            const body = this.tamper?.(stored) ?? stored;
+            outgoing.writeHead(status, { ...response.headers, 'content-length': body.length }).end(body);
+          },
+          () => outgoing.destroy(),
+        );
+      });
+      incoming.pipe(upstream.on('error', () => outgoing.destroy()));
+    });
+  }
+
+  get endpoint(): string {
+    return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
+  }
+
+  [Symbol.dispose](): void {
+    this.#server.close();
+    this.#server.closeAllConnections();
+  }
+}
 
 /** Above the limit for batches that are stored in PostgreSQL, so each record gets a separate object. */
 const OBJECT_BYTES = 600_000;
@@ -54,7 +109,8 @@ export const READ_CASES: readonly OperationsCase[] = [
       const broker = await deployment.startBroker('a', { endpoint: proxy.endpoint });
       const values = { alice: numberedValues(1, 1, OBJECT_BYTES), bobby: numberedValues(2, 1, OBJECT_BYTES) };
       for (const topic of ['small', 'alice', 'bobby']) await deployment.createTopic(broker, topic);
-      for (const [topic, topicValues] of Object.entries(values)) await deployment.produce(broker, topic, topicValues);
+      for (const [topic, topicValues] of Object.entries(values))
+        await deployment.produce(broker, topic, topicValues);
       // Merged into one object that is small enough for the block cache.
       const small = numberedValues(0, 20, 10_000);
       for (const half of [small.slice(0, 10), small.slice(10)])

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { connect } from '@moldau/client';
-import { BrokerProcess } from '../../crash/broker-process.ts';
+import { BrokerProcess } from '../../harness/broker-process.ts';
 import { numberedValues, until, type Deployment, type OperationsCase } from './deployment.ts';
 
 interface PartitionState {

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { pbkdf2Sync } from 'node:crypto';
 import { promisify } from 'node:util';
-import { authenticateWithScram } from '@moldau/broker/testing/login-calls.ts';
-import { freePorts } from '../../crash/free-ports.ts';
-import { WireClient } from '../../crash/wire-client.ts';
-import { requestByName } from '../../oracle/ask-by-name.ts';
+import { authenticateWithScram } from '@moldau/broker/test-support/requests/sasl.ts';
+import { freePorts } from '../../harness/free-ports.ts';
+import { WireClient } from '../../harness/wire-client.ts';
+import { requestByName } from '../../oracle/request-by-name.ts';
 import { until, type Deployment, type OperationsCase } from './deployment.ts';
 
 const JAAS = 'listener.name.sasl_plaintext.plain.sasl.jaas.config';
@@ -38,7 +38,9 @@ async function startBroker(deployment: Deployment, id: number) {
     extension = '',
   ): Promise<WireClient | undefined> => {
     const client = await WireClient.open(port + 1);
-    return (await authenticateWithScram(client, user, password, extension)).errorCode === 0 ? client : undefined;
+    return (await authenticateWithScram(client, user, password, extension)).errorCode === 0
+      ? client
+      : undefined;
   };
   return { process, port, authenticate };
 }
@@ -78,10 +80,16 @@ async function revocation(deployment: Deployment): Promise<void> {
   const [first, , third] = brokers;
   assert(first !== undefined && third !== undefined);
   const admin = await WireClient.open(first.port);
-  await requestByName(admin, 'AlterUserScramCredentials', { upsertions: ['root', 'gone', 'bob'].map(upsertion) });
+  await requestByName(admin, 'AlterUserScramCredentials', {
+    upsertions: ['root', 'gone', 'bob'].map(upsertion),
+  });
   const connectToAllBrokers = (...credentials: [string, string?, string?]) =>
     Promise.all(brokers.map(({ authenticate }) => connected(() => authenticate(...credentials))));
-  const [root, deleted, bob] = [await connectToAllBrokers('root'), await connectToAllBrokers('gone'), await connectToAllBrokers('bob')];
+  const [root, deleted, bob] = [
+    await connectToAllBrokers('root'),
+    await connectToAllBrokers('gone'),
+    await connectToAllBrokers('bob'),
+  ];
   const createToken = async (client: WireClient) => {
     const { tokenId, hmac } = await requestByName(client, 'CreateDelegationToken', {});
     const credentials: [string, string, string] = [

@@ -4,10 +4,10 @@ import { execFile } from 'node:child_process';
 import { mkdir, readdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { BOUND_SUFFIX } from '@moldau/broker/log/cluster/bound-checksum.ts';
-import { BrokerProcess } from '../../crash/broker-process.ts';
-import { freePorts } from '../../crash/free-ports.ts';
-import { root } from '../../interop/cache-folder.ts';
+import { BOUND_SUFFIX } from '@moldau/broker/storage/cluster/bound-checksum.ts';
+import { BrokerProcess } from '../../harness/broker-process.ts';
+import { freePorts } from '../../harness/free-ports.ts';
+import { root } from '../../harness/install-cache.ts';
 import { numberedValues, type Deployment, type OperationsCase } from './deployment.ts';
 
 const OLD_COMMIT = '55f13e19';

@@ -6,11 +6,11 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { connect, type Kafka } from '@moldau/client';
-import { startTestRegistry } from '@moldau/connect/testing/test-registry.ts';
-import { ProgramProcess } from '../../crash/program-process.ts';
-import { startBrokerUnderTest } from '../../crash/tested-broker.ts';
-import { isSkippable } from '../../interop/missing-tool.ts';
-import { KillableService } from '../../pipeline/killable-service.ts';
+import { startTestRegistry } from '@moldau/connect/test-support/test-registry.ts';
+import { ProgramProcess } from '../../harness/program-process.ts';
+import { startBrokerUnderTest } from '../../harness/broker-under-test.ts';
+import { isSkippable } from '../../harness/missing-tool.ts';
+import { KillableService } from '../../harness/killable-service.ts';
 import { converterConfig, type Input, INPUTS, ORDINARY_KEY, RecordGenerator } from './records.ts';
 import { type OpenDestination, SINKS } from './sinks.ts';
 

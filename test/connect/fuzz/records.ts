@@ -2,13 +2,13 @@
 import { trustedAccess } from '@moldau/connect/connector-access.ts';
 import type { Converter } from '@moldau/connect/converters/converter.ts';
 import type { Data, DataSchema } from '@moldau/connect/data/schema.ts';
-import { planConnectors } from '@moldau/connect/planned-connectors.ts';
+import { planConnectors } from '@moldau/connect/connector-plan.ts';
 import {
   jsonArbitrary,
   structSchemaArbitrary,
   valueArbitrary,
-} from '@moldau/connect/testing/data-samples.ts';
-import type { TestRegistry } from '@moldau/connect/testing/test-registry.ts';
+} from '@moldau/connect/test-support/data-samples.ts';
+import type { TestRegistry } from '@moldau/connect/test-support/test-registry.ts';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import fc from 'fast-check';

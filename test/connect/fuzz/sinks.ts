@@ -8,9 +8,9 @@ import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
 import { Client } from 'pg';
-import { installPythonEnvironment } from '../../interop/python-environment.ts';
-import { runCommand } from '../../interop/run-command.ts';
-import type { ServiceName } from '../../pipeline/killable-service.ts';
+import { installPythonEnvironment } from '../../harness/install-cache.ts';
+import { runCommand } from '../../harness/run-command.ts';
+import type { ServiceName } from '../../harness/killable-service.ts';
 
 export interface Destination {
   /** A name that is unique to the run, the sink and the input. */
@@ -46,7 +46,10 @@ function archiveConfig(format: string, { schemaless }: Destination): Record<stri
 }
 
 async function countFiles(directory: string): Promise<number> {
-  const python = await installPythonEnvironment('connect-readers', join(import.meta.dirname, '..', 'requirements.txt'));
+  const python = await installPythonEnvironment(
+    'connect-readers',
+    join(import.meta.dirname, '..', 'requirements.txt'),
+  );
   return Number(await runCommand(python, [join(import.meta.dirname, 'count_records.py'), directory]));
 }
 

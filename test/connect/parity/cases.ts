@@ -13,7 +13,7 @@ import {
   schemaArbitrary,
   structSchemaArbitrary,
   valueArbitrary,
-} from '@moldau/connect/testing/data-samples.ts';
+} from '@moldau/connect/test-support/data-samples.ts';
 import fc from 'fast-check';
 import { toNotation } from './notation.ts';
 
@@ -93,7 +93,10 @@ const schemalessRow = fc
   .map((entries): Data => ({ schema: undefined, value: Object.fromEntries(entries) }))
   .filter(kafkaCanHold);
 const row = fc.oneof(
-  { weight: 3, arbitrary: structSchemaArbitrary({ scalars, names }).chain(withDefaults).chain(dataArbitrary) },
+  {
+    weight: 3,
+    arbitrary: structSchemaArbitrary({ scalars, names }).chain(withDefaults).chain(dataArbitrary),
+  },
   { weight: 2, arbitrary: schemalessRow },
   fc.constantFrom(...boundaryRows),
 );

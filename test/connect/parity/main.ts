@@ -6,7 +6,7 @@
 import { randomInt } from 'node:crypto';
 import { parseArgs } from 'node:util';
 import { JavaPrograms } from '../../crash/java-programs.ts';
-import { isSkippable } from '../../interop/missing-tool.ts';
+import { isSkippable } from '../../harness/missing-tool.ts';
 import { type Case, generateCases } from './cases.ts';
 import { INTENDED } from './intended.ts';
 import { findDifferences } from './notation.ts';

@@ -22,7 +22,9 @@ const FILE_SINK_CONFIG = {
   'value.converter': 'org.apache.kafka.connect.storage.StringConverter',
 };
 const partition = { kafka_topic: 'lines', kafka_partition: 0 };
-const offsetsBody = (offset: unknown): object => ({ offsets: [{ partition, offset: { kafka_offset: offset } }] });
+const offsetsBody = (offset: unknown): object => ({
+  offsets: [{ partition, offset: { kafka_offset: offset } }],
+});
 const STATUS = 'GET /connectors/file/status';
 
 /**
@@ -90,7 +92,11 @@ export const CALLS: readonly Call[] = [
     call: 'POST /connectors',
     body: { name: 'file', config: { ...FILE_SINK_CONFIG, a: {} } },
   },
-  { name: 'create', call: 'POST /connectors', body: { name: 'file', config: { ...FILE_SINK_CONFIG, 'tasks.max': 1 } } },
+  {
+    name: 'create',
+    call: 'POST /connectors',
+    body: { name: 'file', config: { ...FILE_SINK_CONFIG, 'tasks.max': 1 } },
+  },
   { name: 'create again', call: 'POST /connectors', body: { name: 'file', config: FILE_SINK_CONFIG } },
   { name: 'running', call: STATUS, until: allInState('RUNNING') },
   { name: 'info', call: 'GET /connectors/file' },
@@ -109,8 +115,16 @@ export const CALLS: readonly Call[] = [
 
   { name: 'change', call: 'PUT /connectors/file/config', body: { ...FILE_SINK_CONFIG, 'tasks.max': '2' } },
   { name: 'changed', call: STATUS, until: allInState('RUNNING', 2) },
-  { name: 'change: mismatched name', call: 'PUT /connectors/file/config', body: { ...FILE_SINK_CONFIG, name: 'x' } },
-  { name: 'change: invalid', call: 'PUT /connectors/file/config', body: { ...FILE_SINK_CONFIG, 'tasks.max': '0' } },
+  {
+    name: 'change: mismatched name',
+    call: 'PUT /connectors/file/config',
+    body: { ...FILE_SINK_CONFIG, name: 'x' },
+  },
+  {
+    name: 'change: invalid',
+    call: 'PUT /connectors/file/config',
+    body: { ...FILE_SINK_CONFIG, 'tasks.max': '0' },
+  },
   { name: 'patch', call: 'PATCH /connectors/file/config', body: { 'tasks.max': '1' } },
   { name: 'patched', call: STATUS, until: allInState('RUNNING') },
   { name: 'restart', call: 'POST /connectors/file/restart' },
@@ -142,7 +156,12 @@ export const CALLS: readonly Call[] = [
     call: 'PATCH /connectors/file/offsets',
     body: { offsets: [{ partition: { filename: 'x' }, offset: { position: 1 } }] },
   },
-  { name: 'offsets: alter', call: 'PATCH /connectors/file/offsets', body: offsetsBody(1), until: /successfully/ },
+  {
+    name: 'offsets: alter',
+    call: 'PATCH /connectors/file/offsets',
+    body: offsetsBody(1),
+    until: /successfully/,
+  },
   { name: 'offsets: altered', call: 'GET /connectors/file/offsets' },
   { name: 'offsets: reset', call: 'DELETE /connectors/file/offsets' },
   { name: 'offsets: none', call: 'GET /connectors/file/offsets' },
@@ -170,7 +189,11 @@ export const CALLS: readonly Call[] = [
     call: 'PUT /connector-plugins/FileStreamSink/config/validate',
     body: { name: 'x' },
   },
-  { name: 'validate: mismatched class', call: 'PUT /connector-plugins/Other/config/validate', body: FILE_SINK_CONFIG },
+  {
+    name: 'validate: mismatched class',
+    call: 'PUT /connector-plugins/Other/config/validate',
+    body: FILE_SINK_CONFIG,
+  },
 
   // Kafka Connect changes log levels only through log4j, which this worker's class path lacks.
   { name: 'loggers: no level', call: 'PUT /admin/loggers/mine', body: {} },

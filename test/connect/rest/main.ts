@@ -7,14 +7,14 @@ import { parseArgs } from 'node:util';
 import { connect } from '@moldau/client';
 import { serveConnectors } from '@moldau/connect';
 import { startBroker, type TestBroker } from '@moldau/testing';
-import { freePorts } from '../../crash/free-ports.ts';
+import { freePorts } from '../../harness/free-ports.ts';
 import { JavaPrograms } from '../../crash/java-programs.ts';
-import { cacheDirectory } from '../../interop/cache-folder.ts';
-import { isSkippable } from '../../interop/missing-tool.ts';
+import { cacheDirectory } from '../../harness/install-cache.ts';
+import { isSkippable } from '../../harness/missing-tool.ts';
 import { differences } from '../../oracle/compare.ts';
 import { startWorker } from '../worker.ts';
 import { type Call, CALLS } from './calls.ts';
-import { INTENDED_DIFFERENCES } from './meant-differences.ts';
+import { INTENDED_DIFFERENCES } from './intended-differences.ts';
 
 const { values: options } = parseArgs({ options: { show: { type: 'boolean', default: false } } });
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
@@ -69,7 +69,9 @@ async function compareAll(kafka: Worker, moldau: Worker): Promise<number> {
   for (const call of CALLS) {
     const [theirs, ours] = await Promise.all([send(kafka, call), send(moldau, call)]);
     if (options.show)
-      print(`${call.name}: ${call.call}\n  kafka  ${JSON.stringify(theirs)}\n  moldau ${JSON.stringify(ours)}`);
+      print(
+        `${call.name}: ${call.call}\n  kafka  ${JSON.stringify(theirs)}\n  moldau ${JSON.stringify(ours)}`,
+      );
     const found = differences(theirs, ours).map((difference) => {
       const intended = INTENDED_DIFFERENCES.find(
         ({ calls, path }) => calls.includes(call.name) && difference.path.startsWith(path),
@@ -84,7 +86,10 @@ async function compareAll(kafka: Worker, moldau: Worker): Promise<number> {
   }
   for (const intended of INTENDED_DIFFERENCES) {
     if (used.has(intended)) print(`intended: ${intended.calls.join('; ')}: ${intended.reason}`);
-    else print(`NO LONGER DIFFERENT ${intended.calls.join('; ')}, ${intended.path}: remove it from the intended differences`);
+    else
+      print(
+        `NO LONGER DIFFERENT ${intended.calls.join('; ')}, ${intended.path}: remove it from the intended differences`,
+      );
   }
   return failed + INTENDED_DIFFERENCES.filter((intended) => !used.has(intended)).length;
 }

@@ -1,14 +1,14 @@
 // The attacks, in the order in which they run. Those that use their whole time budget come first. Only
 // attacks listed here run.
-import type { Attack } from '../attack.ts';
+import type { Attack } from '../harness.ts';
 import { arrays } from './arrays.ts';
 import { batches } from './batches.ts';
-import { concurrentRequests } from './crowds.ts';
-import { abruptDisconnects } from './deserters.ts';
-import { slowloris } from './drippers.ts';
+import { concurrentRequests } from './concurrent-requests.ts';
+import { abruptDisconnects } from './abrupt-disconnects.ts';
+import { slowloris } from './slowloris.ts';
 import { handshakes } from './handshakes.ts';
 import { slowReaders } from './slow-readers.ts';
-import { unauthenticatedClients } from './strangers.ts';
+import { unauthenticatedClients } from './unauthenticated.ts';
 import { values } from './values.ts';
 
 export const allAttacks: readonly Attack[] = [

@@ -2,14 +2,11 @@
 // the cost is measurable or a limit is reached. The elements are distinct, repeated or unknown. 4n elements
 // must not cost much more than four times as much as n.
 import type { ApiCodecs } from '../../fuzz/random-request.ts';
-import type { AttackHarness, CaseLabel } from '../arena.ts';
-import type { Attack } from '../attack.ts';
-import { apiName, interleaveByApi, shuffled } from '../attacked-api.ts';
 import { Connection } from '../connection.ts';
-import { exchange, type Cost } from '../exchange.ts';
-import { plausibleRequest } from '../plausible-request.ts';
-import { FILL_MODES, RESOURCE_TYPES, type FillMode } from '../plausible-values.ts';
-import { listArrays, type FieldPath } from '../request-shape.ts';
+import { type Cost, exchange } from '../exchange.ts';
+import type { Attack, AttackHarness, CaseLabel } from '../harness.ts';
+import { FILL_MODES, type FillMode, plausibleRequest, RESOURCE_TYPES } from '../plausible-requests.ts';
+import { apiName, type FieldPath, interleaveByApi, listArrays, shuffled } from '../request-shape.ts';
 
 const INITIAL_ELEMENTS = 4000;
 const FACTOR = 4;
@@ -101,7 +98,10 @@ async function scaleUp(harness: AttackHarness, testCase: Case, maxElements: numb
     }
     before = cost;
   }
-  await harness.checkHealth({ ...toLabel(testCase), amount: `up to ${Math.min(count, maxElements)} elements` });
+  await harness.checkHealth({
+    ...toLabel(testCase),
+    amount: `up to ${Math.min(count, maxElements)} elements`,
+  });
 }
 
 /** Measures both sizes three more times and compares the minimums, to exclude noise. */
@@ -133,12 +133,23 @@ async function send(harness: AttackHarness, testCase: Case, count: number): Prom
     cost.responseBytes > AMPLIFICATION * frame.length
   ) {
     const detail = `a request of ${frame.length} bytes got a response of ${(cost.responseBytes / 1e6).toFixed(0)} MB`;
-    harness.findings.add({ ...toLabel(testCase), kind: 'response amplification', size: cost.responseBytes, detail });
+    harness.findings.add({
+      ...toLabel(testCase),
+      kind: 'response amplification',
+      size: cost.responseBytes,
+      detail,
+    });
   }
   return cost;
 }
 
-function toLabel({ api, version, array, fillMode, resourceType }: Case): CaseLabel & { readonly version: number } {
+function toLabel({
+  api,
+  version,
+  array,
+  fillMode,
+  resourceType,
+}: Case): CaseLabel & { readonly version: number } {
   const type = apiName(api).endsWith('Configs') ? ` (type ${resourceType})` : '';
   return { api: apiName(api), version, where: `${array} ${fillMode}${type}` };
 }

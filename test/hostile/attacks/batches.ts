@@ -1,7 +1,7 @@
 // Sends record batches whose header contradicts their records, and decompression bombs. Any batch that the
 // broker accepts must leave the partition readable from start to end.
-import { compress } from '@moldau/protocol/compression/compression.ts';
 import { codecId, type CodecName } from '@moldau/protocol/compression/codec.ts';
+import { compress } from '@moldau/protocol/compression/compression.ts';
 import {
   fetchRequest,
   fetchResponse,
@@ -16,11 +16,10 @@ import {
   RECORD_BATCH_OVERHEAD,
   writeBatchHeader,
 } from '@moldau/protocol/records/index.ts';
-import { WireClient } from '../../crash/wire-client.ts';
-import type { AttackHarness, CaseLabel } from '../arena.ts';
-import type { Attack } from '../attack.ts';
-import { shuffled } from '../attacked-api.ts';
-import { createTopic, produceBatch } from '../fill-topic.ts';
+import { WireClient } from '../../harness/wire-client.ts';
+import { createTopic, produceBatch } from '../fixture.ts';
+import type { Attack, AttackHarness, CaseLabel } from '../harness.ts';
+import { shuffled } from '../request-shape.ts';
 
 const CODECS: readonly CodecName[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd'];
 /** Each topic config sends batches down a different code path. */
@@ -107,9 +106,16 @@ async function sendMalformedBatches(
 }
 
 /** Sends a batch of about 100 KB that decompresses to 28 MB, to many partitions concurrently. */
-async function sendDecompressionBomb(harness: AttackHarness, topic: string, configs: Readonly<Record<string, string>>): Promise<void> {
+async function sendDecompressionBomb(
+  harness: AttackHarness,
+  topic: string,
+  configs: Readonly<Record<string, string>>,
+): Promise<void> {
   const label: CaseLabel = { api: 'Produce', where: `decompression bomb, ${topic}` };
-  const batch = encodeBatch({ records: Buffer.alloc(7 * BOMB_RECORDS, Uint8Array.from(record(0))), count: BOMB_RECORDS }, 'zstd');
+  const batch = encodeBatch(
+    { records: Buffer.alloc(7 * BOMB_RECORDS, Uint8Array.from(record(0))), count: BOMB_RECORDS },
+    'zstd',
+  );
   const partitions = 10;
   const clients = await Promise.all(
     Array.from({ length: partitions }, () => WireClient.open(harness.broker.port)),
@@ -123,7 +129,10 @@ async function sendDecompressionBomb(harness: AttackHarness, topic: string, conf
   await harness.checkHealth({ ...label, amount: `${partitions} of ${batch.length} bytes` });
 }
 
-function encodeBatch({ records, count, lastOffsetDelta = count - 1 }: MalformedBatch, codec: CodecName): Uint8Array {
+function encodeBatch(
+  { records, count, lastOffsetDelta = count - 1 }: MalformedBatch,
+  codec: CodecName,
+): Uint8Array {
   const compressed = codec === 'none' ? records : compress(codec, records);
   const bytes = Buffer.concat([Buffer.alloc(RECORD_BATCH_OVERHEAD), compressed]);
   const timestamp = Date.now();
@@ -147,7 +156,11 @@ function encodeBatch({ records, count, lastOffsetDelta = count - 1 }: MalformedB
  * Reads the partition as a consumer does. Returns the first problem, or undefined if it reaches the high
  * watermark.
  */
-async function findReadError(client: WireClient, topic: string, partition: number): Promise<string | undefined> {
+async function findReadError(
+  client: WireClient,
+  topic: string,
+  partition: number,
+): Promise<string | undefined> {
   const partitions = [newFetchPartition({ partition, fetchOffset: 0, partitionMaxBytes: 1_000_000 })];
   const topics = [newFetchTopic({ topic, partitions })];
   const request = newFetchRequest({ maxWaitMs: 0, minBytes: 0, sessionEpoch: -1, topics });
@@ -166,5 +179,7 @@ async function findReadError(client: WireClient, topic: string, partition: numbe
   } catch (error) {
     return error instanceof Error ? error.message : String(error);
   }
-  return next + 1 === found.highWatermark ? undefined : `the records end at ${next + 1}, but the high watermark is ${found.highWatermark}`;
+  return next + 1 === found.highWatermark
+    ? undefined
+    : `the records end at ${next + 1}, but the high watermark is ${found.highWatermark}`;
 }

@@ -2,10 +2,9 @@
 import { Duplex } from 'node:stream';
 import { connect } from 'node:tls';
 import { mutateFrame, randomBytes } from '../../fuzz/mutate-frame.ts';
-import type { AttackHarness } from '../arena.ts';
-import type { Attack } from '../attack.ts';
 import { Connection } from '../connection.ts';
-import { handshakeFrame, authenticateFrame } from '../login-frames.ts';
+import type { Attack, AttackHarness } from '../harness.ts';
+import { authenticateFrame, handshakeFrame } from '../sasl-frames.ts';
 
 /** Connections per attempt. */
 const CONNECTIONS = 500;
@@ -14,8 +13,15 @@ const TIMEOUT_MS = 200;
 
 const SASL_EXCHANGES: readonly (readonly Buffer[])[] = [
   [handshakeFrame('PLAIN'), authenticateFrame('\0user\0wrong')],
-  [handshakeFrame('SCRAM-SHA-256'), authenticateFrame('n,,n=user,r=abcdefgh'), authenticateFrame('c=biws,r=abcdefgh,p=AAAA')],
-  [handshakeFrame('SCRAM-SHA-256'), authenticateFrame('n,,n=AAECAwQFBgcICQoLDA0ODw,r=abcdefgh,tokenauth=true')],
+  [
+    handshakeFrame('SCRAM-SHA-256'),
+    authenticateFrame('n,,n=user,r=abcdefgh'),
+    authenticateFrame('c=biws,r=abcdefgh,p=AAAA'),
+  ],
+  [
+    handshakeFrame('SCRAM-SHA-256'),
+    authenticateFrame('n,,n=AAECAwQFBgcICQoLDA0ODw,r=abcdefgh,tokenauth=true'),
+  ],
 ];
 
 export const handshakes: Attack = {

@@ -7,13 +7,12 @@ import {
   newFetchTopic,
 } from '@moldau/protocol/generated/fetch.ts';
 import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
-import type { AttackHarness } from '../arena.ts';
-import type { Attack } from '../attack.ts';
-import { apiName } from '../attacked-api.ts';
 import { Connection } from '../connection.ts';
 import { readResponse } from '../exchange.ts';
-import { fillTopic } from '../fill-topic.ts';
-import { plausibleRequest } from '../plausible-request.ts';
+import { fillTopic } from '../fixture.ts';
+import type { Attack, AttackHarness } from '../harness.ts';
+import { plausibleRequest } from '../plausible-requests.ts';
+import { apiName } from '../request-shape.ts';
 
 const TOPIC = 'much';
 const PARTITIONS = 50;
@@ -46,13 +45,20 @@ async function unreadFetches(harness: AttackHarness): Promise<void> {
   const slow = await Connection.open(harness.broker.port);
   slow.readSlowly(READ_INTERVAL_MS);
   await slow.send(fetchAll(0));
-  const nonReaders = await Promise.all(Array.from({ length: NON_READERS }, (_, first) => sendWithoutReading(harness, [fetchAll(first)])));
+  const nonReaders = await Promise.all(
+    Array.from({ length: NON_READERS }, (_, first) => sendWithoutReading(harness, [fetchAll(first)])),
+  );
   await sleep(WAIT_MS);
   const label = { api: 'Fetch', version: FETCH_VERSION, where: 'unread responses' };
   const response = await readResponse(harness, slow, TIMEOUT_MS);
   if (response.kind !== 'frame' || response.bytes.length < MB_PER_PARTITION * 1_000_000) {
     const detail = response.kind === 'frame' ? `${response.bytes.length} bytes` : response.kind;
-    harness.findings.add({ ...label, kind: 'no response', where: 'a slow reader among non-reading clients', detail });
+    harness.findings.add({
+      ...label,
+      kind: 'no response',
+      where: 'a slow reader among non-reading clients',
+      detail,
+    });
   }
   await harness.checkHealth({ ...label, amount: `${NON_READERS} of ${PARTITIONS * MB_PER_PARTITION} MB` });
   for (const connection of [slow, ...nonReaders]) connection[Symbol.dispose]();
@@ -72,7 +78,10 @@ async function unreadPipelines(harness: AttackHarness): Promise<void> {
 }
 
 /** Sends as much as the broker accepts, and never reads. */
-async function sendWithoutReading(harness: AttackHarness, frames: readonly Uint8Array[]): Promise<Connection> {
+async function sendWithoutReading(
+  harness: AttackHarness,
+  frames: readonly Uint8Array[],
+): Promise<Connection> {
   const connection = await Connection.open(harness.broker.port);
   connection.stopReading();
   await connection.send(Buffer.concat(frames), WAIT_MS);

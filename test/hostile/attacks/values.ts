@@ -1,15 +1,13 @@
 // Sends extreme values in every non-array field of every API version: minimum and maximum numbers, and
 // strings and bytes of boundary lengths. Each request must get a response, which may be an error.
-import type { Value } from '../../../packages/protocol/gen/interpreter.ts';
 import type { FieldSchema, PrimitiveName } from '../../../packages/protocol/gen/schema.ts';
+import type { Value } from '../../../packages/protocol/test-support/interpreter.ts';
 import type { ApiCodecs } from '../../fuzz/random-request.ts';
-import type { AttackHarness } from '../arena.ts';
-import type { Attack } from '../attack.ts';
-import { apiName, interleaveByApi, shuffled } from '../attacked-api.ts';
 import { Connection } from '../connection.ts';
 import { exchange } from '../exchange.ts';
-import { plausibleRequest } from '../plausible-request.ts';
-import { listFields, type FieldPath } from '../request-shape.ts';
+import type { Attack, AttackHarness } from '../harness.ts';
+import { plausibleRequest } from '../plausible-requests.ts';
+import { apiName, type FieldPath, interleaveByApi, listFields, shuffled } from '../request-shape.ts';
 
 /**
  * The codecs accept only safe integers. This placeholder is encoded and then overwritten with the intended
@@ -114,7 +112,10 @@ const EXTREMES: Readonly<Partial<Record<PrimitiveName, readonly Extreme[]>>> = {
   int32: integers(32),
   uint32: integers(32, true),
   int64: INT64.map((int64) => ({ value: PLACEHOLDER, int64, description: `0x${int64}` })),
-  float64: [Number.NaN, -Infinity, -0, Number.MAX_VALUE].map((value) => ({ value, description: String(value) })),
+  float64: [Number.NaN, -Infinity, -0, Number.MAX_VALUE].map((value) => ({
+    value,
+    description: String(value),
+  })),
   uuid: [0, 0xff].map((byte) => ({ value: Buffer.alloc(16, byte), description: `bytes ${byte}` })),
   string: lengths(STRING_LENGTHS, (length) => 's'.repeat(length)),
   bytes: lengths(BYTE_LENGTHS, (length) => Buffer.alloc(length, 1)),

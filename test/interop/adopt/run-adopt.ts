@@ -9,17 +9,78 @@
 // that directory and in the adopted one. It must find the produced records and report no errors.
 //
 // To run it separately: node test/interop/adopt/run-adopt.ts
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { cacheDirectory, installOnce, root } from '../cache-folder.ts';
-import { ToolRunner } from '../java/tool-runner.ts';
-import { installKafka } from '../java/tools.ts';
-import { requireCommand } from '../missing-tool.ts';
-import { startMoldau } from '../moldau-process.ts';
-import { runCommand } from '../run-command.ts';
-import { dumpWithKafka } from './dump-log-segments.ts';
-import { KafkaProcess, type KafkaInstallation } from './kafka-process.ts';
+import { crc32 } from 'node:zlib';
+import { startMoldau } from '../../harness/broker-under-test.ts';
+import { cacheDirectory, installOnce, root } from '../../harness/install-cache.ts';
+import { requireCommand } from '../../harness/missing-tool.ts';
+import { runCommand } from '../../harness/run-command.ts';
+import { installKafka, ToolRunner } from '../java/tools.ts';
+import { type KafkaInstallation, KafkaProcess } from './kafka-process.ts';
+
+// Runs Kafka's DumpLogSegments on log files and collects its errors and the records that it read.
+
+const READ_BY_KAFKA = /\.(log|index|timeindex|txnindex|snapshot)$/;
+/** Matches all of the tool's error messages except those about non-consecutive offsets. */
+const ERROR_LINE = /isvalid: false|Exception|Found |mismatch|out of order|corrupt|invalid bytes/i;
+/**
+ * Printed for every segment that does not start at offset 0 (as following -1), and for gaps left by
+ * compaction.
+ */
+const NOT_CONSECUTIVE = /^Non-consecutive offsets in (.+)$/;
+const FOLLOWED = /^ +(-?\d+) is followed by (\d+)$/;
+const COMPACTED = /^(compacted|__consumer_offsets|__transaction_state)-\d+$/;
+const RECORD = /^\| offset: (\d+) \w+: (-?\d+) keySize: (-?\d+) .*? key: (.*?)(?: payload: |$)/;
+
+export interface DumpResult {
+  /** Number of files read. */
+  readonly files: number;
+  readonly errors: readonly string[];
+  /**
+   * `topic-partition offset timestamp key` for each non-control record. Keys are hashed as in `AdoptTool
+   * read`.
+   */
+  readonly records: ReadonlySet<string>;
+}
+
+/** Runs DumpLogSegments on every supported file in the partition directories under `logs`. */
+export async function dumpWithKafka(tools: ToolRunner, logs: string): Promise<DumpResult> {
+  const files = readdirSync(logs, { withFileTypes: true })
+    .filter((entry) => entry.isDirectory() && /-\d+$/.test(entry.name))
+    .flatMap(({ name }) => readdirSync(join(logs, name)).map((file) => join(logs, name, file)))
+    .filter((file) => READ_BY_KAFKA.test(file));
+  const args = ['--files', files.join(','), '--print-data-log'];
+  const output = await tools.run('org.apache.kafka.tools.DumpLogSegments', args, '');
+  const errors: string[] = [];
+  const records = new Set<string>();
+  let partition = '';
+  let gapsIn = '';
+  let dumped = 0;
+  for (const line of output.split('\n')) {
+    const dumping = /^Dumping (.+)$/.exec(line)?.[1];
+    if (dumping !== undefined) {
+      dumped += 1;
+      partition = dumping.split(/[\\/]/).at(-2) ?? '';
+      continue;
+    }
+    const record = RECORD.exec(line);
+    if (record === null) {
+      gapsIn = NOT_CONSECUTIVE.exec(line)?.[1]?.split(/[\\/]/).at(-2) ?? gapsIn;
+      const [, before] = FOLLOWED.exec(line) ?? [];
+      const gap = before !== undefined && before !== '-1' && !COMPACTED.test(gapsIn);
+      if (gap) errors.push(`${gapsIn}: ${line.trim()}`);
+      if (ERROR_LINE.test(line)) errors.push(line.slice(0, 300));
+      continue;
+    }
+    const [, offset, timestamp, size, key = ''] = record;
+    const keyHash = size === '-1' ? 'null' : `${size}#${crc32(key).toString(16)}`;
+    records.add(`${partition} ${offset} ${timestamp} ${keyHash}`);
+  }
+  if (dumped !== files.length) errors.push(`${dumped} of ${files.length} files were read`);
+  return { files: files.length, errors, records };
+}
 
 export interface AdoptSuiteResult {
   /**
@@ -38,7 +99,8 @@ export async function runAdoptSuite(): Promise<AdoptSuiteResult> {
   const suite = new AdoptSuite(kafka, directory);
   try {
     const results = await Promise.allSettled([suite.fromKafka(), suite.fromMoldau()]);
-    for (const result of results) if (result.status === 'rejected') suite.failures.push(String(result.reason));
+    for (const result of results)
+      if (result.status === 'rejected') suite.failures.push(String(result.reason));
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
@@ -92,12 +154,19 @@ class AdoptSuite implements AdoptSuiteResult {
     await this.#withKafka(source, 'SIGTERM', () => Promise.resolve());
     const linked = join(this.#directory, 'linked');
     await this.#adopt(source, linked, ['--link']);
-    await this.#compare(tools, 'adopted with links after a clean shutdown', linked, seen, async (bootstrap) => {
-      await this.#tool(tools, 'more', bootstrap);
-      const after = new Set(await this.#tool(tools, 'read', bootstrap));
-      const lost = seen.filter((line) => line.startsWith('record ') && !after.has(line));
-      if (lost.length > 0) this.failures.push(`records lost after further writes: ${lost.slice(0, 3).join('; ')}`);
-    });
+    await this.#compare(
+      tools,
+      'adopted with links after a clean shutdown',
+      linked,
+      seen,
+      async (bootstrap) => {
+        await this.#tool(tools, 'more', bootstrap);
+        const after = new Set(await this.#tool(tools, 'read', bootstrap));
+        const lost = seen.filter((line) => line.startsWith('record ') && !after.has(line));
+        if (lost.length > 0)
+          this.failures.push(`records lost after further writes: ${lost.slice(0, 3).join('; ')}`);
+      },
+    );
     await this.#dump(tools, 'the adopted directory after further writes', linked, seen);
   }
 
@@ -137,7 +206,8 @@ class AdoptSuite implements AdoptSuiteResult {
       () => 'it was adopted',
       (error: unknown) => String(error),
     );
-    if (!/Kafka is running/.test(message)) this.failures.push(`moldau adopt must reject a running Kafka, but reported: ${message}`);
+    if (!/Kafka is running/.test(message))
+      this.failures.push(`moldau adopt must reject a running Kafka, but reported: ${message}`);
   }
 
   async #adopt(source: string, data: string, flags: readonly string[]): Promise<void> {
@@ -192,8 +262,7 @@ class AdoptSuite implements AdoptSuiteResult {
   async #tool(tools: ToolRunner, command: 'fill' | 'read' | 'more', bootstrap: string): Promise<string[]> {
     const output = await tools.run('AdoptTool', [command, bootstrap], '');
     const lines = output.trimEnd().split('\n');
-    if (lines.pop() !== 'DONE')
-      throw new Error(`AdoptTool ${command} did not finish: ${output.slice(-500)}`);
+    if (lines.pop() !== 'DONE') throw new Error(`AdoptTool ${command} did not finish: ${output.slice(-500)}`);
     return lines;
   }
 
@@ -214,7 +283,8 @@ if (import.meta.main) {
   const { lines, files, failures } = await runAdoptSuite();
   for (const failure of failures) process.stdout.write(`FAIL ${failure}\n`);
   process.stdout.write(
-    `${lines} lines from adopted directories, ${files} files read by Kafka's tool: ` + `${failures.length} failures\n`,
+    `${lines} lines from adopted directories, ${files} files read by Kafka's tool: ` +
+      `${failures.length} failures\n`,
   );
   process.exitCode = failures.length === 0 ? 0 : 1;
 }

@@ -1,9 +1,14 @@
 // An InteropClient backed by agent processes: one for admin calls and producing, and one per group member.
-import type { Codec, InteropClient, JoinOptions, Member, RowRange } from '../client.ts';
-import type { Row } from '../dataset.ts';
-import { rowsFile } from '../rows-file.ts';
-import type { Scenario } from '../scenario.ts';
-import { SESSION_TIMEOUT_MS } from '../session-timeout.ts';
+import {
+  type Codec,
+  type InteropClient,
+  type JoinOptions,
+  type Member,
+  type RowRange,
+  type Scenario,
+  SESSION_TIMEOUT_MS,
+} from '../client.ts';
+import { type Row, rowsFile } from '../dataset.ts';
 import { AgentProcess } from './agent-process.ts';
 
 export interface AgentClientOptions {

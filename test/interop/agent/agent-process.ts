@@ -1,8 +1,8 @@
 // A running agent. Matches responses to operations and collects the consumer's events.
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { ChangeNotifier, DeadlineError, DEFAULT_TIMEOUT_MS, until } from '../deadline.ts';
-import { ReceivedRecords } from '../received.ts';
+import { ChangeNotifier, DeadlineError, DEFAULT_TIMEOUT_MS, until } from '../../harness/wait.ts';
+import { ReceivedRecords } from '../client.ts';
 import type { AgentResponse, AgentEvent, AgentOperations } from './agent-messages.ts';
 
 type Operation = keyof AgentOperations;
@@ -58,7 +58,11 @@ export class AgentProcess {
     const response = new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
         this.#pending.delete(id);
-        reject(new DeadlineError(`${op}: no response within ${DEFAULT_TIMEOUT_MS / 1000} s. ${this.#stderr}`.trim()));
+        reject(
+          new DeadlineError(
+            `${op}: no response within ${DEFAULT_TIMEOUT_MS / 1000} s. ${this.#stderr}`.trim(),
+          ),
+        );
       }, DEFAULT_TIMEOUT_MS);
       const withTimerCleared = <T>(settle: (value: T) => void) => {
         return (value: T): void => {

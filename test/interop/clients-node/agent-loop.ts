@@ -2,6 +2,7 @@
 // `test/interop/agent/agent-messages.ts` for the protocol.
 import { createInterface } from 'node:readline';
 import type { AgentEvent, AgentOperations } from '../agent/agent-messages.ts';
+import type { ReceivedRecord } from '../client.ts';
 
 interface AgentRequest {
   readonly id: number;
@@ -21,7 +22,8 @@ export function serveAgent(version: string, operations: AgentOperations): void {
     const operation = operations[request.op] as unknown as (args: AgentRequest) => Promise<unknown>;
     operation(request).then(
       (result) => process.stdout.write(`${JSON.stringify({ id: request.id, result })}\n`),
-      (error: unknown) => process.stdout.write(`${JSON.stringify({ id: request.id, error: formatError(error) })}\n`),
+      (error: unknown) =>
+        process.stdout.write(`${JSON.stringify({ id: request.id, error: formatError(error) })}\n`),
     );
   });
   lines.on('close', () => process.exit(0));
@@ -36,4 +38,33 @@ export function formatError(error: unknown): string {
   if (error.cause !== undefined) parts.push(formatError(error.cause));
   for (const inner of errors ?? []) parts.push(formatError(inner));
   return parts.join(' <- ');
+}
+
+// Tracks the next offset of each assigned partition, so that the member can commit when it leaves.
+
+export class DeliveredOffsets {
+  readonly #topic: string;
+  readonly #next = new Map<number, number>();
+  #assigned = new Set<number>();
+
+  constructor(topic: string) {
+    this.#topic = topic;
+  }
+
+  /** Sets the current assignment and drops the offsets of revoked partitions. */
+  assign(partitions: readonly number[]): readonly number[] {
+    this.#assigned = new Set(partitions);
+    for (const partition of this.#next.keys())
+      if (!this.#assigned.has(partition)) this.#next.delete(partition);
+    return partitions;
+  }
+
+  deliver(record: ReceivedRecord): void {
+    emitEvent({ event: 'record', ...record });
+    this.#next.set(record.partition, record.offset + 1);
+  }
+
+  next(): { topic: string; partition: number; offset: number }[] {
+    return Array.from(this.#next, ([partition, offset]) => ({ topic: this.#topic, partition, offset }));
+  }
 }

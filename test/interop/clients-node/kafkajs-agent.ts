@@ -8,9 +8,8 @@ import snappyCodec from 'kafkajs-snappy';
 import { compressFrame, decompressFrame } from 'lz4-napi';
 import type { AgentOperations } from '../agent/agent-messages.ts';
 import type { Security } from '../agent/security.ts';
-import { readRows } from '../rows-file.ts';
-import { formatError, serveAgent, emitEvent } from './agent-loop.ts';
-import { DeliveredOffsets } from './delivered.ts';
+import { readRows } from '../dataset.ts';
+import { DeliveredOffsets, emitEvent, formatError, serveAgent } from './agent-loop.ts';
 
 const { Kafka, Partitioners, CompressionTypes, CompressionCodecs, logLevel } = kafkajs;
 CompressionCodecs[CompressionTypes.Snappy] = snappyCodec;
@@ -34,7 +33,8 @@ function parseSecurity(text: string | undefined): Pick<KafkaConfig, 'ssl' | 'sas
   if (text === undefined) return {};
   const { ca, cert, key, sasl } = JSON.parse(text) as Security;
   const read = (file: string): string => readFileSync(file, 'utf8');
-  const clientCertificate = cert === undefined || key === undefined ? {} : { cert: read(cert), key: read(key) };
+  const clientCertificate =
+    cert === undefined || key === undefined ? {} : { cert: read(cert), key: read(key) };
   const ssl = { ca: read(ca), ...clientCertificate };
   if (sasl === undefined) return { ssl };
   const mechanism = sasl.mechanism.toLowerCase();
@@ -122,7 +122,9 @@ const operations: AgentOperations = {
     joined.on('consumer.group_join', ({ payload }) => {
       emitEvent({ event: 'assigned', partitions: positions.assign(payload.memberAssignment[topic] ?? []) });
     });
-    joined.on('consumer.rebalancing', () => emitEvent({ event: 'assigned', partitions: positions.assign([]) }));
+    joined.on('consumer.rebalancing', () =>
+      emitEvent({ event: 'assigned', partitions: positions.assign([]) }),
+    );
     joined.on('consumer.crash', ({ payload }) => {
       if (!payload.restart) emitEvent({ event: 'failed', error: formatError(payload.error) });
     });

@@ -4,15 +4,14 @@ import { join } from 'node:path';
 import {
   Admin,
   Consumer,
+  type MessagesStream,
   Producer,
   stringDeserializers,
   stringSerializers,
-  type MessagesStream,
 } from '@platformatic/kafka';
 import type { AgentOperations } from '../agent/agent-messages.ts';
-import { readRows } from '../rows-file.ts';
-import { formatError, serveAgent, emitEvent } from './agent-loop.ts';
-import { DeliveredOffsets } from './delivered.ts';
+import { readRows } from '../dataset.ts';
+import { DeliveredOffsets, emitEvent, formatError, serveAgent } from './agent-loop.ts';
 
 const base = {
   clientId: 'interop-platformatic',

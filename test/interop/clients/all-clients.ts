@@ -4,12 +4,9 @@
 // language (see `test/interop/agent/agent-messages.ts`) and use `startAgentClient`. For a command-line tool,
 // implement InteropClient directly, as kcat.ts does.
 import type { ClientFactory } from '../client.ts';
-import { confluentKafkaPython } from './confluent-kafka-python.ts';
-import { franzGo } from './franz-go.ts';
 import { javaTools, previousJavaTools } from './java-tools.ts';
-import { kafkajs } from './kafkajs.ts';
 import { kcat } from './kcat.ts';
-import { platformatic } from './platformatic.ts';
+import { confluentKafkaPython, franzGo, kafkajs, platformatic } from './libraries.ts';
 
 export const allClients: readonly ClientFactory[] = [
   kafkajs,

@@ -1,12 +1,17 @@
 // Kafka's command-line tools, which exercise the Java producer, consumer and admin client.
-import type { ClientFactory, Codec, InteropClient, JoinOptions, Member, RowRange } from '../client.ts';
-import type { Row } from '../dataset.ts';
+import {
+  type ClientFactory,
+  type Codec,
+  type InteropClient,
+  type JoinOptions,
+  type Member,
+  type RowRange,
+  type Scenario,
+  SESSION_TIMEOUT_MS,
+} from '../client.ts';
+import { readRows, type Row, rowsFile } from '../dataset.ts';
 import { javaScenarios } from '../java/java-scenarios.ts';
-import { parseOffsets } from '../java/parse-offsets.ts';
-import { JavaTools } from '../java/tools.ts';
-import { readRows, rowsFile } from '../rows-file.ts';
-import type { Scenario } from '../scenario.ts';
-import { SESSION_TIMEOUT_MS } from '../session-timeout.ts';
+import { JavaTools, parseOffsets } from '../java/tools.ts';
 import { StreamingMember, type ToolEvent } from '../streaming-member.ts';
 
 export const javaTools: ClientFactory = {

@@ -2,15 +2,21 @@
 // produces, consumes, lists metadata and queries offsets. It has no admin commands, so those go through
 // KafkaJS.
 import { spawnSync } from 'node:child_process';
-import type { ClientFactory, Codec, InteropClient, JoinOptions, Member, RowRange } from '../client.ts';
-import { SOURCE } from '../dataset.ts';
-import { MissingToolError, findCommand } from '../missing-tool.ts';
-import { readRows, rowsFile } from '../rows-file.ts';
-import { runCommand } from '../run-command.ts';
-import type { Scenario } from '../scenario.ts';
-import { SESSION_TIMEOUT_MS } from '../session-timeout.ts';
+import { findCommand, MissingToolError } from '../../harness/missing-tool.ts';
+import { runCommand } from '../../harness/run-command.ts';
+import {
+  type ClientFactory,
+  type Codec,
+  type InteropClient,
+  type JoinOptions,
+  type Member,
+  type RowRange,
+  type Scenario,
+  SESSION_TIMEOUT_MS,
+} from '../client.ts';
+import { readRows, rowsFile, SOURCE } from '../dataset.ts';
 import { StreamingMember, type ToolEvent } from '../streaming-member.ts';
-import { kafkajs } from './kafkajs.ts';
+import { kafkajs } from './libraries.ts';
 
 const NO_ADMIN = 'kcat has no admin commands';
 /** One record per line. Only the value may contain a tab. Headers are `name=value,...`. */

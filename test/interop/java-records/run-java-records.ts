@@ -11,17 +11,16 @@
 
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import { CODEC_NAMES } from '@moldau/protocol/compression/codec.ts';
 import { dumpBatch, dumpRecord } from '@moldau/protocol/records/batch-dump.ts';
 import { batchNextOffset, batchRecordCount } from '@moldau/protocol/records/batch-header.ts';
 import { checkBatch } from '@moldau/protocol/records/check-batch.ts';
 import { buildEndTransactionBatch } from '@moldau/protocol/records/control-record.ts';
-import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
-import type { BatchOptions, NewRecord } from '@moldau/protocol/records/record-writer.ts';
-import { CODEC_NAMES } from '@moldau/protocol/compression/codec.ts';
-import { cacheDirectory, installOnce } from '../cache-folder.ts';
-import { requireCommand } from '../missing-tool.ts';
-import { runCommand } from '../run-command.ts';
+import { type BatchOptions, buildBatch, type NewRecord } from '@moldau/protocol/records/record-writer.ts';
+import fc from 'fast-check';
+import { cacheDirectory, installOnce } from '../../harness/install-cache.ts';
+import { requireCommand } from '../../harness/missing-tool.ts';
+import { runCommand } from '../../harness/run-command.ts';
 
 const BATCHES = 200;
 const FIRST_OFFSET = 2 ** 33;
@@ -63,7 +62,13 @@ export async function runJavaRecords(seed: number = Date.now() % 2 ** 31): Promi
     const bytes = Buffer.from(hex.replace(/^hex /, ''), 'hex');
     const problem = checkBatch(bytes, 0, bytes.length, 'log');
     if (problem !== undefined) failures.push(`seed ${seed}, batch written by Java, ${name}: ${problem}`);
-    else checks += compare(`seed ${seed}, batch written by Java, ${name}`, dumpBatch(bytes), javaLines, failures);
+    else
+      checks += compare(
+        `seed ${seed}, batch written by Java, ${name}`,
+        dumpBatch(bytes),
+        javaLines,
+        failures,
+      );
   }
   return { checks, failures };
 }

@@ -1,11 +1,9 @@
 // Scenarios for Kafka's command-line tools. Each tool uses several APIs, and the scenarios check the output
 // that an operator sees.
 import assert from 'node:assert/strict';
-import { parseOffsets } from './parse-offsets.ts';
-import type { Scenario, ScenarioContext } from '../scenario.ts';
-import { newTopic } from '../scenarios/create-topic.ts';
-import { readAll } from '../scenarios/read-all.ts';
-import type { JavaTools } from './tools.ts';
+import type { Scenario, ScenarioContext } from '../client.ts';
+import { newTopic, readAll } from '../scenarios.ts';
+import { type JavaTools, parseOffsets } from './tools.ts';
 
 /** Records per scenario. The exact number does not matter. */
 const COUNT = 500;
@@ -46,7 +44,7 @@ async function configs(context: ScenarioContext, tools: JavaTools): Promise<void
     '--entity-name',
     leader,
   ]);
-  assert.match(broker, /^ {2}num\.partitions=\d+ /m, 'the broker\'s configs');
+  assert.match(broker, /^ {2}num\.partitions=\d+ /m, "the broker's configs");
 
   await tools.run('topics', ['--delete', '--topic', topic]);
   const remaining = await tools.run('topics', ['--list', '--exclude-internal']);
@@ -68,7 +66,10 @@ async function groups(context: ScenarioContext, tools: JavaTools): Promise<void>
   assert.equal(sum(endOffsets), COUNT, 'sum of the log end offsets');
   assert.deepEqual([...(await offsets('earliest')).values()], [0, 0, 0], 'earliest offsets');
   for (const [partition, offset] of await offsets('max-timestamp')) {
-    assert.ok(offset < (endOffsets.get(partition) ?? 0), `offset of partition ${partition}'s latest timestamp`);
+    assert.ok(
+      offset < (endOffsets.get(partition) ?? 0),
+      `offset of partition ${partition}'s latest timestamp`,
+    );
   }
 
   assert.deepEqual(await client.committed(group, topic), endOffsets, 'committed offsets as described');

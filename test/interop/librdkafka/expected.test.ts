@@ -1,8 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { shouldRun, mustPass, isMet, parseExpected, parseResult, type Expectation } from './expected.ts';
 import type { GroupProtocol } from '../options.ts';
-import type { DeferredTest } from './later.ts';
+import {
+  type DeferredTest,
+  type Expectation,
+  isMet,
+  mustPass,
+  parseExpected,
+  parseResult,
+  shouldRun,
+} from './expected.ts';
 
 const EXPECTED_KAFKA = `# a comment with PASS
 0001_multiobj          PASS    PASS   0/0

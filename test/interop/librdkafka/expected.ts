@@ -1,7 +1,21 @@
 // The expected results of librdkafka's tests: Apache Kafka's results, minus the tests that need features that
 // Moldau does not support yet.
 import type { GroupProtocol } from '../options.ts';
-import { DEFERRED_TESTS, type DeferredTest } from './later.ts';
+
+// The tests that need features that Moldau does not support yet. Remove an entry when its feature is
+// implemented.
+
+export interface DeferredTest {
+  readonly test: string;
+  /** The missing feature. */
+  readonly needs: string;
+  /**
+   * Number of subtests before the first that needs the feature. They must pass. If 0, the test does not run.
+   */
+  readonly subtestsBefore: number;
+}
+
+export const DEFERRED_TESTS: readonly DeferredTest[] = [];
 
 export interface Expectation {
   readonly test: string;

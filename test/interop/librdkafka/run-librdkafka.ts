@@ -8,8 +8,8 @@ import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { cacheDirectory, root } from '../cache-folder.ts';
-import { startMoldau } from '../moldau-process.ts';
+import { cacheDirectory, root } from '../../harness/install-cache.ts';
+import { startMoldau } from '../../harness/broker-under-test.ts';
 import type { InteropOptions } from '../options.ts';
 import {
   shouldRun,
@@ -66,7 +66,8 @@ export async function runLibrdkafka(options: InteropOptions): Promise<number> {
   let cleanShutdown = true;
   for (const scenario of Object.keys(SCENARIOS)) {
     const tests = selected.filter((expectation) => expectation.scenario === scenario);
-    if (tests.length > 0) cleanShutdown = (await runScenario(suite, scenario, tests, options, outcomes)) && cleanShutdown;
+    if (tests.length > 0)
+      cleanShutdown = (await runScenario(suite, scenario, tests, options, outcomes)) && cleanShutdown;
   }
   return report(expected, selected, outcomes) && cleanShutdown ? 0 : 1;
 }
@@ -109,7 +110,11 @@ async function runScenario(
   let exit: string | undefined;
   try {
     const run = (selected: readonly Expectation[], jobs: number, directory: string): Promise<TestResult[]> =>
-      runTests(join(suite, 'run'), [bootstrap, ...commonArgs, '--jobs', `${jobs}`, '--out', directory], selected);
+      runTests(
+        join(suite, 'run'),
+        [bootstrap, ...commonArgs, '--jobs', `${jobs}`, '--out', directory],
+        selected,
+      );
     const results = await run(tests, options.parallel, out);
     const hasFailed = (test: Expectation): boolean => mustPass(test) && !passes(test, results);
     const failed = tests.filter((test) => hasFailed(test));
@@ -179,7 +184,8 @@ function report(
   const deferred = expected.filter((expectation) => expectation.deferred !== undefined).length;
   const partly = required.filter((expectation) => expectation.deferred !== undefined).length;
   write(
-    `\nlibrdkafka: ${passed.length} of ${required.length} required tests pass (${partly} are required ` + `only in part); ${deferred} deferred`,
+    `\nlibrdkafka: ${passed.length} of ${required.length} required tests pass (${partly} are required ` +
+      `only in part); ${deferred} deferred`,
   );
   write(
     `${passed.length} passed, ${required.length - passed.length} failed, ${expected.length - selected.length} skipped`,

@@ -1,14 +1,12 @@
 // `npm run test:interop -- --secured`: every client authenticates with every mechanism over every TLS
 // version, then produces and consumes.
-import { installNodeClients } from '../clients-node/folder.ts';
-import { loadRows } from '../dataset.ts';
-import { isSkippable } from '../missing-tool.ts';
+import { isSkippable } from '../../harness/missing-tool.ts';
+import { installNodeClients } from '../clients-node/install.ts';
+import { loadRows, writeRowsFile } from '../dataset.ts';
 import type { InteropOptions } from '../options.ts';
 import type { Result } from '../result.ts';
-import { writeRowsFile } from '../rows-file.ts';
-import { startSecuredBroker, type AuthMethod } from './locked-broker.ts';
-import { allProbes } from './all-visitors.ts';
-import type { PreparedProbe, ClientProbe } from './visitor.ts';
+import { allProbes, type ClientProbe, type PreparedProbe } from './probes.ts';
+import { type AuthMethod, startSecuredBroker } from './secured-broker.ts';
 
 export async function runSecured(
   { clients, parallel }: Pick<InteropOptions, 'clients' | 'parallel'>,
@@ -19,7 +17,9 @@ export async function runSecured(
   const probes = allProbes.filter(({ name }) => clients?.includes(name) ?? true);
   const broker = await startSecuredBroker();
   try {
-    await broker.createTopics(probes.flatMap((probe) => broker.methods.map((method) => topicName(probe, method))));
+    await broker.createTopics(
+      probes.flatMap((probe) => broker.methods.map((method) => topicName(probe, method))),
+    );
     const queue = [...probes];
     const worker = async (): Promise<void> => {
       for (let probe = queue.shift(); probe !== undefined; probe = queue.shift())
@@ -36,7 +36,11 @@ export async function runSecured(
 const topicName = ({ name }: ClientProbe, method: AuthMethod): string =>
   `${name}-${method.name}`.replaceAll(/[^a-zA-Z0-9.]+/g, '-');
 
-async function runProbe(probe: ClientProbe, methods: readonly AuthMethod[], results: Result[]): Promise<void> {
+async function runProbe(
+  probe: ClientProbe,
+  methods: readonly AuthMethod[],
+  results: Result[],
+): Promise<void> {
   const client = probe.name;
   const attempt = async <T>(scenario: string, action: () => Promise<T>): Promise<T | undefined> => {
     const started = performance.now();

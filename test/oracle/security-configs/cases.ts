@@ -1,7 +1,7 @@
 // Inputs on which Moldau must agree with Kafka: JAAS configs, principal mapping rules and certificate subjects.
 import { readSubject } from '@moldau/broker/security/tls/distinguished-name.ts';
 import { compilePrincipalMapping } from '@moldau/broker/security/tls/principal-mapping.ts';
-import { parseJaasOptions } from '@moldau/broker/settings/jaas-config.ts';
+import { parseJaasOptions } from '@moldau/broker/config/sasl-config.ts';
 
 export type Case = readonly [kind: 'jaas' | 'mapping' | 'subject', ...args: string[]];
 

@@ -68,7 +68,12 @@ interface Limits {
   readonly minBytes?: number;
 }
 
-function fetch(name: string, purpose: string, limits: Limits = {}, partitions: readonly number[] = [0]): Step {
+function fetch(
+  name: string,
+  purpose: string,
+  limits: Limits = {},
+  partitions: readonly number[] = [0],
+): Step {
   return {
     name: `batches: fetch ${purpose}: ${name}`,
     api: 'Fetch',
@@ -177,7 +182,7 @@ const recompressing = TARGETS.flatMap((target) => [
   ...wrongCounts(target),
   ...CODEC_NAMES.slice(1)
     .filter((codec) => codec === target)
-    .map((codec) => produce('corrupt, in the topic\'s codec', target, corrupted(codec))),
+    .map((codec) => produce("corrupt, in the topic's codec", target, corrupted(codec))),
 ]);
 
 /** A batch whose records have the offsets 0, 1 and 3, while its header says 0 to 2. */
@@ -260,7 +265,10 @@ const sizes = [
   produce('one above', 'small', sized(SMALL_LIMIT_BYTES + 1)),
   produce('at the limit again', 'small', sized(SMALL_LIMIT_BYTES)),
   produce('at the limit, the other partition', 'small', sized(SMALL_LIMIT_BYTES), 1),
-  create('small-plain', { 'max.message.bytes': String(SMALL_LIMIT_BYTES), 'compression.type': 'uncompressed' }),
+  create('small-plain', {
+    'max.message.bytes': String(SMALL_LIMIT_BYTES),
+    'compression.type': 'uncompressed',
+  }),
   produce('grows above the limit', 'small-plain', batch({ codec: 'gzip', size: 2000 })),
   create('small-gzip', { 'max.message.bytes': String(SMALL_LIMIT_BYTES), 'compression.type': 'gzip' }),
   produce('would shrink below the limit', 'small-gzip', batch({ size: 2000 })),
@@ -282,7 +290,12 @@ const sizes = [
   fetch('two partitions, a limit of two batches', 'small', { maxBytes: 2 * SMALL_LIMIT_BYTES }, [0, 1]),
   fetch('two partitions, a limit of three batches', 'small', { maxBytes: 3 * SMALL_LIMIT_BYTES }, [0, 1]),
   fetch('two partitions, one batch each', 'small', { partitionMaxBytes: SMALL_LIMIT_BYTES }, [0, 1]),
-  fetch('two partitions, less than a batch each', 'small', { partitionMaxBytes: SMALL_LIMIT_BYTES - 1 }, [0, 1]),
+  fetch(
+    'two partitions, less than a batch each',
+    'small',
+    { partitionMaxBytes: SMALL_LIMIT_BYTES - 1 },
+    [0, 1],
+  ),
   fetch('the other partition first', 'small', { maxBytes: SMALL_LIMIT_BYTES }, [1, 0]),
 ];
 

@@ -1,12 +1,15 @@
 // Valid and invalid requests of the consumer group protocol (KIP-848). The coordinator's own tests cover
 // complete scenarios.
-import type { Step } from '../step.ts';
-import type { RunState } from '../step.ts';
+import type { RunState, Step } from '../step.ts';
 import { group, topic } from './requests.ts';
 
 const consumerGroupId = (state: RunState): string => `${group(state)}-consumers`;
 
-const heartbeat = (name: string, fields: (state: RunState) => Record<string, unknown>, version = 1): Step => ({
+const heartbeat = (
+  name: string,
+  fields: (state: RunState) => Record<string, unknown>,
+  version = 1,
+): Step => ({
   name: `consumer heartbeat: ${name}`,
   api: 'ConsumerGroupHeartbeat',
   version,

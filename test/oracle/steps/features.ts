@@ -1,6 +1,6 @@
 // Steps that describe, upgrade and downgrade features. Every downgrade is reverted, because other tests use
 // the same Kafka.
-import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
+import type { StructValue } from '../../../packages/protocol/test-support/interpreter.ts';
 import type { Step } from '../step.ts';
 
 const UPGRADE = 1;
@@ -40,7 +40,7 @@ const firstVersion = (name: string, maxVersionLevel: number, allowDowngrade: boo
   }),
 });
 
-/** Ignores the list of APIs, which docs/compatibility.md documents. */
+/** Ignores the list of APIs, which docs/reference/compatibility.md documents. */
 const withoutApiKeys = (response: StructValue): unknown => ({ ...response, apiKeys: [] });
 
 const versions = (name: string, version?: number): Step => ({

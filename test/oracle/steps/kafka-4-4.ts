@@ -1,7 +1,7 @@
 // Steps for the requests, versions and configs that Kafka 4.4 added. Streams groups are in streams-groups.ts.
 import type { CodecName } from '@moldau/protocol/compression/codec.ts';
 import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
-import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
+import type { StructValue } from '../../../packages/protocol/test-support/interpreter.ts';
 import type { RunState, Step } from '../step.ts';
 import { alter, GROUP } from './requests.ts';
 
@@ -10,7 +10,12 @@ const name = (state: RunState): string => `oracle-44-${state.run}`;
 /** The IDs that each server returned. */
 const ids = new WeakMap<RunState, { clusterId?: string; topicId?: Uint8Array }>();
 
-const step = (description: string, api: string, fields: Step['fields'], overrides: Partial<Step> = {}): Step => ({
+const step = (
+  description: string,
+  api: string,
+  fields: Step['fields'],
+  overrides: Partial<Step> = {},
+): Step => ({
   name: `4.4: ${description}`,
   api,
   fields,
@@ -45,7 +50,12 @@ const produce = (codec: CodecName, valueBytes: number): Step =>
     { version: 12, compared: (response) => JSON.stringify(response).match(/"errorCode":-?\d+/g) },
   );
 
-const commit = (description: string, version: number, fields: Record<string, unknown>, topicId?: Uint8Array): Step =>
+const commit = (
+  description: string,
+  version: number,
+  fields: Record<string, unknown>,
+  topicId?: Uint8Array,
+): Step =>
   step(
     `TxnOffsetCommit ${version}, ${description}`,
     'TxnOffsetCommit',

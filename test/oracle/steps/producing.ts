@@ -1,7 +1,16 @@
 // Steps for Produce, including idempotent producers.
 import { BATCH_CRC_AT } from '@moldau/protocol/records/batch-header.ts';
 import type { RunState, Step } from '../step.ts';
-import { INIT_PRODUCER_ID_VERSION, UNKNOWN_TOPIC_ID, topic, compacted, NOW, batch, corrupted, produce } from './requests.ts';
+import {
+  INIT_PRODUCER_ID_VERSION,
+  UNKNOWN_TOPIC_ID,
+  topic,
+  compacted,
+  NOW,
+  batch,
+  corrupted,
+  produce,
+} from './requests.ts';
 
 const sequencedBatch = (m: RunState, values: string[], baseSequence: number, producerEpoch = 0) =>
   batch(values, { producerId: m.producerId, producerEpoch, baseSequence });

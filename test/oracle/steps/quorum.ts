@@ -1,5 +1,5 @@
 // Steps for DescribeQuorum and UnregisterBroker.
-import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
+import type { StructValue } from '../../../packages/protocol/test-support/interpreter.ts';
 import type { Step } from '../step.ts';
 import { list, topic } from './requests.ts';
 
@@ -39,7 +39,10 @@ function withoutPositions(response: StructValue): unknown {
   };
   return {
     ...response,
-    topics: list(response['topics']).map((entry) => ({ ...entry, partitions: list(entry['partitions']).map(relative) })),
+    topics: list(response['topics']).map((entry) => ({
+      ...entry,
+      partitions: list(entry['partitions']).map(relative),
+    })),
   };
 }
 

@@ -1,6 +1,6 @@
 // Steps for client quotas. Entity names are unique to the run, and all quotas are removed at the end, because
 // other tests use the same Kafka.
-import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
+import type { StructValue } from '../../../packages/protocol/test-support/interpreter.ts';
 import type { RunState, Step } from '../step.ts';
 
 const EXACT = 0;
@@ -80,7 +80,10 @@ const invalidEntries: readonly [name: string, entry: (m: RunState) => Entry][] =
       ops: [bytes(1)],
     }),
   ],
-  ['an invalid address', () => ({ entity: [['ip', 'no address at all']], ops: [['connection_creation_rate', 1]] })],
+  [
+    'an invalid address',
+    () => ({ entity: [['ip', 'no address at all']], ops: [['connection_creation_rate', 1]] }),
+  ],
   [
     'an IP quota for a user',
     (m) => ({ entity: [['user', user(m)]], ops: [['connection_creation_rate', 1]] }),

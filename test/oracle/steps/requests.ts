@@ -1,6 +1,6 @@
 // Builders and constants shared by the steps.
 import { buildBatch, type BatchOptions } from '@moldau/protocol/records/record-writer.ts';
-import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
+import type { StructValue } from '../../../packages/protocol/test-support/interpreter.ts';
 import type { RunState, Step } from '../step.ts';
 
 export const TOPIC = 2;
@@ -130,7 +130,10 @@ export function listOffsets(
 export function alter(
   name: string,
   configs: Record<string, unknown>[],
-  resource: (m: RunState) => Record<string, unknown> = (m) => ({ resourceType: TOPIC, resourceName: topic(m) }),
+  resource: (m: RunState) => Record<string, unknown> = (m) => ({
+    resourceType: TOPIC,
+    resourceName: topic(m),
+  }),
   validateOnly = false,
 ): Step {
   return {

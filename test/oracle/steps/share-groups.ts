@@ -14,7 +14,11 @@ import { shareStates } from './share-states.ts';
 /** Kafka initializes share partitions and loads their state after it has responded. */
 const INITIALIZE_MS = 1500;
 
-const heartbeat = (name: string, fields: (m: RunState) => Record<string, unknown>, waitMs?: number): Step => ({
+const heartbeat = (
+  name: string,
+  fields: (m: RunState) => Record<string, unknown>,
+  waitMs?: number,
+): Step => ({
   name: `share heartbeat: ${name}`,
   api: 'ShareGroupHeartbeat',
   ...(waitMs === undefined ? {} : { waitMs }),

@@ -60,7 +60,12 @@ function acknowledge(
   name: string,
   epoch: number,
   acks: readonly Acknowledgement[],
-  options: { fields?: Record<string, unknown>; partition?: number; topicId?: Uint8Array; version?: number } = {},
+  options: {
+    fields?: Record<string, unknown>;
+    partition?: number;
+    topicId?: Uint8Array;
+    version?: number;
+  } = {},
 ): Step {
   const { fields = {}, partition = 0, topicId, version } = options;
   return {
@@ -161,9 +166,15 @@ const twoMembers: Step[] = [
   ),
   produce('for two members', () => batch(['j', 'k']), { topic: shareTopic }),
   shareFetch('the first of two', 0, [], ONE_RECORD),
-  ...asOtherMember([shareFetch('the second of two', 0, [], ONE_RECORD), shareFetch('no third', 1, [], NO_WAIT)]),
+  ...asOtherMember([
+    shareFetch('the second of two', 0, [], ONE_RECORD),
+    shareFetch('no third', 1, [], NO_WAIT),
+  ]),
   acknowledge('release the first', 1, [[9, 9, RELEASE]]),
-  ...asOtherMember([shareFetch('the released record', 2, [], ONE_RECORD), acknowledge('its acquired records', 3, [[9, 10, ACCEPT]])]),
+  ...asOtherMember([
+    shareFetch('the released record', 2, [], ONE_RECORD),
+    acknowledge('its acquired records', 3, [[9, 10, ACCEPT]]),
+  ]),
   acknowledge('a record that the other member accepted', 2, [[9, 9, ACCEPT]]),
   produce('for lock expiry', () => batch(['l']), { topic: shareTopic }),
   { ...shareFetch('and let the lock expire', 3, [], ONE_RECORD), waitMs: LOCK_EXPIRY_MS },

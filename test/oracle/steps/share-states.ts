@@ -71,7 +71,11 @@ export const shareStates: readonly Step[] = [
     ...written,
     stateBatches: [stored(0, 4, 0), stored(5, 5, 2), stored(6, 9, 0)],
   }),
-  stateRequest('Write', 'overlapping batches', { ...written, startOffset: 2, stateBatches: [stored(3, 7, 4)] }),
+  stateRequest('Write', 'overlapping batches', {
+    ...written,
+    startOffset: 2,
+    stateBatches: [stored(3, 7, 4)],
+  }),
   stateRequest('Read', 'the written state', { leaderEpoch: 0 }),
   stateRequest('Read', 'as a newer leader', { leaderEpoch: 3 }),
   stateRequest('Read', 'as an older leader', { leaderEpoch: 2 }),

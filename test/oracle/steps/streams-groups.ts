@@ -53,7 +53,11 @@ const setConfig = (name: string, value: string): Step =>
     resourceName: applicationId(state),
   }));
 
-const groupRequest = (name: string, api: string, fields: (state: RunState) => Record<string, unknown>): Step => ({
+const groupRequest = (
+  name: string,
+  api: string,
+  fields: (state: RunState) => Record<string, unknown>,
+): Step => ({
   name: `streams group: ${name}`,
   api,
   fields,
@@ -118,7 +122,9 @@ export const streamsGroups: Step[] = [
   heartbeat('an endpoint', () => ({ memberEpoch: 3, userEndpoint: { host: 'here', port: 80 } })),
   describe('a group', (state) => [applicationId(state)]),
   groupRequest('as a classic one', 'DescribeGroups', (state) => ({ groups: [applicationId(state)] })),
-  groupRequest('as a consumer group', 'ConsumerGroupDescribe', (state) => ({ groupIds: [applicationId(state)] })),
+  groupRequest('as a consumer group', 'ConsumerGroupDescribe', (state) => ({
+    groupIds: [applicationId(state)],
+  })),
   groupRequest('list', 'ListGroups', () => ({ statesFilter: [], typesFilter: ['streams'] })),
   groupRequest('delete with members', 'DeleteGroups', (state) => ({ groupsNames: [applicationId(state)] })),
   groupRequest('a member of another protocol', 'ConsumerGroupHeartbeat', (state) => ({

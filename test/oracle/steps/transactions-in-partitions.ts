@@ -1,6 +1,6 @@
 // Steps for transactions on a partition: batch verification, markers from the coordinator and from
 // WriteTxnMarkers, and what read_committed consumers see.
-import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
+import type { StructValue } from '../../../packages/protocol/test-support/interpreter.ts';
 import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
 import type { RunState, Step } from '../step.ts';
 
@@ -20,7 +20,10 @@ type ProducerName = 'one' | 'two' | 'manual';
 const topicName = (m: RunState): string => `oracle-transactions-${m.run}`;
 const transactionalIdFor = (m: RunState, producer: ProducerName): string => `oracle-${producer}-${m.run}`;
 
-function producerIdentity(m: RunState, producer: ProducerName): { producerId: number; producerEpoch: number } {
+function producerIdentity(
+  m: RunState,
+  producer: ProducerName,
+): { producerId: number; producerEpoch: number } {
   return m.producers.get(producer) ?? { producerId: 0, producerEpoch: 0 };
 }
 
@@ -62,7 +65,12 @@ interface ProduceOptions {
   readonly epoch?: number;
 }
 
-function batch(m: RunState, producer: ProducerName, baseSequence: number, options: ProduceOptions): Uint8Array {
+function batch(
+  m: RunState,
+  producer: ProducerName,
+  baseSequence: number,
+  options: ProduceOptions,
+): Uint8Array {
   const { producerId, producerEpoch } = producerIdentity(m, producer);
   return buildBatch({
     producerId,
@@ -77,7 +85,8 @@ function produce(name: string, producer: ProducerName, sequence: number, options
   const fields = (m: RunState) => ({
     acks: -1,
     timeoutMs: 5000,
-    transactionalId: options.transactionalId === undefined ? transactionalIdFor(m, producer) : options.transactionalId,
+    transactionalId:
+      options.transactionalId === undefined ? transactionalIdFor(m, producer) : options.transactionalId,
     topicData: [
       { name: topicName(m), partitionData: [{ index: 0, records: batch(m, producer, sequence, options) }] },
     ],
@@ -96,7 +105,11 @@ function addPartition(producer: ProducerName): Step {
 }
 
 function end(producer: ProducerName, committed: boolean, version: number): Step {
-  const fields = (m: RunState) => ({ transactionalId: transactionalIdFor(m, producer), ...producerIdentity(m, producer), committed });
+  const fields = (m: RunState) => ({
+    transactionalId: transactionalIdFor(m, producer),
+    ...producerIdentity(m, producer),
+    committed,
+  });
   const keep = version >= 5 ? { save: saveProducer(producer) } : {};
   const outcome = committed ? 'commit' : 'abort';
   return step(`${outcome} of ${producer}, version ${version}`, 'EndTxn', fields, {
@@ -223,7 +236,10 @@ export const transactionsInPartitions: readonly Step[] = [
   produce('the second', 'one', 1),
   produce('the second again', 'one', 1),
   produce('a sequence gap', 'one', 3),
-  produce('non-transactional, while a transaction is open', 'one', 2, { transactional: false, transactionalId: null }),
+  produce('non-transactional, while a transaction is open', 'one', 2, {
+    transactional: false,
+    transactionalId: null,
+  }),
   ...inspect('while one is open'),
   produce('a plain batch after it', 'manual', 0, { transactional: false, transactionalId: null }),
   end('one', false, 3),
@@ -276,7 +292,7 @@ export const transactionsInPartitions: readonly Step[] = [
     epoch: 2,
   }),
   step(
-    'delete the open transaction\'s records',
+    "delete the open transaction's records",
     'DeleteRecords',
     (m) => ({
       timeoutMs: 5000,

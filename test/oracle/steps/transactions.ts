@@ -1,6 +1,6 @@
 // Steps for the transaction coordinator: epoch assignment, fencing, rejections, and describing and listing
 // transactions.
-import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
+import type { StructValue } from '../../../packages/protocol/test-support/interpreter.ts';
 import type { RunState, Step } from '../step.ts';
 
 const ID_PREFIX = 'oracle-coordinated';
@@ -41,7 +41,11 @@ function reinit(name: string, producer: string): Step {
     transactionTimeoutMs: 60_000,
     ...producerIdentity(m, producer),
   });
-  return step(name, 'InitProducerId', fields, { version: 5, save: saveProducer(producer), waitMs: MARKERS_MS });
+  return step(name, 'InitProducerId', fields, {
+    version: 5,
+    save: saveProducer(producer),
+    waitMs: MARKERS_MS,
+  });
 }
 
 function add(
@@ -62,14 +66,20 @@ function add(
           v3AndBelowTopics: topics,
         }
       : {
-          transactions: [{ transactionalId: transactionalIdFor(m), producerId, producerEpoch, verifyOnly: false, topics }],
+          transactions: [
+            { transactionalId: transactionalIdFor(m), producerId, producerEpoch, verifyOnly: false, topics },
+          ],
         };
   };
   return step(name, 'AddPartitionsToTxn', fields, { version });
 }
 
 function end(name: string, producer: string, committed: boolean, version: number): Step {
-  const fields = (m: RunState) => ({ transactionalId: transactionalIdFor(m), ...producerIdentity(m, producer), committed });
+  const fields = (m: RunState) => ({
+    transactionalId: transactionalIdFor(m),
+    ...producerIdentity(m, producer),
+    committed,
+  });
   const keep = version >= 5 ? { save: saveProducer(producer) } : {};
   return step(name, 'EndTxn', fields, { version, waitMs: MARKERS_MS, ...keep });
 }
@@ -78,7 +88,11 @@ const offsets = (name: string, producer: string, version: number): Step =>
   step(
     name,
     'AddOffsetsToTxn',
-    (m) => ({ transactionalId: transactionalIdFor(m), ...producerIdentity(m, producer), groupId: `oracle-group-${m.run}` }),
+    (m) => ({
+      transactionalId: transactionalIdFor(m),
+      ...producerIdentity(m, producer),
+      groupId: `oracle-group-${m.run}`,
+    }),
     { version },
   );
 
@@ -86,15 +100,17 @@ const describe = (when: string): Step =>
   step(`describe ${when}`, 'DescribeTransactions', (m) => ({ transactionalIds: [transactionalIdFor(m)] }), {
     // The start time differs, and the group's offsets partition depends on the partition count.
     compared: (response) =>
-      (response['transactionStates'] as StructValue[]).map(({ transactionStartTimeMs, topics, ...state }) => ({
-        ...state,
-        started: Math.sign(transactionStartTimeMs as number),
-        topics: (topics as { topic: string; partitions: number[] }[])
-          .map(({ topic, partitions }) =>
-            topic.startsWith('__') ? topic : `${topic} ${partitions.toSorted((a, b) => a - b).join()}`,
-          )
-          .toSorted(),
-      })),
+      (response['transactionStates'] as StructValue[]).map(
+        ({ transactionStartTimeMs, topics, ...state }) => ({
+          ...state,
+          started: Math.sign(transactionStartTimeMs as number),
+          topics: (topics as { topic: string; partitions: number[] }[])
+            .map(({ topic, partitions }) =>
+              topic.startsWith('__') ? topic : `${topic} ${partitions.toSorted((a, b) => a - b).join()}`,
+            )
+            .toSorted(),
+        }),
+      ),
   });
 
 /** Ignores the transactional IDs of other runs. */
@@ -119,10 +135,15 @@ export const transactions: readonly Step[] = [
     (m) => ({ topics: [{ name: topicName(m), numPartitions: 2, replicationFactor: 1 }], timeoutMs: 5000 }),
     { compared: () => null, waitMs: MARKERS_MS },
   ),
-  step('the coordinator', 'FindCoordinator', (m) => ({ keyType: 1, coordinatorKeys: [transactionalIdFor(m), 'x'] }), {
-    compared: () => null,
-    waitMs: LOAD_MS,
-  }),
+  step(
+    'the coordinator',
+    'FindCoordinator',
+    (m) => ({ keyType: 1, coordinatorKeys: [transactionalIdFor(m), 'x'] }),
+    {
+      compared: () => null,
+      waitMs: LOAD_MS,
+    },
+  ),
   describe('an unknown id'),
   step('describe nothing', 'DescribeTransactions', () => ({ transactionalIds: [''] })),
   init('a timeout that is too long', 'a', { transactionTimeoutMs: 900_001 }),

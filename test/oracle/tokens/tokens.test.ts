@@ -1,11 +1,10 @@
 // Compares the responses to delegation token requests from each principal with those recorded from Kafka.
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { simulate } from '@moldau/broker/testing/simulated-cluster.ts';
-import { securedConfigs } from '../doors.ts';
-import { differences, readResponses } from '../kept-answers.ts';
-import { connectPrincipals } from './people.ts';
-import { runScenario } from './story.ts';
+import { simulate } from '@moldau/broker/test-support/simulation/simulated-cluster.ts';
+import { differences, readResponses } from '../recorded-responses.ts';
+import { securedConfigs } from '../secured-server.ts';
+import { connectPrincipals, runScenario } from './scenario.ts';
 
 /** Moldau rejects a token whose owner is not a user, because such a principal could never authenticate. */
 const INTENDED = 'create of a group';
@@ -17,7 +16,7 @@ const ADMINISTRATOR_EXPIRES = new Map([
   ['bo: expire of bo in -7', '"DELEGATION_TOKEN_NOT_FOUND"'],
 ]);
 
-test('delegation token responses match Kafka\'s for owners, renewers and unrelated users', () =>
+test("delegation token responses match Kafka's for owners, renewers and unrelated users", () =>
   simulate({ config: securedConfigs('broker:9093', 'broker:9092') }, async (cluster) => {
     const server = connectPrincipals({
       open: (useSasl) => cluster.connect(useSasl ? 0 : 1),

@@ -1,5 +1,5 @@
 // Logs every leadership change that involves a broker of this process, with one line per topic.
-import type { Logger } from '../telemetry/logger.ts';
+import type { Logger } from '../observability/logger.ts';
 import type { MetadataStore } from './metadata-store.ts';
 
 /** Logs until the returned function is called. */

@@ -32,12 +32,12 @@ import { checkBatch } from '@moldau/protocol/records/check-batch.ts';
 import { readRecords } from '@moldau/protocol/records/record-reader.ts';
 import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { CooperativeScheduler } from '../fairness/turns.ts';
-import { emptyImage } from '../image/apply-change.ts';
-import { parseBrokerConfig } from '../settings/broker-settings.ts';
-import { getTopicConfig, type TopicConfig } from '../settings/topic-config.ts';
+import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
+import { emptyImage } from '../metadata/image/apply-change.ts';
+import { parseBrokerConfig } from '../config/broker-config.ts';
+import { getTopicConfig, type TopicConfig } from '../config/topic-config.ts';
 import { BatchPreparer, type PreparedBatch } from './batch-preparer.ts';
-import { findRecompression } from './recompress.ts';
+import { findRecompression } from './log-validator.ts';
 
 const topicConfig = (compressionType: TopicConfig['compressionType']): TopicConfig => ({
   ...getTopicConfig(emptyImage(), parseBrokerConfig('', []).config, 'topic'),
@@ -107,13 +107,16 @@ function withFixedCrc(batch: Uint8Array): Uint8Array {
 }
 
 describe('recompression', () => {
-  it('is needed only if the topic\'s codec differs from the batch\'s', () => {
+  it("is needed only if the topic's codec differs from the batch's", () => {
     const gzip = buildBatch({ codec: 'gzip', records: [{ timestamp: 1 }] });
     const plain = buildBatch({ records: [{ timestamp: 1 }] });
     assert.equal(findRecompression(gzip, topicConfig('producer')), undefined);
     assert.equal(findRecompression(gzip, topicConfig('gzip')), undefined);
     assert.equal(findRecompression(plain, topicConfig('uncompressed')), undefined);
-    assert.deepEqual(findRecompression(gzip, topicConfig('uncompressed')), { codec: 'none', level: undefined });
+    assert.deepEqual(findRecompression(gzip, topicConfig('uncompressed')), {
+      codec: 'none',
+      level: undefined,
+    });
     assert.deepEqual(findRecompression(plain, topicConfig('gzip')), { codec: 'gzip', level: 9 });
     assert.deepEqual(findRecompression(plain, topicConfig('zstd')), { codec: 'zstd', level: -5 });
     assert.deepEqual(findRecompression(plain, topicConfig('lz4')), { codec: 'lz4', level: undefined });
@@ -169,7 +172,7 @@ describe('a produced batch', () => {
     );
   });
 
-  it('is rejected if it cannot be decompressed, whatever the topic\'s codec', async () => {
+  it("is rejected if it cannot be decompressed, whatever the topic's codec", async () => {
     for (const codec of CODEC_NAMES.slice(1)) {
       const batch = buildBatch({ codec, records: [{ timestamp: 1, value: Buffer.alloc(300, 'abc') }] });
       batch.fill(0xff, RECORD_BATCH_OVERHEAD + 9, RECORD_BATCH_OVERHEAD + 20);
@@ -178,7 +181,7 @@ describe('a produced batch', () => {
     }
   });
 
-  it('is rejected if the header\'s record count is wrong', async () => {
+  it("is rejected if the header's record count is wrong", async () => {
     for (const codec of CODEC_NAMES) {
       for (const count of [1, 3, 2 ** 31 - 1]) {
         const batch = buildBatch({ codec, records: [{ timestamp: 1 }, { timestamp: 2 }] });
@@ -186,7 +189,11 @@ describe('a produced batch', () => {
         view.setInt32(BATCH_RECORD_COUNT_AT, count);
         view.setInt32(BATCH_LAST_OFFSET_DELTA_AT, count - 1);
         for (const type of ['producer', 'zstd'] as const)
-          assert.equal(await prepareBothWays(withFixedCrc(batch), topicConfig(type)), ErrorCode.INVALID_RECORD, codec);
+          assert.equal(
+            await prepareBothWays(withFixedCrc(batch), topicConfig(type)),
+            ErrorCode.INVALID_RECORD,
+            codec,
+          );
       }
     }
   });
@@ -233,7 +240,9 @@ describe('a produced batch', () => {
 
   it('completes even if more batches arrive than the thread pool admits', async () => {
     const batch = () => buildBatch({ records: [{ timestamp: 1, value: Buffer.alloc(2000) }] });
-    const result = await Promise.all(Array.from({ length: 20 }, () => prepareAsync(batch(), topicConfig('gzip'))));
+    const result = await Promise.all(
+      Array.from({ length: 20 }, () => prepareAsync(batch(), topicConfig('gzip'))),
+    );
     assert.ok(result.every((each) => each instanceof Uint8Array && batchCodecId(each, 0) === 1));
   });
 });

@@ -26,12 +26,16 @@ import {
   setBatchMaxTimestamp,
 } from '@moldau/protocol/records/batch-header.ts';
 import { RecordError } from '@moldau/protocol/records/record-error.ts';
-import { Decompressor, decompressSmall } from '../fairness/decompression.ts';
-import type { CooperativeScheduler } from '../fairness/turns.ts';
-import type { TopicConfig } from '../settings/topic-config.ts';
-import { unreadableRecordsError, type BatchValidationError } from './produce-problem.ts';
-import { BatchRecordValidator } from './produced-records.ts';
-import { findRecompression, rebuildBatch, type Recompression } from './recompress.ts';
+import type { TopicConfig } from '../config/topic-config.ts';
+import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
+import { Decompressor, decompressSmall } from '../resources/decompressor.ts';
+import { type BatchValidationError, unreadableRecordsError } from './append-result.ts';
+import {
+  BatchRecordValidator,
+  findRecompression,
+  rebuildBatch,
+  type Recompression,
+} from './log-validator.ts';
 
 /**
  * An uncompressed batch up to this size is scanned synchronously, which takes 1 ms with tiny records. Equals
@@ -62,7 +66,11 @@ export class BatchPreparer {
   #bytesSinceYield = 0;
 
   /** @param maxSyncBytes pass Infinity to do all work on the event loop, as the simulation requires */
-  constructor(scheduler: CooperativeScheduler, maxSyncBytes?: number, decompression = new Decompressor(maxSyncBytes)) {
+  constructor(
+    scheduler: CooperativeScheduler,
+    maxSyncBytes?: number,
+    decompression = new Decompressor(maxSyncBytes),
+  ) {
     this.#scheduler = scheduler;
     this.#decompression = decompression;
     this.#maxSyncScanBytes = maxSyncBytes ?? MAX_SYNC_SCAN_BYTES;
@@ -90,12 +98,21 @@ export class BatchPreparer {
     const { records: bytes, nowMs, owner } = batch;
     const recompression = findRecompression(bytes, config);
     try {
-      const prepared = this.#prepareSync(bytes, recompression, new BatchRecordValidator(bytes, config, nowMs));
+      const prepared = this.#prepareSync(
+        bytes,
+        recompression,
+        new BatchRecordValidator(bytes, config, nowMs),
+      );
       if (prepared !== undefined) return prepared;
     } catch (error) {
       return toValidationError(error);
     }
-    return this.#prepareAsync(bytes, recompression, new BatchRecordValidator(bytes, config, nowMs), owner).catch(toValidationError);
+    return this.#prepareAsync(
+      bytes,
+      recompression,
+      new BatchRecordValidator(bytes, config, nowMs),
+      owner,
+    ).catch(toValidationError);
   }
 
   /** Returns undefined if the batch is too large to process synchronously. */
@@ -116,7 +133,12 @@ export class BatchPreparer {
     const error = records.finish();
     if (error !== undefined) return error;
     if (recompression === undefined) return withMaxTimestamp(batch, records);
-    return rebuildBatch(batch, recompression.codec, compress(recompression.codec, payload, recompression.level), records.maxTimestamp);
+    return rebuildBatch(
+      batch,
+      recompression.codec,
+      compress(recompression.codec, payload, recompression.level),
+      records.maxTimestamp,
+    );
   }
 
   async #prepareAsync(

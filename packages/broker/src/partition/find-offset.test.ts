@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { Decompressor } from '../fairness/decompression.ts';
-import { CooperativeScheduler } from '../fairness/turns.ts';
-import { CountingSemaphore } from '../testing/counting-places.ts';
+import { Decompressor } from '../resources/decompressor.ts';
+import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
+import { CountingSemaphore } from '../../test-support/counting-semaphore.ts';
 import { findOffset } from './find-offset.ts';
 import type { Partition } from './partition.ts';
 

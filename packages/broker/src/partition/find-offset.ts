@@ -16,9 +16,9 @@ import {
 } from '@moldau/protocol/records/batch-header.ts';
 import { RecordError } from '@moldau/protocol/records/record-error.ts';
 import { RecordCursor } from '@moldau/protocol/records/record-reader.ts';
-import type { Decompressor } from '../fairness/decompression.ts';
-import type { CooperativeScheduler } from '../fairness/turns.ts';
-import type { FoundBatch } from '../log/partition-log.ts';
+import type { Decompressor } from '../resources/decompressor.ts';
+import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
+import type { FoundBatch } from '../storage/partition-log.ts';
 import type { Partition } from './partition.ts';
 
 /** The high watermark, or the last stable offset for read_committed. */
@@ -90,7 +90,11 @@ const ifBefore = (end: number, found: FoundOffset): FoundOffset => (found.offset
  * The first record of `timestamp` or later. A batch's max timestamp can belong to a record that
  * DeleteRecords or compaction has removed, so a candidate batch may have no match.
  */
-async function findFirst(partition: Partition, timestamp: number, context: SearchContext): Promise<FoundOffset> {
+async function findFirst(
+  partition: Partition,
+  timestamp: number,
+  context: SearchContext,
+): Promise<FoundOffset> {
   for (let from = 0; ;) {
     const batch = await partition.log.findByTimestamp(timestamp, from);
     if (batch === undefined) return NOT_FOUND;
@@ -105,7 +109,9 @@ async function findFirst(partition: Partition, timestamp: number, context: Searc
 async function findLargest(partition: Partition, context: SearchContext): Promise<FoundOffset> {
   const start = partition.logStartOffset;
   const search = async (batch: FoundBatch | undefined): Promise<FoundOffset> =>
-    batch === undefined ? NOT_FOUND : searchBatch(batch.bytes, batchMaxTimestamp(batch.bytes, 0), start, context);
+    batch === undefined
+      ? NOT_FOUND
+      : searchBatch(batch.bytes, batchMaxTimestamp(batch.bytes, 0), start, context);
   const first = await partition.log.findMaxTimestamp();
   const found = await search(first);
   if (first === undefined || first.baseOffset >= start) return found;

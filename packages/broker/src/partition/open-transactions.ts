@@ -142,7 +142,9 @@ export class OpenTransactions {
   #compact(): void {
     const removable = this.#head + this.#completed;
     if (removable < MIN_ENTRIES_TO_COMPACT || removable * 2 < this.#entries.length) return;
-    this.#entries = this.#entries.filter((transaction, index) => index >= this.#head && !transaction.completed);
+    this.#entries = this.#entries.filter(
+      (transaction, index) => index >= this.#head && !transaction.completed,
+    );
     this.#head = 0;
     this.#firstOpen = 0;
     this.#completed = 0;

@@ -20,35 +20,37 @@ import {
   type TimestampType,
 } from '@moldau/protocol/records/batch-header.ts';
 import { buildEndTransactionBatch } from '@moldau/protocol/records/control-record.ts';
-import { expiryNow, type Clock } from '@moldau/runtime';
-import type { PooledBuffer } from '../log/batch-memory.ts';
+import { type Clock, expiryNow } from '@moldau/runtime';
+import type { TopicConfig } from '../config/topic-config.ts';
+import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
+import type { PooledBuffer } from '../storage/buffer-pool.ts';
 import {
-  LogError,
   type AppendedBatch,
+  LogError,
   type LogSlice,
   type PartitionId,
   type PartitionLog,
   type ReadLimits,
-} from '../log/partition-log.ts';
-import { CooperativeScheduler } from '../fairness/turns.ts';
-import type { TopicConfig } from '../settings/topic-config.ts';
-import { fromLogError, appendError, appendSuccess, type AppendResult } from './append-outcome.ts';
+} from '../storage/partition-log.ts';
+import { AppendQueue, type ProducedAppend } from './append-queue.ts';
+import { appendError, type AppendResult, appendSuccess, fromLogError } from './append-result.ts';
 import { BatchPreparer } from './batch-preparer.ts';
-import { validateProducedBatch } from './check-produced.ts';
+import { validateProducedBatch } from './log-validator.ts';
 import { PartitionObserver, type PartitionWaiter } from './partition-observer.ts';
-import { AppendQueue, type ProducedAppend } from './produced-appends.ts';
-import type { ProducerMemory } from './producer-memory.ts';
-import type { ProducerStateManager } from './producer-state.ts';
-import { readSequencedBatch } from './sequenced-batch.ts';
+import {
+  type ProducerMemory,
+  type ProducerStateManager,
+  readSequencedBatch,
+} from './producer-state-manager.ts';
 import type { TransactionMarker } from './transaction-marker.ts';
 import {
   TRANSACTION_ENDED_MESSAGE,
-  TransactionVerifications,
   type TransactionGate,
+  TransactionVerifications,
   type Verified,
 } from './transaction-verifications.ts';
 
-export type { AppendResult } from './append-outcome.ts';
+export type { AppendResult } from './append-result.ts';
 
 /** One partition's record batch from a produce request. */
 export type ProducedRequest = Omit<ProducedAppend, 'nowMs' | 'verified'>;
@@ -88,7 +90,8 @@ export class Partition {
       preparer,
       config: () => this.#config,
       append: (append) => {
-        if (append.verified?.() === false) append.done(appendError(ErrorCode.INVALID_TXN_STATE, TRANSACTION_ENDED_MESSAGE));
+        if (append.verified?.() === false)
+          append.done(appendError(ErrorCode.INVALID_TXN_STATE, TRANSACTION_ENDED_MESSAGE));
         else this.#appendVerified(append);
       },
     });
@@ -172,7 +175,11 @@ export class Partition {
    * Appends a batch built by one of this broker's coordinators. The only validation is the producer epoch
    * check for transactional batches, which carry offset commits and have no sequence.
    */
-  appendFromCoordinator(records: Uint8Array, leaderEpoch: number, done: (outcome: AppendResult) => void): void {
+  appendFromCoordinator(
+    records: Uint8Array,
+    leaderEpoch: number,
+    done: (outcome: AppendResult) => void,
+  ): void {
     if (batchProducerId(records, 0) >= 0 && !this.#checkSequence(records, done)) return;
     this.#appendChecked(records, undefined, leaderEpoch, 'CreateTime', this.#clock.now(), done);
   }
@@ -279,7 +286,12 @@ export class Partition {
       return undefined;
     }
     if (leaderEpoch < this.#leaderEpoch) {
-      done(appendError(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'The partition leader changed while the request was being processed.'));
+      done(
+        appendError(
+          ErrorCode.NOT_LEADER_OR_FOLLOWER,
+          'The partition leader changed while the request was being processed.',
+        ),
+      );
       return undefined;
     }
     this.#leaderEpoch = leaderEpoch;
@@ -319,7 +331,11 @@ export class Partition {
     const lastOffset = this.log.endOffset - 1;
     if (lastOffset < this.highWatermark) return Promise.resolve();
     return new Promise((resolve) => {
-      this.observer.pending.addDuplicate({ lastOffset, outcome: appendSuccess(-1, -1), done: () => resolve() });
+      this.observer.pending.addDuplicate({
+        lastOffset,
+        outcome: appendSuccess(-1, -1),
+        done: () => resolve(),
+      });
     });
   }
 

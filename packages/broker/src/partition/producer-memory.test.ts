@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { ProducerMemory } from './producer-memory.ts';
-import { ProducerStateManager } from './producer-state.ts';
+import { ProducerMemory, ProducerStateManager } from './producer-state-manager.ts';
 
 const MAX_BYTES = 500_000;
 /** Assuming one batch per producer. */

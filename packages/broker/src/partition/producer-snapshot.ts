@@ -19,13 +19,13 @@
 // Invariants: Kafka's tools can read the file, and a corrupt file is rejected as a whole.
 import { crc32c } from '@moldau/protocol/crc32c.ts';
 import { addToSequence } from '@moldau/protocol/records/batch-header.ts';
-import { NO_CLIENT } from './producer-memory.ts';
 import {
-  NUM_BATCHES_TO_RETAIN,
   type BatchMetadata,
+  NO_CLIENT,
+  NUM_BATCHES_TO_RETAIN,
   type ProducerStateEntry,
   type ProducerStateManager,
-} from './producer-state.ts';
+} from './producer-state-manager.ts';
 
 const VERSION = 1;
 const CRC_OFFSET = 2;
@@ -45,7 +45,8 @@ export function encodeProducerSnapshot(state: ProducerStateManager): Uint8Array 
   );
   bytes.writeInt16BE(VERSION, 0);
   let position = bytes.writeInt32BE(state.size, ENTRIES_OFFSET);
-  for (const [producerId, entry] of state.entries()) position = writeEntry(bytes, position, producerId, entry);
+  for (const [producerId, entry] of state.entries())
+    position = writeEntry(bytes, position, producerId, entry);
   position = bytes.writeUInt32BE(TRAILER_MAGIC, position);
   for (const [, entry] of state.entries()) position = writeWindow(bytes, position, entry);
   bytes.writeUInt32BE(crc32c(bytes, ENTRIES_OFFSET), CRC_OFFSET);
@@ -125,7 +126,8 @@ function readWindows(bytes: Buffer, start: number, count: number): BatchMetadata
     if (position >= bytes.length) return undefined;
     const size = bytes.readInt8(position);
     position += 1;
-    if (size < 0 || size > NUM_BATCHES_TO_RETAIN || position + size * WINDOW_BATCH_SIZE > bytes.length) return undefined;
+    if (size < 0 || size > NUM_BATCHES_TO_RETAIN || position + size * WINDOW_BATCH_SIZE > bytes.length)
+      return undefined;
     const batches: BatchMetadata[] = [];
     for (let b = 0; b < size; b++, position += WINDOW_BATCH_SIZE) {
       const batch: BatchMetadata = {

@@ -1,13 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { MAX_PENDING_PER_PARTITION } from './noted-producers.ts';
-import type { SequencedBatch } from './sequenced-batch.ts';
-import {
-  MAX_QUEUED_BATCHES,
-  TransactionVerifications,
-  type Verified,
-} from './transaction-verifications.ts';
+import { MAX_PENDING_PER_PARTITION } from './pending-producers.ts';
+import type { SequencedBatch } from './producer-state-manager.ts';
+import { MAX_QUEUED_BATCHES, TransactionVerifications, type Verified } from './transaction-verifications.ts';
 
 const tick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
@@ -61,7 +57,7 @@ class Transcript {
   }
 }
 
-test('later batches of a producer share the first batch\'s request, and other producers are independent', async () => {
+test("later batches of a producer share the first batch's request, and other producers are independent", async () => {
   const transcript = new Transcript();
   transcript.batch('a', 0);
   transcript.batch('b', 1);
@@ -134,9 +130,7 @@ test('rejects the batch if leadership moved during verification', async () => {
 test('limits the number of queued batches', () => {
   const transcript = new Transcript();
   for (let i = 0; i <= MAX_QUEUED_BATCHES + 1; i++) transcript.batch(`${i}`, i);
-  assert.deepEqual(transcript.outcomes, [
-    `${MAX_QUEUED_BATCHES + 1}: ${ErrorCode.NOT_ENOUGH_REPLICAS}`,
-  ]);
+  assert.deepEqual(transcript.outcomes, [`${MAX_QUEUED_BATCHES + 1}: ${ErrorCode.NOT_ENOUGH_REPLICAS}`]);
 });
 
 test('evicts the oldest entries of rejected producers and expires the rest', async () => {
@@ -151,7 +145,7 @@ test('evicts the oldest entries of rejected producers and expires the rest', asy
   assert.equal(transcript.verifications.get(MAX_PENDING_PER_PARTITION), undefined);
 });
 
-test('retries all queued batches after CONCURRENT_TRANSACTIONS, despite the previous transaction\'s marker', async () => {
+test("retries all queued batches after CONCURRENT_TRANSACTIONS, despite the previous transaction's marker", async () => {
   const transcript = new Transcript();
   transcript.retriesLeft = 2;
   transcript.batch('a', 0, 1);

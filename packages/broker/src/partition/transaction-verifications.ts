@@ -20,9 +20,8 @@
 // - A response is used only if no marker was appended since the request.
 // - This state is not part of the log and is never rolled back.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { PendingProducerLimit } from './noted-producers.ts';
-import type { Verification } from './producer-rules.ts';
-import type { SequencedBatch } from './sequenced-batch.ts';
+import { PendingProducerLimit } from './pending-producers.ts';
+import type { SequencedBatch, Verification } from './producer-state-manager.ts';
 
 /**
  * Maximum number of a producer's batches queued for one verification. Exceeds
@@ -31,7 +30,8 @@ import type { SequencedBatch } from './sequenced-batch.ts';
 export const MAX_QUEUED_BATCHES = 32;
 
 /** The error message for a batch whose transaction ended before it could be appended. */
-export const TRANSACTION_ENDED_MESSAGE = 'The transaction ended in this partition after it was verified and before the batch was appended.';
+export const TRANSACTION_ENDED_MESSAGE =
+  'The transaction ended in this partition after it was verified and before the batch was appended.';
 const NEVER_VERIFIED: Verified = () => false;
 
 /** Connects a batch to its transaction coordinator. */
@@ -149,7 +149,8 @@ export class TransactionVerifications {
   /** Removes idle entries created before `oldestMs`. */
   expire(oldestMs: number): void {
     for (const [producerId, verification] of this.#byProducer)
-      if (verification.sinceMs < oldestMs && verification.waiting.length === 0) this.#evict(producerId, verification);
+      if (verification.sinceMs < oldestMs && verification.waiting.length === 0)
+        this.#evict(producerId, verification);
   }
 
   /**
@@ -223,10 +224,15 @@ export class TransactionVerifications {
       // The response does not apply to another epoch or to the next transaction.
       if (i >= coveredCount || batch.producerEpoch !== first.producerEpoch) others.push(unverified);
       else if (!gate.isLeader())
-        unverified.onVerified(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'This broker is no longer the leader of the partition.', NEVER_VERIFIED);
+        unverified.onVerified(
+          ErrorCode.NOT_LEADER_OR_FOLLOWER,
+          'This broker is no longer the leader of the partition.',
+          NEVER_VERIFIED,
+        );
       else if (error !== ErrorCode.NONE) unverified.onVerified(error, errorMessage(error), NEVER_VERIFIED);
       else if (!verified() && gate.bumpsEpochs) others.push(unverified);
-      else if (!verified()) unverified.onVerified(ErrorCode.INVALID_TXN_STATE, TRANSACTION_ENDED_MESSAGE, NEVER_VERIFIED);
+      else if (!verified())
+        unverified.onVerified(ErrorCode.INVALID_TXN_STATE, TRANSACTION_ENDED_MESSAGE, NEVER_VERIFIED);
       else unverified.onVerified(ErrorCode.NONE, null, verified);
     }
     for (const unverified of others) this.verify(unverified, verification.sinceMs);
@@ -238,13 +244,20 @@ function errorMessage(error: ErrorCode): string | null {
     case ErrorCode.INVALID_TXN_STATE:
       return 'The partition was not added to the transaction.';
     case ErrorCode.NOT_ENOUGH_REPLICAS:
-      return 'Unable to verify that the partition was added to the transaction: the transaction coordinator ' + 'is unavailable.';
+      return (
+        'Unable to verify that the partition was added to the transaction: the transaction coordinator ' +
+        'is unavailable.'
+      );
     default:
       return null;
   }
 }
 
-function trackSequence(verification: ProducerVerification, batch: SequencedBatch, gate: TransactionGate): void {
+function trackSequence(
+  verification: ProducerVerification,
+  batch: SequencedBatch,
+  gate: TransactionGate,
+): void {
   if (batch.producerEpoch > verification.epoch) {
     verification.epoch = batch.producerEpoch;
     verification.lowestSequence = batch.baseSequence;

@@ -6,12 +6,18 @@ import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { batchBaseOffset, batchNextOffset, batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
 import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
 import fc from 'fast-check';
-import { DIRECTORY, KB, LocalLogFixture, TEST_CONFIG, TOPIC_ID } from '../log/local/log-fixture.ts';
-import type { LocalPartitionLog } from '../log/local/partition/local-partition-log.ts';
-import { buildTopicConfig, type TopicConfig } from '../settings/topic-config.ts';
-import { testBatch } from '../testing/batches.ts';
+import {
+  DIRECTORY,
+  KB,
+  LocalLogFixture,
+  TEST_CONFIG,
+  TOPIC_ID,
+} from '../../test-support/storage/local-log-fixture.ts';
+import type { LocalPartitionLog } from '../storage/local/partition/local-partition-log.ts';
+import { buildTopicConfig, type TopicConfig } from '../config/topic-config.ts';
+import { testBatch } from '../../test-support/batches.ts';
 import { Partition } from './partition.ts';
-import { readCommitted, modelLog } from './transaction-model.ts';
+import { readCommitted, modelLog } from '../../test-support/partition/transaction-model.ts';
 
 const PRODUCERS = 4;
 const RUNS = 60;
@@ -270,14 +276,18 @@ class PartitionSimulation {
     const { logStartOffset: start, highWatermark: end, lastStableOffset: stable } = partition;
     const allBytes = await this.read(start, end);
     for (const at of batchPositions(allBytes))
-      this.history.set(batchBaseOffset(allBytes, at), allBytes.subarray(at, at + batchSizeInBytes(allBytes, at)));
+      this.history.set(
+        batchBaseOffset(allBytes, at),
+        allBytes.subarray(at, at + batchSizeInBytes(allBytes, at)),
+      );
     const batches = [...this.history].sort(([a], [b]) => a - b).map(([, batch]) => batch);
     const expected = modelLog(Buffer.concat(batches), start, end);
     // Only a snapshot knows about a transaction whose batches have all been deleted.
     const known = this.mayLackSnapshot ? modelLog(allBytes, start, end) : expected;
     assert(
       stable >= expected.lastStableOffset && stable <= known.lastStableOffset,
-      `the last stable offset ${stable} must be between ${expected.lastStableOffset} and ` + `${known.lastStableOffset}`,
+      `the last stable offset ${stable} must be between ${expected.lastStableOffset} and ` +
+        `${known.lastStableOffset}`,
     );
     for (const from of new Set([start, Math.floor((start + end) / 2), Math.max(start, end - 3)])) {
       const bytes = await this.read(from, stable);
@@ -285,7 +295,9 @@ class PartitionSimulation {
       const upTo = bytes.length === 0 ? from : nextOffsetAfter(bytes);
       const aborted = await this.log.run(Promise.resolve(partition.log.abortedTransactions(from, upTo)));
       for (const [offset, value] of readCommitted(bytes, from, aborted)) seen.set(offset, value);
-      const expectedRecords = new Map([...expected.committed].filter(([offset]) => offset >= from && offset < stable));
+      const expectedRecords = new Map(
+        [...expected.committed].filter(([offset]) => offset >= from && offset < stable),
+      );
       assert.deepEqual(seen, expectedRecords, `what a read_committed consumer sees from ${from} on`);
     }
     for (const [offset, value] of this.acknowledged) {
@@ -324,7 +336,10 @@ test('read_committed matches the model across failed commits, deletions and rest
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 60 }), fc.nat(1000), async (steps, seed) => {
       const fixture = new PartitionSimulation(
-        await LocalLogFixture.start({ walFileBytes: 16 * KB, diskFullProbeMs: 50, diskFullReserveBytes: 1 }, seed),
+        await LocalLogFixture.start(
+          { walFileBytes: 16 * KB, diskFullProbeMs: 50, diskFullReserveBytes: 1 },
+          seed,
+        ),
       );
       await fixture.open();
       for (const item of steps) {

@@ -8,13 +8,61 @@
 // Invariants:
 // - Every request gets exactly one response or PeerError, within `requestTimeoutMs`.
 // - Requests are never retried here, because only the caller knows whether that is safe.
-import { Reader, responseHeaderVersion, type Codec } from '@moldau/protocol';
+import { type Codec, Reader, responseHeaderVersion } from '@moldau/protocol';
+import {
+  newSaslAuthenticateRequest,
+  saslAuthenticateRequest,
+  saslAuthenticateResponse,
+} from '@moldau/protocol/generated/sasl-authenticate.ts';
+import {
+  newSaslHandshakeRequest,
+  saslHandshakeRequest,
+  saslHandshakeResponse,
+} from '@moldau/protocol/generated/sasl-handshake.ts';
 import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
 import type { Address, Clock, Connection, ConnectionHandler, Dialer, Random, Timer } from '@moldau/runtime';
-import type { Membership } from '../security/sasl/membership.ts';
-import type { InProcessConnections } from './own-connections.ts';
-import { authenticateToPeer } from './peer-login.ts';
-import { PeerError, type PeerErrorCode } from './peers.ts';
+import {
+  computePeerProof,
+  type Membership,
+  newNonce,
+  PEER_MECHANISM,
+  verifyPeerProof,
+} from '../security/sasl/peer-authentication.ts';
+import { type InProcessConnections, PeerError, type PeerErrorCode } from './peers.ts';
+
+// The client side of SASL authentication between broker processes (see security/sasl/peer-authentication.ts).
+
+export type SendRequest = <Request, Response>(
+  request: Codec<Request>,
+  response: Codec<Response>,
+  message: Request,
+) => Promise<Response>;
+
+/** Authenticates both sides. Rejects if either side cannot prove that it belongs to the cluster. */
+export async function authenticateToPeer(
+  send: SendRequest,
+  { id, secret }: Membership,
+  random: Random,
+  binding: Uint8Array,
+): Promise<void> {
+  const handshake = newSaslHandshakeRequest({ mechanism: PEER_MECHANISM });
+  const { errorCode } = await send(saslHandshakeRequest, saslHandshakeResponse, handshake);
+  if (errorCode !== 0)
+    throw new Error("peer authentication failed: the peer does not support the cluster's SASL mechanism");
+  const exchange = async (message: string): Promise<string> => {
+    const request = newSaslAuthenticateRequest({ authBytes: Buffer.from(message) });
+    const response = await send(saslAuthenticateRequest, saslAuthenticateResponse, request);
+    if (response.errorCode !== 0)
+      throw new Error("peer authentication failed: the peer rejected this process's cluster credentials");
+    return Buffer.from(response.authBytes).toString('latin1');
+  };
+  const nonce = newNonce(random);
+  const [peerNonce = '', proof = ''] = (await exchange(`${id} ${nonce}`)).split(' ');
+  const transcript = { nonces: [nonce, peerNonce] as const, binding };
+  if (!verifyPeerProof(proof, 'asked', secret, transcript))
+    throw new Error('peer authentication failed: the peer did not prove that it belongs to this cluster');
+  await exchange(computePeerProof('asks', secret, transcript));
+}
 
 const MAX_RESPONSE_BYTES = 16 * 1024 * 1024;
 /** Maximum number of pending requests. Further ones are rejected as UNREACHABLE. */
@@ -72,7 +120,9 @@ export class PeerConnection {
     const version = request.highestVersion;
     const buildFrame = (correlationId: number): Uint8Array =>
       encodeRequestFrame(request, message, version, correlationId, this.#options.clientId);
-    const bytes = await (connection === undefined ? this.#exchange(buildFrame) : this.#send(buildFrame, connection));
+    const bytes = await (connection === undefined
+      ? this.#exchange(buildFrame)
+      : this.#send(buildFrame, connection));
     try {
       const reader = new Reader(bytes);
       if (responseHeaderVersion(request.apiKey, version) >= 1) reader.unknownTags();
@@ -98,7 +148,8 @@ export class PeerConnection {
   #exchange(buildFrame: (correlationId: number) => Uint8Array): Promise<Uint8Array> {
     const { clock } = this.#options;
     if (this.#closed) return rejected('CLOSED', 'this broker is shutting down');
-    if (this.#options.address() === undefined) return rejected('UNKNOWN_BROKER', 'the broker is not in the cluster metadata');
+    if (this.#options.address() === undefined)
+      return rejected('UNKNOWN_BROKER', 'the broker is not in the cluster metadata');
     if (clock.monotonic() < this.#notBeforeMs)
       return rejected('UNREACHABLE', 'the broker is unreachable, waiting for the reconnect backoff');
     if (this.#pending.size >= MAX_PENDING_REQUESTS)
@@ -107,7 +158,10 @@ export class PeerConnection {
   }
 
   /** @param connection if undefined, the request is sent once a connection is ready */
-  #send(buildFrame: (correlationId: number) => Uint8Array, connection: Connection | undefined): Promise<Uint8Array> {
+  #send(
+    buildFrame: (correlationId: number) => Uint8Array,
+    connection: Connection | undefined,
+  ): Promise<Uint8Array> {
     const { clock, requestTimeoutMs } = this.#options;
     const correlationId = this.#nextCorrelationId++;
     const frame = buildFrame(correlationId);
@@ -126,7 +180,9 @@ export class PeerConnection {
     const address = this.#options.address();
     if (this.#connecting || this.#authenticating !== undefined || address === undefined) return;
     this.#connecting = true;
-    const received = new ResponseReader((correlationId, response) => this.#onResponse(correlationId, response));
+    const received = new ResponseReader((correlationId, response) =>
+      this.#onResponse(correlationId, response),
+    );
     let established: Connection | undefined;
     let isClosed = false;
     const handler: ConnectionHandler = {
@@ -141,7 +197,11 @@ export class PeerConnection {
       closed: (error) => {
         isClosed = true;
         if (established !== undefined) this.#options.inProcessConnections.remove(established);
-        if (established === undefined || (this.#connection !== established && this.#authenticating !== established)) return;
+        if (
+          established === undefined ||
+          (this.#connection !== established && this.#authenticating !== established)
+        )
+          return;
         this.#disconnect('UNREACHABLE', error?.message ?? 'the connection was closed');
       },
     };
@@ -155,7 +215,8 @@ export class PeerConnection {
         this.#connecting = false;
         if (this.#closed || isClosed || this.#pending.size === 0) {
           connection.destroy();
-          if (!this.#closed && isClosed) this.#onConnectFailure(new Error('the connection was closed immediately after connecting'));
+          if (!this.#closed && isClosed)
+            this.#onConnectFailure(new Error('the connection was closed immediately after connecting'));
           return;
         }
         void this.#authenticate(connection);
@@ -255,7 +316,10 @@ class ResponseReader {
       const disconnect = LENGTH_SIZE + length;
       this.#chunks = [all.subarray(disconnect)];
       this.#bytes -= disconnect;
-      this.#onResponse(all.readInt32BE(LENGTH_SIZE), all.subarray(LENGTH_SIZE + CORRELATION_ID_SIZE, disconnect));
+      this.#onResponse(
+        all.readInt32BE(LENGTH_SIZE),
+        all.subarray(LENGTH_SIZE + CORRELATION_ID_SIZE, disconnect),
+      );
     }
   }
 

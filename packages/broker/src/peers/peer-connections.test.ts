@@ -1,22 +1,21 @@
 // Tests broker-to-broker requests with lost responses, disconnects and slow peers.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ApiKey, Reader, Writer, requestHeaderVersion, responseHeaderVersion } from '@moldau/protocol';
+import { ApiKey, Reader, requestHeaderVersion, responseHeaderVersion, Writer } from '@moldau/protocol';
 import { requestHeader } from '@moldau/protocol/generated/request-header.ts';
 import {
   newWriteTxnMarkersRequest,
   newWriteTxnMarkersResponse,
   writeTxnMarkersRequest,
-  writeTxnMarkersResponse,
   type WriteTxnMarkersRequest,
+  writeTxnMarkersResponse,
   type WriteTxnMarkersResponse,
 } from '@moldau/protocol/generated/write-txn-markers.ts';
 import type { Connection } from '@moldau/runtime';
 import { SimulatedNetwork } from '@moldau/runtime/simulated/simulated-network.ts';
 import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
-import { InProcessConnections } from './own-connections.ts';
 import { PeerConnections } from './peer-connections.ts';
-import { PeerError } from './peers.ts';
+import { InProcessConnections, PeerError } from './peers.ts';
 
 const ADDRESS = { host: 'b', port: 9 };
 const WRITE_MARKERS = { request: writeTxnMarkersRequest, response: writeTxnMarkersResponse };
@@ -157,19 +156,22 @@ testWithSeeds('pipelines requests over one connection and matches each response'
   assert.equal(fixture.connections, 1);
 });
 
-testWithSeeds('fails pending requests immediately when an unresponsive broker leaves the cluster', async (fixture) => {
-  await fixture.listen();
-  fixture.behaviour = () => {};
-  const pending = fixture.send(1);
-  await fixture.sleep(500);
-  fixture.peers.onBrokersChanged();
-  fixture.isMember = false;
-  fixture.peers.onBrokersChanged();
-  assert.equal(await pending, 'UNKNOWN_BROKER');
-  fixture.isMember = true;
-  fixture.behaviour = respond;
-  assert.equal(await fixture.send(2), '2', 'the broker has rejoined');
-});
+testWithSeeds(
+  'fails pending requests immediately when an unresponsive broker leaves the cluster',
+  async (fixture) => {
+    await fixture.listen();
+    fixture.behaviour = () => {};
+    const pending = fixture.send(1);
+    await fixture.sleep(500);
+    fixture.peers.onBrokersChanged();
+    fixture.isMember = false;
+    fixture.peers.onBrokersChanged();
+    assert.equal(await pending, 'UNKNOWN_BROKER');
+    fixture.isMember = true;
+    fixture.behaviour = respond;
+    assert.equal(await fixture.send(2), '2', 'the broker has rejoined');
+  },
+);
 
 testWithSeeds('handles a request to itself without a connection', async (fixture) => {
   const request = markerRequest(1);
@@ -191,34 +193,28 @@ testWithSeeds(
   },
 );
 
-testWithSeeds(
-  'caps the reconnect backoff for a broker that stays unreachable',
-  async (fixture) => {
-    for (let attempt = 0; attempt < 20; attempt++) {
-      await fixture.send(attempt);
-      await fixture.sleep(200);
-    }
-    await fixture.listen();
-    await fixture.sleep(1_300);
-    assert.equal(await fixture.send(3), '3');
-  },
-);
+testWithSeeds('caps the reconnect backoff for a broker that stays unreachable', async (fixture) => {
+  for (let attempt = 0; attempt < 20; attempt++) {
+    await fixture.send(attempt);
+    await fixture.sleep(200);
+  }
+  await fixture.listen();
+  await fixture.sleep(1_300);
+  assert.equal(await fixture.send(3), '3');
+});
 
-testWithSeeds(
-  'a disconnect fails pending requests and the next request reconnects',
-  async (fixture) => {
-    await fixture.listen();
-    fixture.behaviour = (request, reply, connection) => {
-      if (request.markers[0]?.producerId === 2) connection.destroy();
-      else if (request.markers[0]?.producerId === 1) respond(request, reply, connection);
-    };
-    assert.equal(await fixture.send(1), '1');
-    assert.deepEqual(await Promise.all([2, 3].map((id) => fixture.send(id))), ['UNREACHABLE', 'UNREACHABLE']);
-    fixture.behaviour = respond;
-    assert.equal(await fixture.send(4), '4');
-    assert.equal(fixture.connections, 2);
-  },
-);
+testWithSeeds('a disconnect fails pending requests and the next request reconnects', async (fixture) => {
+  await fixture.listen();
+  fixture.behaviour = (request, reply, connection) => {
+    if (request.markers[0]?.producerId === 2) connection.destroy();
+    else if (request.markers[0]?.producerId === 1) respond(request, reply, connection);
+  };
+  assert.equal(await fixture.send(1), '1');
+  assert.deepEqual(await Promise.all([2, 3].map((id) => fixture.send(id))), ['UNREACHABLE', 'UNREACHABLE']);
+  fixture.behaviour = respond;
+  assert.equal(await fixture.send(4), '4');
+  assert.equal(fixture.connections, 2);
+});
 
 testWithSeeds(
   'times out a lost response and never matches a late response to another request',

@@ -2,10 +2,9 @@
 // broker itself goes directly to its handler. All brokers run the same version, so there is no ApiVersions
 // negotiation.
 import type { Address, Clock, Dialer, Random } from '@moldau/runtime';
-import type { Membership } from '../security/sasl/membership.ts';
-import type { InProcessConnections } from './own-connections.ts';
+import type { Membership } from '../security/sasl/peer-authentication.ts';
 import { PeerConnection } from './peer-connection.ts';
-import { PeerError, type PeerApi, type Peers } from './peers.ts';
+import { type InProcessConnections, type PeerApi, PeerError, type Peers } from './peers.ts';
 
 export interface PeerConnectionsOptions {
   readonly brokerId: number;

@@ -6,6 +6,7 @@
 // - Every request gets either a response or a PeerError.
 // - Requests are never retried here. A caller that retries must know that the request is idempotent.
 import type { Codec } from '@moldau/protocol';
+import type { Address, Connection } from '@moldau/runtime';
 
 /** The request and response codecs of a Kafka API. */
 export interface PeerApi<Request, Response> {
@@ -41,3 +42,31 @@ export class PeerError extends Error {
     this.code = code;
   }
 }
+
+// Tracks the connections between brokers of this process, so that the accepting broker can trust them without
+// authentication. A pair of addresses identifies at most one TCP connection.
+//
+// Invariant: both endpoints are compared. Another process on the machine can use the same local port to reach
+// a different address.
+
+type Endpoints = Pick<Connection, 'local' | 'remote'>;
+
+export class InProcessConnections {
+  readonly #keys = new Set<string>();
+
+  add({ local, remote }: Endpoints): void {
+    this.#keys.add(connectionKey(local, remote));
+  }
+
+  remove({ local, remote }: Endpoints): void {
+    this.#keys.delete(connectionKey(local, remote));
+  }
+
+  /** Whether an accepted connection was opened by a broker of this process. */
+  has({ local, remote }: Endpoints): boolean {
+    return this.#keys.size > 0 && this.#keys.has(connectionKey(remote, local));
+  }
+}
+
+const connectionKey = (from: Address, to: Address): string =>
+  `${from.host} ${from.port} ${to.host} ${to.port}`;

@@ -16,16 +16,21 @@ import {
   expireDelegationTokenRequest,
   expireDelegationTokenResponse,
 } from '@moldau/protocol/generated/expire-delegation-token.ts';
-import { applyChanges, emptyImage } from '../image/apply-change.ts';
-import type { MetadataImage } from '../image/image.ts';
-import { scramKey } from '../image/scram-credential.ts';
-import { sendRequest } from '../testing/ask.ts';
-import { createTopic, fetch } from '../testing/calls.ts';
-import { authenticate, handshake, authenticateWithScram, computeScramProof } from '../testing/login-calls.ts';
-import { DisconnectedError, type SimulatedClient } from '../testing/simulated-client.ts';
-import { simulate, type SimulatedCluster } from '../testing/simulated-cluster.ts';
+import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
+import type { MetadataImage } from '../metadata/image/image.ts';
+import { scramKey } from '../metadata/image/credentials.ts';
+import { sendRequest } from '../../test-support/requests/send-request.ts';
+import { createTopic, fetch } from '../../test-support/requests/topics.ts';
+import {
+  authenticate,
+  handshake,
+  authenticateWithScram,
+  computeScramProof,
+} from '../../test-support/requests/sasl.ts';
+import { DisconnectedError, type SimulatedClient } from '../../test-support/simulation/simulated-client.ts';
+import { simulate, type SimulatedCluster } from '../../test-support/simulation/simulated-cluster.ts';
 import { validUntilMs } from './revocation.ts';
-import { alterCredentials, MAX_CREDENTIALS } from './scram/alter-credentials.ts';
+import { alterCredentials, MAX_CREDENTIALS } from './scram-credentials.ts';
 
 const config = [
   'listeners=SASL_PLAINTEXT://broker:9092,PLAINTEXT://broker:9093',
@@ -50,7 +55,10 @@ const createToken = (client: SimulatedClient, owner?: string) =>
     owner === undefined ? {} : { ownerPrincipalType: 'User', ownerPrincipalName: owner },
   );
 const expireToken = (client: SimulatedClient, { hmac }: { hmac: Uint8Array }, expiryTimePeriodMs = -1) =>
-  sendRequest(client, expireDelegationTokenRequest, expireDelegationTokenResponse, { hmac, expiryTimePeriodMs });
+  sendRequest(client, expireDelegationTokenRequest, expireDelegationTokenResponse, {
+    hmac,
+    expiryTimePeriodMs,
+  });
 
 /** Each broker has two ports: SASL, then PLAINTEXT. */
 async function setUp(cluster: SimulatedCluster) {

@@ -7,9 +7,8 @@
 // - The result depends only on the current image, so a broker that skips intermediate images still sees a
 //   revocation. Deleting and recreating a user revokes the old user's connections.
 // - A password change does not revoke established connections, so passwords can be rotated without an outage.
-import type { DelegationToken } from '../image/delegation-token.ts';
-import type { MetadataImage } from '../image/image.ts';
-import { scramKey, type ScramCredential } from '../image/scram-credential.ts';
+import { type DelegationToken, type ScramCredential, scramKey } from '../metadata/image/credentials.ts';
+import type { MetadataImage } from '../metadata/image/image.ts';
 
 /** A credential as the metadata held it when the client authenticated. */
 export type StoredCredential = ScramCredential | DelegationToken;

@@ -1,6 +1,6 @@
 // Types for acquiring and acknowledging the records of a share partition.
 import type { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import type { StateBatch } from '../coordinator/share/stored-batches.ts';
+import type { StateBatch } from '../coordinator/share/state-batches.ts';
 
 /** The values used on the wire. */
 export const AcknowledgeType = { GAP: 0, ACCEPT: 1, RELEASE: 2, REJECT: 3, RENEW: 4 } as const;

@@ -16,13 +16,13 @@
 //   herd.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock } from '@moldau/runtime';
-import { EarliestTimer } from '../coordinator/earliest-timer.ts';
+import { EarliestTimer } from '../coordinator/runtime/earliest-timer.ts';
 import type { SharePartitionId } from '../coordinator/share/share-records.ts';
-import type { StateBatch } from '../coordinator/share/stored-batches.ts';
+import type { StateBatch } from '../coordinator/share/state-batches.ts';
 import type { Partition } from '../partition/partition.ts';
 import type { PartitionWaiter } from '../partition/partition-observer.ts';
-import type { ShareGroupConfig } from '../settings/share-group-config.ts';
-import type { DeadLetterWriter } from './dead-letters.ts';
+import type { ShareGroupConfig } from '../config/share-group-config.ts';
+import type { DeadLetterWriter } from './dead-letter-writer.ts';
 import {
   AcknowledgeType,
   type AcknowledgedBatch,
@@ -34,7 +34,7 @@ import {
   type AcknowledgeError,
   type StateChange,
 } from './delivery.ts';
-import { InFlightRecords } from './records-in-flight.ts';
+import { InFlightRecords } from './in-flight-records.ts';
 import type { ShareStateStore, StateRead } from './share-state-store.ts';
 
 export interface SharePartitionOptions {
@@ -138,9 +138,15 @@ export class SharePartition implements PartitionWaiter {
   }
 
   /** Resolves with undefined once the acknowledgement is persisted, or with an error. */
-  async acknowledge(memberId: string, batches: readonly AcknowledgedBatch[]): Promise<AcknowledgeError | undefined> {
+  async acknowledge(
+    memberId: string,
+    batches: readonly AcknowledgedBatch[],
+  ): Promise<AcknowledgeError | undefined> {
     if (this.closed)
-      return { error: ErrorCode.NOT_LEADER_OR_FOLLOWER, message: 'This broker is not the leader of the share partition.' };
+      return {
+        error: ErrorCode.NOT_LEADER_OR_FOLLOWER,
+        message: 'This broker is not the leader of the share partition.',
+      };
     const renews = batches.some(({ acknowledgeTypes }) => acknowledgeTypes.includes(AcknowledgeType.RENEW));
     if (renews && !this.#options.config().renewsLocks)
       return {
@@ -153,7 +159,10 @@ export class SharePartition implements PartitionWaiter {
     const error = await this.#store(change);
     return error === ErrorCode.NONE
       ? undefined
-      : { error: toMemberError(error), message: 'Failed to persist the acknowledgement with the share coordinator.' };
+      : {
+          error: toMemberError(error),
+          message: 'Failed to persist the acknowledgement with the share coordinator.',
+        };
   }
 
   /** Releases the records of a member that has left. */

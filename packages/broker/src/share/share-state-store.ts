@@ -26,9 +26,13 @@ import {
 } from '@moldau/protocol/generated/write-share-group-state.ts';
 import { uuidFromString } from '@moldau/protocol/uuid.ts';
 import type { Clock } from '@moldau/runtime';
-import type { InitializeStateRequest, Persister, ShareStateSummary } from '../coordinator/group/share/share-states.ts';
+import type {
+  InitializeStateRequest,
+  Persister,
+  ShareStateSummary,
+} from '../coordinator/group/share/persister.ts';
 import { shareKey, type SharePartitionId } from '../coordinator/share/share-records.ts';
-import type { StateBatch } from '../coordinator/share/stored-batches.ts';
+import type { StateBatch } from '../coordinator/share/state-batches.ts';
 import { PeerError, type PeerApi, type Peers } from '../peers/peers.ts';
 
 export interface StateToStore {

@@ -1,13 +1,12 @@
 // `moldau bench consume`: measures consume throughput, like kafka-consumer-perf-test.
 
-import type { Command } from 'commander';
 import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
-import { usageFailure } from '../command/command-failure.ts';
+import type { Command } from 'commander';
 import { commandAction } from '../command/client-command.ts';
+import { usageFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
 import { Progress } from '../output/progress.ts';
-import { DEFAULT_TOPIC, benchCommand, type BenchOptions } from './bench-topic.ts';
-import { BenchMetrics, toBenchView } from './figures.ts';
+import { benchCommand, BenchMetrics, type BenchOptions, DEFAULT_TOPIC, toBenchView } from './benchmark.ts';
 
 export function addBenchConsume(parent: Command): void {
   benchCommand(parent, 'consume', 1_000_000).action(

@@ -1,13 +1,20 @@
 // `moldau bench e2e`: measures produce-to-consume latency one record at a time, like Kafka's EndToEndLatency.
 
-import type { Command } from 'commander';
 import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
-import { CommandFailure } from '../command/command-failure.ts';
+import type { Command } from 'commander';
 import { commandAction } from '../command/client-command.ts';
+import { CommandFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
 import { Progress } from '../output/progress.ts';
-import { DEFAULT_TOPIC, benchCommand, ensureTopic, createPayloads, type BenchOptions } from './bench-topic.ts';
-import { BenchMetrics, toBenchView } from './figures.ts';
+import {
+  benchCommand,
+  BenchMetrics,
+  type BenchOptions,
+  createPayloads,
+  DEFAULT_TOPIC,
+  ensureTopic,
+  toBenchView,
+} from './benchmark.ts';
 
 export function addBenchE2e(parent: Command): void {
   benchCommand(parent, 'e2e', 1000).action(

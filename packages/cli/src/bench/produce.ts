@@ -2,19 +2,23 @@
 // kafka-producer-perf-test. It runs at full speed or at a fixed rate.
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { Option, type Command } from 'commander';
 import type { ProducerOptions } from '@moldau/client/producer/producer-options.ts';
+import { type Command, Option } from 'commander';
+import { waitOrAbort } from '../command/abort.ts';
 import { commandAction } from '../command/client-command.ts';
 import { EXIT } from '../command/exit-code.ts';
+import { integerInRange, parseDuration, parseSize } from '../command/option-values.ts';
 import { Progress } from '../output/progress.ts';
-import { RateLimiter } from '../produce/pace.ts';
-import { SendWindow } from '../produce/send-window.ts';
-import { waitOrAbort } from '../produce/until-end.ts';
-import { integerInRange } from '../values/count.ts';
-import { parseDuration } from '../values/duration.ts';
-import { parseSize } from '../values/size.ts';
-import { DEFAULT_TOPIC, benchCommand, ensureTopic, createPayloads, type BenchOptions } from './bench-topic.ts';
-import { BenchMetrics, toBenchView } from './figures.ts';
+import { RateLimiter, SendWindow } from '../produce/flow-control.ts';
+import {
+  benchCommand,
+  BenchMetrics,
+  type BenchOptions,
+  createPayloads,
+  DEFAULT_TOPIC,
+  ensureTopic,
+  toBenchView,
+} from './benchmark.ts';
 
 interface ProduceBenchOptions extends BenchOptions {
   readonly rate?: number;
@@ -33,7 +37,9 @@ export function addBenchProduce(parent: Command): void {
         .default('none'),
     )
     .addOption(
-      new Option('--acks <acks>', 'acknowledgements that the producer requires').choices(['all', '1', '0']).default('all'),
+      new Option('--acks <acks>', 'acknowledgements that the producer requires')
+        .choices(['all', '1', '0'])
+        .default('all'),
     )
     .option('--batch-size <size>', 'producer batch size', parseSize)
     .option('--linger <duration>', 'how long the producer waits to fill a batch', parseDuration)
@@ -52,7 +58,8 @@ export function addBenchProduce(parent: Command): void {
         const values = createPayloads(options.size);
         const progress = new Progress(context.terminal, 'bench', options.count);
         const metrics = new BenchMetrics();
-        const rateLimiter = options.rate === undefined ? undefined : new RateLimiter(options.rate, performance.now());
+        const rateLimiter =
+          options.rate === undefined ? undefined : new RateLimiter(options.rate, performance.now());
         const window = new SendWindow<number>((sentAt) => {
           metrics.records++;
           metrics.bytes += options.size;

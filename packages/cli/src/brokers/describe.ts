@@ -9,7 +9,7 @@ import {
   newApiVersionsRequest,
 } from '@moldau/protocol/generated/api-versions.ts';
 import { clientCommand, commandAction } from '../command/client-command.ts';
-import { parseNumberList } from '../values/count.ts';
+import { parseNumberList } from '../command/option-values.ts';
 import { expectBrokers } from './expect-brokers.ts';
 
 export function addBrokersDescribe(parent: Command): void {

@@ -2,9 +2,9 @@
 
 import type { Command } from 'commander';
 import { clientCommand, commandAction } from '../command/client-command.ts';
-import { collectResults } from '../command/outcomes.ts';
-import { formatByteSize } from '../output/number-text.ts';
-import { parseNumberList } from '../values/count.ts';
+import { collectResults } from '../command/batch-results.ts';
+import { formatByteSize } from '../output/format.ts';
+import { parseNumberList } from '../command/option-values.ts';
 import { expectBrokers } from './expect-brokers.ts';
 
 export function addBrokersLogDirs(parent: Command): void {
@@ -69,6 +69,7 @@ function sumByTopic(
   replicas: readonly { readonly topic: string; readonly size: number }[],
 ): (readonly [string, number, number])[] {
   return [...Map.groupBy(replicas, ({ topic }) => topic)].map(
-    ([topic, topicReplicas]) => [topic, topicReplicas.length, topicReplicas.reduce((sum, { size }) => sum + size, 0)] as const,
+    ([topic, topicReplicas]) =>
+      [topic, topicReplicas.length, topicReplicas.reduce((sum, { size }) => sum + size, 0)] as const,
   );
 }

@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { clientCommand, commandAction } from '../command/client-command.ts';
-import { formatDuration } from '../output/number-text.ts';
+import { formatDuration } from '../output/format.ts';
 
 export function addBrokersQuorum(parent: Command): void {
   clientCommand(parent, 'quorum').action(

@@ -5,12 +5,12 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
-import { getCommonName, issueCertificate } from '@moldau/broker/security/certificates/authority.ts';
+import { getCommonName, issueCertificate } from '@moldau/broker/security/tls/certificate-authority.ts';
 import { notFound, usageFailure } from '../command/command-failure.ts';
 import { localCommand, commandAction } from '../command/client-command.ts';
-import { getCertificateHosts, normalizeHost, SecurityDirectory } from '../secure/security-folder.ts';
-import { integerInRange, collectList } from '../values/count.ts';
-import { writePrivateFile } from '../values/owners-file.ts';
+import { getCertificateHosts, normalizeHost, SecurityDirectory } from '../secure/security-directory.ts';
+import { integerInRange, collectList } from '../command/option-values.ts';
+import { writePrivateFile } from '../command/private-file.ts';
 
 interface DirectoryOptions {
   readonly data: string;
@@ -20,7 +20,7 @@ const DEFAULT_CLIENT_DAYS = 365;
 const MAX_DAYS = 3650;
 
 function certificatesCommand(parent: Command, name: string): Command {
-  return localCommand(parent, name).option('--data <dir>', 'the broker\'s data directory', './data');
+  return localCommand(parent, name).option('--data <dir>', "the broker's data directory", './data');
 }
 
 /** @throws CommandFailure if the broker was never started with --secure */
@@ -67,9 +67,14 @@ export function addCertificatesShow(parent: Command): void {
 export function addCertificatesRenew(parent: Command): void {
   certificatesCommand(parent, 'renew')
     .description(
-      'Issue a new key and certificate for the broker. A running broker loads them within a minute, ' + 'without disrupting clients.',
+      'Issue a new key and certificate for the broker. A running broker loads them within a minute, ' +
+        'without disrupting clients.',
     )
-    .option('--host <name>', 'an additional host name or IP address of the broker; may be repeated', collectList)
+    .option(
+      '--host <name>',
+      'an additional host name or IP address of the broker; may be repeated',
+      collectList,
+    )
     .action(
       commandAction<DirectoryOptions & { readonly host?: readonly string[] }>(async (context, options) => {
         const directory = openSecurityDirectory(options);
@@ -87,7 +92,8 @@ export function addCertificatesRenew(parent: Command): void {
 export function addCertificatesClient(parent: Command): void {
   certificatesCommand(parent, 'client <user>')
     .description(
-      'Issue a client certificate for mutual TLS (ssl.client.auth). The key and the certificate are ' + 'written to one PEM file.',
+      'Issue a client certificate for mutual TLS (ssl.client.auth). The key and the certificate are ' +
+        'written to one PEM file.',
     )
     .option('--days <n>', 'validity period in days', integerInRange(1, MAX_DAYS), DEFAULT_CLIENT_DAYS)
     .option('--out <file>', 'output file (default: USER.pem in the security directory)')
@@ -99,12 +105,18 @@ export function addCertificatesClient(parent: Command): void {
           if (['ca', 'broker'].includes(user) && out === undefined)
             throw usageFailure(`The file name ${user}.pem is reserved. Use --out.`);
           const directory = openSecurityDirectory({ data });
-          const { certificate, key } = issueCertificate(directory.ca, { name: user, nowMs: Date.now(), days });
+          const { certificate, key } = issueCertificate(directory.ca, {
+            name: user,
+            nowMs: Date.now(),
+            days,
+          });
           const file = out ?? join(directory.path, `${user}.pem`);
           writePrivateFile(file, `${key}${certificate}`);
           await context.output.show({
             data: { user, file, days },
-            tables: [`Wrote the key and certificate of ${user} to ${file}. In ACLs, the principal is User:CN=${user}.`],
+            tables: [
+              `Wrote the key and certificate of ${user} to ${file}. In ACLs, the principal is User:CN=${user}.`,
+            ],
           });
         },
       ),

@@ -4,9 +4,9 @@ import type { Command } from 'commander';
 import { localCommand, commandAction } from '../command/client-command.ts';
 import { CommandFailure, notFound } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
-import { pluralize } from '../output/number-text.ts';
-import { integerInRange } from '../values/count.ts';
-import { clusterOption, withClusterDatabase } from './cluster-database.ts';
+import { pluralize } from '../output/format.ts';
+import { integerInRange } from '../command/option-values.ts';
+import { clusterOption, withClusterDatabase } from './connection.ts';
 
 interface DecommissionOptions {
   readonly cluster?: string;
@@ -16,7 +16,8 @@ interface DecommissionOptions {
 export function addClusterDecommission(parent: Command): void {
   localCommand(parent, 'decommission')
     .description(
-      'Permanently remove a stopped broker. Running brokers replace it in all replica lists, its ' + 'dynamic configs are deleted and its id can be reused. No data is moved.',
+      'Permanently remove a stopped broker. Running brokers replace it in all replica lists, its ' +
+        'dynamic configs are deleted and its id can be reused. No data is moved.',
     )
     .argument('<broker>', 'the id of the broker', integerInRange(0, 0x7fffffff))
     .addOption(clusterOption())
@@ -26,7 +27,7 @@ export function addClusterDecommission(parent: Command): void {
     )
     .action(
       commandAction<DecommissionOptions>(async ({ output }, options, brokerId: number) => {
-        const { decommission } = await import('@moldau/broker/status/decommission.ts');
+        const { decommission } = await import('@moldau/storage-tools/status/decommission.ts');
         const reduceReplicationFactor = options.reduceReplicationFactor === true;
         const result = await withClusterDatabase(options.cluster, (deps) =>
           decommission({ ...deps, brokerId, reduceReplicationFactor }),

@@ -2,14 +2,14 @@
 // the partition is served again.
 
 import { Option, type Command } from 'commander';
-import type { LostOffsets } from '@moldau/broker/repair/repair-cluster-partition.ts';
+import type { LostOffsets } from '@moldau/storage-tools/repair/repair-cluster-partition.ts';
 import { localCommand, commandAction } from '../command/client-command.ts';
 import { notFound, usageFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
-import { pluralize } from '../output/number-text.ts';
+import { pluralize } from '../output/format.ts';
 import type { View } from '../output/output.ts';
-import { integerInRange } from '../values/count.ts';
-import { clusterOption, withClusterDatabase } from './cluster-database.ts';
+import { integerInRange } from '../command/option-values.ts';
+import { clusterOption, withClusterDatabase } from './connection.ts';
 
 interface RepairOptions {
   readonly cluster?: string;
@@ -21,7 +21,9 @@ interface RepairOptions {
 export function addClusterRepair(parent: Command): void {
   localCommand(parent, 'repair')
     .description(
-      'Read a whole partition and show the offsets whose object is missing or corrupt. With ' + '--accept-data-loss, permanently skip those offsets so that the partition is served again. ' + 'Brokers may keep running. Exits with 1 while offsets are unreadable.',
+      'Read a whole partition and show the offsets whose object is missing or corrupt. With ' +
+        '--accept-data-loss, permanently skip those offsets so that the partition is served again. ' +
+        'Brokers may keep running. Exits with 1 while offsets are unreadable.',
     )
     .argument('<topic>', 'the topic')
     .argument('<partition>', 'the partition number', integerInRange(0))
@@ -50,7 +52,7 @@ async function repair(
 ): Promise<LostOffsets[] | undefined> {
   if (bucket === undefined) throw usageFailure('No bucket was specified.', 'Use --bucket or MOLDAU_BUCKET.');
   const { openBucket } = await import('@moldau/runtime/node/open-bucket.ts');
-  const { repairClusterPartition } = await import('@moldau/broker/repair/repair-cluster-partition.ts');
+  const { repairClusterPartition } = await import('@moldau/storage-tools/repair/repair-cluster-partition.ts');
   return withClusterDatabase(cluster, async (deps) => {
     const objects = await openBucket({ ...deps, bucket, endpoint, mustExist: true });
     try {

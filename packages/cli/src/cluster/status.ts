@@ -2,12 +2,12 @@
 // PostgreSQL, not the brokers.
 
 import type { Command } from 'commander';
-import type { ClusterStatus, ProcessStatus } from '@moldau/broker/status/cluster-status.ts';
+import type { ClusterStatus, ProcessStatus } from '@moldau/storage-tools/status/cluster-status.ts';
 import { localCommand, commandAction } from '../command/client-command.ts';
 import { EXIT } from '../command/exit-code.ts';
 import type { View } from '../output/output.ts';
-import { formatByteSize, formatCount, formatDuration, formatTimestamp } from '../output/number-text.ts';
-import { clusterOption, withClusterDatabase } from './cluster-database.ts';
+import { formatByteSize, formatCount, formatDuration, formatTimestamp } from '../output/format.ts';
+import { clusterOption, withClusterDatabase } from './connection.ts';
 
 /** List prices of S3 Standard in us-east-1, in US dollars. */
 const PRICE = { per1000Puts: 0.005, gigabyteMonth: 0.023 };
@@ -23,14 +23,17 @@ interface StatusOptions {
 export function addClusterStatus(parent: Command): void {
   localCommand(parent, 'status')
     .description(
-      'Show the cluster\'s processes and leases, the number of partitions that each broker leads, and ' + 'the storage used in PostgreSQL and object storage. Each broker tests its write and read ' + 'paths. Exits with 1 if there is a problem.',
+      "Show the cluster's processes and leases, the number of partitions that each broker leads, and " +
+        'the storage used in PostgreSQL and object storage. Each broker tests its write and read ' +
+        'paths. Exits with 1 if there is a problem.',
     )
     .addOption(clusterOption())
     .option('--no-probe', 'only read PostgreSQL: do not have the brokers test their write and read paths')
     .action(
       commandAction<StatusOptions>(async ({ output }, { cluster, probe }) => {
-        const { clusterStatus } = await import('@moldau/broker/status/cluster-status.ts');
-        const { probeProblems, statusProblems } = await import('@moldau/broker/status/cluster-problems.ts');
+        const { clusterStatus } = await import('@moldau/storage-tools/status/cluster-status.ts');
+        const { probeProblems, statusProblems } =
+          await import('@moldau/storage-tools/status/cluster-status.ts');
         return withClusterDatabase(cluster, async ({ database, clock, random }) => {
           const probed = probe ? await probeProblems(database, clock) : [];
           const status = (await clusterStatus(database, { clock, random }))!;
@@ -86,8 +89,14 @@ function toView(status: ClusterStatus, problems: readonly string[]): View {
         fields: [
           ['cluster', status.clusterId],
           ['topics', formatCount(status.topics)],
-          ['partitions', `${formatCount(status.partitions)}, ${formatCount(status.leaderless)} without a leader`],
-          ['records', `${formatByteSize(storage.bytes)}, including ${formatByteSize(storage.inlineBytes)} in PostgreSQL`],
+          [
+            'partitions',
+            `${formatCount(status.partitions)}, ${formatCount(status.leaderless)} without a leader`,
+          ],
+          [
+            'records',
+            `${formatByteSize(storage.bytes)}, including ${formatByteSize(storage.inlineBytes)} in PostgreSQL`,
+          ],
           ['rows', formatCount(storage.rows)],
           [
             'objects',

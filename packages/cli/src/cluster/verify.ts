@@ -1,12 +1,12 @@
 // `moldau cluster verify`: checks every object that the database references, and lists unreadable offsets.
 import type { Command } from 'commander';
-import type { VerifyReport } from '@moldau/broker/recovery/verify.ts';
+import type { VerifyReport } from '@moldau/storage-tools/recovery/verify.ts';
 import { localCommand, commandAction } from '../command/client-command.ts';
 import { CommandFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
-import { formatByteSize, formatCount } from '../output/number-text.ts';
+import { formatByteSize, formatCount } from '../output/format.ts';
 import type { View } from '../output/output.ts';
-import { addBucketOptions, withClusterAndBucket, type BucketOptions } from './bucket-options.ts';
+import { addBucketOptions, withClusterAndBucket, type BucketOptions } from './connection.ts';
 
 interface VerifyOptions extends BucketOptions {
   readonly checksums?: boolean;
@@ -21,7 +21,7 @@ export function addClusterVerify(parent: Command): void {
     .option('--checksums', 'also download all records and check their checksums')
     .action(
       commandAction<VerifyOptions>(async ({ output }, options) => {
-        const { verifyCluster } = await import('@moldau/broker/recovery/verify.ts');
+        const { verifyCluster } = await import('@moldau/storage-tools/recovery/verify.ts');
         const checksums = options.checksums === true;
         const report = await withClusterAndBucket(options, (context) =>
           verifyCluster(context, { checksums }),
@@ -40,7 +40,8 @@ export function addClusterVerify(parent: Command): void {
 }
 
 function toView(report: VerifyReport): View {
-  const amount = (objects: number, bytes: number): string => `${formatCount(objects)}, ${formatByteSize(bytes)}`;
+  const amount = (objects: number, bytes: number): string =>
+    `${formatCount(objects)}, ${formatByteSize(bytes)}`;
   const numbers = ['partition', 'first', 'last'].map((head) => ({ head, align: 'right' }) as const);
   return {
     data: report,

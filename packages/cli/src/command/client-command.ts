@@ -196,7 +196,7 @@ class RunningCommand implements CommandContext {
 
   kafka(): Promise<Kafka> {
     this.#kafka ??= this.#open(async (options) => {
-      const { connect } = await import('@moldau/client/connect.ts');
+      const { connect } = await import('@moldau/client/kafka.ts');
       return connect(options);
     });
     return this.#kafka;
@@ -220,8 +220,8 @@ class RunningCommand implements CommandContext {
 
   async #open<Resource>(open: (options: ConnectOptions) => Promise<Resource>): Promise<Resource> {
     const { connection } = this;
-    const { toConnectOptions } = await import('./open-kafka.ts');
-    const { watchFirstConnections } = await import('./slow-connection.ts');
+    const { toConnectOptions } = await import('./client-options.ts');
+    const { watchFirstConnections } = await import('./connection-watch.ts');
     this.#stopWatching ??= watchFirstConnections((text) => this.note(text), connection);
     return open(toConnectOptions(connection));
   }
@@ -236,7 +236,9 @@ class RunningCommand implements CommandContext {
     const explanation = explainError(error);
     // The subject is already the prefix, so remove it from the end of the message.
     const message =
-      subject === undefined ? explanation.message : `${subject}: ${explanation.message.replace(` (${subject})`, '')}`;
+      subject === undefined
+        ? explanation.message
+        : `${subject}: ${explanation.message.replace(` (${subject})`, '')}`;
     writeFailure({ ...explanation, message }, this.terminal, this.output.format);
   }
 
@@ -244,7 +246,10 @@ class RunningCommand implements CommandContext {
     if (this.#options.yes === true) return;
     const promptText = typeof prompt === 'string' ? prompt : await prompt();
     if (!this.terminal.canPrompt) {
-      throw usageFailure(`${promptText} Cannot ask for confirmation without a terminal.`, 'Pass --yes to proceed without confirmation.');
+      throw usageFailure(
+        `${promptText} Cannot ask for confirmation without a terminal.`,
+        'Pass --yes to proceed without confirmation.',
+      );
     }
     const { createInterface } = await import('node:readline/promises');
     const lines = createInterface({ input: process.stdin, output: process.stderr });

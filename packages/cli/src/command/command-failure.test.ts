@@ -4,20 +4,15 @@ import { brokerError, clientError } from '@moldau/client/errors/kafka-error.ts';
 import { explainError } from './command-failure.ts';
 import { EXIT } from './exit-code.ts';
 
-test('a connection timeout reports the last attempt\'s error, with the hint translated to CLI flags', () => {
-  const cause = clientError(
-    'CONNECTION_FAILED',
-    'cannot connect to a:1: connection refused (ECONNREFUSED)',
-    {
-      hint: 'Check the port. Set `tls: true`, or the TLS options that the cluster requires.',
-      cause: new Error('connect ECONNREFUSED 127.0.0.1:1'),
-    },
-  );
+test("a connection timeout reports the last attempt's error, with the hint translated to CLI flags", () => {
+  const cause = clientError('CONNECTION_FAILED', 'cannot connect to a:1: connection refused (ECONNREFUSED)', {
+    hint: 'Check the port. Set `tls: true`, or the TLS options that the cluster requires.',
+    cause: new Error('connect ECONNREFUSED 127.0.0.1:1'),
+  });
   for (const waited of ['no connection for Metadata', 'the cluster could not be reached']) {
     const error = clientError('TIMED_OUT', `${waited} within 3000 ms; ${cause.message}`, { cause });
     assert.deepEqual(explainError(error), {
-      message:
-        'CONNECTION_FAILED: cannot connect to a:1: connection refused (ECONNREFUSED) (tried for 3 s)',
+      message: 'CONNECTION_FAILED: cannot connect to a:1: connection refused (ECONNREFUSED) (tried for 3 s)',
       code: 'CONNECTION_FAILED',
       hint: 'Check the port. Pass --tls (and --tls-ca for a private CA).',
       exitCode: EXIT.unreachable,

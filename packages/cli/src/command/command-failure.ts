@@ -5,7 +5,52 @@
 // - Errors go to stderr, never to stdout.
 
 import { EXIT, type ExitCode } from './exit-code.ts';
-import { toCliHint } from './hint-text.ts';
+
+// Translates the client library's hints to CLI flags. For example, `tls: { ca }` becomes `--tls-ca`.
+//
+// Invariant: every backquoted option in the library's connection and authentication hints has an entry here.
+// cli-hints.test.ts checks this against the library's source.
+
+const REPLACEMENTS: readonly (readonly [string, string])[] = [
+  [
+    'Check that the broker is running and that the port is correct.',
+    'Check that the broker is running ("moldau serve" starts one) and that --brokers has its address.',
+  ],
+  ['as `tls: { ca }` (PEM)', 'with --tls-ca'],
+  ['`tls: { rejectUnauthorized: false }`', '--tls-insecure'],
+  ['`tls: { cert, key }` (PEM)', '--tls-cert and --tls-key'],
+  ['`tls: { cert, key }`', '--tls-cert and --tls-key'],
+  ['as `tls: { servername }`', 'with --tls-server-name'],
+  ['`tls: true`, or the TLS options that the cluster requires', '--tls (and --tls-ca for a private CA)'],
+  [
+    'Set `tls: { minVersion, maxVersion }` to match the cluster.',
+    'For very old brokers, set NODE_OPTIONS=--tls-min-v1.0.',
+  ],
+  [
+    'The error was thrown by the `sasl.token` function.',
+    'The token is read from --sasl-password-file or --sasl-password-env.',
+  ],
+  [
+    'The `sasl.token` function must resolve or reject within `connectTimeout`. Add a timeout to ' +
+      'the requests that it makes.',
+    'The file given to --sasl-password-file must be readable immediately. A pipe without a writer blocks.',
+  ],
+  [
+    'The error was thrown by the `sasl.exchange` function.',
+    'The error comes from the client side of the authentication exchange.',
+  ],
+  ['Set `sasl.mechanism` to one of these', 'Choose one of these with --sasl'],
+  ['the `tls` option', '--tls'],
+  ['the `sasl` option', '--sasl and --sasl-user'],
+  ['`sasl`', '--sasl and --sasl-user'],
+];
+
+/** Replaces library option names in a hint with CLI flags. */
+export function toCliHint(hint: string): string {
+  let text = hint;
+  for (const [library, command] of REPLACEMENTS) text = text.replaceAll(library, command);
+  return text.replaceAll(/\b[Ss]et (?=--)/g, (word) => (word.startsWith('S') ? 'Pass ' : 'pass '));
+}
 
 /** An expected failure of a command. Its message and hint are printed as they are. */
 export class CommandFailure extends Error {
@@ -64,9 +109,11 @@ const UNREACHABLE_CODES = new Set([
 
 /** Fallback hints by error code, for errors that have no hint of their own. */
 const HINTS: Readonly<Record<string, string>> = {
-  CONNECTION_FAILED: 'Is the broker running at this address? "moldau doctor" checks the connection step by step.',
+  CONNECTION_FAILED:
+    'Is the broker running at this address? "moldau doctor" checks the connection step by step.',
   CORRUPT_MESSAGE:
-    'The broker\'s log names the file. For Moldau, stop the broker and run "moldau doctor --data ' + '<dir>" to see what can be recovered.',
+    'The broker\'s log names the file. For Moldau, stop the broker and run "moldau doctor --data ' +
+    '<dir>" to see what can be recovered.',
   KAFKA_STORAGE_ERROR: '"moldau doctor" checks for corrupt files and full disks.',
   TIMED_OUT: 'Increase --timeout, or run "moldau doctor" to check that all brokers respond.',
   SASL_AUTHENTICATION_FAILED: 'Check --sasl, --sasl-user and the password.',
@@ -83,7 +130,8 @@ const HINTS: Readonly<Record<string, string>> = {
   UNKNOWN_TOPIC_OR_PARTITION: '"moldau topics list" lists the topics.',
   GROUP_ID_NOT_FOUND: '"moldau groups list" lists the groups.',
   NON_EMPTY_GROUP: 'Stop its members first; "moldau groups describe" shows them.',
-  UNSUPPORTED_BY_BROKER: 'The broker is too old for this operation. "moldau brokers describe" shows its API versions.',
+  UNSUPPORTED_BY_BROKER:
+    'The broker is too old for this operation. "moldau brokers describe" shows its API versions.',
 };
 
 /** A principal that is denied usually cannot change ACLs either, so the hint refers to an administrator. */

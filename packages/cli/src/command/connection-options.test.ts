@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ProfileFile } from '../profile/profile.ts';
+import type { ProfileFile } from '../profile/profile-store.ts';
 import { resolveConnectionConfig, type ConnectionOptions } from './connection-options.ts';
 
 const PROFILES: ProfileFile = {
@@ -37,7 +37,7 @@ test('picks brokers from --brokers, --profile, MOLDAU_BROKERS, MOLDAU_PROFILE, t
   assert.deepEqual(resolveConfig({}, {}, { profiles: {} }).brokers, ['localhost:9092']);
 });
 
-test('sends a profile\'s password only to that profile\'s brokers', () => {
+test("sends a profile's password only to that profile's brokers", () => {
   const environment = { MOLDAU_PROFILE: 'prod', SECRET: 's' };
   assert.equal(resolveConfig({}, environment).sasl?.secret(), 's');
   assert.equal(resolveConfig({ brokers: ['other:1'] }, environment).sasl, undefined);
@@ -45,7 +45,12 @@ test('sends a profile\'s password only to that profile\'s brokers', () => {
 });
 
 test('options override the profile, and referenced files are read', () => {
-  const found = resolveConfig({ profile: 'prod', saslUser: 'you', saslPasswordFile: '/p', tlsServerName: 'x' });
+  const found = resolveConfig({
+    profile: 'prod',
+    saslUser: 'you',
+    saslPasswordFile: '/p',
+    tlsServerName: 'x',
+  });
   assert.equal(found.sasl?.username, 'you');
   assert.equal(found.sasl.secret(), 'content of /p');
   assert.deepEqual(found.tls, { ca: 'content of /ca.pem', servername: 'x' });

@@ -11,12 +11,11 @@
 // - Passwords are never printed.
 
 import { readFileSync } from 'node:fs';
-import { InvalidArgumentError, Option, type Command } from 'commander';
-import type { Profile, ProfileFile } from '../profile/profile.ts';
-import { collectList } from '../values/count.ts';
-import { parseDuration } from '../values/duration.ts';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import type { Profile, ProfileFile } from '../profile/profile-store.ts';
 import { usageFailure } from './command-failure.ts';
-import { hiddenAlias } from './other-name.ts';
+import { hiddenAlias } from './option-alias.ts';
+import { collectList, parseDuration } from './option-values.ts';
 
 export const DEFAULT_BROKERS = ['localhost:9092'] as const;
 export const SASL_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const;
@@ -60,9 +59,14 @@ export function addConnectionOptions(command: Command): Command {
     new Option('--tls-ca <file>', 'verify brokers against these CAs (PEM)'),
     new Option('--tls-cert <file>', 'client certificate (PEM)'),
     new Option('--tls-key <file>', 'private key of the client certificate (PEM)'),
-    new Option('--tls-server-name <name>', 'the name to expect in the broker certificate, if it differs from the address'),
+    new Option(
+      '--tls-server-name <name>',
+      'the name to expect in the broker certificate, if it differs from the address',
+    ),
     new Option('--tls-insecure', 'skip certificate verification (for testing only)'),
-    new Option('--sasl <mechanism>', `SASL mechanism: ${SASL_MECHANISMS.join(', ')}`).argParser(parseMechanism),
+    new Option('--sasl <mechanism>', `SASL mechanism: ${SASL_MECHANISMS.join(', ')}`).argParser(
+      parseMechanism,
+    ),
     new Option('--sasl-user <name>', 'SASL user name'),
     new Option('--sasl-password-env <name>', 'read the password or token from this environment variable'),
     new Option('--sasl-password-file <file>', 'read the password or token from this file'),
@@ -100,7 +104,8 @@ export function withDefaultPort(broker: string): string {
 
 function parseMechanism(text: string): SaslMechanism {
   const mechanism = SASL_MECHANISMS.find((each) => each === text.toUpperCase());
-  if (mechanism === undefined) throw new InvalidArgumentError(`Supported mechanisms: ${SASL_MECHANISMS.join(', ')}.`);
+  if (mechanism === undefined)
+    throw new InvalidArgumentError(`Supported mechanisms: ${SASL_MECHANISMS.join(', ')}.`);
   return mechanism;
 }
 
@@ -200,7 +205,11 @@ function getProfile(name: string, sources: ConfigSource): Profile {
   );
 }
 
-function resolveTls(options: ConnectionOptions, profile: Profile, sources: ConfigSource): TlsConfig | undefined {
+function resolveTls(
+  options: ConnectionOptions,
+  profile: Profile,
+  sources: ConfigSource,
+): TlsConfig | undefined {
   const { tls } = profile;
   const ca = options.tlsCa ?? tls?.ca;
   const cert = options.tlsCert ?? tls?.cert;
@@ -208,7 +217,13 @@ function resolveTls(options: ConnectionOptions, profile: Profile, sources: Confi
   const servername = options.tlsServerName ?? tls?.serverName;
   const insecure = options.tlsInsecure ?? tls?.insecure ?? false;
   const tlsRequested = options.tls === true || tls !== undefined || insecure;
-  if (!tlsRequested && ca === undefined && cert === undefined && key === undefined && servername === undefined) {
+  if (
+    !tlsRequested &&
+    ca === undefined &&
+    cert === undefined &&
+    key === undefined &&
+    servername === undefined
+  ) {
     return undefined;
   }
   if ((cert === undefined) !== (key === undefined)) {

@@ -40,7 +40,8 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'brokers quorum': ['moldau brokers quorum'],
   'connect serve': [
     'moldau connect serve --allow-path /srv/archive --brokers kafka.example:9092',
-    'moldau connect serve --listen 0.0.0.0:8083 --advertised worker-1.example:8083 ' + '--rest-credentials-file rest.txt',
+    'moldau connect serve --listen 0.0.0.0:8083 --advertised worker-1.example:8083 ' +
+      '--rest-credentials-file rest.txt',
   ],
   'connect apply': ['moldau connect apply shop.yaml'],
   'connect status': ['moldau connect status', 'moldau connect status archive -o json'],
@@ -66,10 +67,7 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     'moldau acls remove alice may read topic orders',
     'moldau acls remove --principal User:alice',
   ],
-  'acls explain': [
-    'moldau acls explain --user alice --topic orders',
-    'moldau acls explain --topic orders',
-  ],
+  'acls explain': ['moldau acls explain --user alice --topic orders', 'moldau acls explain --topic orders'],
   'users list': ['moldau users list'],
   'users set': [
     'moldau users set alice',

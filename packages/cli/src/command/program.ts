@@ -6,9 +6,29 @@
 //          └── its subcommands are added, as name and summary
 
 import { Command, CommanderError, type Option } from 'commander';
-import { isCommandGroup, type CommandEntry, type CommandLeaf } from './command-entry.ts';
 import { formatExamples } from './examples.ts';
 import { EXIT } from './exit-code.ts';
+
+// Types of the command table. `moldau --help` needs only this table and loads no command's code.
+
+export interface CommandLeaf {
+  readonly summary: string;
+  /** Loads the command's code and adds the command and its options to `parent`. */
+  readonly add: (parent: Command) => Promise<void>;
+  readonly aliases?: readonly string[];
+}
+
+export interface CommandGroup {
+  readonly summary: string;
+  readonly aliases?: readonly string[];
+  readonly commands: Readonly<Record<string, CommandLeaf>>;
+}
+
+export type CommandEntry = CommandLeaf | CommandGroup;
+
+export function isCommandGroup(entry: CommandEntry): entry is CommandGroup {
+  return 'commands' in entry;
+}
 
 export type CommandTable = Readonly<Record<string, CommandEntry>>;
 
@@ -53,7 +73,10 @@ export function rewriteHelpCommand(argv: readonly string[]): readonly string[] {
 }
 
 /** Moves common options after the command name, so that `moldau -b host topics list` works. */
-export async function moveCommandFirst(table: CommandTable, argv: readonly string[]): Promise<readonly string[]> {
+export async function moveCommandFirst(
+  table: CommandTable,
+  argv: readonly string[],
+): Promise<readonly string[]> {
   const names: string[] = [];
   const options: string[] = [];
   let entries: CommandTable | undefined = table;
@@ -99,7 +122,7 @@ export async function runProgram(
     process.exitCode = error.exitCode === 0 ? EXIT.ok : EXIT.usage;
     // A command group without a subcommand has already printed its help.
     if (error.exitCode === 0 || error.code === 'commander.help') return;
-    const { suggestCommandLine } = await import('./habits.ts');
+    const { suggestCommandLine } = await import('./suggestions.ts');
     const suggestion = suggestCommandLine(argv);
     const hint = suggestion === undefined ? 'Use --help for usage.' : `Did you mean: ${suggestion}`;
     process.stderr.write(`        ${hint}\n`);

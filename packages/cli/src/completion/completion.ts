@@ -41,7 +41,8 @@ export function addCompletion(parent: Command): void {
   parent
     .command('completion')
     .description(
-      'Print a script that completes commands, options, topics and groups. Usage: source <(moldau ' + 'completion bash)',
+      'Print a script that completes commands, options, topics and groups. Usage: source <(moldau ' +
+        'completion bash)',
     )
     .argument('[words...]', 'bash, zsh or fish')
     .addOption(new Option('--words', 'print completion candidates (used by the scripts)').hideHelp())
@@ -58,7 +59,11 @@ export function addCompletion(parent: Command): void {
         const { detectTerminal } = await import('../output/terminal.ts');
         const { stdout, stderr, stdin, env: environment } = process;
         const failure = usageFailure('Specify a shell: bash, zsh or fish.');
-        process.exitCode = reportFailure(failure, detectTerminal({ stdout, stderr, stdin, environment }, true), {});
+        process.exitCode = reportFailure(
+          failure,
+          detectTerminal({ stdout, stderr, stdin, environment }, true),
+          {},
+        );
         return;
       }
       process.stdout.write(script);

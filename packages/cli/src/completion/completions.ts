@@ -7,7 +7,11 @@
 
 import type { Command, Option } from 'commander';
 import { COMMANDS } from '../commands.ts';
-import { resolveConnectionConfig, createProcessSource, type ConnectionOptions } from '../command/connection-options.ts';
+import {
+  resolveConnectionConfig,
+  createProcessSource,
+  type ConnectionOptions,
+} from '../command/connection-options.ts';
 import { createProgram } from '../command/program.ts';
 import { readProfiles } from '../profile/profile-store.ts';
 
@@ -51,7 +55,8 @@ function parseWords(program: Command, words: readonly string[]): ParsedWords {
   for (const word of words) {
     if (pendingOption !== undefined) {
       if (word === '=') continue;
-      options[pendingOption.attributeName()] = pendingOption.attributeName() === 'brokers' ? word.split(',') : word;
+      options[pendingOption.attributeName()] =
+        pendingOption.attributeName() === 'brokers' ? word.split(',') : word;
       pendingOption = undefined;
       continue;
     }
@@ -76,7 +81,8 @@ async function findCandidates(
   typed: string,
 ): Promise<readonly Completion[]> {
   if (pendingOption !== undefined) {
-    if (pendingOption.argChoices !== undefined) return pendingOption.argChoices.map((word) => ({ word, summary: '' }));
+    if (pendingOption.argChoices !== undefined)
+      return pendingOption.argChoices.map((word) => ({ word, summary: '' }));
     return findOptionValues(pendingOption.attributeName(), command, options);
   }
   // For --output=js, zsh and fish expect the whole word. bash sends and expects only the part after "=".
@@ -145,7 +151,7 @@ async function fetchNames(
 ): Promise<readonly Completion[]> {
   try {
     const config = resolveConnectionConfig(options, createProcessSource(readProfiles));
-    const { toConnectOptions } = await import('../command/open-kafka.ts');
+    const { toConnectOptions } = await import('../command/client-options.ts');
     const { openCluster } = await import('@moldau/client/cluster/open-cluster.ts');
     const call = { signal: AbortSignal.timeout(NAMES_TIMEOUT_MS), timeout: NAMES_TIMEOUT_MS };
     await using cluster = openCluster(toConnectOptions({ ...config, timeout: NAMES_TIMEOUT_MS }));

@@ -1,20 +1,19 @@
 // `moldau configs get`: shows the overridden configs, or all configs, of a topic, broker, group or client
 // metrics subscription.
 
-import type { Command } from 'commander';
 import type { ConfigEntry } from '@moldau/client/admin/configs/describe-configs.ts';
+import type { Command } from 'commander';
 import { clientCommand, commandAction } from '../command/client-command.ts';
 import type { TableView } from '../output/output.ts';
-import { escapeControlChars } from '../output/table.ts';
+import { escapeControlChars, wrapText } from '../output/table.ts';
 import { DEFAULT_WIDTH, type Terminal } from '../output/terminal.ts';
-import { wrapText } from '../output/wrapped.ts';
-import { addResourceArguments, parseResource, formatResource } from './resource-argument.ts';
+import { addResourceArguments, formatResource, parseResource } from './resource-argument.ts';
 
 export function addConfigsGet(parent: Command): void {
   addResourceArguments(clientCommand(parent, 'get'))
     .argument('[configs...]', 'show only these configs (default: those that are overridden)')
     .option('-a, --all', 'include defaults')
-    .option('--documentation', 'include the broker\'s documentation of each config')
+    .option('--documentation', "include the broker's documentation of each config")
     .action(
       commandAction<{ all?: boolean; documentation?: boolean }>(
         async (context, options, type: string, name: string | undefined, names: string[]) => {
@@ -51,7 +50,9 @@ function createConfigTable(entries: readonly ConfigEntry[], empty: string): Tabl
 /** Formats a config with its documentation as a paragraph, which would not fit in a table column. */
 function formatWithDocumentation(entry: ConfigEntry, terminal: Terminal): string {
   const head = `${terminal.style('bold', entry.name)} = ${escapeControlChars(formatValue(entry) ?? '')}  (${formatSource(entry)})`;
-  const documentation = escapeControlChars((entry.documentation ?? '').replaceAll(/<[^>]+>/g, ' ').replaceAll(/\s+/g, ' '));
+  const documentation = escapeControlChars(
+    (entry.documentation ?? '').replaceAll(/<[^>]+>/g, ' ').replaceAll(/\s+/g, ' '),
+  );
   return `${head}\n${wrapText(documentation, terminal.width ?? DEFAULT_WIDTH, '    ')}`;
 }
 

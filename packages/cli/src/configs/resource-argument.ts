@@ -2,7 +2,7 @@
 // default), `group billing`, `client-metrics slow-clients` or `broker-logger 1`.
 
 import { Argument, type Command } from 'commander';
-import { RESOURCE_TYPES, type ConfigResource } from '@moldau/client/admin/configs/resource.ts';
+import { RESOURCE_TYPES, type ConfigResource } from '@moldau/client/admin/configs/describe-configs.ts';
 import { expectBrokers } from '../brokers/expect-brokers.ts';
 import type { CommandContext } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
@@ -29,10 +29,7 @@ export async function parseResource(
   if (name === undefined) throw usageFailure(`The ${type} name is missing. Specify it after "${type}".`);
   if (type.startsWith('broker')) {
     if (!/^\d+$/.test(name))
-      throw usageFailure(
-        `Expected a broker id, but got "${name}".`,
-        '"moldau brokers list" shows the ids.',
-      );
+      throw usageFailure(`Expected a broker id, but got "${name}".`, '"moldau brokers list" shows the ids.');
     await expectBrokers(context, [Number(name)]);
   }
   return { type: type as ConfigResource['type'], name };

@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';
 import { clientCommand, commandAction } from '../command/client-command.ts';
-import { collectPairs } from '../values/count.ts';
+import { collectPairs } from '../command/option-values.ts';
 import { addResourceArguments, parseResource, formatResource } from './resource-argument.ts';
 
 export function addConfigsSet(parent: Command): void {
@@ -35,7 +35,9 @@ export function addConfigsSet(parent: Command): void {
           );
           await context.output.show({
             data: { ...resource, set, append, subtract },
-            tables: [`${formatResource(resource)} ${options.dryRun === true ? 'could be changed' : 'changed'}`],
+            tables: [
+              `${formatResource(resource)} ${options.dryRun === true ? 'could be changed' : 'changed'}`,
+            ],
           });
         },
       ),

@@ -24,7 +24,9 @@ export function addConfigsUnset(parent: Command): void {
           );
           await context.output.show({
             data: { ...resource, remove },
-            tables: [`${formatResource(resource)} ${options.dryRun === true ? 'could be changed' : 'changed'}`],
+            tables: [
+              `${formatResource(resource)} ${options.dryRun === true ? 'could be changed' : 'changed'}`,
+            ],
           });
         },
       ),

@@ -5,7 +5,7 @@ import { parseConnectFile } from './connect-file.ts';
 
 const ARCHIVE = { 'connector.class': 'files', topics: 'clicks' };
 
-void test('reads a list of connectors, and a single connector in Kafka Connect\'s formats', () => {
+void test("reads a list of connectors, and a single connector in Kafka Connect's formats", () => {
   const all = { archive: ARCHIVE };
   const yaml = 'connectors:\n  archive:\n    connector.class: files\n    topics: clicks';
   assert.deepEqual(parseConnectFile(yaml, 'shop.yaml'), all);

@@ -13,7 +13,7 @@
 
 import { readFileSync } from 'node:fs';
 import { parse as parsePath } from 'node:path';
-import type { RawConfig } from '@moldau/connect/settings/check-settings.ts';
+import type { RawConfig } from '@moldau/connect/config/parse-config.ts';
 import { parseProperties } from '@moldau/primitives/properties.ts';
 import { parse } from 'yaml';
 import { usageFailure } from '../command/command-failure.ts';
@@ -39,8 +39,11 @@ export function parseConnectFile(text: string, file: string): Readonly<Record<st
         `${file}: unknown top-level key "${others[0]}". Only "connectors:" is allowed.`,
         'Specify the broker connection with --brokers and the related options, or with a profile.',
       );
-    const unconfigured = Object.entries(content.connectors).find(([, connectorConfig]) => !isObject(connectorConfig));
-    if (unconfigured !== undefined) throw usageFailure(`${file}: connector ${unconfigured[0]} has no config.`);
+    const unconfigured = Object.entries(content.connectors).find(
+      ([, connectorConfig]) => !isObject(connectorConfig),
+    );
+    if (unconfigured !== undefined)
+      throw usageFailure(`${file}: connector ${unconfigured[0]} has no config.`);
     return content.connectors as Record<string, RawConfig>;
   }
   const config = isObject(content) && isObject(content.config) ? content.config : content;

@@ -3,7 +3,7 @@
 import { dirname, resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { ConnectorLogEvent, RunningConnectors } from '@moldau/connect';
-import { waitForAbort } from '../command/aborted.ts';
+import { waitForAbort } from '../command/abort.ts';
 import { clientCommand, commandAction } from '../command/client-command.ts';
 import { CommandFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
@@ -18,7 +18,8 @@ export function addConnectRun(parent: Command): void {
     .option('--check', 'validate the configs and exit')
     .addHelpText(
       'after',
-      '\nA file:\n  connectors:\n    archive: { connector.class: files, topics: clicks, directory: ' + './archive }\n\nExample:\n  moldau connect run shop.yaml',
+      '\nA file:\n  connectors:\n    archive: { connector.class: files, topics: clicks, directory: ' +
+        './archive }\n\nExample:\n  moldau connect run shop.yaml',
     )
     .action(
       commandAction<{ check?: boolean }>(async (context, options, file: string) => {

@@ -2,14 +2,13 @@
 
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import type { Command } from 'commander';
 import type { Address } from '@moldau/runtime';
-import { waitForAbort } from '../command/aborted.ts';
+import type { Command } from 'commander';
+import { waitForAbort } from '../command/abort.ts';
 import { clientCommand, commandAction } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
-import { hiddenAlias } from '../command/other-name.ts';
-import { parseAddress } from '../values/address.ts';
-import { integerInRange, collect, collectPairs } from '../values/count.ts';
+import { hiddenAlias } from '../command/option-alias.ts';
+import { collect, collectPairs, integerInRange, parseAddress } from '../command/option-values.ts';
 
 interface ServeOptions {
   readonly listen: Address;
@@ -41,7 +40,10 @@ export function addConnectServe(parent: Command): void {
     .option('--rest-cert <file>', 'serve HTTPS with this certificate (PEM)')
     .option('--rest-key <file>', 'private key for --rest-cert (PEM)')
     .addOption(hiddenAlias('--rest-login-file', 'restCredentialsFile', String))
-.option('--rest-credentials-file <file>', 'require basic authentication with the user:password in this file')
+    .option(
+      '--rest-credentials-file <file>',
+      'require basic authentication with the user:password in this file',
+    )
     .option('--allow-anonymous', 'permit a non-loopback listener without authentication')
     .option('--allow-host <name>', 'another name to accept in the Host header; may be repeated', collect)
     .option(
@@ -49,18 +51,29 @@ export function addConnectServe(parent: Command): void {
       'a directory or file that connectors may read and write; may be repeated',
       collect,
     )
-    .option('--allow-env <regex>', 'environment variables that ${env:NAME} may read; may be repeated', collect)
+    .option(
+      '--allow-env <regex>',
+      'environment variables that ${env:NAME} may read; may be repeated',
+      collect,
+    )
     .option(
       '--allow-secret-path <path>',
       'a directory or file that ${file:...} and ${directory:...} may read; may be repeated',
       collect,
     )
-    .option('--advertised <host:port>', 'the address that other workers connect to (default: the listen address)')
+    .option(
+      '--advertised <host:port>',
+      'the address that other workers connect to (default: the listen address)',
+    )
     .option('--group <name>', 'the worker group; its workers share their connectors', 'connect-cluster')
-    .option('--topics <prefix>', 'prefix of the three internal topics: PREFIX-configs, PREFIX-offsets and PREFIX-status', 'connect')
+    .option(
+      '--topics <prefix>',
+      'prefix of the three internal topics: PREFIX-configs, PREFIX-offsets and PREFIX-status',
+      'connect',
+    )
     .option(
       '--replication-factor <n>',
-      'replication factor for creating the internal topics (default: the broker\'s)',
+      "replication factor for creating the internal topics (default: the broker's)",
       integerInRange(1),
     )
     .option(
@@ -82,11 +95,14 @@ export function addConnectServe(parent: Command): void {
         const { topics, advertised, replicationFactor, restCert, restKey, restCredentialsFile } = options;
         if ((restCert === undefined) !== (restKey === undefined))
           throw usageFailure('--rest-cert and --rest-key must be used together.');
-        const credentials = restCredentialsFile === undefined ? undefined : readCredentials(restCredentialsFile);
+        const credentials =
+          restCredentialsFile === undefined ? undefined : readCredentials(restCredentialsFile);
         await using worker = await serveConnectors({
           kafka: await context.kafka(),
           listen: options.listen,
-          ...(restCert === undefined ? {} : { tls: { cert: readTextFile(restCert), key: readTextFile(restKey!) } }),
+          ...(restCert === undefined
+            ? {}
+            : { tls: { cert: readTextFile(restCert), key: readTextFile(restKey!) } }),
           ...(credentials === undefined ? {} : { credentials }),
           ...(advertised === undefined ? {} : { advertised }),
           ...(replicationFactor === undefined ? {} : { replicationFactor }),

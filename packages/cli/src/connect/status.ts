@@ -25,7 +25,9 @@ export function addConnectStatus(parent: Command): void {
         const client = new WorkerClient(options, context.signal);
         const all =
           names.length > 0
-            ? ((await Promise.all(names.map((name) => client.callConnector('GET', name, '/status')))) as Status[])
+            ? ((await Promise.all(
+                names.map((name) => client.callConnector('GET', name, '/status')),
+              )) as Status[])
             : Object.values(
                 (await client.call('GET', '/connectors?expand=status')) as Record<string, { status: Status }>,
               ).map(({ status }) => status);

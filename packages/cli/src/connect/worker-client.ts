@@ -26,7 +26,9 @@ export class WorkerClient {
   readonly #signal: AbortSignal;
 
   constructor({ worker }: WorkerOptions, signal: AbortSignal) {
-    const [, scheme = 'http://', credentials, address = ''] = /^(\w+:\/\/)?(?:([^/@]*)@)?(.*?)\/*$/.exec(worker)!;
+    const [, scheme = 'http://', credentials, address = ''] = /^(\w+:\/\/)?(?:([^/@]*)@)?(.*?)\/*$/.exec(
+      worker,
+    )!;
     this.#url = scheme + address;
     this.#credentials = credentials === undefined ? undefined : decodeURIComponent(credentials);
     this.#signal = signal;

@@ -3,26 +3,141 @@
 //
 //   topics, patterns ──> partitions and start offsets ──> consumer ──> filter ──> printer ──> stdout
 
-import { Option, type Command } from 'commander';
 import type { ConsumerRecord } from '@moldau/client';
-import { createAdmin, type Admin } from '@moldau/client/admin/admin.ts';
+import { type Admin, createAdmin } from '@moldau/client/admin/admin.ts';
 import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
 import { MAX_RECORD_HEADERS } from '@moldau/protocol/records/record-headers.ts';
-import { CommandFailure, notFound, usageFailure } from '../command/command-failure.ts';
+import { type Command, Option } from 'commander';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
+import { CommandFailure, notFound, usageFailure } from '../command/command-failure.ts';
+import { GRACE_PERIOD_MS } from '../command/connection-watch.ts';
 import { EXIT, type ExitCode } from '../command/exit-code.ts';
-import { hiddenAlias } from '../command/other-name.ts';
+import { hiddenAlias } from '../command/option-alias.ts';
+import { collect, integerInRange, parseNumberList } from '../command/option-values.ts';
+import { formatTimestamp } from '../output/format.ts';
+import type { Output } from '../output/output.ts';
+import { escapeControlChars } from '../output/table.ts';
 import { allOf, parseFilter } from '../record-lines/filter.ts';
-import type { RecordBytes } from '../record-lines/record-bytes.ts';
-import { resolveTopics, isPattern, globToRegExp } from '../topics/chosen-topics.ts';
-import { integerInRange, collect, parseNumberList } from '../values/count.ts';
-import { EndWatch, createEndSignal } from './end-watch.ts';
-import { watchStdoutPipe } from './gone-reader.ts';
-import { findLastRecordOffsets } from './last-records.ts';
-import { SHORT_WAIT_MS, createOffsetsReader } from './read-offsets.ts';
-import { createRecordPrinter } from './record-printer.ts';
-import { watchStalls } from './stall-watch.ts';
-import { parseStartPosition, resolveStartOffset } from './start-place.ts';
+import { toJsonRecord } from '../record-lines/json-line.ts';
+import { type RecordBytes, tryDecodeUtf8 } from '../record-lines/record-bytes.ts';
+import { parseTemplate } from '../record-lines/template.ts';
+import { globToRegExp, isPattern, resolveTopics } from '../topics/topic-arguments.ts';
+import { createEndSignal, EndWatch } from './end-watch.ts';
+import { createOffsetsReader, findLastRecordOffsets, SHORT_WAIT_MS } from './last-records.ts';
+import { watchStdoutPipe } from './pipe-watch.ts';
+import { parseStartPosition, resolveStartOffset } from './start-position.ts';
+
+// Prints a record for `consume`: with a template, as a JSON line, as a YAML document, or in the default
+// format. On a terminal, the default format prefixes the value with the position, time and key.
+//
+//   piped      value
+//   terminal   orders-0 @12  2026-11-24T10:00:00.000Z  o-1  value
+
+export type RecordPrinter = (record: RecordBytes) => Promise<void> | undefined;
+
+const LINE_END = Buffer.from('\n');
+const EMPTY = Buffer.alloc(0);
+/** Escaping can make a record six times as large, and a compressed batch can hold a record of 128 MiB. */
+const MAX_FORMATTED_BYTES = 32 * 1024 * 1024;
+
+/** @throws CommandFailure if the template is invalid */
+export async function createRecordPrinter(
+  output: Output,
+  template: string | undefined,
+): Promise<RecordPrinter> {
+  if (
+    template === undefined &&
+    output.format !== 'json' &&
+    output.format !== 'yaml' &&
+    !output.terminal.interactive
+  ) {
+    return (record) => {
+      void output.write(record.value ?? EMPTY);
+      return output.write(LINE_END);
+    };
+  }
+  const print = await createFormattingPrinter(output, template);
+  return (record) => {
+    const bytes = (record.key?.length ?? 0) + (record.value?.length ?? 0);
+    if (bytes <= MAX_FORMATTED_BYTES) return print(record);
+    throw new CommandFailure(
+      EXIT.failed,
+      `The record at offset ${record.offset} of ${record.topic}-${record.partition} has ${bytes} bytes. At most ${MAX_FORMATTED_BYTES} can be formatted.`,
+      'To get the raw value, redirect the output to a file and omit --format and --output.',
+    );
+  };
+}
+
+async function createFormattingPrinter(output: Output, template: string | undefined): Promise<RecordPrinter> {
+  const { terminal } = output;
+  if (template !== undefined) {
+    const render = parseTemplate(template, terminal.interactive ? { sanitize: escapeControlChars } : {});
+    return (record) => output.write(render(record));
+  }
+  if (output.format === 'json') return (record) => output.write(`${JSON.stringify(toJsonRecord(record))}\n`);
+  if (output.format === 'yaml') {
+    const { stringify } = await import('yaml');
+    return (record) => output.write(`---\n${stringify(toJsonRecord(record), { lineWidth: 0 })}`);
+  }
+  return (record) => {
+    const position = terminal.style(
+      'dim',
+      `${record.topic}-${record.partition} @${record.offset}  ${formatTimestamp(record.timestamp)}`,
+    );
+    const key = record.key === null ? '' : `  ${terminal.style('cyan', formatBytes(record.key))}`;
+    const value = record.value === null ? terminal.style('dim', 'null') : formatBytes(record.value);
+    return output.write(`${position}${key}  ${value}\n`);
+  };
+}
+
+function formatBytes(bytes: Uint8Array): string {
+  return escapeControlChars(tryDecodeUtf8(bytes) ?? `0x${Buffer.from(bytes).toString('hex')}`);
+}
+
+// Reports a stalled consumer. The consumer silently retries an unreadable partition or an unavailable broker
+// forever. This prints the reason, and fails the command if it has a timeout.
+//
+//   stalled ──(1 s)──> one note ──(`timeoutMs` without records)──> abort
+//
+// Invariant: a stall is reported once. It is reported again only after the consumer has recovered.
+
+const STALL_POLL_INTERVAL_MS = 250;
+
+export interface StallWatch extends Disposable {
+  /** Aborted on timeout, with the consumer's error as the reason. */
+  readonly signal: AbortSignal;
+  /** Call this whenever records arrive from any partition. */
+  recordProgress(): void;
+}
+
+export function watchStalls(
+  consumer: Pick<Consumer, 'status'>,
+  timeoutMs: number,
+  note: (text: string) => void,
+): StallWatch {
+  const timedOut = new AbortController();
+  let lastHealthyAt = performance.now();
+  let lastRecordsAt = lastHealthyAt;
+  let reported = false;
+  const timer = setInterval(() => {
+    const { status } = consumer;
+    const now = performance.now();
+    // A stall without an error is normal, such as waiting for a transaction to end.
+    if (status.state !== 'stalled' || status.error === undefined) {
+      lastHealthyAt = now;
+      reported = false;
+    } else if (now - Math.max(lastHealthyAt, lastRecordsAt) >= timeoutMs) timedOut.abort(status.error);
+    else if (!reported && now - lastHealthyAt >= GRACE_PERIOD_MS) {
+      reported = true;
+      note(`Retrying, press Ctrl-C to stop: ${status.reason}`);
+    }
+  }, STALL_POLL_INTERVAL_MS);
+  return {
+    signal: timedOut.signal,
+    recordProgress: () => void (lastRecordsAt = performance.now()),
+    [Symbol.dispose]: () => clearInterval(timer),
+  };
+}
 
 export interface ConsumeOptions {
   readonly group?: string;
@@ -39,11 +154,13 @@ export interface ConsumeOptions {
 export function addConsume(parent: Command): void {
   clientCommand(parent, 'consume <topics...>')
     .description(
-      'Read records from topics, given by name or pattern (orders-*). Runs until Ctrl-C, unless ' + '--exit or --count is used.',
+      'Read records from topics, given by name or pattern (orders-*). Runs until Ctrl-C, unless ' +
+        '--exit or --count is used.',
     )
     .option(
       '--from <position>',
-      'earliest, latest, an offset or a time (2026-11-24T10:00, -2h) (default: latest, or earliest ' + 'with --exit; a group resumes from its committed offsets)',
+      'earliest, latest, an offset or a time (2026-11-24T10:00, -2h) (default: latest, or earliest ' +
+        'with --exit; a group resumes from its committed offsets)',
     )
     .option('--last <n>', 'start this many records before the end of each partition', integerInRange(1))
     .option('-P, --partition <list>', 'only these partitions, such as 0,3-5', parseNumberList)
@@ -58,7 +175,10 @@ export function addConsume(parent: Command): void {
       collect,
     )
     .addOption(
-      new Option('--isolation <level>', 'read_uncommitted also returns records of open and aborted transactions')
+      new Option(
+        '--isolation <level>',
+        'read_uncommitted also returns records of open and aborted transactions',
+      )
         .choices(['read_committed', 'read_uncommitted'])
         .default('read_committed'),
     )
@@ -75,7 +195,8 @@ export function addConsume(parent: Command): void {
           throw usageFailure('--from and --last cannot be used together.');
         if (options.group !== undefined && (options.partition !== undefined || options.last !== undefined)) {
           throw usageFailure(
-            '--partition and --last cannot be used with --group, because the group assigns partitions and ' + 'tracks offsets.',
+            '--partition and --last cannot be used with --group, because the group assigns partitions and ' +
+              'tracks offsets.',
           );
         }
         return consume(context, options, topics);
@@ -109,7 +230,8 @@ async function consume(
   let printed = 0;
   try {
     for await (const batch of consumer.batches({ signal })) {
-      const end = options.exit !== true ? Infinity : (endOffsets.get(`${batch.topic} ${batch.partition}`) ?? 0);
+      const end =
+        options.exit !== true ? Infinity : (endOffsets.get(`${batch.topic} ${batch.partition}`) ?? 0);
       let lastProcessed: ConsumerRecord | undefined;
       for (const record of batch.records) {
         if (record.offset >= end) break;
@@ -164,14 +286,19 @@ async function openConsumer(
       `${names.join(', ')} has no such partition.`,
       '"moldau topics describe" lists the partitions.',
     );
-  const start = parseStartPosition(options.from ?? (options.exit === true ? 'earliest' : 'latest'), Date.now());
+  const start = parseStartPosition(
+    options.from ?? (options.exit === true ? 'earliest' : 'latest'),
+    Date.now(),
+  );
   const listOffsets = async (at: 'earliest' | 'latest' | { time: number }): Promise<readonly number[]> => {
     const offsetSpecs = chosen.map((each) => ({ ...each, at }));
     const results = await admin.offsets.list(offsetSpecs, { ...context.call, isolation: options.isolation });
     return results.orThrow().map(({ offset }) => offset);
   };
   const latest = await listOffsets('latest');
-  const endOffsets = new Map(chosen.map(({ topic, partition }, at) => [`${topic} ${partition}`, latest[at]!]));
+  const endOffsets = new Map(
+    chosen.map(({ topic, partition }, at) => [`${topic} ${partition}`, latest[at]!]),
+  );
   const kafka = await context.kafka();
   // A short run should not wait long for an empty fetch.
   const fetch = options.exit === true || options.count !== undefined ? { maxWait: SHORT_WAIT_MS } : {};

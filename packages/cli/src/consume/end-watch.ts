@@ -35,7 +35,10 @@ export class EndWatch {
       return false;
     }
     this.#caughtUpAt ??= now;
-    return assignment.length >= this.#endOffsets.size || (this.#inGroup && now - this.#caughtUpAt >= ASSIGNMENT_WAIT_MS);
+    return (
+      assignment.length >= this.#endOffsets.size ||
+      (this.#inGroup && now - this.#caughtUpAt >= ASSIGNMENT_WAIT_MS)
+    );
   }
 
   #isAtEnd(partition: { readonly topic: string; readonly partition: number }): boolean {

@@ -31,6 +31,9 @@ test('does not count transaction markers or compaction gaps as records', async (
 
 test('needs one read for a partition without gaps and none for an empty partition', async () => {
   const source = createReader([0, 1, 2, 3, 4, 5], []);
-  assert.deepEqual(await findLastRecordOffsets([partition(0, 0, 6), partition(1, 9, 9)], 2, source.read), [4, 9]);
+  assert.deepEqual(
+    await findLastRecordOffsets([partition(0, 0, 6), partition(1, 9, 9)], 2, source.read),
+    [4, 9],
+  );
   assert.equal(source.readCount, 1);
 });

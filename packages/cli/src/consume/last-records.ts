@@ -2,6 +2,10 @@
 // transaction markers occupy offsets and compaction leaves gaps. This reads backwards from the end in growing
 // steps until it has found enough records.
 
+import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
+import type { Kafka } from '@moldau/client/kafka.ts';
+import { createEndSignal, EndWatch } from './end-watch.ts';
+
 export interface OffsetRange {
   readonly topic: string;
   readonly partition: number;
@@ -28,7 +32,9 @@ export async function findLastRecordOffsets(
 ): Promise<readonly number[]> {
   const searches = partitions.map((partition) => ({ partition, from: partition.end, missing: count }));
   for (let step = count; ; step *= STEP_MULTIPLIER) {
-    const unfinished = searches.filter(({ partition, from, missing }) => missing > 0 && from > partition.start);
+    const unfinished = searches.filter(
+      ({ partition, from, missing }) => missing > 0 && from > partition.start,
+    );
     if (unfinished.length === 0) return searches.map(({ from }) => from);
     const ranges = unfinished.map(({ partition, from }) => ({
       ...partition,
@@ -43,3 +49,40 @@ export async function findLastRecordOffsets(
     }
   }
 }
+
+/** The fetch.max.wait.ms for short runs. */
+export const SHORT_WAIT_MS = 50;
+
+/** Creates a ReadOffsets function that consumes the ranges to see which offsets hold visible records. */
+export function createOffsetsReader(
+  kafka: Kafka,
+  isolation: 'read_committed' | 'read_uncommitted',
+  signal: AbortSignal,
+): ReadOffsets {
+  return async (ranges, count) => {
+    const found = new Map(
+      ranges.map((each) => [partitionKey(each), { end: each.end, offsets: [] as number[] }]),
+    );
+    const assign = ranges.map(({ topic, partition, start }) => ({ topic, partition, offset: start }));
+    await using consumer = kafka.consumer({
+      assign,
+      isolation,
+      fetch: { maxWait: SHORT_WAIT_MS },
+    }) as Consumer;
+    const endOffsets = new Map(ranges.map((each) => [partitionKey(each), each.end]));
+    using end = createEndSignal(new EndWatch(consumer, endOffsets, false));
+    try {
+      for await (const batch of consumer.batches({ signal: AbortSignal.any([signal, end.signal]) })) {
+        const entry = found.get(partitionKey(batch))!;
+        for (const { offset } of batch.records) if (offset < entry.end) entry.offsets.push(offset);
+        if (entry.offsets.length > 2 * count) entry.offsets.splice(0, entry.offsets.length - count);
+      }
+    } catch (error) {
+      if (signal.aborted || !end.signal.aborted) throw error;
+    }
+    return [...found.values()].map(({ offsets }) => offsets.slice(-count));
+  };
+}
+
+const partitionKey = ({ topic, partition }: { readonly topic: string; readonly partition: number }): string =>
+  `${topic} ${partition}`;

@@ -4,22 +4,27 @@
 //   bootstrap addresses ──DNS, TCP, TLS, first request──> authentication, metadata
 //     ──> advertised addresses ──same steps──> partitions, storage, reads, clocks
 
-import { Option, type Command } from 'commander';
 import type { BrokerInfo, TopicInfo } from '@moldau/client/cluster/cluster.ts';
-import { explainError, usageFailure } from '../command/command-failure.ts';
+import { type Command, Option } from 'commander';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
+import { explainError, usageFailure } from '../command/command-failure.ts';
 import type { SaslConfig } from '../command/connection-options.ts';
 import { EXIT } from '../command/exit-code.ts';
-import { pluralize } from '../output/number-text.ts';
+import { collect } from '../command/option-values.ts';
+import { pluralize } from '../output/format.ts';
 import type { View } from '../output/output.ts';
-import type { TextStyle, Terminal } from '../output/terminal.ts';
-import { isOffline } from '../topics/out-of-service.ts';
-import { collect } from '../values/count.ts';
-import { checkAdvertisedAddress, checkDuplicateAddresses } from './address-findings.ts';
-import { checkClockSkew, checkPartitions, checkStorage } from './cluster-findings.ts';
-import { failure, ok, skipped, type Finding, type CheckStatus } from './finding.ts';
+import type { Terminal, TextStyle } from '../output/terminal.ts';
+import { isOffline } from '../topics/offline.ts';
+import {
+  checkAdvertisedAddress,
+  checkClockSkew,
+  checkDuplicateAddresses,
+  checkPartitions,
+  checkReads,
+  checkStorage,
+} from './cluster-checks.ts';
+import { type CheckStatus, failure, type Finding, ok, skipped } from './finding.ts';
 import { probeAddress } from './probe-address.ts';
-import { checkReads } from './read-findings.ts';
 
 /** Timeout for each connection step. */
 const STEP_TIMEOUT_MS = 5000;
@@ -29,36 +34,41 @@ const MAX_CLOCK_PARTITIONS = 100;
 interface DoctorOptions {
   readonly data?: string;
   readonly repair?: readonly string[];
-readonly acceptDataLoss?: boolean;
-/** The former spelling of --repair with --accept-data-loss. */
-readonly giveUp?: readonly string[];
+  readonly acceptDataLoss?: boolean;
+  /** The former spelling of --repair with --accept-data-loss. */
+  readonly giveUp?: readonly string[];
 }
 
 export function addDoctor(parent: Command): void {
   clientCommand(parent, 'doctor')
     .description(
-      'Check the connection to every broker (address, DNS, TCP, TLS, authentication) and the cluster ' + '(leaders, writes, reads, clocks, versions). With --data, check the files of a stopped broker ' + 'instead. Each finding includes advice. Exits with 1 if a check fails.',
+      'Check the connection to every broker (address, DNS, TCP, TLS, authentication) and the cluster ' +
+        '(leaders, writes, reads, clocks, versions). With --data, check the files of a stopped broker ' +
+        'instead. Each finding includes advice. Exits with 1 if a check fails.',
     )
     .option(
       '--data <dir>',
-      'verify every record batch in a stopped broker\'s data directory and report lost offsets',
+      "verify every record batch in a stopped broker's data directory and report lost offsets",
     )
     .addOption(new Option('--give-up <partition>').argParser(collect).hideHelp())
-.option('--accept-data-loss', 'confirm that --repair permanently discards the unreadable records')
-.option('--repair <partition>',
-      'with --data: bring this partition (such as orders-0, or "all") back online without its lost ' + 'offsets and move the corrupt files to quarantine/; may be repeated',
+    .option('--accept-data-loss', 'confirm that --repair permanently discards the unreadable records')
+    .option(
+      '--repair <partition>',
+      'with --data: bring this partition (such as orders-0, or "all") back online without its lost ' +
+        'offsets and move the corrupt files to quarantine/; may be repeated',
       collect,
     )
     .action(
       commandAction<DoctorOptions>(async (context, { data, repair = [], acceptDataLoss, giveUp = [] }) => {
-if (repair.length > 0 && acceptDataLoss !== true) throw usageFailure('--repair discards unreadable records.', 'Add --accept-data-loss to confirm.');
-const toRepair = [...repair, ...giveUp];
-if (data === undefined && toRepair.length > 0)
+        if (repair.length > 0 && acceptDataLoss !== true)
+          throw usageFailure('--repair discards unreadable records.', 'Add --accept-data-loss to confirm.');
+        const toRepair = [...repair, ...giveUp];
+        if (data === undefined && toRepair.length > 0)
           throw usageFailure('--repair requires --data <dir>.', 'The broker must be stopped.');
         const findings =
           data === undefined
             ? await runChecks(context)
-            : await (await import('./data-findings.ts')).checkDataDirectory(data, toRepair);
+            : await (await import('./data-checks.ts')).checkDataDirectory(data, toRepair);
         await context.output.show(toView(findings, context.terminal));
         return findings.some(({ verdict }) => verdict === 'failure') ? EXIT.failed : EXIT.ok;
       }),
@@ -71,7 +81,9 @@ async function runChecks(context: CommandContext): Promise<readonly Finding[]> {
   const security = `${tls === undefined ? 'no TLS' : 'TLS'}, ${sasl === undefined ? 'no SASL' : describeSasl(sasl)}`;
   const findings: Finding[] = [ok('config', `${brokers.join(', ')} from ${source}; ${security}`)];
   const bootstrap = brokers.map(splitAddress);
-  const probes = await Promise.all(bootstrap.map(({ host, port }) => probeAddress(host, port, tls, stepTimeoutMs)));
+  const probes = await Promise.all(
+    bootstrap.map(({ host, port }) => probeAddress(host, port, tls, stepTimeoutMs)),
+  );
   for (const probe of probes) findings.push(...probe.findings);
   const blocked = findings.some(({ check, verdict }) => verdict === 'failure' && check.startsWith('TLS'));
   if (blocked || !probes.some(({ isKafka }) => isKafka)) {

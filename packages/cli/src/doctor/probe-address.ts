@@ -7,7 +7,7 @@ import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
 import { apiVersionsRequest, newApiVersionsRequest } from '@moldau/protocol/generated/api-versions.ts';
 import type { TlsConfig } from '../command/connection-options.ts';
-import { pluralize } from '../output/number-text.ts';
+import { pluralize } from '../output/format.ts';
 import { failure, ok, warning, type Finding } from './finding.ts';
 
 const DAY_MS = 86_400_000;
@@ -75,7 +75,8 @@ async function checkDns(host: string): Promise<Finding> {
     return failure(
       check,
       `the name cannot be resolved (${code ?? 'no reason given'})`,
-      'Check the spelling. If a broker advertises this name, it resolves only inside the broker\'s ' + 'network. Change advertised.listeners, or add the name to this machine\'s hosts file.',
+      "Check the spelling. If a broker advertises this name, it resolves only inside the broker's " +
+        "network. Change advertised.listeners, or add the name to this machine's hosts file.",
     );
   }
 }
@@ -104,7 +105,8 @@ function openTcp(host: string, port: number, timeout: number): Promise<TcpProbe<
           : warning(
               check,
               detail,
-              'The connection is slow. One of the host\'s addresses (IPv6?) may not respond, or the network ' + 'latency is high.',
+              "The connection is slow. One of the host's addresses (IPv6?) may not respond, or the network " +
+                'latency is high.',
             );
       resolve({ finding, socket });
     });
@@ -118,7 +120,8 @@ function openTcp(host: string, port: number, timeout: number): Promise<TcpProbe<
       if (error.code === 'ECONNREFUSED')
         fail(
           'connection refused: nothing is listening',
-          'Check that the broker is running on this port, and that its listeners config includes this ' + 'address and not only localhost.',
+          'Check that the broker is running on this port, and that its listeners config includes this ' +
+            'address and not only localhost.',
         );
       else fail(error.message, 'Check the address and the network path.');
     });
@@ -190,11 +193,13 @@ function checkCertificate(secure: TLSSocket, check: string, tls: TlsConfig): rea
       failure(
         `${check}: clock`,
         `the certificate is not valid until ${new Date(validFrom).toISOString()}`,
-        'This machine\'s clock is slow. Synchronize it with NTP.',
+        "This machine's clock is slow. Synchronize it with NTP.",
       ),
     );
   else if (days >= 0 && days < EXPIRY_WARNING_DAYS)
-    found.push(warning(`${check}: expiry`, `the certificate expires in ${pluralize(days, 'day')}`, 'Renew it.'));
+    found.push(
+      warning(`${check}: expiry`, `the certificate expires in ${pluralize(days, 'day')}`, 'Renew it.'),
+    );
   return found;
 }
 
@@ -222,8 +227,8 @@ function adviceForVerifyError(verifyError: string): string {
   if (/ALTNAME/.test(verifyError))
     return 'Connect with the host name in the certificate, or pass that name with --tls-server-name.';
   if (/EXPIRED/.test(verifyError))
-    return 'Renew the broker\'s certificate. If it should still be valid, check this machine\'s clock.';
-  return 'Check --tls-ca and the broker\'s certificate.';
+    return "Renew the broker's certificate. If it should still be valid, check this machine's clock.";
+  return "Check --tls-ca and the broker's certificate.";
 }
 
 type ProbeResponse = 'kafka' | 'tls' | 'http' | 'closed' | 'silent' | 'other';
@@ -262,26 +267,19 @@ async function diagnoseNonKafka(
 ): Promise<Finding> {
   const check = `Kafka at ${address}`;
   if (response === 'http')
-    return failure(
-      check,
-      'responds with HTTP',
-      'This is a web server, not a broker. Use the broker\'s port.',
-    );
+    return failure(check, 'responds with HTTP', "This is a web server, not a broker. Use the broker's port.");
   if (tls === undefined && (response === 'tls' || (await speaksTls(host, port, timeout)))) {
-    return failure(
-      check,
-      'the port speaks TLS',
-      'Add --tls, and --tls-ca if the broker uses a private CA.',
-    );
+    return failure(check, 'the port speaks TLS', 'Add --tls, and --tls-ca if the broker uses a private CA.');
   }
   if (response === 'closed') return diagnoseClosedConnection(check, tls);
   if (response === 'silent')
     return failure(
       check,
       `no response within ${timeout} ms`,
-      'Something is listening, but it does not respond to Kafka requests. Check the port, and ' + 'whether the broker is starting or overloaded.',
+      'Something is listening, but it does not respond to Kafka requests. Check the port, and ' +
+        'whether the broker is starting or overloaded.',
     );
-  return failure(check, 'the response is not in the Kafka protocol', 'Use the broker\'s port.');
+  return failure(check, 'the response is not in the Kafka protocol', "Use the broker's port.");
 }
 
 function diagnoseClosedConnection(check: string, tls: TlsConfig | undefined): Finding {
@@ -292,7 +290,8 @@ function diagnoseClosedConnection(check: string, tls: TlsConfig | undefined): Fi
   const certificate =
     tls.cert === undefined
       ? 'The broker requires a client certificate. Pass --tls-cert and --tls-key.'
-      : 'The broker does not trust this client certificate. Use one (--tls-cert, --tls-key) signed by ' + 'a CA that the broker trusts.';
+      : 'The broker does not trust this client certificate. Use one (--tls-cert, --tls-key) signed by ' +
+        'a CA that the broker trusts.';
   return failure(check, reason, `${certificate} Otherwise, this may not be a broker.`);
 }
 

@@ -3,8 +3,8 @@
 import type { Command } from 'commander';
 import type { TopicPartition } from '@moldau/client';
 import { clientCommand, commandAction } from '../command/client-command.ts';
-import { collectResults } from '../command/outcomes.ts';
-import { noSuchGroup } from './no-such-group.ts';
+import { collectResults } from '../command/batch-results.ts';
+import { noSuchGroup } from './helpers.ts';
 
 export function addGroupsDescribe(parent: Command): void {
   clientCommand(parent, 'describe <groups...>').action(
@@ -60,7 +60,10 @@ export function formatPartitions(partitions: readonly TopicPartition[]): string 
   const topics = Map.groupBy(partitions, ({ topic }) => topic);
   return [...topics]
     .sort(([a], [b]) => (a < b ? -1 : 1))
-    .map(([topic, topicPartitions]) => `${topic}: ${formatRanges(topicPartitions.map(({ partition }) => partition))}`)
+    .map(
+      ([topic, topicPartitions]) =>
+        `${topic}: ${formatRanges(topicPartitions.map(({ partition }) => partition))}`,
+    )
     .join('  ');
 }
 

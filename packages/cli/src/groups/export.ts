@@ -4,12 +4,13 @@
 import type { Command } from 'commander';
 import { notFound } from '../command/command-failure.ts';
 import { clientCommand, commandAction } from '../command/client-command.ts';
-import { formatOffsets } from './offsets-file.ts';
+import { formatOffsets } from './helpers.ts';
 
 export function addGroupsExport(parent: Command): void {
   clientCommand(parent, 'export <group>')
     .description(
-      'Print a group\'s committed offsets as topic,partition,offset lines. Restore them with: moldau ' + 'groups seek GROUP --to file:FILE',
+      "Print a group's committed offsets as topic,partition,offset lines. Restore them with: moldau " +
+        'groups seek GROUP --to file:FILE',
     )
     .action(
       commandAction(async (context, _options, group: string) => {

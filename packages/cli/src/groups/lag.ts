@@ -4,18 +4,76 @@
 // sample is appended to the output (one line per sample with -o json).
 
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Command } from 'commander';
-import type { GroupLag } from '@moldau/client/admin/groups/group-lag.ts';
+import type { TopicPartition } from '@moldau/client';
 import type { Admin } from '@moldau/client/admin/admin.ts';
+import type { CallOptions } from '@moldau/client/admin/core/call-options.ts';
+import type { GroupLag } from '@moldau/client/admin/groups/group-lag.ts';
+import type { ShareGroupOffset } from '@moldau/client/admin/groups/share-groups.ts';
+import type { Command } from 'commander';
+import { collectResults } from '../command/batch-results.ts';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
-import { collectResults } from '../command/outcomes.ts';
 import { EXIT, type ExitCode } from '../command/exit-code.ts';
-import { formatNames } from '../output/names-text.ts';
-import { formatCount } from '../output/number-text.ts';
+import { collectList, integerInRange, parseDuration } from '../command/option-values.ts';
+import { formatCount, formatNames } from '../output/format.ts';
 import { renderView, type View } from '../output/output.ts';
-import { collectList, integerInRange } from '../values/count.ts';
-import { parseDuration } from '../values/duration.ts';
-import { fetchShareGroupLags } from './share-lag.ts';
+
+// Computes the lag of share groups in the same shape as that of consumer groups. The share-partition start
+// offset takes the place of the committed offset.
+//
+// Records after the start offset may already be acknowledged individually. The lag therefore comes from the
+// broker (Kafka 4.2 and later) and can be less than the end offset minus the start offset.
+
+/** @param getEndOffset returns the partition's log end offset, or undefined if it is unknown */
+export function toShareGroupLag(
+  group: string,
+  offsets: readonly ShareGroupOffset[],
+  getEndOffset: (partition: ShareGroupOffset) => number | undefined,
+): GroupLag {
+  const partitions = offsets.map((offset) => ({
+    topic: offset.topic,
+    partition: offset.partition,
+    // A negative start offset means that the group has not started on this partition.
+    committed: offset.startOffset < 0 ? undefined : offset.startOffset,
+    start: undefined,
+    end: getEndOffset(offset),
+    lag: offset.lag,
+    metadata: '',
+  }));
+  return { group, partitions, total: partitions.reduce((sum, { lag }) => sum + (lag ?? 0), 0) };
+}
+
+/** Fetches the lag of the given share groups. Groups whose offsets cannot be fetched are omitted. */
+export async function fetchShareGroupLags(
+  admin: Admin,
+  groups: readonly string[],
+  topics: readonly string[] | undefined,
+  call: CallOptions,
+): Promise<readonly GroupLag[]> {
+  if (groups.length === 0) return [];
+  const groupOffsets = [...(await admin.shareGroups.offsets(groups, call))]
+    .filter((result) => result.error === undefined)
+    .map(({ item, value }) => ({
+      group: item,
+      offsets: value.filter(({ topic }) => topics?.includes(topic) ?? true),
+    }));
+  const partitionKey = ({ topic, partition }: TopicPartition): string => `${topic} ${partition}`;
+  const uniquePartitions = new Map(
+    groupOffsets.flatMap(({ offsets }) => offsets.map((offset) => [partitionKey(offset), offset] as const)),
+  );
+  const offsetSpecs = [...uniquePartitions.values()].map(({ topic, partition }) => ({
+    topic,
+    partition,
+    at: 'latest' as const,
+  }));
+  const endOffsets = new Map(
+    [...(await admin.offsets.list(offsetSpecs, call))].map(
+      ({ item, value }) => [partitionKey(item), value?.offset] as const,
+    ),
+  );
+  return groupOffsets.map(({ group, offsets }) =>
+    toShareGroupLag(group, offsets, (offset) => endOffsets.get(partitionKey(offset))),
+  );
+}
 
 interface LagOptions {
   readonly watch?: boolean;
@@ -40,7 +98,7 @@ export function addGroupsLag(parent: Command): void {
     )
     .option('--rounds <n>', 'with --watch: exit after this many refreshes', integerInRange(1))
     .option('-t, --topic <name>', 'only this topic; may be repeated', collectList)
-    .option('--max <n>', 'exit with 6 if a group\'s total lag exceeds this', integerInRange(0))
+    .option('--max <n>', "exit with 6 if a group's total lag exceeds this", integerInRange(0))
     .action(
       commandAction<LagOptions>(async (context, options, names: string[]) => {
         const admin = await context.admin();
@@ -91,7 +149,9 @@ async function sampleLag(
   const isShare = (name: string): boolean =>
     groups.some(({ group, type }) => group === name && type === 'share');
   const shareGroups =
-    listed === undefined ? maybeShareGroups.filter(isShare) : listed.map(({ group }) => group).filter(isShare);
+    listed === undefined
+      ? maybeShareGroups.filter(isShare)
+      : listed.map(({ group }) => group).filter(isShare);
   const lags = [
     ...found.filter(({ group }) => !shareGroups.includes(group)),
     ...(await fetchShareGroupLags(admin, shareGroups, options.topic, context.call)),
@@ -125,12 +185,15 @@ async function watch(
   if (terminal.interactive) void output.write(CLEAR);
   for (let round = 1; !signal.aborted; round++) {
     const sample = await sampleLag(context, admin, options, names);
-    if (previous === undefined && sample.lags.length === 0 && sample.exitCode !== EXIT.ok) return sample.exitCode;
+    if (previous === undefined && sample.lags.length === 0 && sample.exitCode !== EXIT.ok)
+      return sample.exitCode;
     const view = toView(sample.lags, previous, sample.at);
     if (output.format === 'json')
       void output.write(`${JSON.stringify({ at: new Date(sample.at).toISOString(), groups: view.data })}\n`);
     else {
-      const title = `${terminal.style('dim', new Date(sample.at).toISOString())}  every ${interval / 1000} s, press ` + 'Ctrl-C to stop\n';
+      const title =
+        `${terminal.style('dim', new Date(sample.at).toISOString())}  every ${interval / 1000} s, press ` +
+        'Ctrl-C to stop\n';
       const text = title + (await renderView(view, output.format, terminal));
       void output.write(terminal.interactive ? HOME_AND_CLEAR_BELOW + fitToScreen(text) : `${text}\n`);
     }
@@ -147,7 +210,10 @@ function fitToScreen(text: string): string {
   const maxLines = (process.stdout.rows ?? Number.MAX_SAFE_INTEGER) - 2;
   const lines = text.split('\n');
   if (lines.length <= maxLines) return text;
-  return `${lines.slice(0, maxLines).join('\n')}\n… and ${lines.length - maxLines} more lines. Filter by group ` + 'name or with --topic.\n';
+  return (
+    `${lines.slice(0, maxLines).join('\n')}\n… and ${lines.length - maxLines} more lines. Filter by group ` +
+    'name or with --topic.\n'
+  );
 }
 
 function toView(lags: readonly GroupLag[], previous: LagSample | undefined, at = 0): View {

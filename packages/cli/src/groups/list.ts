@@ -2,11 +2,15 @@
 
 import type { Command } from 'commander';
 import { clientCommand, commandAction } from '../command/client-command.ts';
-import { collectList } from '../values/count.ts';
+import { collectList } from '../command/option-values.ts';
 
 export function addGroupsList(parent: Command): void {
   clientCommand(parent, 'list')
-    .option('-s, --state <state>', 'only groups in this state (Stable, Empty, …); may be repeated', collectList)
+    .option(
+      '-s, --state <state>',
+      'only groups in this state (Stable, Empty, …); may be repeated',
+      collectList,
+    )
     .option('-q, --quiet', 'print names only')
     .action(
       commandAction<{ state?: readonly string[]; quiet?: boolean }>(async (context, options) => {

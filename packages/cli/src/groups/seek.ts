@@ -1,14 +1,12 @@
 // `moldau groups seek`: resets the committed offsets of an empty group.
 
 import { readFileSync } from 'node:fs';
-import type { Command } from 'commander';
 import type { SeekTarget } from '@moldau/client/admin/groups/seek-group.ts';
+import type { Command } from 'commander';
+import { addYesOption, clientCommand, commandAction } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
-import { clientCommand, addYesOption, commandAction } from '../command/client-command.ts';
-import { collectList } from '../values/count.ts';
-import { TIME_FORMATS, tryParseTime } from '../values/moment.ts';
-import { noSuchGroup } from './no-such-group.ts';
-import { parseOffsets } from './offsets-file.ts';
+import { collectList, TIME_FORMATS, tryParseTime } from '../command/option-values.ts';
+import { noSuchGroup, parseOffsets } from './helpers.ts';
 
 interface SeekOptions {
   readonly to: string;
@@ -19,11 +17,12 @@ interface SeekOptions {
 export function addGroupsSeek(parent: Command): void {
   addYesOption(clientCommand(parent, 'seek <group>'))
     .description(
-      'Reset a group\'s committed offsets, or a share group\'s start offsets. Stop its members first.',
+      "Reset a group's committed offsets, or a share group's start offsets. Stop its members first.",
     )
     .requiredOption(
       '--to <position>',
-      'earliest, latest, a time (2026-11-24T10:00, -2h), an offset (offset:100), a relative shift ' + '(shift:-100) or a file (file:offsets.csv)',
+      'earliest, latest, a time (2026-11-24T10:00, -2h), an offset (offset:100), a relative shift ' +
+        '(shift:-100) or a file (file:offsets.csv)',
     )
     .option(
       '-t, --topic <name>',
@@ -43,7 +42,10 @@ export function addGroupsSeek(parent: Command): void {
             if (topics !== undefined || !/no committed offsets/.test((error as Error).message)) throw error;
             const groups = await admin.groups.list(context.call);
             if (!groups.some((each) => each.group === group)) throw noSuchGroup(group);
-            throw usageFailure(`Group ${group} has no committed offsets.`, 'Specify the topics with --topic.');
+            throw usageFailure(
+              `Group ${group} has no committed offsets.`,
+              'Specify the topics with --topic.',
+            );
           });
         const dryRun = options.dryRun === true;
         let steps = plan;

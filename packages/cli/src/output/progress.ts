@@ -4,7 +4,7 @@
 //   produce  [████████████░░░░░░░░]  61%  610,000 of 1,000,000  212,300/s  2 s left
 
 import type { Terminal } from './terminal.ts';
-import { formatCount, formatDuration } from './number-text.ts';
+import { formatCount, formatDuration } from './format.ts';
 
 /** Redraw interval. The first draw also waits this long, so short operations show nothing. */
 const REDRAW_MS = 200;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { renderTable, truncateMiddle, escapeControlChars } from './table.ts';
+import { escapeControlChars, renderTable, truncateMiddle, wrapText } from './table.ts';
 
 const TABLE = {
   columns: [{ head: 'topic', shrinkTo: 8 }, 'n', { head: 'id', align: 'right' as const }],
@@ -42,4 +42,9 @@ test('counts wide characters as two columns', () => {
 
 test('escapes control characters', () => {
   assert.equal(escapeControlChars('a\u001b[2Jb\nc'), 'a\\x1b[2Jb\\nc');
+});
+
+test('wraps at word boundaries and indents each line', () => {
+  assert.equal(wrapText('one two  three\nfour', 9, '  '), '  one two\n  three\n  four');
+  assert.equal(wrapText('averylongword and', 5), 'averylongword\nand');
 });

@@ -7,7 +7,20 @@
 // - No line has trailing spaces.
 // - Control characters in cells are escaped.
 
-import { displayWidth } from './display-width.ts';
+import { createRequire } from 'node:module';
+import type stringWidth from 'string-width';
+
+// Display width in terminal columns. The string-width library takes 60 ms to load, half the run time of a
+// short command, so it is loaded only for non-ASCII text.
+
+const require = createRequire(import.meta.url);
+let measureWidth: typeof stringWidth | undefined;
+
+export function displayWidth(text: string): number {
+  if (/^[ -~]*$/.test(text)) return text.length;
+  measureWidth ??= (require('string-width') as { readonly default: typeof stringWidth }).default;
+  return measureWidth(text);
+}
 
 export type Cell = string | number | boolean | null | undefined;
 
@@ -139,4 +152,20 @@ export function escapeControlChars(text: string): string {
     if (character === '\t') return '\\t';
     return `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`;
   });
+}
+
+/**
+ * Wraps text into indented lines of at most `width` columns. A word that is longer than a line is not split.
+ */
+export function wrapText(text: string, width: number, indent = ''): string {
+  const lines: string[] = [];
+  let line = '';
+  for (const word of text.split(/\s+/).filter((each) => each !== '')) {
+    const candidate = line === '' ? indent + word : `${line} ${word}`;
+    if (line !== '' && displayWidth(candidate) > width) {
+      lines.push(line);
+      line = indent + word;
+    } else line = candidate;
+  }
+  return [...lines, line].join('\n');
 }

@@ -35,7 +35,8 @@ export function detectTerminal(source: TerminalSource, colorAllowed: boolean): T
   const interactive = source.stdout.isTTY === true;
   const { NO_COLOR: noColor, FORCE_COLOR: force, TERM: term } = source.environment;
   const forced = force !== undefined && force !== '' && force !== '0';
-  const disabled = !colorAllowed || (noColor !== undefined && noColor !== '') || force === '0' || term === 'dumb';
+  const disabled =
+    !colorAllowed || (noColor !== undefined && noColor !== '') || force === '0' || term === 'dumb';
   const color = !disabled && (interactive || forced);
   return {
     interactive,

@@ -3,12 +3,17 @@
 import { Option, type Command } from 'commander';
 import type { ProducerOptions } from '@moldau/client/producer/producer-options.ts';
 import { explainError, usageFailure } from '../command/command-failure.ts';
-import { clientCommand, commandAction, type CommandContext, type CommonOptions } from '../command/client-command.ts';
+import {
+  clientCommand,
+  commandAction,
+  type CommandContext,
+  type CommonOptions,
+} from '../command/client-command.ts';
 import { EXIT, type ExitCode } from '../command/exit-code.ts';
-import { formatByteSize, formatCount } from '../output/number-text.ts';
-import { MAX_LINE_BYTES } from '../record-lines/split-lines.ts';
-import { integerInRange, collect } from '../values/count.ts';
-import { RecordSender, type SendOptions } from './record-sending.ts';
+import { formatByteSize, formatCount } from '../output/format.ts';
+import { MAX_LINE_BYTES } from '../record-lines/text-line.ts';
+import { integerInRange, collect } from '../command/option-values.ts';
+import { RecordSender, type SendOptions } from './record-sender.ts';
 import { PRODUCE_FORMATS, type ProduceFormat } from './record-source.ts';
 
 interface ProduceOptions extends CommonOptions, SendOptions {
@@ -101,7 +106,8 @@ async function produce(
     // The topic's max.message.bytes limits the record size.
     maxRequestSize: MAX_LINE_BYTES,
   });
-  if (files.length === 0 && process.stdin.isTTY) context.note('Enter one record per line. Press Ctrl-D to finish.');
+  if (files.length === 0 && process.stdin.isTTY)
+    context.note('Enter one record per line. Press Ctrl-D to finish.');
   const started = performance.now();
   const { stored, bytes, failure } = await new RecordSender(context, options, producer, files).run(topic);
   if (options.quiet !== true || failure !== undefined)

@@ -7,14 +7,13 @@
 // - No promise or string is allocated per line.
 // - A line is parsed only after all earlier lines have been sent.
 
-import { createReadStream, statSync, type Stats } from 'node:fs';
+import { createReadStream, type Stats, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { usageFailure } from '../command/command-failure.ts';
 import { LineError, parseJsonLine } from '../record-lines/json-line.ts';
-import { tryDecodeUtf8, type HeaderBytes, type RecordInput } from '../record-lines/record-bytes.ts';
-import { splitLines } from '../record-lines/split-lines.ts';
-import { createTextLineParser } from '../record-lines/text-line.ts';
+import { type HeaderBytes, type RecordInput, tryDecodeUtf8 } from '../record-lines/record-bytes.ts';
+import { createTextLineParser, splitLines } from '../record-lines/text-line.ts';
 
 export const PRODUCE_FORMATS = ['lines', 'json', 'files'] as const;
 export type ProduceFormat = (typeof PRODUCE_FORMATS)[number];
@@ -79,7 +78,9 @@ export class RecordSource {
       this.#parse = createTextLineParser(options);
     } else {
       if (files.length === 0)
-        throw usageFailure('--format files requires at least one file. Each file becomes the value of one record.');
+        throw usageFailure(
+          '--format files requires at least one file. Each file becomes the value of one record.',
+        );
       this.#parse = createTextLineParser({ ...options, keySeparator: undefined, tombstones: false });
     }
   }

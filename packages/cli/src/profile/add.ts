@@ -2,11 +2,17 @@
 
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
+import { commandAction, localCommand } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
 import { addConnectionOptions, type ConnectionOptions } from '../command/connection-options.ts';
-import { localCommand, commandAction } from '../command/client-command.ts';
-import type { Profile, ProfileSasl, ProfileTls } from './profile.ts';
-import { profilesPath, readProfiles, writeProfiles } from './profile-store.ts';
+import {
+  type Profile,
+  type ProfileSasl,
+  profilesPath,
+  type ProfileTls,
+  readProfiles,
+  writeProfiles,
+} from './profile-store.ts';
 
 export function addProfileAdd(parent: Command): void {
   addConnectionOptions(localCommand(parent, 'add <name>'))
@@ -28,7 +34,8 @@ export function addProfileAdd(parent: Command): void {
         writeProfiles({ use: defaultName, profiles: { ...file.profiles, [name]: toProfile(options) } });
         if (options.saslPassword !== undefined) {
           context.note(
-            `The password is stored in plain text in ${profilesPath()}. Use --sasl-password-env or ` + '--sasl-password-file to avoid this.',
+            `The password is stored in plain text in ${profilesPath()}. Use --sasl-password-env or ` +
+              '--sasl-password-file to avoid this.',
           );
         }
         const use = defaultName === name ? ' and is the default' : '';

@@ -1,9 +1,8 @@
 // `moldau profile list`.
 
 import type { Command } from 'commander';
-import { localCommand, commandAction } from '../command/client-command.ts';
-import { withoutSecrets } from './profile.ts';
-import { readProfiles } from './profile-store.ts';
+import { commandAction, localCommand } from '../command/client-command.ts';
+import { readProfiles, withoutSecrets } from './profile-store.ts';
 
 export function addProfileList(parent: Command): void {
   localCommand(parent, 'list').action(

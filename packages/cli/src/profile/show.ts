@@ -1,10 +1,9 @@
 // `moldau profile show`.
 
 import type { Command } from 'commander';
-import { usageFailure, notFound } from '../command/command-failure.ts';
-import { localCommand, commandAction } from '../command/client-command.ts';
-import { withoutSecrets } from './profile.ts';
-import { readProfiles } from './profile-store.ts';
+import { commandAction, localCommand } from '../command/client-command.ts';
+import { notFound, usageFailure } from '../command/command-failure.ts';
+import { readProfiles, withoutSecrets } from './profile-store.ts';
 
 export function addProfileShow(parent: Command): void {
   localCommand(parent, 'show [name]')

@@ -17,7 +17,9 @@ export function addProfileUse(parent: Command): void {
         writeProfiles(name === undefined ? { profiles } : { use: name, profiles });
         await output.show({
           data: { use: name ?? null },
-          tables: [name === undefined ? 'There is no default profile now.' : `Profile ${name} is now the default.`],
+          tables: [
+            name === undefined ? 'There is no default profile now.' : `Profile ${name} is now the default.`,
+          ],
         });
       }),
     );

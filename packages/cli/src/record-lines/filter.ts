@@ -11,7 +11,7 @@
 // For a repeated header, a condition matches if any value matches. With != and !~, every value must differ.
 
 import { usageFailure } from '../command/command-failure.ts';
-import { approximate, fieldAt, tryParseJsonValue } from './json-field.ts';
+import { approximate, fieldAt, tryParseJsonValue } from './json-line.ts';
 import { tryDecodeUtf8, type RecordBytes } from './record-bytes.ts';
 
 export type Filter = (record: RecordBytes) => boolean;
@@ -110,7 +110,9 @@ function compilePattern(operand: string, filterText: string): RegExp {
   try {
     return new RegExp(operand, 'u');
   } catch (error) {
-    throw usageFailure(`The filter "${filterText}" has an invalid regular expression: ${(error as Error).message}`);
+    throw usageFailure(
+      `The filter "${filterText}" has an invalid regular expression: ${(error as Error).message}`,
+    );
   }
 }
 

@@ -10,7 +10,12 @@ import { encodeUtf8, type RecordBytes } from './record-bytes.ts';
 const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 40 }),
   fc.string({ unit: 'binary' }).map((text) => encodeUtf8(text)),
-  fc.constantFrom(encodeUtf8('\uFEFFx'), encodeUtf8('{"base64":"AA=="}'), encodeUtf8('a\nb\r\n'), new Uint8Array(0)),
+  fc.constantFrom(
+    encodeUtf8('\uFEFFx'),
+    encodeUtf8('{"base64":"AA=="}'),
+    encodeUtf8('a\nb\r\n'),
+    new Uint8Array(0),
+  ),
 );
 const nullableBytes = fc.option(bytes, { nil: null });
 const record: fc.Arbitrary<RecordBytes> = fc.record({

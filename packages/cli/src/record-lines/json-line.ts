@@ -12,8 +12,65 @@
 //
 // Invariant: writing a record and reading it back preserves every byte.
 
-import { approximate, parseExactJson } from './json-field.ts';
-import { encodeUtf8, tryDecodeUtf8, type HeaderBytes, type RecordBytes, type RecordInput } from './record-bytes.ts';
+import { checkJsonLimits } from '@moldau/client/serde/json.ts';
+import {
+  encodeUtf8,
+  type HeaderBytes,
+  type RecordBytes,
+  type RecordInput,
+  tryDecodeUtf8,
+} from './record-bytes.ts';
+
+// Parses the JSON in records and input lines, and finds a field by its path, such as `a.b.0.c`.
+//
+// Invariants: JSON.stringify() of a parsed value has the same digits as the input.
+
+/** Node 24 has these, but TypeScript's library does not declare them yet. */
+const { rawJSON, isRawJSON } = JSON as unknown as {
+  rawJSON: (text: string) => object;
+  isRawJSON: (value: unknown) => value is { readonly rawJSON: string };
+};
+
+/** Matches every number that might not print as it was written. */
+const MAYBE_INEXACT = /\d{16}|\d[.eE]|-0/;
+
+/**
+ * Like JSON.parse, but a number that would print differently, such as a 19-digit id, stays raw JSON text.
+ * @throws SyntaxError, or RangeError if the document has too many values or levels
+ */
+export function parseExactJson(text: string): unknown {
+  checkJsonLimits(text);
+  if (!MAYBE_INEXACT.test(text)) return JSON.parse(text);
+  return JSON.parse(text, (_, value: unknown, context?: { source: string }) =>
+    typeof value === 'number' && String(value) !== context!.source ? rawJSON(context!.source) : value,
+  );
+}
+
+/** Converts a raw number from `parseExactJson` to the nearest double. Returns other values unchanged. */
+export function approximate(value: unknown): unknown {
+  return isRawJSON(value) ? Number(value.rawJSON) : value;
+}
+
+/** Returns undefined if the bytes are not JSON, or exceed the limits. */
+export function tryParseJsonValue(value: Uint8Array | null): unknown {
+  const text = value === null ? undefined : tryDecodeUtf8(value);
+  if (text === undefined) return undefined;
+  try {
+    return parseExactJson(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns undefined if the field does not exist. */
+export function fieldAt(json: unknown, path: string): unknown {
+  let at = json;
+  for (const name of path.split('.')) {
+    if (typeof at !== 'object' || at === null || isRawJSON(at) || !Object.hasOwn(at, name)) return undefined;
+    at = (at as Record<string, unknown>)[name];
+  }
+  return at;
+}
 
 /** The JSON encoding of bytes. */
 export type JsonBytes = string | null | { readonly base64: string };
@@ -46,7 +103,9 @@ export function toJsonRecord(record: RecordBytes): JsonRecord {
 function toJsonBytes(bytes: Uint8Array | null): JsonBytes {
   if (bytes === null) return null;
   return (
-    tryDecodeUtf8(bytes) ?? { base64: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64') }
+    tryDecodeUtf8(bytes) ?? {
+      base64: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64'),
+    }
   );
 }
 
@@ -71,7 +130,8 @@ export function parseJsonLine(line: string): RecordInput {
   for (const name of Object.keys(fields)) {
     if (!FIELDS.has(name)) {
       throw new LineError(
-        `"${name}" is not a record field (${[...FIELDS].join(', ')}). To send each line as a value, ` + 'use --format lines',
+        `"${name}" is not a record field (${[...FIELDS].join(', ')}). To send each line as a value, ` +
+          'use --format lines',
       );
     }
   }

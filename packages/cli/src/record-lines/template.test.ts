@@ -19,7 +19,7 @@ const RECORD: RecordBytes = {
 const render = (template: string, record: RecordBytes = RECORD): string =>
   Buffer.from(parseTemplate(template)(record)).toString('latin1');
 
-test('renders kcat\'s single-letter placeholders', () => {
+test("renders kcat's single-letter placeholders", () => {
   assert.equal(render('%t[%p] @%o %k=%S %T 100%%\\n'), 'orders[3] @42 o-1=37 1764000000000 100%\n');
   assert.equal(render('%h|%K'), 'trace=ab,none=,trace=cd|3');
 });

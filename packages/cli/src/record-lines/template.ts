@@ -10,11 +10,10 @@
 // Invariant: keys and values are written byte for byte, except that control characters are escaped on a
 // terminal.
 
-import { fieldAt, tryParseJsonValue } from './json-field.ts';
-import type { RecordBytes } from './record-bytes.ts';
-import { tryDecodeUtf8 } from './record-bytes.ts';
-import { formatTimestamp } from '../output/number-text.ts';
 import { usageFailure } from '../command/command-failure.ts';
+import { formatTimestamp } from '../output/format.ts';
+import { fieldAt, tryParseJsonValue } from './json-line.ts';
+import { type RecordBytes, tryDecodeUtf8 } from './record-bytes.ts';
 
 /** Renders one placeholder for a record. */
 type Part = (record: RecordBytes) => string | Uint8Array;
@@ -71,7 +70,8 @@ function parseLetterPlaceholder(letter: string, options: TemplateOptions): Part 
     default:
       throw usageFailure(
         `The template has an unknown placeholder %${letter}.`,
-        'Valid placeholders: %t topic, %p partition, %o offset, %k key, %s value, %h headers, %T ' + 'timestamp, %K %S sizes, %%.',
+        'Valid placeholders: %t topic, %p partition, %o offset, %k key, %s value, %h headers, %T ' +
+          'timestamp, %K %S sizes, %%.',
       );
   }
 }
@@ -81,7 +81,8 @@ function parseNamedPlaceholder(name: string, options: TemplateOptions): Part {
   const [kind, rest] = colon < 0 ? [name, ''] : [name.slice(0, colon), name.slice(colon + 1)];
   if (kind === 'time' && rest === '') return (record) => formatTimestamp(record.timestamp);
   if (kind === 'header' && rest !== '') {
-    return (record) => renderBytes(record.headers.findLast(([header]) => header === rest)?.[1] ?? null, options);
+    return (record) =>
+      renderBytes(record.headers.findLast(([header]) => header === rest)?.[1] ?? null, options);
   }
   if (kind === 'json' && rest !== '') {
     return (record) => {
@@ -100,7 +101,8 @@ function parseNamedPlaceholder(name: string, options: TemplateOptions): Part {
   }
   throw usageFailure(
     `The template has an unknown placeholder %{${name}}.`,
-    'Valid placeholders: %{time}, %{header:NAME}, %{json:a.b}, %{key:hex}, %{key:base64}, ' + '%{value:hex}, %{value:base64}.',
+    'Valid placeholders: %{time}, %{header:NAME}, %{json:a.b}, %{key:hex}, %{key:base64}, ' +
+      '%{value:hex}, %{value:base64}.',
   );
 }
 
@@ -114,7 +116,12 @@ function formatHeaders(record: RecordBytes, options: TemplateOptions): string {
   return options.sanitize?.(text) ?? text;
 }
 
-function renderBytes(bytes: Uint8Array | null, { nullText = '', sanitize }: TemplateOptions): string | Uint8Array {
+function renderBytes(
+  bytes: Uint8Array | null,
+  { nullText = '', sanitize }: TemplateOptions,
+): string | Uint8Array {
   if (bytes === null) return nullText;
-  return sanitize === undefined ? bytes : sanitize(tryDecodeUtf8(bytes) ?? Buffer.from(bytes).toString('latin1'));
+  return sanitize === undefined
+    ? bytes
+    : sanitize(tryDecodeUtf8(bytes) ?? Buffer.from(bytes).toString('latin1'));
 }

@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from '@moldau/client';
-import { ServeProcess, createTempDirectory } from './serving-fixture.ts';
+import { ServeProcess, createTempDirectory } from '../../test-support/serve-process.ts';
 
 /** Part of every planted secret, so that a partial leak is found too. */
 const MARK = 'pl4nted';
@@ -42,7 +42,9 @@ test('logs, responses and errors contain no secrets', { timeout: 240_000 }, asyn
       'sasl.jaas.config': secret('nonsense'),
     };
     for (const [name, value] of Object.entries(altered))
-      await configs.alter({ ...broker, set: { [name]: value } }).catch((error: unknown) => observed.push(error));
+      await configs
+        .alter({ ...broker, set: { [name]: value } })
+        .catch((error: unknown) => observed.push(error));
     observed.push([...(await configs.describe(broker, { synonyms: true })).values()]);
     observed.push(await users.list(), await acls.list());
     const { hmac } = await tokens.create();

@@ -32,7 +32,10 @@ test('allows a request only with valid credentials and a matching ACL', { timeou
     permission: 'allow',
   });
   assert.equal((await billing.producer().send('invoices', { value: 'x' })).offset, 0);
-  await assert.rejects(billing.producer().send('orders', { value: 'x' }), hasCode('TOPIC_AUTHORIZATION_FAILED'));
+  await assert.rejects(
+    billing.producer().send('orders', { value: 'x' }),
+    hasCode('TOPIC_AUTHORIZATION_FAILED'),
+  );
   await using wrongPassword = connectAs(broker.connection, 'billing', 'another password');
   await assert.rejects(wrongPassword.admin.topics.list(), hasCode('SASL_AUTHENTICATION_FAILED'));
 });

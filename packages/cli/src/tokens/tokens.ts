@@ -1,16 +1,15 @@
 // `moldau tokens`: manages delegation tokens, which let a client authenticate as a user for a limited time
 // without that user's password.
 
-import type { Command } from 'commander';
 import type { Admin } from '@moldau/client/admin/admin.ts';
-import type { DelegationToken } from '@moldau/client/admin/tokens/delegation-tokens.ts';
-import { notFound } from '../command/command-failure.ts';
-import { hiddenAlias } from '../command/other-name.ts';
+import type { DelegationToken } from '@moldau/client/admin/security/delegation-tokens.ts';
+import type { Command } from 'commander';
+import { formatPrincipal, parsePrincipal } from '../acls/sentence.ts';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
-import { formatTimestamp } from '../output/number-text.ts';
-import { formatPrincipal, parsePrincipal } from '../rules/phrase.ts';
-import { collectList } from '../values/count.ts';
-import { parseDuration } from '../values/duration.ts';
+import { notFound } from '../command/command-failure.ts';
+import { hiddenAlias } from '../command/option-alias.ts';
+import { collectList, parseDuration } from '../command/option-values.ts';
+import { formatTimestamp } from '../output/format.ts';
 
 interface CreateOptions {
   readonly owner?: string;
@@ -21,12 +20,17 @@ interface CreateOptions {
 export function addTokensCreate(parent: Command): void {
   clientCommand(parent, 'create')
     .description(
-      'Create a delegation token. Until it expires, a client can use its id and secret to ' + 'authenticate as the owner with SCRAM (tokenauth=true).',
+      'Create a delegation token. Until it expires, a client can use its id and secret to ' +
+        'authenticate as the owner with SCRAM (tokenauth=true).',
     )
-    .option('--owner <user>', 'the token\'s owner (default: the authenticated user)')
-    .option('--renewer <user>', 'another user that may renew and expire the token; may be repeated', collectList)
+    .option('--owner <user>', "the token's owner (default: the authenticated user)")
+    .option(
+      '--renewer <user>',
+      'another user that may renew and expire the token; may be repeated',
+      collectList,
+    )
     .addOption(hiddenAlias('--lasts', 'maxLifetime', parseDuration))
-.option('--max-lifetime <duration>', 'maximum lifetime, regardless of renewals', parseDuration)
+    .option('--max-lifetime <duration>', 'maximum lifetime, regardless of renewals', parseDuration)
     .action(
       commandAction<CreateOptions>(async (context, { owner, renewer, maxLifetime }) => {
         const { tokens } = await context.admin();
@@ -80,7 +84,11 @@ export function addTokensList(parent: Command): void {
 
 export function addTokensRenew(parent: Command): void {
   clientCommand(parent, 'renew <id>')
-    .option('--for <duration>', 'new validity period, starting now (default: the longest that the brokers allow)', parseDuration)
+    .option(
+      '--for <duration>',
+      'new validity period, starting now (default: the longest that the brokers allow)',
+      parseDuration,
+    )
     .action(
       commandAction<{ readonly for?: number }>(async (context, options, id: string) => {
         const { tokens } = await context.admin();
@@ -115,6 +123,9 @@ function withoutHmac(token: DelegationToken): Omit<DelegationToken, 'hmac'> {
 async function findHmac(tokens: Admin['tokens'], { call }: CommandContext, id: string): Promise<Uint8Array> {
   const token = (await tokens.list(call)).find(({ tokenId }) => tokenId === id);
   if (token === undefined)
-    throw notFound(`There is no delegation token ${id}.`, '"moldau tokens list" lists the tokens that you may see.');
+    throw notFound(
+      `There is no delegation token ${id}.`,
+      '"moldau tokens list" lists the tokens that you may see.',
+    );
   return token.hmac;
 }

@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { clientCommand, addYesOption, commandAction } from '../command/client-command.ts';
-import { integerInRange } from '../values/count.ts';
+import { integerInRange } from '../command/option-values.ts';
 
 export function addTopicsAddPartitions(parent: Command): void {
   addYesOption(clientCommand(parent, 'add-partitions <topic>'))
@@ -18,7 +18,8 @@ export function addTopicsAddPartitions(parent: Command): void {
         const { partitions } = await admin.topics.describe(topic, context.call);
         if (options.dryRun !== true) {
           await context.confirm(
-            `Topic ${topic} will have ${options.total} partitions instead of ${partitions.length}. Keys ` + 'may move, and this cannot be undone.',
+            `Topic ${topic} will have ${options.total} partitions instead of ${partitions.length}. Keys ` +
+              'may move, and this cannot be undone.',
           );
         }
         await admin.topics.addPartitions(

@@ -3,9 +3,9 @@
 import type { Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';
 import { clientCommand, commandAction } from '../command/client-command.ts';
-import { collectResults } from '../command/outcomes.ts';
-import { collectList, collectPairs } from '../values/count.ts';
-import { resolveTopics } from './chosen-topics.ts';
+import { collectResults } from '../command/batch-results.ts';
+import { collectList, collectPairs } from '../command/option-values.ts';
+import { resolveTopics } from './topic-arguments.ts';
 
 interface AlterOptions {
   readonly config?: Record<string, string>;

@@ -19,7 +19,8 @@ interface ApplyOptions {
 export function addTopicsApply(parent: Command): void {
   addYesOption(clientCommand(parent, 'apply'))
     .description(
-      'Create, update and delete topics to match a YAML file. Shows the plan, and asks for ' + 'confirmation before deleting a topic or adding partitions.',
+      'Create, update and delete topics to match a YAML file. Shows the plan, and asks for ' +
+        'confirmation before deleting a topic or adding partitions.',
     )
     .requiredOption('-f, --file <file>', 'the YAML file; - for standard input')
     .option('--dry-run', 'show the plan without applying it')

@@ -2,9 +2,9 @@
 
 import type { Command } from 'commander';
 import { clientCommand, commandAction } from '../command/client-command.ts';
-import { hiddenAlias } from '../command/other-name.ts';
-import { collectResults } from '../command/outcomes.ts';
-import { integerInRange, collectPairs } from '../values/count.ts';
+import { hiddenAlias } from '../command/option-alias.ts';
+import { collectResults } from '../command/batch-results.ts';
+import { integerInRange, collectPairs } from '../command/option-values.ts';
 
 interface CreateOptions {
   readonly partitions?: number;
@@ -16,9 +16,17 @@ interface CreateOptions {
 
 export function addTopicsCreate(parent: Command): void {
   clientCommand(parent, 'create <topics...>')
-    .option('-n, --partitions <n>', 'number of partitions (default: the broker\'s num.partitions)', integerInRange(1, 100_000))
+    .option(
+      '-n, --partitions <n>',
+      "number of partitions (default: the broker's num.partitions)",
+      integerInRange(1, 100_000),
+    )
     .addOption(hiddenAlias('-p', 'partitions', integerInRange(1, 100_000)))
-    .option('-r, --replication-factor <n>', 'replication factor (default: the broker\'s)', integerInRange(1, 32_767))
+    .option(
+      '-r, --replication-factor <n>',
+      "replication factor (default: the broker's)",
+      integerInRange(1, 32_767),
+    )
     .option(
       '-c, --config <name=value>',
       'a topic config, such as retention.ms=3600000; may be repeated',

@@ -57,7 +57,8 @@ function toTopicEntries(topics: unknown, file: string): readonly (readonly [stri
 
 function parseTopic(topic: string, value: unknown, file: string): DeclaredTopic {
   const location = `${file}: topic ${topic}`;
-  if (!isObject(value)) throw usageFailure(`${location} must be empty or have fields such as "partitions: 3".`);
+  if (!isObject(value))
+    throw usageFailure(`${location} must be empty or have fields such as "partitions: 3".`);
   for (const name of Object.keys(value)) {
     if (!TOPIC_FIELDS.includes(name))
       throw usageFailure(`${location}: unknown field "${name}". Valid fields: ${TOPIC_FIELDS.join(', ')}.`);
@@ -65,11 +66,15 @@ function parseTopic(topic: string, value: unknown, file: string): DeclaredTopic 
   const { partitions, replicationFactor, configs, removeOtherConfigs, absent } = value;
   return {
     topic,
-    ...(partitions === undefined ? {} : { partitions: parsePositiveInteger(partitions, `${location}: partitions`) }),
+    ...(partitions === undefined
+      ? {}
+      : { partitions: parsePositiveInteger(partitions, `${location}: partitions`) }),
     ...(replicationFactor === undefined
       ? {}
       : { replicationFactor: parsePositiveInteger(replicationFactor, `${location}: replicationFactor`) }),
-    ...(configs === undefined || configs === null ? {} : { configs: parseConfigs(configs, `${location}: configs`) }),
+    ...(configs === undefined || configs === null
+      ? {}
+      : { configs: parseConfigs(configs, `${location}: configs`) }),
     ...(removeOtherConfigs === undefined
       ? {}
       : { removeOtherConfigs: parseBoolean(removeOtherConfigs, `${location}: removeOtherConfigs`) }),

@@ -1,16 +1,15 @@
 // `moldau topics describe`: shows each partition's leader, replicas and offsets, and the topic's config
 // overrides.
 
-import type { Command } from 'commander';
 import type { Admin } from '@moldau/client/admin/admin.ts';
 import type { TopicDescription } from '@moldau/client/admin/topics/describe-topics.ts';
+import type { Command } from 'commander';
+import { collectResults } from '../command/batch-results.ts';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
-import { collectResults } from '../command/outcomes.ts';
-import { formatNames } from '../output/names-text.ts';
-import { pluralize, formatCount } from '../output/number-text.ts';
+import { formatCount, formatNames, pluralize } from '../output/format.ts';
 import type { View } from '../output/output.ts';
-import { resolveTopics } from './chosen-topics.ts';
-import { isOffline } from './out-of-service.ts';
+import { isOffline } from './offline.ts';
+import { resolveTopics } from './topic-arguments.ts';
 
 interface DescribedTopic extends TopicDescription {
   readonly offsets: readonly { readonly start: number | null; readonly end: number | null }[];
@@ -22,7 +21,7 @@ export function addTopicsDescribe(parent: Command): void {
     .description(
       'Show the partitions, replicas, offsets and config overrides of topics, by name or pattern (orders-*).',
     )
-    .option('--all-configs', 'show all configs, not only the topic\'s overrides')
+    .option('--all-configs', "show all configs, not only the topic's overrides")
     .action(
       commandAction<{ allConfigs?: boolean }>(async (context, options, topicArgs: string[]) => {
         const admin = await context.admin();
@@ -55,7 +54,8 @@ async function withDetails(
   );
   if (offlineNames.length > 0)
     context.note(
-      `${formatNames('partition', offlineNames)} ${offlineNames.length === 1 ? 'is' : 'are'} offline. Run "moldau ` + 'doctor" for details.',
+      `${formatNames('partition', offlineNames)} ${offlineNames.length === 1 ? 'is' : 'are'} offline. Run "moldau ` +
+        'doctor" for details.',
     );
   const [starts, ends, configs] = await Promise.all([
     admin.offsets.list(

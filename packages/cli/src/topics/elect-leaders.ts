@@ -3,8 +3,8 @@
 import type { Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';
 import { clientCommand, addYesOption, commandAction } from '../command/client-command.ts';
-import { batchExitCode } from '../command/outcomes.ts';
-import { resolvePartitions } from './partition-argument.ts';
+import { batchExitCode } from '../command/batch-results.ts';
+import { resolvePartitions } from './topic-arguments.ts';
 
 /** Error codes which mean that the partition already has the right leader. */
 const NOT_NEEDED_CODES = new Set(['ELECTION_NOT_NEEDED']);
@@ -15,44 +15,53 @@ export function addTopicsElectLeaders(parent: Command): void {
       'Make the preferred (first) replica the leader, for whole topics, single partitions (orders:3) or --all.',
     )
     .option('--all', 'all partitions of all topics')
-    .option('--unclean', 'if no in-sync replica is available, elect an out-of-sync one; records that it lacks are lost')
+    .option(
+      '--unclean',
+      'if no in-sync replica is available, elect an out-of-sync one; records that it lacks are lost',
+    )
     .action(
-      commandAction<{ all?: boolean; unclean?: boolean }>(async (context, options, partitionArgs: string[]) => {
-        if ((options.all === true) === partitionArgs.length > 0)
-          throw usageFailure(
-            'No partitions were specified. Pass topics, partitions such as orders:3, or --all.',
+      commandAction<{ all?: boolean; unclean?: boolean }>(
+        async (context, options, partitionArgs: string[]) => {
+          if ((options.all === true) === partitionArgs.length > 0)
+            throw usageFailure(
+              'No partitions were specified. Pass topics, partitions such as orders:3, or --all.',
+            );
+          const admin = await context.admin();
+          const partitions =
+            options.all === true
+              ? ('all' as const)
+              : await resolvePartitions(admin, partitionArgs, context.call);
+          if (options.unclean === true)
+            await context.confirm('Records that the new leaders do not have will be lost.');
+          const type = options.unclean === true ? 'unclean' : 'preferred';
+          const results = await admin.reassignments.electLeaders(type, partitions, context.call);
+          const outcomes = [...results].map(({ item, error }) => ({
+            ...item,
+            outcome:
+              error === undefined ? 'elected' : NOT_NEEDED_CODES.has(error.code) ? 'not needed' : 'failed',
+            error,
+          }));
+          const failed = outcomes.filter(({ outcome }) => outcome === 'failed');
+          for (const { topic, partition, error } of failed)
+            context.reportError(error, `${topic}-${partition}`);
+          const successful = outcomes.filter(({ outcome }) => outcome !== 'failed');
+          if (successful.length > 0 || failed.length === 0) {
+            await context.output.show({
+              data: outcomes.map(({ topic, partition, outcome }) => ({ topic, partition, outcome })),
+              tables: [
+                {
+                  columns: [{ head: 'topic', shrinkTo: 20 }, 'partition', 'leader'],
+                  rows: successful.map(({ topic, partition, outcome }) => [topic, partition, outcome]),
+                  empty: 'No partition needed a new leader.',
+                },
+              ],
+            });
+          }
+          return batchExitCode(
+            successful.length,
+            failed.map(({ error }) => error),
           );
-        const admin = await context.admin();
-        const partitions =
-          options.all === true ? ('all' as const) : await resolvePartitions(admin, partitionArgs, context.call);
-        if (options.unclean === true)
-          await context.confirm('Records that the new leaders do not have will be lost.');
-        const type = options.unclean === true ? 'unclean' : 'preferred';
-        const results = await admin.reassignments.electLeaders(type, partitions, context.call);
-        const outcomes = [...results].map(({ item, error }) => ({
-          ...item,
-          outcome: error === undefined ? 'elected' : NOT_NEEDED_CODES.has(error.code) ? 'not needed' : 'failed',
-          error,
-        }));
-        const failed = outcomes.filter(({ outcome }) => outcome === 'failed');
-        for (const { topic, partition, error } of failed) context.reportError(error, `${topic}-${partition}`);
-        const successful = outcomes.filter(({ outcome }) => outcome !== 'failed');
-        if (successful.length > 0 || failed.length === 0) {
-          await context.output.show({
-            data: outcomes.map(({ topic, partition, outcome }) => ({ topic, partition, outcome })),
-            tables: [
-              {
-                columns: [{ head: 'topic', shrinkTo: 20 }, 'partition', 'leader'],
-                rows: successful.map(({ topic, partition, outcome }) => [topic, partition, outcome]),
-                empty: 'No partition needed a new leader.',
-              },
-            ],
-          });
-        }
-        return batchExitCode(
-          successful.length,
-          failed.map(({ error }) => error),
-        );
-      }),
+        },
+      ),
     );
 }

@@ -2,9 +2,9 @@
 
 import type { Command } from 'commander';
 import { clientCommand, addYesOption, commandAction } from '../command/client-command.ts';
-import { batchExitCode } from '../command/outcomes.ts';
-import { formatNames } from '../output/names-text.ts';
-import { resolveTopics, filterExistingTopics } from './chosen-topics.ts';
+import { batchExitCode } from '../command/batch-results.ts';
+import { formatNames } from '../output/format.ts';
+import { resolveTopics, filterExistingTopics } from './topic-arguments.ts';
 
 export function addTopicsEmpty(parent: Command): void {
   addYesOption(clientCommand(parent, 'empty <topics...>'))

@@ -60,7 +60,7 @@ test('JSON output shows ids as text, bytes as lengths and errors by name', () =>
   assert.equal(findApiKey('none'), undefined);
 });
 
-test('shows a topic\'s name instead of its id once a message has contained both', () => {
+test("shows a topic's name instead of its id once a message has contained both", () => {
   const topicId = new Uint8Array(16).fill(7);
   const fetch = { topics: [{ topic: '', topicId, partitions: [{ partition: 0, fetchOffset: 3 }] }] };
   const names = new Map<string, string>();

@@ -22,12 +22,7 @@ export function learnTopicNames(message: Record<string, unknown>, names: Map<str
     for (const item of list as unknown[]) {
       if (typeof item !== 'object' || item === null) continue;
       const { topicId, name } = item as Record<string, unknown>;
-      if (
-        topicId instanceof Uint8Array &&
-        typeof name === 'string' &&
-        name !== '' &&
-        names.size < MAX_TOPICS
-      )
+      if (topicId instanceof Uint8Array && typeof name === 'string' && name !== '' && names.size < MAX_TOPICS)
         names.set(uuidToString(topicId), name);
     }
   }
@@ -75,7 +70,8 @@ function formatScalarFields(message: Record<string, unknown>): readonly string[]
 function isInformative(name: string, value: unknown): boolean {
   if (name === 'errorCode' || name === 'throttleTimeMs' ? value === 0 || name === 'errorCode' : false)
     return false;
-  if (value === null || value === '' || value === false || value === -1 || value === OPERATIONS_OMITTED) return false;
+  if (value === null || value === '' || value === false || value === -1 || value === OPERATIONS_OMITTED)
+    return false;
   if (Array.isArray(value)) return value.length > 0 && typeof value[0] !== 'object';
   return typeof value !== 'object' || (ArrayBuffer.isView(value) && value.byteLength > 0);
 }
@@ -106,7 +102,8 @@ function formatPartitions(message: Record<string, unknown>, names: TopicNames): 
       const item = each as Record<string, unknown>;
       const name = findName(item, names);
       const partitions = Object.values(item).find(
-        (list) => Array.isArray(list) && list.length > 0 && findPartition((list as unknown[])[0]) !== undefined,
+        (list) =>
+          Array.isArray(list) && list.length > 0 && findPartition((list as unknown[])[0]) !== undefined,
       ) as Record<string, unknown>[] | undefined;
       if (partitions === undefined) add(name ?? '…');
       else

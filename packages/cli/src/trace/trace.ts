@@ -4,15 +4,14 @@
 
 import { once } from 'node:events';
 import type { Command } from 'commander';
-import { usageFailure } from '../command/command-failure.ts';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
-import { formatByteSize } from '../output/number-text.ts';
+import { usageFailure } from '../command/command-failure.ts';
+import { collectList } from '../command/option-values.ts';
+import { formatByteSize } from '../output/format.ts';
 import { escapeControlChars } from '../output/table.ts';
-import { collectList } from '../values/count.ts';
-import type { DecodedMessage } from './exchange.ts';
-import type { Endpoint } from './change-response.ts';
-import { findApiKey, countErrors, toJson, learnTopicNames, summarizeMessage } from './summary.ts';
-import { TraceProxy, type TraceEvents } from './trace-proxy.ts';
+import type { DecodedMessage } from './decode.ts';
+import { type Endpoint, type TraceEvents, TraceProxy } from './proxy.ts';
+import { countErrors, findApiKey, learnTopicNames, summarizeMessage, toJson } from './summary.ts';
 
 interface TraceOptions {
   readonly listen: string;
@@ -27,7 +26,7 @@ export function addTrace(parent: Command): void {
       'Run a proxy between clients and brokers that prints every request and response. Point the client at the printed address. ' +
         'Broker addresses in responses are rewritten so that all traffic passes through the proxy. The client side does not use TLS.',
     )
-    .option('--listen <host:port>', 'the proxy\'s listen address (port 0 picks a free port)', 'localhost:0')
+    .option('--listen <host:port>', "the proxy's listen address (port 0 picks a free port)", 'localhost:0')
     .option('-a, --api <name>', 'only this API (produce, fetch, …); may be repeated', collectList)
     .option('--errors', 'only responses with an error')
     .option('--full', 'print whole messages instead of summaries')
@@ -38,7 +37,7 @@ export function addTrace(parent: Command): void {
           if (key === undefined)
             throw usageFailure(
               `There is no API ${name}.`,
-              'Use Kafka\'s API names: produce, fetch, metadata, join-group, …',
+              "Use Kafka's API names: produce, fetch, metadata, join-group, …",
             );
           return key;
         });
@@ -134,18 +133,23 @@ class TracePrinter implements TraceEvents {
     const arrow =
       ms === undefined ? terminal.style('cyan', '→') : terminal.style(failed ? 'red' : 'green', '←');
     const latency = ms === undefined ? '' : `  ${ms.toFixed(1)} ms`;
-    const client = ms === undefined && clientId !== null ? `  ${terminal.style('dim', escapeControlChars(clientId))}` : '';
+    const client =
+      ms === undefined && clientId !== null ? `  ${terminal.style('dim', escapeControlChars(clientId))}` : '';
     const name = terminal.style('bold', `${api} v${version}`);
     const head = `${formatTimeOfDay()} ${connection} ${arrow} ${name} #${correlationId}  ${formatByteSize(bytes)}${latency}${client}`;
     if (problem !== undefined) return `${head}  ${terminal.style('red', `cannot be decoded: ${problem}`)}\n`;
-    if (this.#options.full === true)
-      return `${head}\n${indent(JSON.stringify(toJson(message), null, 2))}\n`;
+    if (this.#options.full === true) return `${head}\n${indent(JSON.stringify(toJson(message), null, 2))}\n`;
     const summary = escapeControlChars(summarizeMessage(apiKey, message!, this.#topics));
     return `${head}${summary === '' ? '' : '  '}${failed ? terminal.style('red', summary) : summary}\n`;
   }
 }
 
-function formatJsonLine(connection: number, broker: Endpoint, decoded: DecodedMessage, ms: number | undefined): string {
+function formatJsonLine(
+  connection: number,
+  broker: Endpoint,
+  decoded: DecodedMessage,
+  ms: number | undefined,
+): string {
   const { message, problem, apiKey: _apiKey, ...rest } = decoded;
   return `${JSON.stringify({
     at: new Date().toISOString(),

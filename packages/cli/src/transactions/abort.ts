@@ -6,12 +6,17 @@
 
 import type { Command } from 'commander';
 import type { Admin } from '@moldau/client/admin/admin.ts';
-import type { ActiveProducer } from '@moldau/client/admin/transactions/describe-producers.ts';
+import type { ActiveProducer } from '@moldau/client/admin/transactions.ts';
 import type { TopicPartition } from '@moldau/client';
 import { CommandFailure, notFound, usageFailure } from '../command/command-failure.ts';
-import { clientCommand, addYesOption, commandAction, type CommandContext } from '../command/client-command.ts';
+import {
+  clientCommand,
+  addYesOption,
+  commandAction,
+  type CommandContext,
+} from '../command/client-command.ts';
 import { EXIT } from '../command/exit-code.ts';
-import { integerInRange } from '../values/count.ts';
+import { integerInRange } from '../command/option-values.ts';
 
 interface AbortOptions {
   readonly start?: number;
@@ -25,7 +30,11 @@ export function addTransactionsAbort(parent: Command): void {
         'With a topic and a partition, abort a hanging transaction, which "moldau transactions list --hanging" finds. ' +
         'A hanging transaction is unknown to its coordinator and blocks read_committed consumers indefinitely.',
     )
-    .option('--start <offset>', 'select the hanging transaction that starts at this offset', integerInRange(0))
+    .option(
+      '--start <offset>',
+      'select the hanging transaction that starts at this offset',
+      integerInRange(0),
+    )
     .option('--producer <id>', 'select the hanging transaction of this producer id', integerInRange(0))
     .action(
       commandAction<AbortOptions>(async (context, options, name: string, partition: string | undefined) => {
@@ -52,7 +61,8 @@ async function abortById(context: CommandContext, options: AbortOptions, id: str
     );
   const partitionNames = partitions.map(({ topic, partition }) => `${topic}-${partition}`);
   await context.confirm(
-    `The transaction of ${id} will be aborted. Its records in ` + `${partitionNames.join(', ') || 'no partition'} will be discarded, and its producer will be fenced.`,
+    `The transaction of ${id} will be aborted. Its records in ` +
+      `${partitionNames.join(', ') || 'no partition'} will be discarded, and its producer will be fenced.`,
   );
   await transactions.fence(id, context.call);
   await context.output.show({
@@ -72,7 +82,8 @@ async function abortHanging(
   await assertHanging(context, admin, topicPartition, producer.producerId);
   const { producerId, producerEpoch, coordinatorEpoch, transactionStart } = producer;
   await context.confirm(
-    `The transaction of producer ${producerId} in ${topic}-${partition} from offset ` + `${transactionStart} will be aborted. Its records in this partition will be discarded.`,
+    `The transaction of producer ${producerId} in ${topic}-${partition} from offset ` +
+      `${transactionStart} will be aborted. Its records in this partition will be discarded.`,
   );
   const abortSpec = { topic, partition, producerId, producerEpoch, coordinatorEpoch };
   await admin.transactions.abort(abortSpec, context.call);
@@ -124,7 +135,8 @@ async function assertHanging(
   if (known === undefined) return;
   throw new CommandFailure(
     EXIT.failed,
-    `This transaction is not hanging: ${known.transactionalId} has it open (${known.state}), and ` + 'it must end in all its partitions together.',
+    `This transaction is not hanging: ${known.transactionalId} has it open (${known.state}), and ` +
+      'it must end in all its partitions together.',
     `To abort the whole transaction: moldau transactions abort ${known.transactionalId}`,
   );
 }

@@ -2,8 +2,8 @@
 
 import type { Command } from 'commander';
 import { clientCommand, commandAction } from '../command/client-command.ts';
-import { collectResults } from '../command/outcomes.ts';
-import { formatDuration, formatTimestamp } from '../output/number-text.ts';
+import { collectResults } from '../command/batch-results.ts';
+import { formatDuration, formatTimestamp } from '../output/format.ts';
 
 export function addTransactionsDescribe(parent: Command): void {
   clientCommand(parent, 'describe <transactional-ids...>').action(

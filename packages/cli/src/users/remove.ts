@@ -3,8 +3,8 @@
 import type { Command } from 'commander';
 import { notFound } from '../command/command-failure.ts';
 import { clientCommand, addYesOption, commandAction } from '../command/client-command.ts';
-import { collectResults } from '../command/outcomes.ts';
-import { formatNames } from '../output/names-text.ts';
+import { collectResults } from '../command/batch-results.ts';
+import { formatNames } from '../output/format.ts';
 
 export function addUsersRemove(parent: Command): void {
   addYesOption(clientCommand(parent, 'remove <users...>'))
@@ -15,10 +15,7 @@ export function addUsersRemove(parent: Command): void {
         const known = await admin.users.list(context.call);
         const unknown = names.filter((name) => !known.some(({ user }) => user === name));
         if (unknown.length > 0)
-          throw notFound(
-            `There is no user ${unknown.join(', ')}.`,
-            '"moldau users list" lists the users.',
-          );
+          throw notFound(`There is no user ${unknown.join(', ')}.`, '"moldau users list" lists the users.');
         await context.confirm(`${formatNames('user', names)} will no longer be able to authenticate.`);
         const credentials = known
           .filter(({ user }) => names.includes(user))

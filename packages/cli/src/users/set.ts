@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { Option, type Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
-import { integerInRange } from '../values/count.ts';
+import { integerInRange } from '../command/option-values.ts';
 
 interface SetOptions {
   readonly mechanism: 'SCRAM-SHA-256' | 'SCRAM-SHA-512';
@@ -21,15 +21,17 @@ const GENERATED_BYTES = 18;
 
 export function addUsersSet(parent: Command): void {
   clientCommand(parent, 'set <user>')
-    .description(
-      'Add a SCRAM user or change its password. By default, the command prompts for the password.',
-    )
+    .description('Add a SCRAM user or change its password. By default, the command prompts for the password.')
     .addOption(
       new Option('--mechanism <name>', 'the SCRAM mechanism')
         .choices(['SCRAM-SHA-256', 'SCRAM-SHA-512'])
         .default('SCRAM-SHA-512'),
     )
-    .option('--iterations <n>', 'SCRAM iteration count; more iterations make guessing slower', integerInRange(4096, 16_384))
+    .option(
+      '--iterations <n>',
+      'SCRAM iteration count; more iterations make guessing slower',
+      integerInRange(4096, 16_384),
+    )
     .option('--generate', 'generate a random password and print it once')
     .option('--password-env <name>', 'read the password from this environment variable')
     .option('--password-file <file>', 'read the password from this file')
@@ -74,6 +76,6 @@ async function readPassword(context: CommandContext, options: SetOptions, user: 
   }
   if (!context.terminal.canPrompt)
     throw usageFailure('No password was specified. Pass --generate, --password-env or --password-file.');
-  const { promptSecret } = await import('./ask-secret.ts');
+  const { promptSecret } = await import('./prompt-secret.ts');
   return promptSecret(`Password for ${user}: `, context.signal);
 }

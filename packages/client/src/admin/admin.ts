@@ -3,32 +3,45 @@
 
 import type { Cluster } from '../cluster/cluster.ts';
 import type { TopicPartition } from '../record.ts';
-import type { ClusterDescription, DescribeClusterOptions } from './cluster-info/describe-cluster.ts';
-import type { DescribeFeaturesOptions, Feature, FeatureUpdate } from './cluster-info/features.ts';
-import type { QuorumAdmin } from './cluster-info/quorum.ts';
+import type {
+  ClusterDescription,
+  DescribeClusterOptions,
+  DescribeFeaturesOptions,
+  Feature,
+  FeatureUpdate,
+} from './cluster.ts';
 import type { ConfigsAdmin } from './configs/configs-admin.ts';
+import { AdminContext } from './core/admin-context.ts';
 import type { CallOptions } from './core/call-options.ts';
-import { AdminContext } from './core/door.ts';
-import { lazyLoad } from './core/loaded-when-called.ts';
+import { lazyLoad } from './core/lazy-load.ts';
 import type { OneOrMany, Results } from './core/results.ts';
 import type { GroupsAdmin } from './groups/groups-admin.ts';
-import type { LogDirsAdmin } from './log-dirs/log-dirs.ts';
-import type { ListOffsetsOptions, ListOffsetsResult, OffsetSpec } from './offsets/list-offsets.ts';
-import type { QuotasAdmin } from './quotas/quotas.ts';
-import type { AlterReassignmentsOptions, Reassignment } from './reassignments/alter-reassignments.ts';
-import type { ElectionType } from './reassignments/elect-leaders.ts';
-import type { OngoingReassignment } from './reassignments/list-reassignments.ts';
+import type { ShareGroupsAdmin } from './groups/share-groups.ts';
+import type { ListOffsetsOptions, ListOffsetsResult, OffsetSpec } from './list-offsets.ts';
+import type { LogDirsAdmin } from './log-dirs.ts';
+import type { QuorumAdmin } from './quorum.ts';
+import type { QuotasAdmin } from './quotas.ts';
+import type {
+  AlterReassignmentsOptions,
+  ElectionType,
+  OngoingReassignment,
+  Reassignment,
+} from './reassignments.ts';
 import type { AclsAdmin } from './security/acls.ts';
+import type { TokensAdmin } from './security/delegation-tokens.ts';
 import type { UsersAdmin } from './security/users.ts';
-import type { ShareGroupsAdmin } from './share-groups/share-groups.ts';
-import type { TokensAdmin } from './tokens/delegation-tokens.ts';
 import type { TopicsAdmin } from './topics/topics-admin.ts';
-import type { TransactionToAbort } from './transactions/abort-transaction.ts';
-import type { ActiveProducer, DescribeProducersOptions } from './transactions/describe-producers.ts';
-import type { TransactionDescription } from './transactions/describe-transactions.ts';
-import type { FencedProducer } from './transactions/fence-producers.ts';
-import type { FindHangingOptions, HangingTransaction } from './transactions/find-hanging.ts';
-import type { ListedTransaction, ListTransactionsOptions } from './transactions/list-transactions.ts';
+import type {
+  ActiveProducer,
+  DescribeProducersOptions,
+  FencedProducer,
+  FindHangingOptions,
+  HangingTransaction,
+  ListedTransaction,
+  ListTransactionsOptions,
+  TransactionDescription,
+  TransactionToAbort,
+} from './transactions.ts';
 
 /**
  * Administers a Kafka cluster.
@@ -164,11 +177,11 @@ export function createAdmin(cluster: Cluster): Admin {
       async () => (await import('./groups/groups-admin.ts')).groupsAdmin(context),
     ),
     offsets: lazyLoad<OffsetsAdmin>({ list: true }, async () => {
-      const { listOffsets } = await import('./offsets/list-offsets.ts');
+      const { listOffsets } = await import('./list-offsets.ts');
       return { list: listOffsets(context) };
     }),
     quotas: lazyLoad<QuotasAdmin>({ describe: true, alter: true }, async () =>
-      (await import('./quotas/quotas.ts')).quotasAdmin(context),
+      (await import('./quotas.ts')).quotasAdmin(context),
     ),
     acls: lazyLoad<AclsAdmin>({ list: true, create: true, delete: true }, async () =>
       (await import('./security/acls.ts')).aclsAdmin(context),
@@ -179,18 +192,18 @@ export function createAdmin(cluster: Cluster): Admin {
     transactions: transactionsAdmin(context),
     reassignments: reassignmentsAdmin(context),
     logDirs: lazyLoad<LogDirsAdmin>({ describe: true, move: true }, async () =>
-      (await import('./log-dirs/log-dirs.ts')).logDirsAdmin(context),
+      (await import('./log-dirs.ts')).logDirsAdmin(context),
     ),
     cluster: clusterAdmin(context),
     quorum: lazyLoad<QuorumAdmin>({ describe: true, addVoter: true, removeVoter: true }, async () =>
-      (await import('./cluster-info/quorum.ts')).quorumAdmin(context),
+      (await import('./quorum.ts')).quorumAdmin(context),
     ),
     tokens: lazyLoad<TokensAdmin>({ create: true, renew: true, expire: true, list: true }, async () =>
-      (await import('./tokens/delegation-tokens.ts')).tokensAdmin(context),
+      (await import('./security/delegation-tokens.ts')).tokensAdmin(context),
     ),
     shareGroups: lazyLoad<ShareGroupsAdmin>(
       { offsets: true, alterOffsets: true, deleteOffsets: true },
-      async () => (await import('./share-groups/share-groups.ts')).shareGroupsAdmin(context),
+      async () => (await import('./groups/share-groups.ts')).shareGroupsAdmin(context),
     ),
   };
 }
@@ -199,7 +212,7 @@ function transactionsAdmin(context: AdminContext): TransactionsAdmin {
   return lazyLoad<TransactionsAdmin>(
     { list: true, describe: true, describeProducers: true, fence: true, abort: true, findHanging: true },
     async () => {
-      const apis = await import('./transactions/list-transactions.ts');
+      const apis = await import('./transactions.ts');
       return {
         list: (options) => apis.listTransactions(context, options),
         describe: apis.describeTransactions(context),
@@ -214,7 +227,7 @@ function transactionsAdmin(context: AdminContext): TransactionsAdmin {
 
 function reassignmentsAdmin(context: AdminContext): ReassignmentsAdmin {
   return lazyLoad<ReassignmentsAdmin>({ alter: true, list: true, electLeaders: true }, async () => {
-    const apis = await import('./reassignments/alter-reassignments.ts');
+    const apis = await import('./reassignments.ts');
     return {
       alter: apis.alterReassignments(context),
       list: (options) => apis.listReassignments(context, options),
@@ -234,9 +247,9 @@ function clusterAdmin(context: AdminContext): ClusterAdmin {
     },
     async () => {
       const [cluster, quorum] = await Promise.all([
-        import('./cluster-info/describe-cluster.ts'),
-        
-        import('./cluster-info/quorum.ts'),
+        import('./cluster.ts'),
+
+        import('./quorum.ts'),
       ]);
       return {
         describe: (options) => cluster.describeCluster(context, options),

@@ -85,12 +85,18 @@ export function mergeTopic(previous: TopicInfo | undefined, topic: MetadataRespo
   let count = 0;
   for (const { partitionIndex } of topic.partitions) {
     if (partitionIndex < 0 || partitionIndex >= topic.partitions.length + MAX_OMITTED_PARTITIONS)
-      throw clientError('PROTOCOL_ERROR', `the Metadata response has an invalid partition index ${partitionIndex}`, {
-        topic: topic.name ?? undefined,
-      });
+      throw clientError(
+        'PROTOCOL_ERROR',
+        `the Metadata response has an invalid partition index ${partitionIndex}`,
+        {
+          topic: topic.name ?? undefined,
+        },
+      );
     count = Math.max(count, partitionIndex + 1);
   }
-  const partitions: PartitionInfo[] = Array.from({ length: count }, (_, partition) => leaderlessPartition(partition));
+  const partitions: PartitionInfo[] = Array.from({ length: count }, (_, partition) =>
+    leaderlessPartition(partition),
+  );
   for (const received of topic.partitions) {
     const { partitionIndex } = received;
     partitions[partitionIndex] = pickNewer(known?.partitions[partitionIndex], toPartitionInfo(received));

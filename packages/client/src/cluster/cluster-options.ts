@@ -105,9 +105,11 @@ const DEFAULT_PORT = 9092;
 export function resolveClusterConfig(options: ClusterOptions): ClusterConfig {
   if (!Array.isArray(options.brokers) || options.brokers.length === 0) {
     const reason =
-      typeof (options.brokers as unknown) === 'string' ? 'must be an array, got a string' : 'must contain at least one address';
+      typeof (options.brokers as unknown) === 'string'
+        ? 'must be an array, got a string'
+        : 'must contain at least one address';
     throw clientError('INVALID_ARGUMENT', `\`brokers\` ${reason}`, {
-      hint: 'Pass at least one address, for example `brokers: [\'localhost:9092\']`.',
+      hint: "Pass at least one address, for example `brokers: ['localhost:9092']`.",
     });
   }
   const { clientId = 'moldau' } = options;
@@ -117,7 +119,10 @@ export function resolveClusterConfig(options: ClusterOptions): ClusterConfig {
     bootstrap: options.brokers.map((address) => parseAddress(String(address))),
     clientId,
     // Some requests carry this timeout as an int32.
-    requestTimeout: Math.min(2 ** 31 - 1, Math.ceil(durationOption('requestTimeout', options.requestTimeout, 30_000))),
+    requestTimeout: Math.min(
+      2 ** 31 - 1,
+      Math.ceil(durationOption('requestTimeout', options.requestTimeout, 30_000)),
+    ),
     connectTimeout: durationOption('connectTimeout', options.connectTimeout, 10_000),
     advertisedTimeout: durationOption('advertisedTimeout', options.advertisedTimeout, Infinity),
     retryBackoff: {

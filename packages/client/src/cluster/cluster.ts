@@ -31,7 +31,7 @@ export type Target =
   | 'controller'
   | { readonly coordinator: CoordinatorType; readonly key: string };
 
-/** Key of a connection that is dedicated to one consumer or group member. See numbered-lanes.ts. */
+/** Key of a connection that is dedicated to one consumer or group member. See connection-keys.ts. */
 export type DedicatedConnectionKey = `${'fetch' | 'group'} ${number}`;
 
 export interface RequestOptions {

@@ -34,7 +34,7 @@ import {
 } from '@moldau/protocol/generated/api-versions.ts';
 
 import { KafkaError } from '../errors/kafka-error.ts';
-import { forEachSeed, ScriptedBroker, type Simulation } from '../testing/scripted-broker.ts';
+import { forEachSeed, ScriptedBroker, type Simulation } from '../../test-support/scripted/scripted-broker.ts';
 import type { ClusterOptions } from './cluster-options.ts';
 import type { Target } from './cluster.ts';
 import { openCluster, type OpenCluster } from './open-cluster.ts';
@@ -110,7 +110,10 @@ class ClusterFixture {
   }
 
   requestCount(api: string): number {
-    return this.brokers.reduce((sum, { requestedApis: requestCount }) => sum + requestCount.filter((entry) => entry === api).length, 0);
+    return this.brokers.reduce(
+      (sum, { requestedApis: requestCount }) => sum + requestCount.filter((entry) => entry === api).length,
+      0,
+    );
   }
 
   #metadata({ topics }: MetadataRequest, version: number): MetadataResponse {
@@ -151,7 +154,11 @@ function scenario(
 }
 
 /** Sends a heartbeat. Returns the id of the broker that responded, or the error code. */
-async function sendHeartbeat(cluster: OpenCluster, target: Target, timeout = 5_000): Promise<number | string> {
+async function sendHeartbeat(
+  cluster: OpenCluster,
+  target: Target,
+  timeout = 5_000,
+): Promise<number | string> {
   try {
     const { message, broker } = await cluster.request(target, HEARTBEAT, newHeartbeatRequest(), { timeout });
     if (typeof target === 'number') assert.equal(broker, target);
@@ -199,11 +206,13 @@ describe('a cluster', () => {
     const cluster = context.open();
     assert.equal(await sendHeartbeat(cluster, group('g')), 2);
     await context.broker(2).stop();
-    const balancer = await context.simulation.network.host('b2').listen({ host: 'b2', port: 9092 }, (connection) => ({
-      data: () => void connection.write([Buffer.from('HTTP/1.1 503 Service Unavailable')]),
-      drain: () => {},
-      closed: () => {},
-    }));
+    const balancer = await context.simulation.network
+      .host('b2')
+      .listen({ host: 'b2', port: 9092 }, (connection) => ({
+        data: () => void connection.write([Buffer.from('HTTP/1.1 503 Service Unavailable')]),
+        drain: () => {},
+        closed: () => {},
+      }));
     await context.simulation.sleep(50);
     const response = sendHeartbeat(cluster, group('g'), 60_000);
     await context.simulation.sleep(10_000);
@@ -279,17 +288,20 @@ describe('a cluster', () => {
     await cluster.close();
   });
 
-  scenario('reports the connection error when a request times out during reconnect backoff', async (context) => {
-    const cluster = context.open();
-    assert.equal(await sendHeartbeat(cluster, 2), 2);
-    await context.broker(2).stop();
-    await context.simulation.sleep(50);
-    assert.equal(await sendHeartbeat(cluster, 2), 'CONNECTION_FAILED');
-    await assert.rejects(cluster.request(2, HEARTBEAT, newHeartbeatRequest(), { timeout: 1 }), {
-      message: /TIMED_OUT.*connection refused/,
-    });
-    await cluster.close();
-  });
+  scenario(
+    'reports the connection error when a request times out during reconnect backoff',
+    async (context) => {
+      const cluster = context.open();
+      assert.equal(await sendHeartbeat(cluster, 2), 2);
+      await context.broker(2).stop();
+      await context.simulation.sleep(50);
+      assert.equal(await sendHeartbeat(cluster, 2), 'CONNECTION_FAILED');
+      await assert.rejects(cluster.request(2, HEARTBEAT, newHeartbeatRequest(), { timeout: 1 }), {
+        message: /TIMED_OUT.*connection refused/,
+      });
+      await cluster.close();
+    },
+  );
 
   scenario('follows a broker to its new address', async (context) => {
     const cluster = context.open();
@@ -328,7 +340,8 @@ describe('a cluster', () => {
 
   for (const clusterCheck of [true, false])
     scenario(
-      `with clusterCheck=${clusterCheck}, ${clusterCheck ? 'avoids' : 'uses'} an address that now ` + 'belongs to another broker',
+      `with clusterCheck=${clusterCheck}, ${clusterCheck ? 'avoids' : 'uses'} an address that now ` +
+        'belongs to another broker',
       async (context) => {
         for (const id of [1, 2, 3])
           context
@@ -417,7 +430,10 @@ describe('coordinators', () => {
   scenario('are looked up in one batch per tick, and again after invalidation', async (context) => {
     const cluster = context.open();
     await cluster.refreshMetadata('start');
-    assert.deepEqual(await Promise.all(['a', 'b', 'a'].map((key) => sendHeartbeat(cluster, group(key)))), [2, 2, 2]);
+    assert.deepEqual(
+      await Promise.all(['a', 'b', 'a'].map((key) => sendHeartbeat(cluster, group(key)))),
+      [2, 2, 2],
+    );
     assert.equal(context.requestCount('FindCoordinator'), 1);
     context.coordinator = 3;
     assert.equal(await sendHeartbeat(cluster, group('a')), 2);
@@ -483,23 +499,29 @@ describe('topics', () => {
     await cluster.close();
   });
 
-  scenario('that are missing are omitted with allowMissing, and otherwise retried until the timeout', async (context) => {
-    const cluster = context.open();
-    assert.equal((await cluster.topics(['t'], { allowMissing: true })).size, 0);
-    const waiting = cluster.topics(['t']);
-    await context.simulation.sleep(1_000);
-    context.topic('t', [[1, 0]]);
-    assert.equal((await waiting).size, 1);
-    await assert.rejects(cluster.topics(['v'], { timeout: 700 }), {
-      code: 'UNKNOWN_TOPIC_OR_PARTITION',
-      topic: 'v',
-    });
-    context.topics.push(
-      newMetadataResponseTopic({ name: 'secret', errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }),
-    );
-    await assert.rejects(cluster.topics(['secret']), { code: 'TOPIC_AUTHORIZATION_FAILED', topic: 'secret' });
-    await cluster.close();
-  });
+  scenario(
+    'that are missing are omitted with allowMissing, and otherwise retried until the timeout',
+    async (context) => {
+      const cluster = context.open();
+      assert.equal((await cluster.topics(['t'], { allowMissing: true })).size, 0);
+      const waiting = cluster.topics(['t']);
+      await context.simulation.sleep(1_000);
+      context.topic('t', [[1, 0]]);
+      assert.equal((await waiting).size, 1);
+      await assert.rejects(cluster.topics(['v'], { timeout: 700 }), {
+        code: 'UNKNOWN_TOPIC_OR_PARTITION',
+        topic: 'v',
+      });
+      context.topics.push(
+        newMetadataResponseTopic({ name: 'secret', errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }),
+      );
+      await assert.rejects(cluster.topics(['secret']), {
+        code: 'TOPIC_AUTHORIZATION_FAILED',
+        topic: 'secret',
+      });
+      await cluster.close();
+    },
+  );
 
   scenario('are refreshed after metadataMaxAge and evicted after metadataIdle', async (context) => {
     context.topic('t', [[1, 0]]);

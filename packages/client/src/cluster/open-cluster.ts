@@ -12,21 +12,26 @@ import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
 import { NodeClientRandom } from '@moldau/runtime/node/node-random.ts';
 import { NodeTlsNetwork } from '@moldau/runtime/node/node-tls-network.ts';
-
 import type { BrokerVersions } from '../connection/broker-versions.ts';
-import { openConnection } from '../connection/connect.ts';
 import { Deadlines } from '../connection/deadlines.ts';
-import type { KafkaConnection } from '../connection/kafka-connection.ts';
-import { PendingRequest } from '../connection/pending-request.ts';
+import { type KafkaConnection, PendingRequest } from '../connection/kafka-connection.ts';
+import { openConnection } from '../connection/open-connection.ts';
 import { Authenticator } from '../connection/sasl/authenticator.ts';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
-import { BrokerPool } from './brokers.ts';
+import { BrokerPool } from './broker-pool.ts';
 import { EMPTY_IMAGE } from './cluster-image.ts';
-import { resolveClusterConfig, type ClusterOptions, type ClusterConfig } from './cluster-options.ts';
+import { type ClusterConfig, type ClusterOptions, resolveClusterConfig } from './cluster-options.ts';
+import {
+  brokerStatuses,
+  checkHealth,
+  type ClusterHealth,
+  type ClusterStatus,
+  overallState,
+} from './cluster-status.ts';
 import type {
   ApiCodecs,
-  BrokerResponse,
   BrokerInfo,
+  BrokerResponse,
   Cluster,
   ClusterImage,
   CoordinatorType,
@@ -34,13 +39,9 @@ import type {
   Target,
   TopicInfo,
 } from './cluster.ts';
-import { checkHealth, type ClusterHealth } from './cluster-health.ts';
-import { brokerStatuses, overallState, type ClusterStatus } from './cluster-status.ts';
-import { CoordinatorCache } from './coordinators.ts';
-import { MetadataCache } from './metadata-keeper.ts';
-import { closedError } from './patience.ts';
-import { RequestRouter } from './request-router.ts';
-import { TopicLookup, type TopicLookupOptions } from './topic-lookup.ts';
+import { MetadataCache, TopicLookup, type TopicLookupOptions } from './metadata-cache.ts';
+import { CoordinatorCache, RequestRouter } from './request-router.ts';
+import { closedError } from './wait.ts';
 
 /** A `Cluster` with the status and lifecycle methods that its owner needs. */
 export interface OpenCluster extends Cluster {

@@ -9,11 +9,167 @@
 //
 // Invariants: only unwritten requests are rerouted.
 
-import { clientError, type KafkaError } from '../errors/kafka-error.ts';
-import type { PendingRequest } from '../connection/pending-request.ts';
-import type { BrokerPool, KnownBroker, ConnectionKey } from './brokers.ts';
-import type { Cluster, Target } from './cluster.ts';
-import type { CoordinatorCache } from './coordinators.ts';
+import { isRetriable } from '@moldau/protocol';
+import {
+  findCoordinatorRequest,
+  type FindCoordinatorRequest,
+  findCoordinatorResponse,
+  type FindCoordinatorResponse,
+  newFindCoordinatorRequest,
+} from '@moldau/protocol/generated/find-coordinator.ts';
+import { backoff } from '../connection/backoff.ts';
+import type { PendingRequest } from '../connection/kafka-connection.ts';
+import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
+import type { BrokerPool, ConnectionKey, KnownBroker } from './broker-pool.ts';
+import type { BrokerInfo, Cluster, CoordinatorType, Target } from './cluster.ts';
+
+// Finds and caches the coordinators of groups, transactional ids and share partitions. Keys requested in the
+// same tick share one FindCoordinator request (version 4 or later).
+//
+// Invariants:
+// - At most one lookup per key is in flight.
+// - Waiting requests are forwarded when the lookup succeeds and rejected when it fails permanently.
+// - A lookup stops retrying once no request is waiting for it.
+
+const KEY_TYPES: Readonly<Record<CoordinatorType, number>> = { group: 0, transaction: 1, share: 2 };
+/** The first FindCoordinator version that supports each key type. */
+const FIRST_VERSIONS: Readonly<Record<CoordinatorType, number>> = { group: 0, transaction: 1, share: 6 };
+/** The first version that accepts multiple keys. */
+const FIRST_BATCHED_VERSION = 4;
+
+const API = { request: findCoordinatorRequest, response: findCoordinatorResponse };
+
+interface Lookup {
+  readonly type: CoordinatorType;
+  readonly key: string;
+  waiting: PendingRequest[];
+  failures: number;
+}
+
+export interface FoundCoordinator extends BrokerInfo {}
+
+export interface CoordinatorCacheOptions {
+  readonly cluster: Pick<Cluster, 'request' | 'clock' | 'random' | 'retryBackoff'>;
+  /** Called with the requests that were waiting for the coordinator. */
+  onFound(coordinator: BrokerInfo, waiting: readonly PendingRequest[]): void;
+}
+
+export class CoordinatorCache {
+  readonly #options: CoordinatorCacheOptions;
+  readonly #found = new Map<string, number>();
+  readonly #lookups = new Map<string, Lookup>();
+  #batch: Lookup[] = [];
+
+  constructor(options: CoordinatorCacheOptions) {
+    this.#options = options;
+  }
+
+  /** Returns the cached coordinator id, or undefined if there is none. */
+  find(type: CoordinatorType, key: string): number | undefined {
+    return this.#found.get(cacheKey(type, key));
+  }
+
+  invalidate(type: CoordinatorType, key: string): void {
+    this.#found.delete(cacheKey(type, key));
+  }
+
+  /** Queues a request until the coordinator is found. */
+  wait(type: CoordinatorType, key: string, request: PendingRequest): void {
+    const id = cacheKey(type, key);
+    const lookup = this.#lookups.get(id);
+    if (lookup !== undefined) {
+      lookup.waiting.push(request);
+      return;
+    }
+    const newLookup: Lookup = { type, key, waiting: [request], failures: 0 };
+    this.#lookups.set(id, newLookup);
+    this.#enqueue(newLookup);
+  }
+
+  #enqueue(lookup: Lookup): void {
+    this.#batch.push(lookup);
+    if (this.#batch.length > 1) return;
+    queueMicrotask(() => {
+      const collected = this.#batch;
+      this.#batch = [];
+      for (const type of Object.keys(KEY_TYPES) as CoordinatorType[]) {
+        const ofType = collected.filter((entry) => entry.type === type);
+        if (ofType.length > 0) void this.#sendFindCoordinator(type, ofType);
+      }
+    });
+  }
+
+  async #sendFindCoordinator(type: CoordinatorType, lookups: readonly Lookup[]): Promise<void> {
+    const minVersion =
+      lookups.length > 1 ? Math.max(FIRST_BATCHED_VERSION, FIRST_VERSIONS[type]) : FIRST_VERSIONS[type];
+    try {
+      const { message, version } = await this.#options.cluster.request(
+        'any',
+        API,
+        (negotiated: number) => buildFindCoordinatorRequest(type, lookups, negotiated),
+        { minVersion },
+      );
+      for (const lookup of lookups) this.#handleResponse(lookup, message, version);
+    } catch (error) {
+      // An old broker needs one request per key.
+      if (lookups.length > 1 && error instanceof KafkaError && error.code === 'UNSUPPORTED_BY_BROKER') {
+        for (const lookup of lookups) void this.#sendFindCoordinator(type, [lookup]);
+      } else {
+        for (const lookup of lookups) this.#handleFailure(lookup, error);
+      }
+    }
+  }
+
+  #handleResponse(lookup: Lookup, response: FindCoordinatorResponse, version: number): void {
+    const { type, key } = lookup;
+    const found =
+      version >= FIRST_BATCHED_VERSION ? response.coordinators.find((entry) => entry.key === key) : response;
+    if (found === undefined || found.errorCode !== 0) {
+      this.#handleFailure(
+        lookup,
+        brokerError(found?.errorCode ?? -1, {
+          message: found?.errorMessage ?? null,
+          ...(type === 'group' ? { group: key } : {}),
+        }),
+      );
+      return;
+    }
+    const id = cacheKey(type, key);
+    this.#lookups.delete(id);
+    this.#found.set(id, found.nodeId);
+    const { nodeId, host, port } = found;
+    this.#options.onFound({ id: nodeId, host, port, rack: null }, lookup.waiting);
+  }
+
+  #handleFailure(lookup: Lookup, error: unknown): void {
+    const { clock, random, retryBackoff } = this.#options.cluster;
+    const retriable =
+      error instanceof KafkaError &&
+      (error.retriable || (error.errorCode !== undefined && isRetriable(error.errorCode)));
+    lookup.waiting = lookup.waiting.filter((request) => !request.settled);
+    if (!retriable || lookup.waiting.length === 0) {
+      this.#lookups.delete(cacheKey(lookup.type, lookup.key));
+      for (const request of lookup.waiting) request.reject(error);
+      return;
+    }
+    for (const request of lookup.waiting) request.failure = error;
+    lookup.failures++;
+    clock.setTimer(backoff(retryBackoff, lookup.failures, random), () => this.#enqueue(lookup));
+  }
+}
+
+const cacheKey = (type: CoordinatorType, key: string): string => `${type}:${key}`;
+
+function buildFindCoordinatorRequest(
+  type: CoordinatorType,
+  lookups: readonly Lookup[],
+  version: number,
+): FindCoordinatorRequest {
+  const keyType = KEY_TYPES[type];
+  return version >= FIRST_BATCHED_VERSION
+    ? newFindCoordinatorRequest({ keyType, coordinatorKeys: lookups.map(({ key }) => key) })
+    : newFindCoordinatorRequest({ keyType, key: lookups[0]!.key });
+}
 
 interface Route {
   readonly target: Target;
@@ -36,7 +192,8 @@ export class RequestRouter {
 
   send(request: PendingRequest, target: Target, connectionKey: ConnectionKey): void {
     // Fast path: the broker is known and connected.
-    if (typeof target === 'number' && this.#options.brokers.submitConnected(target, connectionKey, request)) return;
+    if (typeof target === 'number' && this.#options.brokers.submitConnected(target, connectionKey, request))
+      return;
     this.#routes.set(request, { target, connectionKey });
     this.resume(request);
   }
@@ -52,7 +209,8 @@ export class RequestRouter {
     if (target === 'any') {
       brokers.submitAny(request);
     } else if (target === 'controller') {
-      if (!brokers.submit(cluster.image.controller, connectionKey, request)) this.#findController(request, connectionKey);
+      if (!brokers.submit(cluster.image.controller, connectionKey, request))
+        this.#findController(request, connectionKey);
     } else if (typeof target === 'number') {
       if (!brokers.submit(target, connectionKey, request)) this.#findBroker(request, target, connectionKey);
     } else {

@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-
 import { ErrorCode } from '@moldau/protocol';
 import {
   apiVersionsRequest,
@@ -12,18 +11,21 @@ import {
 } from '@moldau/protocol/generated/api-versions.ts';
 import {
   heartbeatRequest,
+  type HeartbeatRequest,
   heartbeatResponse,
+  type HeartbeatResponse,
   newHeartbeatRequest,
   newHeartbeatResponse,
-  type HeartbeatRequest,
-  type HeartbeatResponse,
 } from '@moldau/protocol/generated/heartbeat.ts';
-
+import {
+  forEachSeed,
+  type Reply,
+  ScriptedBroker,
+  type Simulation,
+} from '../../test-support/scripted/scripted-broker.ts';
 import { KafkaError } from '../errors/kafka-error.ts';
-import { forEachSeed, ScriptedBroker, type Reply, type Simulation } from '../testing/scripted-broker.ts';
-import { openConnection, type ConnectOptions } from './connect.ts';
-import type { KafkaConnection } from './kafka-connection.ts';
-import { PendingRequest, type PendingRequestOptions } from './pending-request.ts';
+import { type KafkaConnection, PendingRequest, type PendingRequestOptions } from './kafka-connection.ts';
+import { type ConnectOptions, openConnection } from './open-connection.ts';
 
 const HEARTBEAT = { request: heartbeatRequest, response: heartbeatResponse };
 const VERSIONS = { request: apiVersionsRequest, response: apiVersionsResponse };
@@ -106,7 +108,10 @@ describe('a connection', () => {
   scenario('matches pipelined requests to their responses', async ({ simulation, open }) => {
     const connection = await open({ maxInFlight: 7 });
     const numbers = Array.from({ length: 60 }, (_, index) => index);
-    assert.deepEqual(await Promise.all(numbers.map((id) => sendHeartbeat(simulation, connection, id))), numbers);
+    assert.deepEqual(
+      await Promise.all(numbers.map((id) => sendHeartbeat(simulation, connection, id))),
+      numbers,
+    );
     assert.equal(connection.load, 0);
   });
 
@@ -232,7 +237,10 @@ describe('a connection', () => {
     const connection = await open();
     assert.equal(await sendHeartbeat(simulation, connection, 1), 1);
     assert.equal(broker.received.at(-1)?.version, 1);
-    assert.equal(await sendHeartbeat(simulation, connection, 1, 1_000, { minVersion: 2 }), 'UNSUPPORTED_BY_BROKER');
+    assert.equal(
+      await sendHeartbeat(simulation, connection, 1, 1_000, { minVersion: 2 }),
+      'UNSUPPORTED_BY_BROKER',
+    );
   });
 });
 

@@ -15,20 +15,202 @@
 // - No callback runs after `closed`.
 
 import assert from 'node:assert/strict';
-
-import { EncodeError, Reader, responseHeaderVersion } from '@moldau/protocol';
+import { type Codec, EncodeError, Reader, responseHeaderVersion } from '@moldau/protocol';
 import type { Clock, Connection, ConnectionHandler, Timer } from '@moldau/runtime';
-
-import { connectionChannel, requestChannel } from '../diagnostics/channels.ts';
-import { clientError, type KafkaError } from '../errors/kafka-error.ts';
+import { connectionChannel, requestChannel, type RequestContext } from '../diagnostics/channels.ts';
+import { abortedError, clientError, type KafkaError } from '../errors/kafka-error.ts';
 import type { BrokerVersions } from './broker-versions.ts';
-import { describeDisconnect } from './connect-error.ts';
+import { decodeFailure, describeDisconnect, encodeFailure } from './connection-errors.ts';
 import { Fifo } from './fifo.ts';
-import { FrameReader } from './frame-assembly.ts';
-import type { PendingRequest } from './pending-request.ts';
-import { encodeRequestFrame } from './request-frame.ts';
-import { RequestTrace } from './request-trace.ts';
-import { decodeFailure, encodeFailure } from './wire-error.ts';
+import { encodeRequestFrame, FrameReader } from './framing.ts';
+
+// The state of one request, from creation to completion.
+//
+//   created --> waiting for a connection --> queued --> in flight --response--> resolved
+//       \______________\______________________\__________\--deadline, abort, close, error--> rejected
+//
+// Invariants: a request settles exactly once, and its abort listener is then removed.
+
+export interface PendingRequestOptions {
+  readonly signal?: AbortSignal | undefined;
+  readonly minVersion?: number;
+  readonly maxVersion?: number;
+  readonly noResponse?: boolean;
+  readonly brokerWaitMs?: number;
+  readonly disconnectOnTimeout?: boolean;
+}
+
+export class PendingRequest {
+  readonly request: Codec<unknown>;
+  readonly response: Codec<unknown>;
+  /**
+   * The message, or a function from version to message. If undefined, nothing is sent and the request
+   * resolves with the negotiated version.
+   */
+  readonly message: unknown;
+  /** Monotonic time at which the request times out, in ms. */
+  readonly deadline: number;
+  readonly timeout: number;
+  readonly minVersion: number;
+  readonly maxVersion: number;
+  readonly noResponse: boolean;
+  readonly brokerWaitMs: number;
+  /** Whether a timeout or abort also closes the connection. */
+  readonly disconnectOnTimeout: boolean;
+  settled = false;
+  /** The error of the last connection attempt. */
+  failure: KafkaError | undefined;
+
+  // Set while the request is in flight.
+  connection: KafkaConnection | undefined;
+  correlationId = 0;
+  version = 0;
+  sentAt = 0;
+  /** Time in ms that the connection waits for the response once this is the oldest request. */
+  responseTimeout = 0;
+
+  readonly #resolve: (response: never) => void;
+  readonly #reject: (error: unknown) => void;
+  readonly #signal: AbortSignal | undefined;
+  #onAbort: (() => void) | undefined;
+  /** Called when the request settles. */
+  onSettled: ((request: PendingRequest) => void) | undefined;
+
+  constructor(
+    request: Codec<unknown>,
+    response: Codec<unknown>,
+    message: unknown,
+    deadline: number,
+    timeout: number,
+    options: PendingRequestOptions | undefined,
+    resolve: (response: never) => void,
+    reject: (error: unknown) => void,
+  ) {
+    this.request = request;
+    this.response = response;
+    this.message = message;
+    this.deadline = deadline;
+    this.timeout = timeout;
+    this.minVersion = Math.max(request.lowestVersion, options?.minVersion ?? 0);
+    this.maxVersion = Math.min(request.highestVersion, options?.maxVersion ?? Infinity);
+    this.noResponse = options?.noResponse === true;
+    this.brokerWaitMs = options?.brokerWaitMs ?? 0;
+    this.disconnectOnTimeout = options?.disconnectOnTimeout === true;
+    this.#resolve = resolve;
+    this.#reject = reject;
+    this.#signal = options?.signal;
+    if (this.#signal !== undefined) this.#listenForAbort(this.#signal);
+  }
+
+  /** The API name, such as `Produce`. */
+  get api(): string {
+    return this.request.name.replace(/Request$/, '');
+  }
+
+  resolve(response: unknown): void {
+    if (this.settled) return;
+    this.#settle();
+    this.#resolve(response as never);
+  }
+
+  reject(error: unknown): void {
+    if (this.settled) return;
+    this.#settle();
+    this.#reject(error);
+  }
+
+  /** Rejects the request with TIMED_OUT. */
+  timedOut(): void {
+    const { connection, failure } = this;
+    if (connection !== undefined) {
+      const message = `no response to ${this.api} within ${this.timeout} ms`;
+      this.reject(clientError('TIMED_OUT', message, { retriable: true, broker: connection.name }));
+      this.#maybeDisconnect(message);
+      return;
+    }
+    const reason = failure === undefined ? '' : `; the last attempt failed with ${failure.message}`;
+    this.reject(
+      clientError('TIMED_OUT', `no connection for ${this.api} within ${this.timeout} ms${reason}`, {
+        retriable: true,
+        cause: failure,
+      }),
+    );
+  }
+
+  #listenForAbort(signal: AbortSignal): void {
+    if (signal.aborted) {
+      this.reject(abortedError(signal, this.api));
+      return;
+    }
+    this.#onAbort = () => {
+      this.reject(abortedError(signal, this.api));
+      // An abort does not indicate a broker failure.
+      if (this.disconnectOnTimeout && this.connection !== undefined) this.connection.closedByClient = true;
+      this.#maybeDisconnect(`${this.api} was aborted`);
+    };
+    signal.addEventListener('abort', this.#onAbort, { once: true });
+  }
+
+  #maybeDisconnect(reason: string): void {
+    const { connection } = this;
+    if (!this.disconnectOnTimeout || connection === undefined) return;
+    const message = `the client closed the connection: ${reason}`;
+    connection.close(clientError('CONNECTION_FAILED', message, { retriable: true, broker: connection.name }));
+  }
+
+  #settle(): void {
+    this.settled = true;
+    if (this.#onAbort !== undefined) this.#signal!.removeEventListener('abort', this.#onAbort);
+    this.onSettled?.(this);
+  }
+}
+
+// Publishes a connection's requests to the diagnostics channel, with one context per request.
+//
+// Invariants: tracing costs nothing without subscribers. Every started request is ended exactly once, even if
+// the connection is lost.
+
+export class RequestTrace {
+  readonly #connection: KafkaConnection;
+  readonly #active = new Map<number, RequestContext>();
+
+  constructor(connection: KafkaConnection) {
+    this.#connection = connection;
+  }
+
+  /** Called when the request is written. */
+  start({ api, version, correlationId }: PendingRequest, requestBytes: number): void {
+    const { broker, options } = this.#connection;
+    const { clientId, host, port } = options;
+    const context: RequestContext = {
+      clientId,
+      api,
+      version,
+      broker,
+      host,
+      port,
+      correlationId,
+      requestBytes,
+    };
+    this.#active.set(correlationId, context);
+    requestChannel.start.publish(context);
+    requestChannel.end.publish(context);
+  }
+
+  /** Called when the response arrives or the request fails. */
+  end({ correlationId }: PendingRequest, responseBytes: number, error: unknown): void {
+    const context = this.#active.get(correlationId);
+    if (context === undefined) return;
+    this.#active.delete(correlationId);
+    context.responseBytes = responseBytes;
+    if (error !== undefined) {
+      context.error = error;
+      requestChannel.error.publish(context);
+    }
+    requestChannel.asyncStart.publish(context);
+    requestChannel.asyncEnd.publish(context);
+  }
+}
 
 export interface KafkaConnectionOptions {
   readonly clock: Clock;
@@ -171,7 +353,10 @@ export class KafkaConnection implements ConnectionHandler {
     // A broker that requires SASL closes the connection at the first unauthenticated request.
     const first = this.#inFlight.first();
     const mayNeedSasl =
-      this.versions !== undefined && !this.options.usesSasl && this.#responseCount === 0 && first !== undefined;
+      this.versions !== undefined &&
+      !this.options.usesSasl &&
+      this.#responseCount === 0 &&
+      first !== undefined;
     this.#finish(
       clientError('CONNECTION_FAILED', `${description}${suffix}`, {
         retriable,
@@ -378,4 +563,32 @@ export class KafkaConnection implements ConnectionHandler {
       connectionChannel.publish({ clientId, event: 'closed', host, port, error });
     }
   }
+}
+
+/**
+ * Sends an ApiVersions or SASL request, bypassing the connection's send queue.
+ *
+ * @throws KafkaError if the connection fails or stops responding
+ */
+export function sendControlRequest<Request, Response>(
+  connection: KafkaConnection,
+  request: Codec<Request>,
+  response: Codec<Response>,
+  message: Request,
+  version: number,
+): Promise<Response> {
+  const { clock, requestTimeout } = connection.options;
+  return new Promise((resolve, reject) => {
+    const pending = new PendingRequest(
+      request,
+      response,
+      message,
+      clock.monotonic() + requestTimeout,
+      requestTimeout,
+      undefined,
+      (response: { readonly message: Response }) => resolve(response.message),
+      reject,
+    );
+    connection.submitUrgent(pending, version);
+  });
 }

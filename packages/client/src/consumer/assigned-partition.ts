@@ -12,10 +12,54 @@
 // - The processed offset never passes the delivered offset.
 // - A closed partition stays closed. A reassigned partition gets a new object.
 
-import { clientError, type KafkaError } from '../errors/kafka-error.ts';
-import { PartitionBuffer, type ReadRecords, type RecordSerdes } from './fetch/partition-buffer.ts';
+import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { ByteBudget } from './fetch/byte-budget.ts';
-import { OwnedPosition } from './owned-position.ts';
+import { PartitionBuffer, type ReadRecords, type RecordSerdes } from './fetch/partition-buffer.ts';
+import type { OwnedPartition } from './record-source.ts';
+
+// A handle to an assigned partition that is valid until the next seek, reset or revocation.
+//
+//   assigned ──> OwnedPosition ──seek, rewind, truncation, topic recreated──> new OwnedPosition ──> revoked
+//
+// Processors hold this handle instead of the partition, and calls with an invalidated handle are ignored.
+// Otherwise a slow handler from before a seek could commit offsets and skip the replay that the seek
+// requested.
+
+export class OwnedPosition implements OwnedPartition {
+  readonly topic: string;
+  readonly partition: number;
+  readonly assigned: AssignedPartition;
+  /** Whether any record was delivered through this handle. */
+  hasDelivered = false;
+  readonly #controller = new AbortController();
+
+  constructor(assigned: AssignedPartition) {
+    this.topic = assigned.topic;
+    this.partition = assigned.partition;
+    this.assigned = assigned;
+  }
+
+  get signal(): AbortSignal {
+    return this.#controller.signal;
+  }
+
+  /** Whether this handle is still current. */
+  get valid(): boolean {
+    return !this.#controller.signal.aborted;
+  }
+
+  invalidate(reason: KafkaError): void {
+    this.#controller.abort(reason);
+  }
+}
+
+/**
+ * For an invalidated handle, returns true if the cause was a position change and false if it was a
+ * revocation.
+ */
+export function hasMoved({ signal }: OwnedPartition): boolean {
+  return signal.reason instanceof KafkaError && signal.reason.code === 'POSITION_MOVED';
+}
 
 /** The target of an offset reset or seek. */
 export type StartPoint = 'earliest' | 'latest' | { readonly time: number };
@@ -285,7 +329,8 @@ export class AssignedPartition {
   done(nextOffset: number): void {
     if (this.closed || nextOffset <= this.#done) return;
     // Once all delivered records are processed, the markers that follow them count as processed too.
-    const offset = nextOffset >= this.#delivered ? Math.max(this.#delivered, this.buffer.position) : nextOffset;
+    const offset =
+      nextOffset >= this.#delivered ? Math.max(this.#delivered, this.buffer.position) : nextOffset;
     this.#delivered = Math.max(this.#delivered, offset);
     this.#done = offset;
     this.buffer.done(offset);
@@ -322,7 +367,10 @@ export class AssignedPartition {
     this.#owned = new OwnedPosition(this);
     const { topic, partition } = this;
     previous.invalidate(
-      clientError('POSITION_MOVED', 'the partition\'s position was changed by a seek or reset', { topic, partition }),
+      clientError('POSITION_MOVED', "the partition's position was changed by a seek or reset", {
+        topic,
+        partition,
+      }),
     );
   }
 

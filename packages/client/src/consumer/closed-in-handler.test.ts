@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 
-import { consume, scenario } from '../testing/consumer-story.ts';
-import { BlockingHandlers, text } from '../testing/held-handlers.ts';
+import { consume, scenario } from '../../test-support/consumer/consumer-scenario.ts';
+import { BlockingHandlers, text } from '../../test-support/consumer/blocking-handlers.ts';
 
 void describe('close()', () => {
   scenario(
@@ -30,33 +30,39 @@ void describe('close()', () => {
     },
   );
 
-  scenario('in a handler that then throws does not commit the record', async ({ simulation, partition, client, commits }) => {
-    partition.write('a', 'b', 'c');
-    const consumer = consume(client);
-    const appError = new Error('mine');
-    const running = consumer.run({
-      retry: { attempts: 1 },
-      handler: async ({ value }) => {
-        if (text(value) !== 'b') return;
-        await consumer.close();
-        throw appError;
-      },
-    });
-    await assert.rejects(running, appError);
-    await consumer.close();
-    assert.equal(commits.at(-1), 1);
-    await simulation.sleep(10);
-  });
+  scenario(
+    'in a handler that then throws does not commit the record',
+    async ({ simulation, partition, client, commits }) => {
+      partition.write('a', 'b', 'c');
+      const consumer = consume(client);
+      const appError = new Error('mine');
+      const running = consumer.run({
+        retry: { attempts: 1 },
+        handler: async ({ value }) => {
+          if (text(value) !== 'b') return;
+          await consumer.close();
+          throw appError;
+        },
+      });
+      await assert.rejects(running, appError);
+      await consumer.close();
+      assert.equal(commits.at(-1), 1);
+      await simulation.sleep(10);
+    },
+  );
 
-  scenario('in several concurrent handlers does not deadlock', async ({ simulation, partition, client, commits }) => {
-    partition.write('a', 'b', 'c');
-    const consumer = consume(client);
-    const startedAt = simulation.scheduler.clock.monotonic();
-    await consumer.run({ concurrency: 3, order: 'none', handler: () => consumer.close() });
-    await consumer.close();
-    assert.equal(commits.at(-1), 3);
-    assert.ok(simulation.scheduler.clock.monotonic() - startedAt < 5_000);
-  });
+  scenario(
+    'in several concurrent handlers does not deadlock',
+    async ({ simulation, partition, client, commits }) => {
+      partition.write('a', 'b', 'c');
+      const consumer = consume(client);
+      const startedAt = simulation.scheduler.clock.monotonic();
+      await consumer.run({ concurrency: 3, order: 'none', handler: () => consumer.close() });
+      await consumer.close();
+      assert.equal(commits.at(-1), 3);
+      assert.ok(simulation.scheduler.clock.monotonic() - startedAt < 5_000);
+    },
+  );
 
   scenario('outside a handler waits for the handler', async ({ simulation, partition, client, commits }) => {
     partition.write('a', 'b');

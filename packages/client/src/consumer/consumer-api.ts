@@ -4,7 +4,7 @@ import type { CloseOptions } from '../cluster/close-options.ts';
 import type { ConsumerRecord, TopicPartition } from '../record.ts';
 import type { StartPosition, RebalanceListener, Assignment } from './consumer-options.ts';
 import type { ConsumerStatus } from './consumer-status.ts';
-import type { RecordBatch } from './delivery/batch-loop.ts';
+import type { RecordBatch } from './delivery/loops.ts';
 import type { GroupMetadata } from './membership.ts';
 import type { RecordSource } from './record-source.ts';
 import type { FoundOffset } from './position/list-offsets.ts';

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import { forEachSeed } from '../testing/scripted-broker.ts';
-import { ScriptedCluster } from '../testing/scripted-cluster.ts';
+import { forEachSeed } from '../../test-support/scripted/scripted-broker.ts';
+import { ScriptedCluster } from '../../test-support/scripted/scripted-cluster.ts';
 import { createConsumer } from './consumer.ts';
 
 const AT = { topic: 't', partition: 0 };

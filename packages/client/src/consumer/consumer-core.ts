@@ -9,18 +9,18 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
 import type { AssignedPartition } from './assigned-partition.ts';
-import { SubscriptionState } from './assignments.ts';
-import { Committer } from './commit/committer.ts';
+import { SubscriptionState } from './subscription-state.ts';
+import { Committer } from './committer.ts';
 import type { CommonConsumerOptions, ConsumerConfig } from './consumer-options.ts';
-import { createOffsetStore, type OffsetStore } from './group/offsets/offset-store.ts';
+import { createOffsetStore, type OffsetStore } from './group/offset-store.ts';
 import { BufferedSource } from './delivery/buffered-source.ts';
 import { Delivery } from './delivery/delivery.ts';
 import { ByteBudget } from './fetch/byte-budget.ts';
 import { Fetcher } from './fetch/fetcher.ts';
 import type { GroupOptions, Membership, MembershipState } from './membership.ts';
-import { OffsetFetcher } from './position/position-finder.ts';
+import { OffsetFetcher } from './position/offset-fetcher.ts';
 import type { Subscription } from './subscription.ts';
-import { TopicWatcher } from './topic-watch.ts';
+import { TopicWatcher } from './topic-watcher.ts';
 
 export type MembershipFactory = (cluster: Cluster, options: GroupOptions) => Membership;
 
@@ -108,7 +108,8 @@ export class ConsumerCore {
         from: (topic) =>
           config.from !== 'error' && this.topicWatch.wasRecreated(topic) ? 'earliest' : config.from,
         isolation: config.isolation,
-        committed: offsets && ((topicPartitions, signal) => offsets.tryFetchCommitted(topicPartitions, signal)),
+        committed:
+          offsets && ((topicPartitions, signal) => offsets.tryFetchCommitted(topicPartitions, signal)),
       },
       partitions,
       { onPositionsFound: () => this.#wake(), onFatalError: (error) => this.fail(error) },
@@ -219,7 +220,8 @@ export class ConsumerCore {
   async #close(leave: boolean, timeout: number, running: Promise<unknown> | undefined): Promise<void> {
     const { clock } = this.cluster;
     const startedAt = clock.monotonic();
-    const remaining = (fraction: number): number => Math.max(0, startedAt + timeout * fraction - clock.monotonic());
+    const remaining = (fraction: number): number =>
+      Math.max(0, startedAt + timeout * fraction - clock.monotonic());
     this.closed = true;
     this.cluster.closed.removeEventListener('abort', this.#onClientClosed);
     this.source.close();

@@ -4,7 +4,7 @@ import { clientError } from '../errors/kafka-error.ts';
 import type { ConsumerRecord, RecordOf, TopicPartition } from '../record.ts';
 import type { AnyTopic } from '../topic.ts';
 import type { StartPoint } from './assigned-partition.ts';
-import type { DeserializationError } from './deserialization-error.ts';
+import type { DeserializationError } from './record-source.ts';
 import type { GroupOptions } from './membership.ts';
 
 /** A subscription entry: a typed topic, a topic name or a pattern. Names and patterns yield raw bytes. */
@@ -229,19 +229,13 @@ function resolveGroupOptions(groupId: string, options: CommonConsumerOptions): G
 function checkInteger(name: string, value: number, min: number, max = Number.MAX_SAFE_INTEGER): number {
   if (Number.isSafeInteger(value) && value >= min && value <= max) return value;
   const upTo = max === Number.MAX_SAFE_INTEGER ? 'or more' : `to ${max}`;
-  throw clientError(
-    'INVALID_ARGUMENT',
-    `${name} must be an integer of ${min} ${upTo}, got ${value}`,
-  );
+  throw clientError('INVALID_ARGUMENT', `${name} must be an integer of ${min} ${upTo}, got ${value}`);
 }
 
 /** Validates an optional string now, so that the error does not surface in the first request. */
 function checkString(name: string, value: string | undefined): void {
   if (value === undefined || (typeof value === 'string' && value !== '')) return;
-  throw clientError(
-    'INVALID_ARGUMENT',
-    `${name} must be a non-empty string, got ${JSON.stringify(value)}`,
-  );
+  throw clientError('INVALID_ARGUMENT', `${name} must be a non-empty string, got ${JSON.stringify(value)}`);
 }
 
 function oneOf<T extends string>(name: string, value: T, values: readonly T[]): T {

@@ -6,12 +6,13 @@ import { describe } from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { newCoordinator, newFindCoordinatorResponse } from '@moldau/protocol/generated/find-coordinator.ts';
 
-import { consume, scenario } from '../testing/consumer-story.ts';
-import { FETCH, FIND_COORDINATOR } from '../testing/scripted-cluster.ts';
+import { consume, scenario } from '../../test-support/consumer/consumer-scenario.ts';
+import { FETCH, FIND_COORDINATOR } from '../../test-support/scripted/scripted-cluster.ts';
 import type { Consumer } from './consumer-api.ts';
 import { createConsumer } from './consumer.ts';
 
-const stallReason = ({ status }: Consumer): string => (status.state === 'stalled' ? status.reason : status.state);
+const stallReason = ({ status }: Consumer): string =>
+  status.state === 'stalled' ? status.reason : status.state;
 
 void describe('consumer status', () => {
   scenario(
@@ -47,7 +48,8 @@ void describe('consumer status', () => {
     async ({ simulation, cluster, client }) => {
       let unresponsive = true;
       cluster.broker(1).on(FETCH, (request, _, reply) => {
-        if (!unresponsive) void simulation.sleep(request.maxWaitMs).then(() => reply(cluster.fetch(1, request)));
+        if (!unresponsive)
+          void simulation.sleep(request.maxWaitMs).then(() => reply(cluster.fetch(1, request)));
         return undefined;
       });
       const consumer = consume(client);

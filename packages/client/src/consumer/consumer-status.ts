@@ -56,7 +56,11 @@ export function consumerStatus(inputs: StatusInputs): ConsumerStatus {
   const { membership, unreachable } = inputs;
   if (membership?.state === 'failed') return membership;
   if (unreachable !== undefined) {
-    return { state: 'stalled', reason: `no broker can be reached: ${unreachable.message}`, error: unreachable };
+    return {
+      state: 'stalled',
+      reason: `no broker can be reached: ${unreachable.message}`,
+      error: unreachable,
+    };
   }
   if (membership?.state === 'stalled') return membership;
   if (membership?.state === 'joining' || membership?.state === 'rebalancing')
@@ -64,7 +68,11 @@ export function consumerStatus(inputs: StatusInputs): ConsumerStatus {
   if (inputs.handler !== undefined) return { state: 'stalled', reason: inputs.handler };
   if (inputs.listener !== undefined) return { state: 'stalled', reason: inputs.listener };
   if (inputs.commits !== undefined) {
-    return { state: 'stalled', reason: `commits are failing: ${inputs.commits.message}`, error: inputs.commits };
+    return {
+      state: 'stalled',
+      reason: `commits are failing: ${inputs.commits.message}`,
+      error: inputs.commits,
+    };
   }
   if (inputs.topics !== undefined) {
     return { state: 'stalled', reason: `topics: ${inputs.topics.message}`, error: inputs.topics };
@@ -74,15 +82,22 @@ export function consumerStatus(inputs: StatusInputs): ConsumerStatus {
     if (lastError !== undefined && (failures >= STALL_THRESHOLD || lastError.code === 'TIMED_OUT'))
       return { state: 'stalled', reason: `${topic}-${number}: ${lastError.message}`, error: lastError };
     if (isBlockedByTransaction(partition, inputs.now)) {
-      const reason = `${topic}-${number}: a transaction has been open for more than ${LONG_TRANSACTION_MS / 1000} s ` + `and blocks the records from offset ${partition.lastStableOffset}`;
+      const reason =
+        `${topic}-${number}: a transaction has been open for more than ${LONG_TRANSACTION_MS / 1000} s ` +
+        `and blocks the records from offset ${partition.lastStableOffset}`;
       return { state: 'stalled', reason };
     }
   }
   return { state: 'running' };
 }
 
-function isBlockedByTransaction({ blockedByTransactionSince, position, lastStableOffset }: AssignedPartition, now: number): boolean {
+function isBlockedByTransaction(
+  { blockedByTransactionSince, position, lastStableOffset }: AssignedPartition,
+  now: number,
+): boolean {
   return (
-    blockedByTransactionSince !== undefined && position >= lastStableOffset && now - blockedByTransactionSince > LONG_TRANSACTION_MS
+    blockedByTransactionSince !== undefined &&
+    position >= lastStableOffset &&
+    now - blockedByTransactionSince > LONG_TRANSACTION_MS
   );
 }

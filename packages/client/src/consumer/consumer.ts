@@ -16,27 +16,26 @@ import type {
 } from './consumer-api.ts';
 import { ConsumerCore, type MembershipFactory } from './consumer-core.ts';
 import {
-  resolveConsumerConfig,
-  toStartPoint,
   type Assignment,
   type ConsumerOptions,
-  type StartPosition,
   type RebalanceListener,
   type RecordsOf,
+  resolveConsumerConfig,
+  type StartPosition,
   type Subscribable,
+  toStartPoint,
 } from './consumer-options.ts';
 import { consumerStatus, type ConsumerStatus } from './consumer-status.ts';
-import { BatchLoop, type RecordBatch } from './delivery/batch-loop.ts';
+import { BatchLoop, type LoopOptions, type RecordBatch, RecordLoop } from './delivery/loops.ts';
 import { PartitionStreams } from './delivery/partition-streams.ts';
-import { RecordLoop, type LoopOptions } from './delivery/record-loop.ts';
-import { createMembership } from './group/create-membership.ts';
+import { createMembership } from './group/group-membership.ts';
+import { isInHandler } from './handler-scope.ts';
 import type { GroupMetadata } from './membership.ts';
-import { listOffsets, type FoundOffset, type OffsetQuery } from './position/list-offsets.ts';
-import { isInHandler } from './processing-flow.ts';
+import { type FoundOffset, listOffsets, type OffsetQuery } from './position/list-offsets.ts';
 import type { RecordSource } from './record-source.ts';
 import { runConsumer } from './run/run-consumer.ts';
 import type { RunContext, RunOptions } from './run/run-options.ts';
-import { StallTracker } from './run/stalled-work.ts';
+import { StallTracker } from './run/stall-tracker.ts';
 import { Subscription } from './subscription.ts';
 
 /** Dependencies that the client passes to a consumer. */
@@ -84,13 +83,9 @@ class ClusterConsumer implements Consumer {
       throw clientError('INVALID_ARGUMENT', 'a consumer requires exactly one of `topics` and `assign`');
     }
     if (topics !== undefined && options.group === undefined) {
-      throw clientError(
-        'INVALID_ARGUMENT',
-        '`topics` requires a `group`',
-        {
-          hint: 'Set `group`, or list the partitions in `assign`.',
-        },
-      );
+      throw clientError('INVALID_ARGUMENT', '`topics` requires a `group`', {
+        hint: 'Set `group`, or list the partitions in `assign`.',
+      });
     }
     const subscribed: readonly Subscribable[] = topics ?? assign.map(({ topic }) => topic);
     if (topics?.length === 0) throw clientError('INVALID_ARGUMENT', '`topics` must not be empty');
@@ -300,7 +295,12 @@ class ClusterConsumer implements Consumer {
       const position = this.position(partition);
       const end = committedOnly ? partition.lastStableOffset : partition.highWatermark;
       if (position === undefined || end < 0) continue;
-      lags.push({ ...toTopicPartition(partition), position, endOffset: end, lag: Math.max(0, end - position) });
+      lags.push({
+        ...toTopicPartition(partition),
+        position,
+        endOffset: end,
+        lag: Math.max(0, end - position),
+      });
     }
     return lags;
   }

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 
-import { PARTITION_0, scenario } from '../testing/consumer-story.ts';
+import { PARTITION_0, scenario } from '../../test-support/consumer/consumer-scenario.ts';
 import type { Consumer } from './consumer-api.ts';
 import { createConsumer } from './consumer.ts';
 import type { Membership, OffsetToCommit } from './membership.ts';

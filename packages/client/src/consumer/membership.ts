@@ -11,12 +11,11 @@
 // - Nothing is committed for a partition after `lost`.
 
 import type { KafkaError } from '../errors/kafka-error.ts';
-import type { GroupMetadata, OffsetToCommit } from '../group-position.ts';
-import type { TopicPartition } from '../record.ts';
+import type { GroupMetadata, OffsetToCommit, TopicPartition } from '../record.ts';
 import type { AssignorName } from './group/assignor/assignors.ts';
-import type { CustomAssignor } from './group/assignor/own-assignor.ts';
+import type { CustomAssignor } from './group/assignor/custom-assignor.ts';
 
-export type { GroupMetadata, OffsetToCommit } from '../group-position.ts';
+export type { GroupMetadata, OffsetToCommit } from '../record.ts';
 
 /** The result of a single OffsetFetch attempt. */
 export interface CommittedOffsetsResult {
@@ -72,7 +71,10 @@ export interface Membership {
    *
    * @throws KafkaError for a non-retriable error
    */
-  tryFetchCommitted(partitions: readonly TopicPartition[], signal?: AbortSignal): Promise<CommittedOffsetsResult>;
+  tryFetchCommitted(
+    partitions: readonly TopicPartition[],
+    signal?: AbortSignal,
+  ): Promise<CommittedOffsetsResult>;
   /**
    * Commits offsets, retrying on retriable errors.
    *

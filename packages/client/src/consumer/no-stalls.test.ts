@@ -8,8 +8,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { forEachSeed, type Simulation } from '../testing/scripted-broker.ts';
-import { ScriptedCluster, type ScriptedPartition } from '../testing/scripted-cluster.ts';
+import { forEachSeed, type Simulation } from '../../test-support/scripted/scripted-broker.ts';
+import { ScriptedCluster, type ScriptedPartition } from '../../test-support/scripted/scripted-cluster.ts';
 import type { ConsumerRecord, TopicPartition } from '../record.ts';
 import type { Consumer, PartitionStream } from './consumer-api.ts';
 import { createConsumer } from './consumer.ts';
@@ -196,7 +196,11 @@ class Chaos {
   }
 
   /** Reads without disturbances. The first `stuck` partitions never finish their first record. */
-  async #readUndisturbed(kind: 'loop' | 'run' | 'streams', stuck: number, signal: AbortSignal): Promise<void> {
+  async #readUndisturbed(
+    kind: 'loop' | 'run' | 'streams',
+    stuck: number,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { consumer } = this;
     const done = async (record: ConsumerRecord): Promise<void> => {
       while (!signal.aborted) {

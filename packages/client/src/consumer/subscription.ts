@@ -3,9 +3,10 @@
 // An explicitly listed topic uses its own serdes even if a pattern also matches it. A topic that only matches
 // a pattern yields raw bytes.
 
-import { clientError } from '../errors/kafka-error.ts';
-import { bytes } from '../serde/bytes.ts';
-import { nullable } from '../serde/nullable.ts';
+import { ErrorCode } from '@moldau/protocol';
+import { brokerError, clientError, type KafkaError } from '../errors/kafka-error.ts';
+import { bytes } from '../serde/primitives.ts';
+import { nullable } from '../serde/serde.ts';
 import type { AnyTopic } from '../topic.ts';
 import type { Subscribable } from './consumer-options.ts';
 import type { RecordSerdes } from './fetch/partition-buffer.ts';
@@ -22,7 +23,9 @@ export class Subscription {
   constructor(subscribed: readonly (Subscribable | AnyTopic)[]) {
     // A plain string would be iterated as one topic per character.
     if (!Array.isArray(subscribed))
-      throw clientError('INVALID_ARGUMENT', '`topics` must be an array', { hint: 'For example, `topics: [\'orders\']`.' });
+      throw clientError('INVALID_ARGUMENT', '`topics` must be an array', {
+        hint: "For example, `topics: ['orders']`.",
+      });
     const names = new Set<string>();
     const patterns: RegExp[] = [];
     for (const item of subscribed) {
@@ -52,4 +55,22 @@ export class Subscription {
       .map(({ name }) => name);
     return [...new Set([...this.names, ...matching])].toSorted();
   }
+}
+
+// Errors that a consumer's status reports while subscribed topics do not exist.
+
+export function missingTopicError(topic: string): KafkaError {
+  return brokerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, {
+    topic,
+    message: 'the topic does not exist',
+    hint: 'Check the name. The consumer starts reading as soon as the topic is created.',
+  });
+}
+
+/** The error for a subscription that has only patterns. */
+export function noMatchingTopicError(): KafkaError {
+  return brokerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, {
+    message: 'no topic matches the patterns',
+    hint: 'Check the patterns. The consumer starts reading as soon as a matching topic is created.',
+  });
 }

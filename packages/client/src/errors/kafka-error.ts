@@ -66,12 +66,12 @@ export class KafkaError extends Error {
   readonly code: string;
   /** The numeric Kafka error code, or undefined for a `ClientCode`. */
   readonly errorCode: number | undefined;
-/** Whether the same call may succeed later. */
-readonly retriable: boolean;
-/** Whether the producer or consumer is unusable and must be closed. */
-readonly fatal: boolean;
-/** Whether the current transaction must be aborted. A new one may succeed. */
-readonly abortable: boolean;
+  /** Whether the same call may succeed later. */
+  readonly retriable: boolean;
+  /** Whether the producer or consumer is unusable and must be closed. */
+  readonly fatal: boolean;
+  /** Whether the current transaction must be aborted. A new one may succeed. */
+  readonly abortable: boolean;
   readonly topic: string | undefined;
   readonly partition: number | undefined;
   readonly offset: number | undefined;
@@ -121,7 +121,9 @@ export function abortedError(signal: AbortSignal, operation: string): KafkaError
 
 function formatMessage(code: string, details: KafkaErrorDetails): string {
   const where = [
-    details.topic === undefined ? undefined : formatLocation(details.topic, details.partition, details.offset),
+    details.topic === undefined
+      ? undefined
+      : formatLocation(details.topic, details.partition, details.offset),
     details.group === undefined ? undefined : `group ${details.group}`,
     details.broker === undefined ? undefined : `broker ${details.broker}`,
   ].filter((part) => part !== undefined);

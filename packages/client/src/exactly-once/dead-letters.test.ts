@@ -7,7 +7,7 @@ import { setImmediate as settled } from 'node:timers/promises';
 import { deadLetter } from '../consumer/run/dead-letter.ts';
 import { processingChannel, type ProcessingMessage } from '../diagnostics/channels.ts';
 import { KafkaError } from '../errors/kafka-error.ts';
-import { ExactlyOnceFixture, FakePartition } from '../testing/exactly-once-bench.ts';
+import { ExactlyOnceFixture, FakePartition } from '../../test-support/consumer/exactly-once-fixture.ts';
 
 const ONE_ATTEMPT = { retry: { attempts: 1 } };
 
@@ -83,7 +83,7 @@ describe('exactlyOnce with onFailure', () => {
     assert.deepEqual(events, ['retry g 4 #1', 'skipped g 4 #2']);
   });
 
-  test('rewinds to the failed record if the dead letter\'s transaction aborts', async () => {
+  test("rewinds to the failed record if the dead letter's transaction aborts", async () => {
     const b = failingAt(5);
     b.start({ ...ONE_ATTEMPT, onFailure: deadLetter('dlt') });
     b.sendErrors = [new KafkaError('NOT_ENOUGH_REPLICAS', { retriable: true })];

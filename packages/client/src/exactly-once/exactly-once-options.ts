@@ -6,7 +6,7 @@ import type { GroupMetadata } from '../consumer/membership.ts';
 import type { RecordSource } from '../consumer/record-source.ts';
 import type { DeadLetter } from '../consumer/run/dead-letter.ts';
 import type { RetryOptions } from '../consumer/run/retry-policy.ts';
-import type { Transaction, TransactionOptions } from '../producer/transaction/transaction.ts';
+import type { Transaction, TransactionOptions } from '../producer/transaction/transactional-producer.ts';
 
 /**
  * The part of a group consumer that `exactlyOnce()` uses. No loop or `run()` may read from it at the same

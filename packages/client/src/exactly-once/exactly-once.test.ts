@@ -3,7 +3,7 @@ import { describe, test } from 'node:test';
 import { setImmediate as settled } from 'node:timers/promises';
 
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
-import { ExactlyOnceFixture, FakePartition } from '../testing/exactly-once-bench.ts';
+import { ExactlyOnceFixture, FakePartition } from '../../test-support/consumer/exactly-once-fixture.ts';
 
 describe('exactlyOnce', () => {
   test('puts the records that arrive within maxWait into one transaction, with one offset per partition', async () => {

@@ -17,22 +17,242 @@
 // - No record is in two committed transactions.
 // - A dead letter is in the same transaction as its record's offset.
 
-import { cancellableSleep } from '../cluster/pause.ts';
-import { runInHandlerScope } from '../consumer/processing-flow.ts';
-import type { OwnedPartition, SkippedRecord, FetchedRecords } from '../consumer/record-source.ts';
-import { RetryPolicy, type RetryOptions } from '../consumer/run/retry-policy.ts';
+import { cancellableSleep } from '../cluster/wait.ts';
+import { runInHandlerScope } from '../consumer/handler-scope.ts';
+import type {
+  FetchedRecords,
+  OwnedPartition,
+  RawRecord,
+  RecordSource,
+  SkippedRecord,
+} from '../consumer/record-source.ts';
+import { type DeadLetter, deadLetterRecord } from '../consumer/run/dead-letter.ts';
+import { type RetryOptions, RetryPolicy } from '../consumer/run/retry-policy.ts';
+import { processingChannel, type ProcessingMessage } from '../diagnostics/channels.ts';
 import { abortedError, clientError, KafkaError } from '../errors/kafka-error.ts';
-import type { Transaction } from '../producer/transaction/transaction.ts';
 import { isTransactionRetriable } from '../producer/transaction/transaction-errors.ts';
-import type { ConsumerRecord } from '../record.ts';
+import type { OffsetInTransaction, Transaction } from '../producer/transaction/transactional-producer.ts';
+import type { ConsumerRecord, RecordToSend, TopicPartition } from '../record.ts';
 import type {
   ExactlyOnceConsumer,
   ExactlyOnceContext,
   ExactlyOnceHandler,
   ExactlyOnceOptions,
 } from './exactly-once-options.ts';
-import { FailedRecord, FailurePolicy, deadLetterError } from './failed-record.ts';
-import { toOffsets, OpenBatch, type RangePosition } from './open-batch.ts';
+
+// Applies the `onFailure` policy of `exactlyOnce()`.
+
+/** A record that failed all attempts or could not be deserialized. */
+export class FailedRecord {
+  readonly raw: RawRecord;
+  readonly error: unknown;
+  /** Number of handler calls. It is 0 if deserialization failed. */
+  readonly attempts: number;
+
+  constructor(raw: RawRecord, error: unknown, attempts: number) {
+    this.raw = raw;
+    this.error = error;
+    this.attempts = attempts;
+  }
+}
+
+export interface DeadLetterToSend {
+  readonly topic: string;
+  readonly message: RecordToSend<Uint8Array | null, Uint8Array | null>;
+}
+
+export class FailurePolicy {
+  readonly #onFailure: DeadLetter | 'skip' | 'stop';
+  readonly #consumer: Pick<ExactlyOnceConsumer<ConsumerRecord>, 'groupMetadata'>;
+  readonly #context: ExactlyOnceContext;
+
+  /** @throws KafkaError INVALID_ARGUMENT if the dead-letter policy has its own producer */
+  constructor(
+    onFailure: DeadLetter | 'skip' | 'stop',
+    consumer: Pick<ExactlyOnceConsumer<ConsumerRecord>, 'groupMetadata'>,
+    context: ExactlyOnceContext,
+  ) {
+    if (typeof onFailure === 'object' && onFailure.producer !== undefined)
+      throw clientError(
+        'INVALID_ARGUMENT',
+        'exactlyOnce sends dead letters in its transaction; remove `producer` from deadLetter()',
+      );
+    this.#onFailure = onFailure;
+    this.#consumer = consumer;
+    this.#context = context;
+  }
+
+  /** Whether the policy is `stop`. */
+  get stops(): boolean {
+    return this.#onFailure === 'stop';
+  }
+
+  /** Builds the record's dead letter, or returns undefined if the policy sends none. */
+  buildDeadLetter({ raw, error, attempts }: FailedRecord): DeadLetterToSend | undefined {
+    const policy = this.#onFailure;
+    if (typeof policy === 'string') return undefined;
+    const topic = typeof policy.topic === 'string' ? policy.topic : policy.topic(raw);
+    const group = this.#consumer.groupMetadata?.groupId;
+    return { topic, message: deadLetterRecord(policy, raw, { error, attempts, group }) };
+  }
+
+  publishRecovered({ raw, error, attempts }: FailedRecord): void {
+    this.publish(this.#onFailure === 'skip' ? 'skipped' : 'dead-lettered', raw, attempts, error);
+  }
+
+  /** Publishes an event on the `moldau.processing` channel. */
+  // oxlint-disable-next-line eslint/max-params -- the fields of one event
+  publish(
+    event: ProcessingMessage['event'],
+    { topic, partition, offset, key }: RawRecord | ConsumerRecord,
+    attempts: number,
+    error: unknown,
+    delay?: number,
+  ): void {
+    if (!processingChannel.hasSubscribers) return;
+    const { clientId = '' } = this.#context;
+    const group = this.#consumer.groupMetadata?.groupId;
+    const details = delay === undefined ? {} : { delay };
+    processingChannel.publish({
+      clientId,
+      group,
+      event,
+      topic,
+      partition,
+      offset,
+      key,
+      attempts,
+      error,
+      ...details,
+    });
+  }
+}
+
+export function deadLetterError(topic: string, raw: RawRecord, cause: unknown): KafkaError {
+  const code = cause instanceof KafkaError ? cause.code : 'INVALID_STATE';
+  const reason = cause instanceof Error ? cause.message : String(cause);
+  return new KafkaError(code, {
+    message: `exactlyOnce stopped at this record because its dead letter cannot be sent to ${topic}: ${reason}`,
+    topic: raw.topic,
+    partition: raw.partition,
+    offset: raw.offset,
+    cause,
+  });
+}
+
+// The records of the current batch, with their offset range in each partition.
+//
+// Invariants:
+// - A range's `first` offset advances only after a commit. An abort rewinds to it.
+// - A partition that is lost, being revoked or repositioned is not rewound.
+
+/** The uncommitted offset range of one partition in the batch. */
+export interface OffsetRange {
+  readonly partition: OwnedPartition;
+  first: number;
+  next: number;
+  leaderEpoch: number;
+}
+
+/** The offset up to which a transaction processes a range. */
+export interface RangePosition {
+  readonly range: OffsetRange;
+  readonly next: number;
+  readonly leaderEpoch: number;
+}
+
+export class OpenBatch<R extends ConsumerRecord> {
+  readonly #source: RecordSource<R>;
+  readonly #ranges: OffsetRange[] = [];
+  readonly records: R[] = [];
+  readonly #revoked: OwnedPartition[] = [];
+
+  constructor(source: RecordSource<R>) {
+    this.#source = source;
+  }
+
+  add({ partition, records, nextOffset }: FetchedRecords<R>): void {
+    if (partition.signal.aborted) return;
+    for (const record of records) this.records.push(record);
+    this.extend(partition, records[0]?.offset ?? nextOffset, nextOffset, records.at(-1)?.leaderEpoch ?? -1);
+  }
+
+  /** Extends the partition's range to `next`, creating it from `first` if necessary. */
+  extend(partition: OwnedPartition, first: number, next: number, leaderEpoch: number): OffsetRange {
+    const existing = this.#ranges.find((range) => range.partition === partition);
+    if (existing === undefined) {
+      const range = { partition, first, next, leaderEpoch };
+      this.#ranges.push(range);
+      return range;
+    }
+    existing.next = next;
+    existing.leaderEpoch = Math.max(existing.leaderEpoch, leaderEpoch);
+    return existing;
+  }
+
+  get partitions(): readonly OwnedPartition[] {
+    return this.#ranges.map(({ partition }) => partition);
+  }
+
+  /** The positions after the whole batch. */
+  get endPositions(): readonly RangePosition[] {
+    return this.#ranges.map((range) => ({ range, next: range.next, leaderEpoch: range.leaderEpoch }));
+  }
+
+  /** Returns the position after this record. */
+  positionsAfter(record: R): readonly RangePosition[] {
+    const range = this.#ranges.find(({ partition }) => isSamePartition(record, partition));
+    if (range === undefined) return [];
+    const isLast = this.records.findLast((other) => isSamePartition(other, range.partition)) === record;
+    return [{ range, next: isLast ? range.next : record.offset + 1, leaderEpoch: record.leaderEpoch }];
+  }
+
+  /** Whether the batch has records of these partitions, including from an earlier position. */
+  has(partitions: readonly OwnedPartition[]): boolean {
+    return this.#ranges.some(({ partition }) =>
+      partitions.some((other) => isSamePartition(other, partition)),
+    );
+  }
+
+  /** Marks partitions as being revoked. */
+  revoke(partitions: readonly OwnedPartition[]): void {
+    this.#revoked.push(...partitions);
+  }
+
+  /** Whether a partition of the batch is being revoked or is lost. No further transaction should start. */
+  get interrupted(): boolean {
+    return this.has(this.#revoked) || this.#ranges.some(({ partition }) => partition.signal.aborted);
+  }
+
+  committed(positions: readonly RangePosition[]): void {
+    for (const { range, next } of positions) {
+      range.first = next;
+      this.#source.committed(range.partition, next);
+    }
+  }
+
+  /** Rewinds each partition to its first uncommitted record. */
+  rewind(): void {
+    for (const { partition, first, next } of this.#ranges) {
+      if (first >= next || partition.signal.aborted) continue;
+      if (!this.#revoked.some((other) => isSamePartition(other, partition)))
+        this.#source.rewind(partition, first);
+    }
+  }
+}
+
+export function toOffsets(positions: readonly RangePosition[]): OffsetInTransaction[] {
+  return positions.map(({ range: { partition }, next, leaderEpoch }) => ({
+    topic: partition.topic,
+    partition: partition.partition,
+    offset: next,
+    leaderEpoch,
+  }));
+}
+
+function isSamePartition(at: TopicPartition, partition: TopicPartition): boolean {
+  return at.topic === partition.topic && at.partition === partition.partition;
+}
 
 export type {
   ExactlyOnceConsumer,
@@ -62,7 +282,10 @@ const DEFAULT_MAX_WAIT_MS = 100;
 /** Idle time after which skipped markers and aborted records are committed. */
 const IDLE_COMMIT_MS = 1_000;
 /** Transient cluster errors are retried indefinitely. */
-const TRANSIENT_RETRY: RetryOptions = { attempts: Number.POSITIVE_INFINITY, backoff: { initial: 100, max: 5_000 } };
+const TRANSIENT_RETRY: RetryOptions = {
+  attempts: Number.POSITIVE_INFINITY,
+  backoff: { initial: 100, max: 5_000 },
+};
 /**
  * Errors caused by a rebalance. The member rejoins automatically, and the records go to the partitions' new
  * owners.
@@ -152,7 +375,11 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
       try {
         return await this.#first();
       } catch (error) {
-        if (!(error instanceof KafkaError) || error.code !== 'DESERIALIZATION_FAILED' || this.#failurePolicy.stops)
+        if (
+          !(error instanceof KafkaError) ||
+          error.code !== 'DESERIALIZATION_FAILED' ||
+          this.#failurePolicy.stops
+        )
           throw error;
         const skipped = this.#consumer.source.skip(error);
         if (skipped !== undefined) return { skipped, error };
@@ -184,7 +411,8 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     let watched: readonly OwnedPartition[] = [];
     const watch = (): void => {
       watched = batch.partitions;
-      for (const { signal } of watched) signal.addEventListener('abort', this.#onPartitionLost, { once: true });
+      for (const { signal } of watched)
+        signal.addEventListener('abort', this.#onPartitionLost, { once: true });
     };
     try {
       if ('skipped' in first) {
@@ -192,7 +420,9 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
         const range = batch.extend(partition, record.offset, nextOffset, record.leaderEpoch);
         watch();
         const failedRecord = new FailedRecord(record, first.error, 0);
-        return await this.#recover(failedRecord, [{ range, next: range.next, leaderEpoch: range.leaderEpoch }]);
+        return await this.#recover(failedRecord, [
+          { range, next: range.next, leaderEpoch: range.leaderEpoch },
+        ]);
       }
       batch.add(first);
       await this.#collect(batch);
@@ -215,7 +445,13 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     const delay = this.#policy.nextDelay(error, this.#attempts);
     if (first === undefined || delay !== undefined || this.#failurePolicy.stops) {
       if (first !== undefined)
-        this.#failurePolicy.publish(delay === undefined ? 'stopped' : 'retry', first, this.#attempts, error, delay);
+        this.#failurePolicy.publish(
+          delay === undefined ? 'stopped' : 'retry',
+          first,
+          this.#attempts,
+          error,
+          delay,
+        );
       return failure;
     }
     if (batch.records.length > 1) return this.#processIndividually(batch);
@@ -246,7 +482,10 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
    *
    * @throws KafkaError if the dead letter fails permanently
    */
-  async #recover(failedRecord: FailedRecord, positions: readonly RangePosition[]): Promise<Failure | undefined> {
+  async #recover(
+    failedRecord: FailedRecord,
+    positions: readonly RangePosition[],
+  ): Promise<Failure | undefined> {
     const deadLetter = this.#failurePolicy.buildDeadLetter(failedRecord);
     const failure = await this.#transaction(async (tx) => {
       if (deadLetter !== undefined) await tx.send(deadLetter.topic, deadLetter.message);
@@ -298,7 +537,9 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
   /** Adds records to the batch until it is full or `maxWait` has passed. */
   async #collect(batch: OpenBatch<R>): Promise<void> {
     const waitTimeout = new AbortController();
-    const timer = this.#context.clock.setTimer(this.#options.maxWait ?? DEFAULT_MAX_WAIT_MS, () => waitTimeout.abort());
+    const timer = this.#context.clock.setTimer(this.#options.maxWait ?? DEFAULT_MAX_WAIT_MS, () =>
+      waitTimeout.abort(),
+    );
     this.#collecting = waitTimeout;
     try {
       while (
@@ -307,7 +548,8 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
         this.#stop?.aborted !== true
       ) {
         const remaining = this.#maxRecords - batch.records.length;
-        const more = this.#consumer.source.tryPoll(remaining) ?? (await this.#poll(remaining, waitTimeout.signal));
+        const more =
+          this.#consumer.source.tryPoll(remaining) ?? (await this.#poll(remaining, waitTimeout.signal));
         if (more === undefined) break;
         batch.add(more);
       }
@@ -331,7 +573,9 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
 
   /** Aborts the transaction when one of its partitions is lost or its position changes. */
   readonly #onPartitionLost = (): void =>
-    this.#transactionAbort?.abort(new Error('a partition in the transaction was lost or its position changed'));
+    this.#transactionAbort?.abort(
+      new Error('a partition in the transaction was lost or its position changed'),
+    );
 
   async #onRevoke(partitions: readonly OwnedPartition[], deadline: AbortSignal): Promise<void> {
     const batch = this.#batch;

@@ -8,11 +8,15 @@ import { apiVersionsRequest, apiVersionsResponse } from '@moldau/protocol/genera
 
 import type { OpenCluster } from '../cluster/open-cluster.ts';
 import type { KafkaError } from '../errors/kafka-error.ts';
-import { forEachSeed, type Simulation } from '../testing/scripted-broker.ts';
-import { PRODUCE, ScriptedCluster, type ScriptedPartition } from '../testing/scripted-cluster.ts';
+import { forEachSeed, type Simulation } from '../../test-support/scripted/scripted-broker.ts';
+import {
+  PRODUCE,
+  ScriptedCluster,
+  type ScriptedPartition,
+} from '../../test-support/scripted/scripted-cluster.ts';
 import { createProducer } from './producer.ts';
 import { Kafka } from '../kafka.ts';
-import { UnacknowledgedRecords } from './unacknowledged-records.ts';
+import { UnacknowledgedRecords } from './producer-api.ts';
 
 interface Scenario {
   readonly simulation: Simulation;
@@ -42,21 +46,18 @@ const expectFailure = (call: Promise<unknown>): Promise<KafkaError> =>
   );
 
 void describe('closing a producer whose broker is unresponsive', () => {
-  scenario(
-    'throws only once, even if closed twice or by `await using`',
-    async ({ cluster, client }) => {
-      await cluster.broker(2).stop();
-      const kafka = new Kafka(client);
-      const sent = expectFailure(kafka.producer().send('t', { value: 'a' }));
-      const signal = AbortSignal.abort();
-      // A close that is triggered by the signal has no caller to receive its error.
-      kafka.closeWith(signal);
-      assert.ok((await expectFailure(kafka.close())) instanceof UnacknowledgedRecords);
-      await kafka.close();
-      await kafka[Symbol.asyncDispose]();
-      assert.equal((await sent).code, 'CLOSED');
-    },
-  );
+  scenario('throws only once, even if closed twice or by `await using`', async ({ cluster, client }) => {
+    await cluster.broker(2).stop();
+    const kafka = new Kafka(client);
+    const sent = expectFailure(kafka.producer().send('t', { value: 'a' }));
+    const signal = AbortSignal.abort();
+    // A close that is triggered by the signal has no caller to receive its error.
+    kafka.closeWith(signal);
+    assert.ok((await expectFailure(kafka.close())) instanceof UnacknowledgedRecords);
+    await kafka.close();
+    await kafka[Symbol.asyncDispose]();
+    assert.equal((await sent).code, 'CLOSED');
+  });
 
   scenario('waits 8 s and reports the unacknowledged records per topic', async ({ cluster, client }) => {
     cluster.topic('other', [{ leader: 3, epoch: 0 }]);

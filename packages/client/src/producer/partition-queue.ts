@@ -133,7 +133,8 @@ export class PartitionQueue {
     if (first !== undefined && (restarting || this.#unresolvedAt !== NONE)) return NOTHING;
     if (
       first !== undefined &&
-      (this.#producer!.producerId !== this.#knownId || this.#nextOrdinal - first.ordinal >= MAX_SEQUENCED_BATCHES)
+      (this.#producer!.producerId !== this.#knownId ||
+        this.#nextOrdinal - first.ordinal >= MAX_SEQUENCED_BATCHES)
     )
       return NOTHING;
     const next = this.waiting[0];
@@ -160,7 +161,11 @@ export class PartitionQueue {
         this.#producer = current;
         this.#nextSequence = 0;
       }
-      batch.setSequence(current, identity.sequenced ? this.#nextSequence : NO_SEQUENCE, identity.transactional);
+      batch.setSequence(
+        current,
+        identity.sequenced ? this.#nextSequence : NO_SEQUENCE,
+        identity.transactional,
+      );
       this.#nextSequence = addToSequence(this.#nextSequence, batch.count);
       batch.ordinal = this.#nextOrdinal++;
       this.typicalSize = Math.max(batch.records.end, this.typicalSize >>> 1);

@@ -2,11 +2,32 @@
 
 import type { CloseOptions } from '../cluster/close-options.ts';
 import type { PartitionInfo } from '../cluster/cluster.ts';
+import { withoutHint } from '../connection/connection-errors.ts';
+import { KafkaError } from '../errors/kafka-error.ts';
 import type { RecordFor, StoredRecord } from '../record.ts';
 import type { AnyTopic } from '../topic.ts';
 import type { SendManyResult } from './batch/record-group.ts';
-import type { ProducerStatus } from './producer-status.ts';
-import type { UntypedRecord } from './record-bytes.ts';
+import type { UntypedRecord } from './record-serialization.ts';
+
+/** A snapshot of a producer's state and counters, for dashboards and troubleshooting. */
+export interface ProducerStatus {
+  readonly state: 'open' | 'closing' | 'closed';
+  /** Bytes of `bufferMemory` that unacknowledged batches use. */
+  readonly bufferedBytes: number;
+  readonly bufferMemory: number;
+  /** Number of records waiting for buffer memory. */
+  readonly waitingRecords: number;
+  readonly requestsInFlight: number;
+  /** Total number of requests sent. `batches`, `records` and `bytes` (compressed) count acknowledged data. */
+  readonly requests: number;
+  readonly batches: number;
+  readonly records: number;
+  readonly bytes: number;
+  /** Total number of batch retries. `splits` counts batches that were split for being too large. */
+  readonly retries: number;
+  readonly splits: number;
+  readonly failedRecords: number;
+}
 
 export interface SendOptions {
   /** Rejects the call with ABORTED. A record that is already in a batch is still sent. */
@@ -60,4 +81,56 @@ export interface Producer extends AsyncDisposable {
    *   `send()` calls reject with CLOSED, and the producer is closed regardless.
    */
   close(options?: CloseOptions): Promise<void>;
+}
+
+// The error that `close()` throws for undelivered records, so that callers that ignore `send()` promises
+// still find out.
+
+export interface UnacknowledgedTopic {
+  readonly topic: string;
+  readonly records: number;
+  /** How many of these records were sent without a response, and may therefore be stored. */
+  readonly possiblyStored: number;
+}
+
+/** Thrown by `close()` if records were still unacknowledged at the timeout. Its code is TIMED_OUT. */
+export class UnacknowledgedRecords extends KafkaError {
+  override readonly name = 'UnacknowledgedRecords';
+  readonly topics: readonly UnacknowledgedTopic[];
+
+  /** @param unreachable the connection error, if any */
+  constructor(topics: readonly UnacknowledgedTopic[], timeout: number, unreachable: KafkaError | undefined) {
+    const count = topics.reduce((sum, { records }) => sum + records, 0);
+    const summary = topics
+      .map(({ topic, records, possiblyStored }) =>
+        possiblyStored === 0
+          ? `${records} of ${topic}`
+          : `${records} of ${topic} (${possiblyStored} may be stored)`,
+      )
+      .join(', ');
+    const reason = unreachable === undefined ? '' : `; ${withoutHint(unreachable)}`;
+    super('TIMED_OUT', {
+      message: `the producer was closed with ${count} ${count === 1 ? 'record' : 'records'} not acknowledged within ${Math.round(timeout)} ms: ${summary}${reason}`,
+      retriable: false,
+      hint: unreachable?.hint,
+      cause: unreachable,
+    });
+    this.topics = topics;
+  }
+}
+
+/** Counts unacknowledged records by topic. */
+export class UnacknowledgedCount {
+  readonly #topics = new Map<string, { topic: string; records: number; possiblyStored: number }>();
+
+  add(topic: string, records: number, possiblyStored: boolean): void {
+    let entry = this.#topics.get(topic);
+    if (entry === undefined) this.#topics.set(topic, (entry = { topic, records: 0, possiblyStored: 0 }));
+    entry.records += records;
+    if (possiblyStored) entry.possiblyStored += records;
+  }
+
+  get topics(): readonly UnacknowledgedTopic[] {
+    return [...this.#topics.values()];
+  }
 }

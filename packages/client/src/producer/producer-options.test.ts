@@ -17,7 +17,9 @@ test('defaults to acks=all, idempotence, five in-flight requests and a two-minut
 
 test('disables idempotence for acks other than all, and rejects an explicit conflict', () => {
   assert.equal(resolveProducerConfig({ acks: 1 }, CLIENT).idempotent, false);
-  assert.throws(() => resolveProducerConfig({ acks: 1, idempotent: true }, CLIENT), { code: 'INVALID_ARGUMENT' });
+  assert.throws(() => resolveProducerConfig({ acks: 1, idempotent: true }, CLIENT), {
+    code: 'INVALID_ARGUMENT',
+  });
 });
 
 test('rejects invalid options and names them', () => {

@@ -4,7 +4,7 @@
 import type { CodecName } from '@moldau/protocol/compression/codec.ts';
 
 import { clientError } from '../errors/kafka-error.ts';
-import type { Partitioner } from './partitioner/partitioner.ts';
+import type { Partitioner } from './partitioner.ts';
 
 export interface ProducerOptions {
   /**
@@ -127,7 +127,7 @@ export function resolveProducerConfig(
   const idempotent = options.idempotent ?? acks === -1;
   if (idempotent && acks !== -1)
     throw invalid(
-      'an idempotent producer requires acks: \'all\'',
+      "an idempotent producer requires acks: 'all'",
       'Remove `acks`, or set `idempotent: false`.',
     );
   const compression =
@@ -156,17 +156,25 @@ export function resolveProducerConfig(
       Math.ceil(numberOption('requestTimeout', options.requestTimeout, client.requestTimeout, 1)),
     ),
     retryBackoff: {
-      initial: numberOption('retryBackoff.initial', options.retryBackoff?.initial, client.retryBackoff.initial, 0),
+      initial: numberOption(
+        'retryBackoff.initial',
+        options.retryBackoff?.initial,
+        client.retryBackoff.initial,
+        0,
+      ),
       max: numberOption('retryBackoff.max', options.retryBackoff?.max, client.retryBackoff.max, 0),
     },
     partitioner: resolvePartitioner(options.partitioner),
     autoCreateTopics: options.autoCreateTopics ?? true,
     closeTimeout:
-      options.closeTimeout === undefined ? undefined : numberOption('closeTimeout', options.closeTimeout, 0, 0),
+      options.closeTimeout === undefined
+        ? undefined
+        : numberOption('closeTimeout', options.closeTimeout, 0, 0),
   };
   if (idempotent && config.maxInFlight > MAX_IN_FLIGHT_IDEMPOTENT)
     throw invalid(
-      `maxInFlight is ${config.maxInFlight}, but an idempotent producer allows at most ` + `${MAX_IN_FLIGHT_IDEMPOTENT}`,
+      `maxInFlight is ${config.maxInFlight}, but an idempotent producer allows at most ` +
+        `${MAX_IN_FLIGHT_IDEMPOTENT}`,
       'A broker can deduplicate only that many batches per producer.',
     );
   return {
@@ -181,7 +189,7 @@ export function resolveProducerConfig(
 function resolveAcks(acks: ProducerOptions['acks']): -1 | 0 | 1 {
   if (acks === undefined || acks === 'all' || acks === -1) return -1;
   if (acks === 0 || acks === 1) return acks;
-  throw invalid(`acks is ${String(acks)}`, 'Use \'all\', 1 or 0.');
+  throw invalid(`acks is ${String(acks)}`, "Use 'all', 1 or 0.");
 }
 
 function resolvePartitioner(partitioner: Partitioner = 'default'): Partitioner {
@@ -189,7 +197,7 @@ function resolvePartitioner(partitioner: Partitioner = 'default'): Partitioner {
   if (['default', 'sticky', 'round-robin'].includes(partitioner)) return partitioner;
   throw invalid(
     `unknown partitioner '${partitioner}'`,
-    'Use \'default\', \'sticky\', \'round-robin\' or a function.',
+    "Use 'default', 'sticky', 'round-robin' or a function.",
   );
 }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import type { TopicInfo } from '../cluster/cluster.ts';
-import { ProducerTopic } from './producer-topic.ts';
+import { ProducerTopic } from './record-accumulator.ts';
 
 const random = { integer: () => 0, bytes: (count: number) => new Uint8Array(count) };
 

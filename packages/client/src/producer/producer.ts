@@ -8,45 +8,176 @@
 // - When nothing has to wait, `send()` allocates one promise and no other object.
 // - Every promise settles, at the latest on `close()`.
 
-import { waitAtMost, type CloseOptions } from '../cluster/close-options.ts';
-import type { Cluster } from '../cluster/cluster.ts';
-import { unreachableError, waitFor } from '../cluster/patience.ts';
-import { abortedError, type KafkaError } from '../errors/kafka-error.ts';
+import type { Clock } from '@moldau/runtime';
+import { type CloseOptions, waitAtMost } from '../cluster/close-options.ts';
+import type { Cluster, PartitionInfo } from '../cluster/cluster.ts';
+import { unreachableError, waitFor } from '../cluster/wait.ts';
 import { sendChannel } from '../diagnostics/channels.ts';
+import { abortedError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { StoredRecord } from '../record.ts';
 import type { AnyTopic } from '../topic.ts';
-import type { PartitionInfo } from '../cluster/cluster.ts';
-import { RecordAccumulator, type SerializedRecord } from './accumulator.ts';
-import { awaitFlush } from './all-settled.ts';
-import { BufferPool } from './batch/batch-memory.ts';
+import { BufferPool } from './batch/buffer-pool.ts';
 import type { ProducerBatch } from './batch/producer-batch.ts';
 import { RecordGroup, type SendManyResult } from './batch/record-group.ts';
-import { IdempotentIdentity } from './identity/idempotent-identity.ts';
-import { noIdentity } from './identity/no-identity.ts';
-import { withAbort, withConnectionError } from './or-aborted.ts';
-import type { ProducerIdentity } from './producer-identity.ts';
-import type { Producer, Sendable, SendOptions } from './producer-api.ts';
-import { type ProducerOptions, type ProducerConfig, resolveProducerConfig } from './producer-options.ts';
-import type { ProducerStatus } from './producer-status.ts';
-import type { ProducerTopic } from './producer-topic.ts';
-import { ProducerMetadata } from './producer-topics.ts';
+import {
+  type Producer,
+  type ProducerStatus,
+  type Sendable,
+  type SendOptions,
+  UnacknowledgedCount,
+  UnacknowledgedRecords,
+} from './producer-api.ts';
+import { IdempotentIdentity, noIdentity, type ProducerIdentity } from './producer-identity.ts';
+import { ProducerMetadata } from './producer-metadata.ts';
+import { type ProducerConfig, type ProducerOptions, resolveProducerConfig } from './producer-options.ts';
+import {
+  type ProducerTopic,
+  RecordAccumulator,
+  rejectOnAbort,
+  rejectRecord,
+  type SerializedRecord,
+  type WaitingRecord,
+  WaitQueue,
+} from './record-accumulator.ts';
 import {
   type AnyRecord,
-  serializeHeaders,
-  serializeKey,
-  topicName,
   resolvePartition,
   resolveTimestamp,
+  serializeHeaders,
+  serializeKey,
   serializeValue,
-} from './record-bytes.ts';
-import { producerClosedError, invalidSendError, unknownPartitionError, sendAfterCloseError, topicError } from './refused-records.ts';
-import { type RecordSink, sendAll } from './send-many.ts';
+  topicName,
+} from './record-serialization.ts';
+import { type RecordSink, recordStream, sendAll, withAbort, withConnectionError } from './send-many.ts';
 import { ClusterTransport } from './sender/cluster-transport.ts';
 import { Sender } from './sender/sender.ts';
-import { rejectOnAbort, rejectRecord, type WaitingRecord, WaitQueue } from './waiting-line.ts';
-import { UnacknowledgedCount, UnacknowledgedRecords } from './unacknowledged-records.ts';
-import { CachedClock } from './turn-time.ts';
-import { recordStream } from './writable-records.ts';
+
+// Implements the wait of `flush()` and `close()`.
+//
+// Invariants: records sent after the call are not waited for. While a flush is pending, batches are sent even
+// if they are not full.
+
+/**
+ * Waits until every record sent so far is acknowledged or has failed.
+ *
+ * @param waiting the records that are not yet in a batch
+ * @throws the first failure, after all records have completed
+ */
+export function awaitFlush(
+  sender: Pick<Sender, 'beginFlush' | 'endFlush' | 'pending'>,
+  waiting: Iterable<WaitingRecord>,
+): Promise<void> {
+  sender.beginFlush();
+  return new Promise<void>((resolve, reject) => {
+    let remaining = 1;
+    let failure: KafkaError | undefined;
+    const onComplete = (error: KafkaError | undefined): void => {
+      failure ??= error;
+      if (--remaining > 0) return;
+      sender.endFlush();
+      if (failure === undefined) resolve();
+      else reject(failure);
+    };
+    for (const entry of waiting) {
+      if (entry.finished) continue;
+      remaining++;
+      entry.watchers.push(onComplete);
+    }
+    for (const batch of sender.pending()) {
+      if (batch.settled) continue;
+      remaining++;
+      batch.whenSettled(onComplete);
+    }
+    onComplete(undefined);
+  });
+}
+
+// Errors for records that never reach a batch.
+
+/** Creates the error for a missing topic or record, which only untyped callers can pass. */
+export function invalidSendError(topic: unknown, record: unknown): KafkaError {
+  if (topic === undefined || topic === null)
+    return clientError('INVALID_ARGUMENT', `the topic is ${String(topic)}`, {
+      hint: 'Pass a topic name or the result of `topic(...)`.',
+    });
+  return clientError('INVALID_ARGUMENT', `the record is ${record === null ? 'null' : typeof record}`, {
+    hint: 'Pass an object such as `{ key, value }`.',
+  });
+}
+
+export function unknownPartitionError(topic: string, partitions: number, partition: number): KafkaError {
+  return new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', {
+    message: `the topic has ${partitions} partitions`,
+    errorCode: 3,
+    topic,
+    partition,
+    hint: 'Partitions are numbered from 0. Add more with `moldau topics add-partitions`.',
+  });
+}
+
+export function topicError(topic: string, error: unknown): KafkaError {
+  if (!(error instanceof KafkaError))
+    return clientError('INVALID_STATE', String(error), { topic, cause: error });
+  if (error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') return error;
+  return new KafkaError(error.code, {
+    message: 'the topic does not exist',
+    errorCode: 3,
+    topic,
+    cause: error,
+    hint: 'Create it first. Either auto.create.topics.enable is off, or the brokers may not auto-create this topic.',
+  });
+}
+
+export function producerClosedError(reason: string): KafkaError {
+  return clientError('CLOSED', reason, { fatal: true });
+}
+
+/** Creates the error for a `send()` after `close()`. That record is certainly not stored. */
+export function sendAfterCloseError(): KafkaError {
+  return clientError('CLOSED', 'the record was not sent because the producer is closed', {
+    fatal: true,
+    hint: 'Stop sending before you close the producer or its client.',
+  });
+}
+
+// Provides default record timestamps. Reading the system clock costs as much as appending a small record, so
+// several records share one reading.
+//
+// Invariants: a reading is used only within its event-loop tick, and for a limited number of records.
+
+const RECORDS_PER_READING = 16;
+
+export class CachedClock {
+  readonly #clock: Clock;
+  #now = 0;
+  /** Number of records that may still use the current reading. */
+  #remaining = 0;
+  #resetScheduled = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Returns milliseconds since the Unix epoch. */
+  now(): number {
+    if (this.#remaining > 0) {
+      this.#remaining--;
+      return this.#now;
+    }
+    this.#remaining = RECORDS_PER_READING - 1;
+    this.#now = this.#clock.now();
+    if (!this.#resetScheduled) {
+      this.#resetScheduled = true;
+      this.#clock.defer(this.#reset);
+    }
+    return this.#now;
+  }
+
+  readonly #reset = (): void => {
+    this.#resetScheduled = false;
+    this.#remaining = 0;
+  };
+}
 
 export type { Producer, Sendable, SendOptions } from './producer-api.ts';
 
@@ -113,13 +244,16 @@ export class BatchingProducer implements Producer, RecordSink {
         leaderMoved: (queue, leader, epoch) => this.#sender.leaderChanged(queue, leader, epoch),
       },
     });
-    transport.onResponse = (broker, outgoing, outcomes) => this.#sender.handleResponse(broker, outgoing, outcomes);
+    transport.onResponse = (broker, outgoing, outcomes) =>
+      this.#sender.handleResponse(broker, outgoing, outcomes);
     this.#topics = new ProducerMetadata(cluster, {
       leaderChanged: (queue, leader, epoch) => this.#sender.leaderChanged(queue, leader, epoch),
       leaderless: () => this.#sender.leaderless,
     });
     this.#accumulator = new RecordAccumulator(cluster.clock, config, this.#pool, this.#sender);
-    this.#waitQueue = new WaitQueue(cluster.clock, (topic, record) => this.#accumulator.append(topic, record));
+    this.#waitQueue = new WaitQueue(cluster.clock, (topic, record) =>
+      this.#accumulator.append(topic, record),
+    );
     if (cluster.closed.aborted) this.#onClusterClosed();
     else cluster.closed.addEventListener('abort', this.#onClusterClosed, { once: true });
   }
@@ -134,7 +268,9 @@ export class BatchingProducer implements Producer, RecordSink {
       const signal = options?.signal;
       if (signal !== undefined) {
         if (signal.aborted) throw abortedError(signal, 'send');
-        return withAbort(this.#sendTraced(producerTopic, signal), signal, 'send').catch(this.#addConnectionError);
+        return withAbort(this.#sendTraced(producerTopic, signal), signal, 'send').catch(
+          this.#addConnectionError,
+        );
       }
       return sendChannel.hasSubscribers ? this.#sendTraced(producerTopic) : this.#sendPrepared(producerTopic);
     } catch (error) {
@@ -150,7 +286,9 @@ export class BatchingProducer implements Producer, RecordSink {
     if (topic === undefined || topic === null) throw invalidSendError(topic, records);
     const group = new RecordGroup(topicName(topic));
     const all = records as Iterable<AnyRecord>;
-    await sendAll(this, topic, all, group, this.#cluster.clock, options.signal).catch(this.#addConnectionError);
+    await sendAll(this, topic, all, group, this.#cluster.clock, options.signal).catch(
+      this.#addConnectionError,
+    );
     return group.result();
   }
 
@@ -242,7 +380,8 @@ export class BatchingProducer implements Producer, RecordSink {
    * @throws KafkaError
    */
   #prepare(topic: AnyTopic | string, record: AnyRecord): ProducerTopic {
-    const error = this.#stopped || this.#closing !== undefined ? sendAfterCloseError() : this.#identity.sendError();
+    const error =
+      this.#stopped || this.#closing !== undefined ? sendAfterCloseError() : this.#identity.sendError();
     if (error !== undefined) throw error;
     if (topic === undefined || topic === null || typeof record !== 'object' || record === null)
       throw invalidSendError(topic, record);
@@ -391,7 +530,8 @@ export class BatchingProducer implements Producer, RecordSink {
     await waitAtMost(this.#cluster.clock, timeout, this.#awaitFlush());
     const unacknowledged = this.#unacknowledged();
     this.#stop('the producer was closed before the record was acknowledged');
-    if (unacknowledged.length > 0) throw new UnacknowledgedRecords(unacknowledged, timeout, this.#cluster.unreachable);
+    if (unacknowledged.length > 0)
+      throw new UnacknowledgedRecords(unacknowledged, timeout, this.#cluster.unreachable);
   }
 
   #unacknowledged(): UnacknowledgedCount['topics'] {

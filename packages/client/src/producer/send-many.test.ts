@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 
 import { RecordGroup } from './batch/record-group.ts';
-import type { AnyRecord } from './record-bytes.ts';
+import type { AnyRecord } from './record-serialization.ts';
 import { type RecordSink, sendAll } from './send-many.ts';
 
 const acceptingSink: RecordSink = { offer: () => undefined };

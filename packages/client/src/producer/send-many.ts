@@ -6,12 +6,49 @@
 //   processed.
 
 import type { Clock } from '@moldau/runtime';
-
-import { abortedError, clientError } from '../errors/kafka-error.ts';
+import { withoutHint } from '../connection/connection-errors.ts';
+import { abortedError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { AnyTopic } from '../topic.ts';
 import type { RecordGroup } from './batch/record-group.ts';
-import { withAbort } from './or-aborted.ts';
-import type { AnyRecord } from './record-bytes.ts';
+import type { AnyRecord } from './record-serialization.ts';
+
+// Stops waiting for a promise when a signal is aborted. The operation continues, so its records may still be
+// stored.
+
+/**
+ * Settles like `promise`, or rejects with ABORTED when `signal` is aborted. The abort listener is removed
+ * afterwards.
+ */
+export function withAbort<T>(
+  promise: Promise<T>,
+  signal: AbortSignal | undefined,
+  operation: string,
+): Promise<T> {
+  if (signal === undefined) return promise;
+  return new Promise((resolve, reject) => {
+    const onAbort = (): void => reject(abortedError(signal, operation));
+    const settled = (settle: () => void): void => {
+      signal.removeEventListener('abort', onAbort);
+      settle();
+    };
+    promise.then(
+      (value) => settled(() => resolve(value)),
+      (error: unknown) => settled(() => reject(error)),
+    );
+    if (signal.aborted) onAbort();
+    else signal.addEventListener('abort', onAbort, { once: true });
+  });
+}
+
+/**
+ * Adds the connection error to an ABORTED error. The signal is often a timeout, and the caller needs the
+ * cause.
+ */
+export function withConnectionError(error: unknown, unreachable: KafkaError | undefined): unknown {
+  if (unreachable === undefined || !(error instanceof KafkaError) || error.code !== 'ABORTED') return error;
+  const message = `${withoutHint(error)}; the last attempt failed with ${withoutHint(unreachable)}`;
+  return clientError('ABORTED', message, { cause: error.cause, hint: unreachable.hint });
+}
 
 /** Counts key and value bytes. */
 const YIELD_AFTER_BYTES = 1024 * 1024;
@@ -39,7 +76,9 @@ export async function sendAll(
 ): Promise<void> {
   if (!isIterable(records))
     throw clientError('INVALID_ARGUMENT', 'the records argument is not iterable', {
-      hint: 'Pass an array, generator or other iterable of `{ key, value }` objects. Use `send()` for a ' + 'single record.',
+      hint:
+        'Pass an array, generator or other iterable of `{ key, value }` objects. Use `send()` for a ' +
+        'single record.',
     });
   try {
     if (Symbol.asyncIterator in records) {
@@ -94,4 +133,37 @@ async function* untilAborted<R>(records: AsyncIterable<R>, signal: AbortSignal):
 function throwIfFailed(group: RecordGroup, signal: AbortSignal | undefined): void {
   if (group.failure !== undefined) throw group.failure;
   if (signal?.aborted === true) throw abortedError(signal, 'sendMany');
+}
+
+// Implements `writable()` as a web WritableStream, which `pipeTo()`, `pipeline()` and `Writable.fromWeb()`
+// all accept.
+//
+// Invariants:
+// - A write completes when its record is in a batch, so the producer's buffer provides the backpressure.
+// - `close()` waits for all acknowledgements.
+// - A failed record fails the stream at the next write or at `close()`.
+
+/** Number of records that the stream itself buffers. */
+const STREAM_HIGH_WATER_MARK = 1024;
+
+export function recordStream<Record>(
+  sink: RecordSink,
+  topic: AnyTopic | string,
+  group: RecordGroup,
+  wakeSender: () => void,
+): WritableStream<Record> {
+  return new WritableStream<Record>(
+    {
+      write(record) {
+        if (group.failure !== undefined) throw group.failure;
+        return sink.offer(topic, record as AnyRecord, group);
+      },
+      async close() {
+        wakeSender();
+        await group.settled();
+        if (group.failure !== undefined) throw group.failure;
+      },
+    },
+    new CountQueuingStrategy({ highWaterMark: STREAM_HIGH_WATER_MARK }),
+  );
 }

@@ -17,3 +17,57 @@ export interface Serde<T> {
 
 /** The value type of a serde. */
 export type InferSerde<S> = S extends Serde<infer T> ? T : never;
+
+/** Wraps a serde so that it allows null, for optional keys or tombstones. */
+export function nullable<T>(inner: Serde<T>): Serde<T | null> {
+  return {
+    name: `nullable ${inner.name}`,
+    serialize: (value) => (value === null || value === undefined ? null : inner.serialize(value)),
+    deserialize: (bytes) => (bytes === null ? null : inner.deserialize(bytes)),
+  };
+}
+
+/**
+ * Returns `bytes`, for serdes whose type excludes null.
+ *
+ * @throws TypeError if it is null
+ */
+export function requireBytes(bytes: Uint8Array | null): Uint8Array {
+  if (bytes === null) {
+    throw new TypeError(
+      'unexpected null; declare the topic with `tombstones: true`, or wrap the key serde in nullable()',
+    );
+  }
+  return bytes;
+}
+
+/** The definition of a custom serde, for formats such as Avro or Protobuf. */
+export interface CustomSerde<T> {
+  /** The name used in error messages. */
+  readonly name: string;
+  /** Serializes a value. The result must not be modified afterwards. Throw to reject the value. */
+  serialize(value: T): Uint8Array;
+  /**
+   * Deserializes a value. `bytes` is a view of the fetch response, so copy anything that is kept for long.
+   * Throw to reject the record.
+   */
+  deserialize(bytes: Uint8Array): T;
+}
+
+/**
+ * Creates a serde for non-null values. Use `nullable()` or `tombstones: true` to allow null, which then never
+ * reaches your functions.
+ */
+export function custom<T>(definition: CustomSerde<T>): Serde<T> {
+  const { name } = definition;
+  return {
+    name,
+    serialize: (value) => {
+      const bytes = definition.serialize(value);
+      if (!(bytes instanceof Uint8Array))
+        throw new TypeError(`${name}: serialize() must return a Uint8Array`);
+      return bytes;
+    },
+    deserialize: (bytes) => definition.deserialize(requireBytes(bytes)),
+  };
+}

@@ -1,22 +1,15 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import fc from 'fast-check';
-import { bigint, double, float, int, long, short } from './numbers.ts';
-import { boolean } from './boolean.ts';
-import { bytes } from './bytes.ts';
-import { custom } from './custom.ts';
-import { json } from './json.ts';
-import { nullable } from './nullable.ts';
-import type { Serde } from './serde.ts';
-import type { StandardSchema } from './standard-schema.ts';
-import { string } from './string.ts';
-import { uuid } from './uuid.ts';
+import { json, type StandardSchema } from './json.ts';
+import { bigint, boolean, bytes, double, float, int, long, short, string, uuid } from './primitives.ts';
+import { custom, nullable, type Serde } from './serde.ts';
 
 const hex = (data: Uint8Array | null): string => Buffer.from(data ?? []).toString('hex');
 const unhex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'hex'));
 
 /** The expected bytes were printed by the Java serializers of Kafka 4.3.1. */
-describe('compatibility with Java\'s serializers', () => {
+describe("compatibility with Java's serializers", () => {
   const golden: [Serde<never>, unknown, string][] = [
     [string() as Serde<never>, 'grün €𝄞', '6772c3bc6e20e282acf09d849e'],
     [string() as Serde<never>, '', ''],
@@ -93,7 +86,10 @@ describe('invalid input', () => {
   const assertThrows = (act: () => unknown, message: RegExp): void => assert.throws(act, { message });
 
   test('rejects out-of-range numbers and wrong lengths', () => {
-    assertThrows(() => int().serialize(2_147_483_648), /int cannot represent 2147483648.*-2147483648 to 2147483647/);
+    assertThrows(
+      () => int().serialize(2_147_483_648),
+      /int cannot represent 2147483648.*-2147483648 to 2147483647/,
+    );
     assertThrows(() => int().serialize(1.5), /int cannot represent 1.5/);
     assertThrows(() => long().serialize(2 ** 53), /long cannot represent/);
     assertThrows(() => long().deserialize(unhex('7fffffffffffffff')), /declare it as bigint\(\)/);
@@ -148,7 +144,7 @@ describe('json with a schema', () => {
     },
   };
 
-  test('returns the schema\'s output and round-trips it', () => {
+  test("returns the schema's output and round-trips it", () => {
     const serde: Serde<{ total: number; at: Date }> = json(order);
     const value = { total: 3, at: new Date(0) };
     const written = serde.serialize(value);
@@ -162,7 +158,7 @@ describe('json with a schema', () => {
     const message = 'the value does not match the schema: total: must be 0 or more; at: must be a date';
     assert.throws(() => serde.serialize(bad), { name: 'TypeError', message });
     assert.throws(() => serde.deserialize(Buffer.from(JSON.stringify(bad))), { name: 'TypeError', message });
-    assert.ok(json(order, { check: 'read' }).serialize(bad), 'check: \'read\' skips validation when sending');
+    assert.ok(json(order, { check: 'read' }).serialize(bad), "check: 'read' skips validation when sending");
   });
 
   test('rejects an asynchronous schema and an object that is not a Standard Schema', () => {

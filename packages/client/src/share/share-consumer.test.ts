@@ -37,8 +37,8 @@ import {
   type FetchedMessage,
   type ProcessContext,
 } from '../diagnostics/channels.ts';
-import { forEachSeed, type Simulation } from '../testing/scripted-broker.ts';
-import { ScriptedCluster, type ScriptedPartition } from '../testing/scripted-cluster.ts';
+import { forEachSeed, type Simulation } from '../../test-support/scripted/scripted-broker.ts';
+import { ScriptedCluster, type ScriptedPartition } from '../../test-support/scripted/scripted-cluster.ts';
 import { createShareConsumer } from './share-consumer.ts';
 import type { AcknowledgeResult } from './share-options.ts';
 
@@ -61,7 +61,12 @@ class SharedPartition {
   lockMs = 30_000;
   readonly epochs: number[] = [];
 
-  constructor(simulation: Simulation, cluster: ScriptedCluster, partition: ScriptedPartition, id: Uint8Array) {
+  constructor(
+    simulation: Simulation,
+    cluster: ScriptedCluster,
+    partition: ScriptedPartition,
+    id: Uint8Array,
+  ) {
     for (const [index, broker] of cluster.brokers.entries()) {
       broker
         .on(HEARTBEAT, ({ memberId }) =>
@@ -242,7 +247,8 @@ void describe('a share consumer', () => {
       const { group, topic, records } = message as FetchedMessage;
       received.push(`${group} fetched ${records} of ${topic}`);
     };
-    const onStart = (context: unknown): void => void received.push(`begun ${(context as ProcessContext).offset}`);
+    const onStart = (context: unknown): void =>
+      void received.push(`begun ${(context as ProcessContext).offset}`);
     const done = (context: unknown): void => void received.push(`done ${(context as ProcessContext).offset}`);
     fetchChannel.subscribe(fetched);
     processChannel.start.subscribe(onStart);
@@ -305,7 +311,11 @@ void describe('a share consumer', () => {
 
   scenario('closes within the timeout when brokers are unresponsive', async (context) => {
     context.partition.write('a');
-    const consumer = createShareConsumer(context.client, { group: 's', topics: ['t'], acknowledge: 'explicit' });
+    const consumer = createShareConsumer(context.client, {
+      group: 's',
+      topics: ['t'],
+      acknowledge: 'explicit',
+    });
     const { value: record } = await consumer[Symbol.asyncIterator]().next();
     record?.accept();
     context.silence();
@@ -317,7 +327,11 @@ void describe('a share consumer', () => {
   scenario('does not deliver records whose lock has expired', async (context) => {
     context.shared.lockMs = 1_000;
     context.partition.write('a', 'b', 'c');
-    const consumer = createShareConsumer(context.client, { group: 's', topics: ['t'], acknowledge: 'explicit' });
+    const consumer = createShareConsumer(context.client, {
+      group: 's',
+      topics: ['t'],
+      acknowledge: 'explicit',
+    });
     const records = consumer[Symbol.asyncIterator]();
     assert.equal((await records.next()).done, false);
     await context.simulation.sleep(5_000);

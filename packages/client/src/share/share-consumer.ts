@@ -13,27 +13,151 @@
 // - Fetching stops while `maxRecords` records are held.
 // - Every acknowledgement is sent within its linger time or with the next fetch, and its result is reported.
 
-import { waitAtMost, type CloseOptions } from '../cluster/close-options.ts';
+import { uuidToString } from '@moldau/protocol';
+import type { Timer } from '@moldau/runtime';
+import { type CloseOptions, waitAtMost } from '../cluster/close-options.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import { Subscription } from '../consumer/subscription.ts';
-import { processChannel } from '../diagnostics/channels.ts';
+import { asKafkaError } from '../consumer/group/group-requests.ts';
+import { DeserializationError } from '../consumer/record-source.ts';
+import { missingTopicError, Subscription } from '../consumer/subscription.ts';
+import { processChannel, type ProcessContext } from '../diagnostics/channels.ts';
 import type { KafkaError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
+import type { Serde } from '../serde/serde.ts';
 import type { AnyTopic } from '../topic.ts';
-import { AssignmentResolver } from './assigned-topics.ts';
-import { deserializeHeld } from './decode-held.ts';
-import { HeldRecords } from './held-records.ts';
-import { ShareFetcher, type NamedPartition } from './share-fetching.ts';
+import { type HeldRecord, HeldRecords } from './held-records.ts';
+import { type NamedPartition, ShareFetcher } from './share-fetcher.ts';
 import { ShareMembership } from './share-membership.ts';
 import {
-  resolveShareConfig,
   type AcknowledgeResult,
+  resolveShareConfig,
+  type ShareConsumerConfig,
   type ShareConsumerOptions,
   type ShareRecordsOf,
-  type ShareConsumerConfig,
 } from './share-options.ts';
-import type { AcquiredRecord } from './share-record.ts';
-import { RecordTracer } from './traced-records.ts';
+import { type Acknowledge, AcquiredRecord } from './share-record.ts';
+import type { SharePartition } from './share-session.ts';
+
+// Resolves the topic ids of a share group assignment to names, retrying until all are known.
+//
+// Invariants: a partition of a new or recreated topic is retried, never dropped. Only the latest assignment
+// is used.
+
+export interface AssignmentResolverEvents {
+  /** Called with the assigned partitions whose topic names are known. */
+  onResolved(partitions: readonly NamedPartition[]): void;
+  failed(error: KafkaError): void;
+}
+
+/** Retry interval while a topic is unknown. */
+const RETRY_INTERVAL_MS = 2_000;
+
+export class AssignmentResolver {
+  readonly #cluster: Cluster;
+  readonly #topics: readonly string[];
+  readonly #events: AssignmentResolverEvents;
+  #lookupCount = 0;
+  #timer: Timer | undefined;
+  /** The missing-topic error or the last lookup error, if any. */
+  lastError: KafkaError | undefined;
+
+  constructor(cluster: Cluster, topics: readonly string[], events: AssignmentResolverEvents) {
+    this.#cluster = cluster;
+    this.#topics = topics;
+    this.#events = events;
+  }
+
+  assigned(partitions: readonly SharePartition[]): void {
+    void this.#resolve(partitions);
+  }
+
+  close(): void {
+    this.#lookupCount++;
+    this.#timer?.cancel();
+  }
+
+  async #resolve(partitions: readonly SharePartition[]): Promise<void> {
+    const lookupId = ++this.#lookupCount;
+    this.#timer?.cancel();
+    let complete = false;
+    try {
+      // A new assignment often means that a topic was created or deleted, so the cache may be stale.
+      if (lookupId > 1) await this.#cluster.refreshMetadata('the share group assignment changed');
+      const known = await this.#cluster.topics(this.#topics, { allowMissing: true });
+      if (lookupId !== this.#lookupCount) return;
+      const names = new Map([...known.values()].map(({ id, name }) => [uuidToString(id), name]));
+      const named = partitions.flatMap((partition) => {
+        const topic = names.get(uuidToString(partition.topicId));
+        return topic === undefined ? [] : [{ topic, partition }];
+      });
+      const missing = this.#topics.find((topic) => !known.has(topic));
+      this.lastError = missing === undefined ? undefined : missingTopicError(missing);
+      complete = missing === undefined && named.length === partitions.length;
+      this.#events.onResolved(named);
+    } catch (error) {
+      if (lookupId !== this.#lookupCount) return;
+      this.lastError = asKafkaError(error);
+      if (!this.lastError.retriable) return this.#events.failed(this.lastError);
+    }
+    if (!complete && lookupId === this.#lookupCount)
+      this.#timer = this.#cluster.clock.setTimer(RETRY_INTERVAL_MS, () => void this.#resolve(partitions));
+  }
+}
+
+/**
+ * Deserializes an acquired record for the application.
+ *
+ * @throws DeserializationError
+ */
+export function deserializeHeld(
+  held: HeldRecord,
+  serdes: { readonly key: Serde<unknown>; readonly value: Serde<unknown> },
+  acknowledge: Acknowledge,
+): AcquiredRecord {
+  const { topic, bytes } = held;
+  const { partition } = held.partition;
+  const decode = (part: 'key' | 'value', serde: Serde<unknown>): unknown => {
+    try {
+      return serde.deserialize(bytes[part]);
+    } catch (cause) {
+      throw new DeserializationError(part, serde.name, { topic, partition, ...bytes }, cause);
+    }
+  };
+  const key = decode('key', serdes.key);
+  const value = decode('value', serdes.value);
+  return new AcquiredRecord({ ...bytes, topic, partition, key, value }, acknowledge);
+}
+
+// Publishes `moldau.process` spans for share records. A span lasts from delivery until the record is
+// acknowledged or the consumer closes.
+
+export class RecordTracer {
+  readonly #identity: { readonly clientId: string; readonly group: string };
+  readonly #open = new Set<ProcessContext>();
+
+  constructor(identity: { readonly clientId: string; readonly group: string }) {
+    this.#identity = identity;
+  }
+
+  /** Starts a record's span. Returns a function that ends it. */
+  begin({ topic, partition, offset, key, value, headers }: AcquiredRecord): () => void {
+    const context = { ...this.#identity, topic, partition, offset, key, tombstone: value === null, headers };
+    this.#open.add(context);
+    processChannel.start.publish(context);
+    processChannel.end.publish(context);
+    return () => this.#end(context);
+  }
+
+  endAll(): void {
+    for (const context of this.#open) this.#end(context);
+  }
+
+  #end(context: ProcessContext): void {
+    if (!this.#open.delete(context)) return;
+    processChannel.asyncStart.publish(context);
+    processChannel.asyncEnd.publish(context);
+  }
+}
 
 export type ShareConsumerStatus =
   | { readonly state: 'idle' | 'joining' | 'running' | 'closed' }
@@ -124,7 +248,10 @@ class ShareGroupConsumer {
     const { state } = this.#state;
     if (state !== 'joining' && state !== 'running') return this.#state;
     const error =
-      this.#cluster.unreachable ?? this.#membership.stallError ?? this.#topics.lastError ?? this.#fetcher.stallError;
+      this.#cluster.unreachable ??
+      this.#membership.stallError ??
+      this.#topics.lastError ??
+      this.#fetcher.stallError;
     return error === undefined ? this.#state : { state: 'stalled', reason: error.message, error };
   }
 

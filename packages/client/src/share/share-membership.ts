@@ -16,7 +16,7 @@ import {
 import type { Timer } from '@moldau/runtime';
 import type { Cluster } from '../cluster/cluster.ts';
 import { backoff } from '../connection/backoff.ts';
-import { HeartbeatSchedule } from '../consumer/group/heartbeat-pace.ts';
+import { HeartbeatSchedule } from '../consumer/group/heartbeat-schedule.ts';
 import { KafkaError, brokerError, clientError } from '../errors/kafka-error.ts';
 import type { SharePartition } from './share-session.ts';
 

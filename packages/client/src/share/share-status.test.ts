@@ -19,8 +19,8 @@ import {
   shareGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/share-group-heartbeat.ts';
 
-import { forEachSeed, type Simulation } from '../testing/scripted-broker.ts';
-import { ScriptedCluster } from '../testing/scripted-cluster.ts';
+import { forEachSeed, type Simulation } from '../../test-support/scripted/scripted-broker.ts';
+import { ScriptedCluster } from '../../test-support/scripted/scripted-cluster.ts';
 import { createShareConsumer, type ShareConsumer } from './share-consumer.ts';
 
 interface Scenario {
@@ -90,23 +90,20 @@ const stallReason = ({ status }: ShareConsumer): string =>
   status.state === 'stalled' ? status.reason : status.state;
 
 void describe('share consumer status', () => {
-  scenario(
-    'reports a partition with a retriable error and retries with backoff',
-    async (context) => {
-      const { simulation, cluster, consumer } = context;
-      await simulation.sleep(2_000);
-      assert.equal(stallReason(consumer), 'running');
-      context.errorCode = ErrorCode.KAFKA_STORAGE_ERROR;
-      const before = cluster.requests('ShareFetch').length;
-      await simulation.sleep(20_000);
-      const fetchCount = cluster.requests('ShareFetch').length - before;
-      assert.ok(fetchCount < 100, `${fetchCount} fetches`);
-      assert.match(stallReason(consumer), /KAFKA_STORAGE_ERROR.*t-0/);
-      context.errorCode = 0;
-      await simulation.sleep(5_000);
-      assert.equal(stallReason(consumer), 'running');
-    },
-  );
+  scenario('reports a partition with a retriable error and retries with backoff', async (context) => {
+    const { simulation, cluster, consumer } = context;
+    await simulation.sleep(2_000);
+    assert.equal(stallReason(consumer), 'running');
+    context.errorCode = ErrorCode.KAFKA_STORAGE_ERROR;
+    const before = cluster.requests('ShareFetch').length;
+    await simulation.sleep(20_000);
+    const fetchCount = cluster.requests('ShareFetch').length - before;
+    assert.ok(fetchCount < 100, `${fetchCount} fetches`);
+    assert.match(stallReason(consumer), /KAFKA_STORAGE_ERROR.*t-0/);
+    context.errorCode = 0;
+    await simulation.sleep(5_000);
+    assert.equal(stallReason(consumer), 'running');
+  });
 
   scenario('reports a deleted topic and resumes when it is recreated', async (context) => {
     const { simulation, cluster, consumer } = context;

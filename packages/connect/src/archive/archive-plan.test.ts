@@ -6,10 +6,10 @@ import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import type { SinkRecord } from '../connector.ts';
 import { trustedAccess } from '../connector-access.ts';
 import { DataError } from '../data/data-error.ts';
-import { planConnectors } from '../planned-connectors.ts';
-import { sinkRecord } from '../testing/open-sink.ts';
+import { planConnectors } from '../connector-plan.ts';
+import { sinkRecord } from '../../test-support/open-sink.ts';
 import { type ArchivePlan, createArchivePlan } from './archive-plan.ts';
-import type { ArchiveConfig } from './archive-settings.ts';
+import type { ArchiveConfig } from './archive-config.ts';
 
 const P = 'io.confluent.connect.storage.partitioner.';
 const S3 = { 'connector.class': 'io.confluent.connect.s3.S3SinkConnector', 's3.bucket.name': 'bucket' };
@@ -36,8 +36,11 @@ const record = (value: unknown, more: Partial<SinkRecord> = {}): SinkRecord => (
 const byTime = (pattern: string, config: object = {}): Promise<ArchivePlan> =>
   plan({ ...S3, 'partitioner.class': `${P}TimeBasedPartitioner`, 'path.format': pattern, ...config });
 
-void test('Confluent\'s class names select Confluent\'s defaults', async () => {
-  const sample = record({ n: 1 }, { valueSchema: { type: 'struct', fields: [{ field: 'n', type: 'int8' }] } });
+void test("Confluent's class names select Confluent's defaults", async () => {
+  const sample = record(
+    { n: 1 },
+    { valueSchema: { type: 'struct', fields: [{ field: 'n', type: 'int8' }] } },
+  );
   const described = async (config: object): Promise<string> => {
     const { partitioner, fileName, getFormat, nulls, rotation } = await plan(config);
     return `${partitioner(sample)}/${fileName(sample, 5, 9)}${getFormat(sample).extension} ${nulls} ${rotation.ageMs}`;

@@ -2,15 +2,14 @@
 // they own a partition.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Disk } from '@moldau/runtime';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
-import type { Disk } from '@moldau/runtime';
 import { RewindError, type SinkRecord } from '../connector.ts';
-import { Archive, type ArchiveSinkOptions } from './archive.ts';
 import type { ArchiveWriter } from './archive-writer.ts';
-import { DirectoryStore } from './folder-store.ts';
+import { Archive, type ArchiveSinkOptions } from './archive.ts';
 import type { FileEncoder } from './file-format.ts';
-import type { FileStore } from './file-store.ts';
+import { DirectoryStore, type FileStore } from './file-store.ts';
 import { jsonLines } from './line-format.ts';
 
 const clock = new SimulatedClock();

@@ -8,20 +8,273 @@
 // - Only sealed files are published. They never change, so a failed upload or rename is retried in place.
 // - After any other failure the writer is unusable, and the records must be read again.
 
+import { crc32 } from 'node:zlib';
 import type { TopicPartition } from '@moldau/client';
-import { type Clock, type Disk, DiskError } from '@moldau/runtime';
-import { type PartitionWriter, RewindError, type RejectRecord, type SinkRecord } from '../connector.ts';
+import { type Clock, type Disk, DiskError, type DiskFile } from '@moldau/runtime';
+import {
+  ConnectorFailure,
+  type PartitionWriter,
+  type RejectRecord,
+  RetriableError,
+  RewindError,
+  type SinkRecord,
+} from '../connector.ts';
 import { DataError, describeValue } from '../data/data-error.ts';
-import { ArchiveChain, type Draft } from './archive-chain.ts';
-import type { FileFormat } from './file-format.ts';
+import type { DrainMode, FileEncoder, FileFormat } from './file-format.ts';
 import { classify, type FileStore, IncompleteFile, rethrowClassified } from './file-store.ts';
-import { StagedFile } from './growing-file.ts';
 import {
   escapeSegment,
   MAX_SEGMENT_BYTES,
   type Partitioner,
   type TimestampExtractor,
 } from './partitioner.ts';
+
+// Records which offsets of a partition an archive contains, as a chain of small commit files ("links").
+//     _moldau/clicks/0/00000000000000000000.json   { next: 5000, files: [...] }
+//     _moldau/clicks/0/00000000000000005000.json   { next: 9300, files: [...] }
+//                      ^ the `next` of the previous link
+// A worker uploads its files as drafts, which readers do not see. It then creates the link, which commits the
+// drafts, and renames them. If the worker dies before the renames, the partition's next owner completes them.
+//
+// Invariants:
+// - The store lets only one worker create a link, so a zombie worker cannot publish the same records again.
+//   Old links are deleted, so a worker also checks that no newer link exists.
+// - A link that is read from the store is untrusted, because anything that can write into the archive can
+//   forge one. A link never moves a file out of the archive or into it.
+
+/** An uploaded file and its final path. */
+export interface Draft {
+  readonly from: string;
+  readonly to: string;
+}
+
+interface Link {
+  /** The offset after the last record in the archive. */
+  readonly next: number;
+  /** Identifies the attempt that created the link. */
+  readonly by: string;
+  readonly files: readonly Draft[];
+}
+
+const RETAINED_LINKS = 20;
+const LINK = /^(\d{20})\.json$/;
+/** A `..` path segment. */
+const PARENT = /(?:^|[/\\])\.\.(?:[/\\]|$)/;
+
+export class ArchiveChain {
+  readonly #store: FileStore;
+  readonly #directory: string;
+  #position = 0;
+
+  constructor(store: FileStore, { topic, partition }: TopicPartition) {
+    this.#store = store;
+    this.#directory = `_moldau/${topic}/${partition}`;
+  }
+
+  /** The offset after the last record in the archive, or 0 if the archive is empty. */
+  get position(): number {
+    return this.#position;
+  }
+
+  /** Finds the newest link and completes its renames. */
+  async open(): Promise<void> {
+    const newest = newestLink(await this.#store.list(this.#directory));
+    if (newest === undefined) return;
+    const link = await this.#read(newest);
+    await this.#store.sync?.(`${this.#directory}/${newest}`);
+    // A listing is not atomic. Only a listing that starts after the link exists is guaranteed to show its
+    // drafts.
+    const names = await this.#store.list(this.#directory);
+    await this.#rename(link, names);
+    this.#position = link.next;
+    await this.#clean(names, newest);
+  }
+
+  /** Returns the path at which a file is uploaded. */
+  draft(id: string, number: number): string {
+    return `${this.#directory}/${offsetName(this.#position)}-${id}-${number}`;
+  }
+
+  /**
+   * Commits uploaded drafts as the records up to `next`, and renames them. After a failure, call it again
+   * with the same arguments.
+   *
+   * @throws RewindError if another worker has committed these offsets
+   */
+  async add(id: string, next: number, files: readonly Draft[]): Promise<void> {
+    const name = `${offsetName(this.#position)}.json`;
+    const names = await this.#store.list(this.#directory);
+    const newest = newestLink(names);
+    if (newest !== undefined && newest > name)
+      throw new RewindError('another worker has written later records');
+    const link: Link = { next, by: id, files };
+    const missing = files.find((file) => !this.#isListed(file, names));
+    if (newest !== name && missing !== undefined)
+      throw new RewindError(`the draft ${missing.from} has disappeared`);
+    if (!(await this.#store.claim(`${this.#directory}/${name}`, Buffer.from(JSON.stringify(link))))) {
+      const existing = await this.#read(name);
+      if (existing.by !== id) throw new RewindError('another worker has written these records');
+    }
+    // Do not skip any rename. Repeating one that took effect in a failed attempt makes it durable.
+    for (const { from, to } of files) await this.#store.move(from, to);
+    await this.#clean(names, name);
+    this.#position = next;
+  }
+
+  async #read(name: string): Promise<Link> {
+    const path = `${this.#directory}/${name}`;
+    const text = Buffer.from(await this.#store.read(path)).toString();
+    try {
+      const link = JSON.parse(text) as Link;
+      const isValid =
+        Number.isSafeInteger(link.next) &&
+        link.files.every(
+          ({ from, to }) => from.startsWith(`${this.#directory}/`) && !PARENT.test(`${from}/${to}`),
+        );
+      if (!isValid) throw new Error('It has an invalid offset, or a path outside the archive.');
+      return link;
+    } catch (cause) {
+      throw new ConnectorFailure(`The archive's commit file ${path} is corrupt. Restore it.`, { cause });
+    }
+  }
+
+  /**
+   * Completes the renames of a link. A file without a draft has already been published, and its readers may
+   * have moved or deleted it since.
+   */
+  async #rename(link: Link, names: readonly string[]): Promise<void> {
+    for (const file of link.files)
+      if (this.#isListed(file, names)) await this.#store.move(file.from, file.to);
+      else await this.#store.sync?.(file.to);
+  }
+
+  #isListed({ from }: Draft, names: readonly string[]): boolean {
+    return names.includes(from.slice(this.#directory.length + 1));
+  }
+
+  /** Removes old links and abandoned drafts. Drafts of the newest position may still be in use. */
+  async #clean(names: readonly string[], newest: string): Promise<void> {
+    const links = names.filter((name) => LINK.test(name)).sort();
+    const drafts = names.filter((name) => !LINK.test(name) && name < newest.slice(0, 20));
+    const old = [...links.slice(0, -RETAINED_LINKS), ...drafts];
+    if (old.length > 0) await this.#store.remove(old.map((name) => `${this.#directory}/${name}`));
+  }
+}
+
+function newestLink(names: readonly string[]): string | undefined {
+  return names
+    .filter((name) => LINK.test(name))
+    .sort()
+    .at(-1);
+}
+
+function offsetName(offset: number): string {
+  return String(offset).padStart(20, '0');
+}
+
+// A file in the staging directory, to which records are still being added. Readers of the archive do not see
+// it.
+//
+// Invariants:
+// - `end` resolves only if the file on disk has exactly the encoded bytes, and those hold every added record.
+// - After a failed write the encoded bytes are lost, so the file must be discarded. Disk errors are therefore
+//   thrown as RewindError, and are never retried in place.
+
+const VERIFY_BYTES = 1_048_576;
+
+export class StagedFile {
+  readonly path: string;
+  /** The file's final directory, relative to the archive. */
+  readonly directory: string;
+  readonly format: FileFormat;
+  /** Offsets of the first and last record, or -1 while the file is empty. */
+  first = -1;
+  last = -1;
+  /** Number of bytes written so far. */
+  bytes = 0;
+  readonly #disk: Disk;
+  #encoder: FileEncoder | undefined;
+  #records = 0;
+  #checksum = 0;
+
+  constructor(disk: Disk, path: string, directory: string, format: FileFormat) {
+    this.#disk = disk;
+    this.path = path;
+    this.directory = directory;
+    this.format = format;
+    this.#encoder = format.begin();
+  }
+
+  /** Estimated heap usage, in bytes. */
+  get memory(): number {
+    return this.#encoder?.memory ?? 0;
+  }
+
+  /**
+   * Adds a record.
+   *
+   * @throws DataError if the format cannot hold the record. The file is then unchanged.
+   */
+  add(record: SinkRecord): void {
+    this.#encoder!.add(record);
+    if (this.first < 0) this.first = record.offset;
+    this.last = record.offset;
+    this.#records++;
+  }
+
+  /** Writes encoded records to the disk. */
+  async write(mode: Exclude<DrainMode, 'end'>): Promise<void> {
+    const bytes = this.#encoder!.drain(mode);
+    if (bytes.length > 0) await this.#withFile((file) => this.#append(file, bytes));
+  }
+
+  /** Completes the file, syncs it and verifies it. */
+  async end(): Promise<void> {
+    const encoder = this.#encoder!;
+    this.#encoder = undefined;
+    const bytes = encoder.drain('end');
+    if (encoder.encoded !== this.#records)
+      throw new Error(`The encoder of ${this.path} wrote ${encoder.encoded} of ${this.#records} records.`);
+    await this.#withFile(async (file) => {
+      await this.#append(file, bytes);
+      await file.sync();
+      await this.#verify(file);
+    });
+  }
+
+  async #append(file: DiskFile, bytes: Uint8Array): Promise<void> {
+    await file.write([bytes], this.bytes);
+    this.bytes += bytes.length;
+    this.#checksum = crc32(bytes, this.#checksum);
+  }
+
+  /** Detects a file that another program has truncated or replaced between two writes. */
+  async #verify(file: DiskFile): Promise<void> {
+    const buffer = Buffer.allocUnsafe(Math.min(VERIFY_BYTES, this.bytes + 1));
+    let size = 0;
+    let checksum = 0;
+    for (let length; (length = await file.read(buffer, size)) > 0; size += length)
+      checksum = crc32(buffer.subarray(0, length), checksum);
+    if (size === this.bytes && checksum === this.#checksum) return;
+    const message = `The staging file ${this.path} does not have the ${this.bytes} bytes that were written to it.`;
+    throw new RewindError(message, { cause: new RetriableError(message) });
+  }
+
+  /** Opens the file for each write, because a partition can have hundreds of files. */
+  async #withFile(use: (file: DiskFile) => Promise<void>): Promise<void> {
+    try {
+      const file = await this.#disk.open(this.path, { mode: this.bytes === 0 ? 'create' : 'write' });
+      try {
+        await use(file);
+      } finally {
+        await file.close();
+      }
+    } catch (error) {
+      const cause = error instanceof DiskError ? classify(error) : error;
+      throw cause instanceof RetriableError ? new RewindError(cause.message, { cause }) : cause;
+    }
+  }
+}
 
 /** The thresholds at which the open files of a partition are sealed. */
 export interface Rotation {

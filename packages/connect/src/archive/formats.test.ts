@@ -10,7 +10,7 @@ import { DataError } from '../data/data-error.ts';
 import { ExactNumber } from '../data/exact-number.ts';
 import { parseJson } from '../data/json.ts';
 import { type DataSchema, DATE, decimalSchema, TIME } from '../data/schema.ts';
-import { sinkRecord } from '../testing/open-sink.ts';
+import { sinkRecord } from '../../test-support/open-sink.ts';
 import { avro } from './avro-format.ts';
 import { parseColumns, type Table } from './columns.ts';
 import type { FileFormat } from './file-format.ts';

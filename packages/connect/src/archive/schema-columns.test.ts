@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DataError } from '../data/data-error.ts';
 import type { DataSchema, FieldSchema } from '../data/schema.ts';
-import { sinkRecord } from '../testing/open-sink.ts';
+import { sinkRecord } from '../../test-support/open-sink.ts';
 import { csv } from './line-format.ts';
-import { type Compatibility, formatBySchema } from './schema-columns.ts';
+import { type Compatibility, formatBySchema } from './archive-plan.ts';
 
 type Typed = readonly [schema: DataSchema | undefined, value: unknown];
 

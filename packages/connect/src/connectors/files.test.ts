@@ -69,7 +69,7 @@ void test('stores each record once, in partition order, in files named by offset
   ]);
 });
 
-void test('resumes after the archive\'s last record even if the group has no committed offsets', async (t) => {
+void test("resumes after the archive's last record even if the group has no committed offsets", async (t) => {
   await using broker = await startBroker({ topics: { clicks: 3 } });
   const directory = createTempDirectory(t);
   await send(broker, 0, 100);

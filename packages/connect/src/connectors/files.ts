@@ -5,16 +5,19 @@ import { resolve } from 'node:path';
 import { randomUUID } from 'node:crypto';
 import { Archive } from '../archive/archive.ts';
 import { createArchivePlan } from '../archive/archive-plan.ts';
-import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-settings.ts';
-import { DirectoryStore } from '../archive/folder-store.ts';
+import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-config.ts';
+import { DirectoryStore } from '../archive/file-store.ts';
 import { defineSink } from '../connector.ts';
-import { nonEmptyString, writablePath } from '../settings/setting.ts';
+import { nonEmptyString, writablePath } from '../config/config-def.ts';
 
 export const files = defineSink({
   name: 'files',
   ...ARCHIVE_SINK,
   doc: 'writes records to files in a directory, exactly once',
-  config: { directory: writablePath(nonEmptyString('the directory that holds the files')), ...ARCHIVE_CONFIG_DEF },
+  config: {
+    directory: writablePath(nonEmptyString('the directory that holds the files')),
+    ...ARCHIVE_CONFIG_DEF,
+  },
   async open({ config, clock, random }) {
     const disk = new NodeDisk();
     const directory = resolve(config.directory);

@@ -6,7 +6,7 @@ import { open } from 'node:fs/promises';
 import { textLine } from '../archive/line-format.ts';
 import { DataError } from '../data/data-error.ts';
 import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
-import { nonEmptyString, writablePath } from '../settings/setting.ts';
+import { nonEmptyString, writablePath } from '../config/config-def.ts';
 
 export const lines = defineSink({
   name: 'lines',

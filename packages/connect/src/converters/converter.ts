@@ -7,10 +7,10 @@
 // Invariants: a tombstone stays a tombstone. A DataError rejects one record, never its batch.
 
 import type { Clock } from '@moldau/runtime';
+import type { ConfigDef, ParsedConfig } from '../config/config-def.ts';
+import type { ConfigSection } from '../config/parse-config.ts';
 import { RetriableError } from '../connector.ts';
-import type { Data } from '../data/schema.ts';
-import type { ConfigSection } from '../settings/check-section.ts';
-import type { ConfigDef, ParsedConfig } from '../settings/setting.ts';
+import type { Data, DataSchema } from '../data/schema.ts';
 
 /**
  * Both methods return a promise only if they must call a schema registry. They throw DataError if the record
@@ -52,4 +52,34 @@ export const NO_ENVELOPE_CONFIGS = { 'schemas.enable': 'only the JSON converter 
 /** The schema registry is unavailable. The record is not at fault, and the conversion is retried. */
 export class RegistryUnavailableError extends RetriableError {
   override readonly name = 'RegistryUnavailableError';
+}
+
+// Interns schemas that arrive with each record. Equal schemas become one object, so that memoizeBySchema()
+// can cache results for them.
+// Invariants: the cache is bounded by the number of schemas and by the total length of their texts.
+
+const MAX_TOTAL_LENGTH = 4 * 1024 * 1024;
+
+export class SchemaCache {
+  readonly #capacity: number;
+  readonly #schemas = new Map<string, DataSchema>();
+  #totalLength = 0;
+
+  constructor(capacity: number) {
+    this.#capacity = capacity;
+  }
+
+  /** Returns the schema for `text`, and calls `create` if it is not cached. */
+  get(text: string, create: () => DataSchema): DataSchema {
+    const cached = this.#schemas.get(text);
+    if (cached !== undefined) return cached;
+    const schema = create();
+    if (this.#schemas.size >= this.#capacity || this.#totalLength + text.length > MAX_TOTAL_LENGTH) {
+      this.#schemas.clear();
+      this.#totalLength = 0;
+    }
+    this.#schemas.set(text, schema);
+    this.#totalLength += text.length;
+    return schema;
+  }
 }

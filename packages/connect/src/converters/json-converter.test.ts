@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ExactNumber } from '../data/exact-number.ts';
 import { type Data, DECIMAL, TIMESTAMP } from '../data/schema.ts';
-import { openConverter } from '../testing/open-converter.ts';
+import { openConverter } from '../../test-support/open-converter.ts';
 import type { Converter } from './converter.ts';
 
 function converter(schemas: boolean | undefined, byClass = false, format = 'BASE64'): Converter {
@@ -32,7 +32,7 @@ void test('uses the envelope by default with the Java class name, but not with t
   assert.throws(() => read('"x"', converter(true)), /set "value.converter.schemas.enable" to false/);
 });
 
-void test('decodes and encodes logical types according to the envelope\'s schema', () => {
+void test("decodes and encodes logical types according to the envelope's schema", () => {
   const fields = [
     { field: 'at', type: 'int64', name: TIMESTAMP, version: 1 },
     { field: 'amount', type: 'bytes', name: DECIMAL, version: 1, parameters: { scale: '2' } },

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { BOUNDARY_VALUES, recordArbitrary } from '../testing/data-samples.ts';
+import { BOUNDARY_VALUES, recordArbitrary } from '../../test-support/data-samples.ts';
 import { conform, fromPayload } from './conform.ts';
 import { DataError } from './data-error.ts';
 import { ExactNumber } from './exact-number.ts';

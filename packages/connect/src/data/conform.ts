@@ -26,7 +26,14 @@ import {
   getTemporalType,
   temporalValue,
 } from './logical-type.ts';
-import { type DataSchema, getField, hasStringKeys, isPlainObject, memoizeBySchema, setField } from './schema.ts';
+import {
+  type DataSchema,
+  getField,
+  hasStringKeys,
+  isPlainObject,
+  memoizeBySchema,
+  setField,
+} from './schema.ts';
 
 interface Mode {
   /** Whether bytes and decimals are base64 strings. */
@@ -148,7 +155,9 @@ export function mapFields(
 
 const fieldNames = memoizeBySchema(({ fields = [] }) => new Set(fields.map(({ field }) => field)));
 
-const namesLength = memoizeBySchema(({ fields = [] }) => fields.reduce((sum, { field }) => sum + field.length, 0));
+const namesLength = memoizeBySchema(({ fields = [] }) =>
+  fields.reduce((sum, { field }) => sum + field.length, 0),
+);
 
 /** Like isPlainObject(), but also true for instances of classes, which sources may send as structs. */
 export function isFieldHolder(value: unknown): value is object {

@@ -49,7 +49,10 @@ function englishName(field: 'month' | 'weekday', time: number): string {
 
 const padded = (value: number, count: number): string => String(value).padStart(count, '0');
 
-const number = (getValue: (time: Date) => number, read: (value: number, into: DateFields) => void): PatternField => ({
+const number = (
+  getValue: (time: Date) => number,
+  read: (value: number, into: DateFields) => void,
+): PatternField => ({
   write: (time, count) => padded(getValue(time), count),
   read: (text, into) => read(Number(text), into),
 });
@@ -59,7 +62,8 @@ const zone = (write: PatternField['write']): PatternField => ({
   pattern: () => '(Z|(?:UTC|GMT)?(?:[+-]\\d\\d?(?::?\\d\\d)?)?)',
   read(text, into) {
     const [, sign, hours, minutes = '0'] = /([+-])(\d\d?):?(\d\d)?$/.exec(text) ?? [];
-    if (sign !== undefined) into.offsetMinutes = (Number(hours) * 60 + Number(minutes)) * (sign === '-' ? -1 : 1);
+    if (sign !== undefined)
+      into.offsetMinutes = (Number(hours) * 60 + Number(minutes)) * (sign === '-' ? -1 : 1);
   },
 });
 
@@ -195,7 +199,9 @@ export class JavaDateFormat {
             : (quoted?.replaceAll("''", "'") ?? all)
           : { letter: LETTERS[letter]!, count: all.length },
     );
-    this.#regex = new RegExp(`^${this.#tokens.map((token, index) => this.#tokenRegex(token, index)).join('')}`);
+    this.#regex = new RegExp(
+      `^${this.#tokens.map((token, index) => this.#tokenRegex(token, index)).join('')}`,
+    );
   }
 
   format(time: Date): string {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { jsonArbitrary, numberTextArbitrary } from '../testing/data-samples.ts';
+import { jsonArbitrary, numberTextArbitrary } from '../../test-support/data-samples.ts';
 import { DataError } from './data-error.ts';
 import { ExactNumber } from './exact-number.ts';
 import { parseJson } from './json.ts';

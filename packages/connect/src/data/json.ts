@@ -112,3 +112,14 @@ function isNumberPart(code: number): boolean {
     isDigit(code) || code === DOT || code === LOWER_E || code === UPPER_E || code === PLUS || code === MINUS
   );
 }
+
+// Helpers for parsed JSON of unknown shape.
+
+export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** Formats a value for a message. Strings are returned unchanged, and other values as JSON. */
+export function toDisplayText(value: unknown): string {
+  return typeof value === 'string' ? value : (JSON.stringify(value) ?? '');
+}

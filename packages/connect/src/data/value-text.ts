@@ -7,7 +7,7 @@
 
 import { getDefault, isFieldHolder } from './conform.ts';
 import { DataError, describeValue } from './data-error.ts';
-import { ExactNumber, exactDouble, isIntegerLiteral, shortestFloat32 } from './exact-number.ts';
+import { exactDouble, ExactNumber, isIntegerLiteral, shortestFloat32 } from './exact-number.ts';
 import { checkDepth } from './limits.ts';
 import { isTime, temporalText } from './logical-type.ts';
 import { stringifyJson, toBase64 } from './payload.ts';
@@ -81,4 +81,27 @@ function javaFloat(value: number): string {
   const scientific = magnitude < 0.001 || magnitude >= 10_000_000;
   const [digits = '', exponent] = (scientific ? value.toExponential() : String(value)).split('e');
   return `${digits.includes('.') ? digits : `${digits}.0`}${exponent === undefined ? '' : `E${Number(exponent)}`}`;
+}
+
+// Strict UTF-8. TextDecoder and TextEncoder would silently replace invalid input with U+FFFD.
+
+const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
+/** Keeps a leading byte order mark. @throws DataError if the bytes are not valid UTF-8 */
+export function decodeUtf8(bytes: Uint8Array): string {
+  try {
+    return decoder.decode(bytes);
+  } catch (error) {
+    throw new DataError('The bytes are not valid UTF-8.', { cause: error });
+  }
+}
+
+/**
+ * Encodes text as UTF-8.
+ *
+ * @throws DataError if the text has an unpaired surrogate
+ */
+export function encodeUtf8(text: string): Uint8Array {
+  if (text.isWellFormed()) return Buffer.from(text);
+  throw new DataError(`UTF-8 cannot encode the unpaired surrogate in ${describeValue(text)}.`);
 }

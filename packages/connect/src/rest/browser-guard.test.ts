@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { IncomingHttpHeaders } from 'node:http';
 import { test } from 'node:test';
-import { checkBrowserRequest } from './browser-guard.ts';
+import { checkBrowserRequest } from './rest-server.ts';
 
 const accepts = (method: string, headers: IncomingHttpHeaders): boolean =>
   checkBrowserRequest(method, headers, ['0.0.0.0', 'shop.example:80', 'connect']) === undefined;

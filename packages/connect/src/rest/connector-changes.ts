@@ -5,23 +5,22 @@
 // - An invalid config is rejected, and nothing is stored.
 // - `********` in place of a secret means the stored value.
 
-import { toDisplayText } from '../json-value.ts';
-import { type RawConfig, SECRET_MASK, toConfigString } from '../settings/check-settings.ts';
-import { changedDestination } from '../settings/stored-secrets.ts';
+import { type RawConfig, SECRET_MASK, toConfigString } from '../config/parse-config.ts';
+import { toDisplayText } from '../data/json.ts';
+import { changedDestination, maskConnectorConfig } from '../secrets.ts';
 import {
-  type ConnectorConfig,
   configRecord,
-  type RestartRequest,
+  type ConnectorConfig,
   restartRecord,
-  type TargetState,
+  type RestartRequest,
   targetRecord,
+  type TargetState,
   tasksRecord,
-} from '../worker/stored-connectors.ts';
+} from '../worker/config-store.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import type { ConnectorPlugins } from './connector-plugins.ts';
 import type { ConnectorViews } from './connector-views.ts';
 import { RestError } from './rest-error.ts';
-import { maskConnectorConfig } from '../shown-config.ts';
 
 export interface PutOptions {
   /** Whether an existing connector of the same name may be replaced. */
@@ -142,5 +141,7 @@ function withStoredSecrets(raw: RawConfig, stored: ConnectorConfig = {}): RawCon
 
 /** Converts the values of a validated config to strings. */
 function asText(config: RawConfig): ConnectorConfig {
-  return Object.fromEntries(Object.entries(config).map(([name, value]) => [name, toConfigString(value) ?? '']));
+  return Object.fromEntries(
+    Object.entries(config).map(([name, value]) => [name, toConfigString(value) ?? '']),
+  );
 }

@@ -4,13 +4,13 @@
 
 import { KafkaError } from '@moldau/client';
 import type { SinkDefinition } from '../connector.ts';
-import { isObject, toDisplayText } from '../json-value.ts';
-import { findRegisteredConnector } from '../known-connectors.ts';
-import { toConfigString } from '../settings/check-settings.ts';
-import { resolveConfigAliases } from '../sink/sink-settings.ts';
+import { isObject, toDisplayText } from '../data/json.ts';
+import { findRegisteredConnector } from '../connector-registry.ts';
+import { toConfigString } from '../config/parse-config.ts';
+import { resolveConfigAliases } from '../sink/sink-config.ts';
 import type { StoredOffset } from '../source/source-offsets.ts';
 import type { TopicEntry } from '../worker/compacted-topic.ts';
-import type { StoredConnector } from '../worker/stored-connectors.ts';
+import type { StoredConnector } from '../worker/config-store.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import type { ConnectorViews } from './connector-views.ts';
 import { RestError } from './rest-error.ts';
@@ -62,7 +62,9 @@ export class ConnectorOffsets {
     } else {
       const sinkPositions = positions.map(parseSinkPosition);
       const group = consumerGroupId(connector);
-      const altered = sinkPositions.flatMap(({ offset, ...topicPartition }) => (offset === null ? [] : [{ ...topicPartition, offset }]));
+      const altered = sinkPositions.flatMap(({ offset, ...topicPartition }) =>
+        offset === null ? [] : [{ ...topicPartition, offset }],
+      );
       const deleted = sinkPositions.filter(({ offset }) => offset === null);
       await this.#changeGroupOffsets(name, 'alter', async () => {
         if (altered.length > 0) (await this.#groups.alterOffsets(group, altered)).orThrow();
@@ -101,7 +103,10 @@ export class ConnectorOffsets {
    * Deletes the offsets that the destination stores for these partitions, or for all. This is the last step,
    * so if it fails, the caller can repeat the entire request.
    */
-  async #resetDestinationOffsets(connector: StoredConnector, partitions?: readonly SinkPosition[]): Promise<void> {
+  async #resetDestinationOffsets(
+    connector: StoredConnector,
+    partitions?: readonly SinkPosition[],
+  ): Promise<void> {
     const { name, config } = connector;
     const sink = this.#sink(connector);
     if (sink?.resetOffsets === undefined) return;
@@ -129,14 +134,19 @@ export class ConnectorOffsets {
     );
   }
 
-  async #changeGroupOffsets(name: string, operation: 'alter' | 'reset', change: () => Promise<void>): Promise<void> {
+  async #changeGroupOffsets(
+    name: string,
+    operation: 'alter' | 'reset',
+    change: () => Promise<void>,
+  ): Promise<void> {
     try {
       await change();
     } catch (error) {
       if (!(error instanceof KafkaError) || !GROUP_NOT_EMPTY_CODES.has(error.code)) throw error;
       throw new RestError(
         500,
-        `Failed to ${operation} consumer group offsets for connector ${name}: its tasks have not stopped ` + 'yet. Retry in a moment.',
+        `Failed to ${operation} consumer group offsets for connector ${name}: its tasks have not stopped ` +
+          'yet. Retry in a moment.',
       );
     }
   }
@@ -189,7 +199,8 @@ function parseSinkPosition({ partition: topicPartition, offset }: StoredOffset):
   const fail = (message: string): never => {
     throw new RestError(400, message);
   };
-  if (!isObject(topicPartition)) return fail('The partition for a sink connector offset cannot be null or missing');
+  if (!isObject(topicPartition))
+    return fail('The partition for a sink connector offset cannot be null or missing');
   const { kafka_topic: topic, kafka_partition: partition } = topicPartition;
   if (!('kafka_topic' in topicPartition) || !('kafka_partition' in topicPartition))
     return fail(

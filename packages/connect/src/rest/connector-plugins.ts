@@ -1,17 +1,56 @@
 // Implements the `/connector-plugins` endpoints, which list plugins, describe their configs and validate a
 // config. Kafka Connect UIs build their forms from these responses.
 
+import { type ConfigDef, type ConfigKey, nonEmptyString } from '../config/config-def.ts';
+import { ConfigError, type RawConfig, toConfigString } from '../config/parse-config.ts';
+import { getConfigDef } from '../connector-plan.ts';
+import { CONNECTORS, findRegisteredConnector } from '../connector-registry.ts';
 import type { ConnectorDefinition } from '../connector.ts';
-import { toDisplayText } from '../json-value.ts';
-import { CONNECTORS, findRegisteredConnector } from '../known-connectors.ts';
-import { getConfigDef } from '../planned-connectors.ts';
-import { type RawConfig, ConfigError, toConfigString } from '../settings/check-settings.ts';
-import { type ConfigKey, type ConfigDef, nonEmptyString } from '../settings/setting.ts';
+import { CONVERTERS } from '../converters/built-in-converters.ts';
+import { toDisplayText } from '../data/json.ts';
+import { maskConnectorConfig } from '../secrets.ts';
+import { PREDICATES, TRANSFORMS } from '../transforms/transform-chain.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
-import { KAFKA_VERSION } from './kafka-version.ts';
-import { OTHER_PLUGINS, findOtherPlugin } from './other-plugins.ts';
+import { KAFKA_VERSION } from './connector-views.ts';
 import { RestError } from './rest-error.ts';
-import { maskConnectorConfig } from '../shown-config.ts';
+
+// The converters, transforms and predicates that `/connector-plugins` lists in addition to connectors, by
+// Java class name.
+
+export interface OtherPlugin {
+  readonly class: string;
+  readonly type: 'converter' | 'transformation' | 'predicate';
+  readonly configDef: ConfigDef;
+}
+
+const PACKAGE = 'org.apache.kafka.connect.transforms';
+
+export const OTHER_PLUGINS: readonly OtherPlugin[] = [
+  ...CONVERTERS.flatMap(({ name, classes, configDef }) =>
+    (classes.length === 0 ? [name] : classes).map((item) => ({
+      class: item,
+      type: 'converter' as const,
+      configDef,
+    })),
+  ),
+  ...TRANSFORMS.flatMap(({ name, className = `${PACKAGE}.${name}`, hasKeyValueVariants, configDef }) =>
+    (hasKeyValueVariants ? ['$Key', '$Value'] : ['']).map((part) => ({
+      class: `${className}${part}`,
+      type: 'transformation' as const,
+      configDef,
+    })),
+  ),
+  ...PREDICATES.map(({ name, configDef }) => ({
+    class: `${PACKAGE}.predicates.${name}`,
+    type: 'predicate' as const,
+    configDef,
+  })),
+];
+
+/** Finds a plugin by its full or simple class name. */
+export function findOtherPlugin(name: string): OtherPlugin | undefined {
+  return OTHER_PLUGINS.find((item) => item.class === name || item.class.endsWith(`.${name}`));
+}
 
 const GROUP = 'Common';
 

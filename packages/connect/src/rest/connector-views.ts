@@ -1,13 +1,18 @@
 // Builds the REST responses that describe connectors and tasks, in Kafka Connect's format. Secrets are
 // masked.
 
-import { findRegisteredConnector } from '../known-connectors.ts';
-import type { ConnectorConfig, RestartRequest, StoredConnector } from '../worker/stored-connectors.ts';
-import type { StoredState } from '../worker/stored-states.ts';
+import { findRegisteredConnector } from '../connector-registry.ts';
+import { maskConnectorConfig } from '../secrets.ts';
+import type { ConnectorConfig, RestartRequest, StoredConnector } from '../worker/config-store.ts';
+import type { StoredState } from '../worker/status-store.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
-import { KAFKA_VERSION } from './kafka-version.ts';
 import { RestError } from './rest-error.ts';
-import { maskConnectorConfig } from '../shown-config.ts';
+
+/**
+ * The Kafka Connect version whose REST API this implements. Plugins report it too. Tools use it to detect
+ * features.
+ */
+export const KAFKA_VERSION = '4.3.1';
 
 export class ConnectorViews {
   readonly #worker: ConnectWorker;
@@ -67,7 +72,12 @@ export class ConnectorViews {
       const task = states.task(name, id);
       return task === undefined ? [] : [{ id, ...toView(task, restart?.includeTasks === true) }];
     });
-    return { name, connector: toView(state, restart !== undefined), tasks, type: this.type(connector.config) };
+    return {
+      name,
+      connector: toView(state, restart !== undefined),
+      tasks,
+      type: this.type(connector.config),
+    };
   }
 
   /**

@@ -8,7 +8,7 @@ import { startBroker, type TestBroker } from '@moldau/testing';
 import { defineSink } from '../connector.ts';
 import { checkConnectors } from '../run-connectors.ts';
 import { type ServedConnectors, serveConnectors, type ServeOptions } from '../serve-connectors.ts';
-import { optional, secret, nonEmptyString } from '../settings/setting.ts';
+import { optional, secret, nonEmptyString } from '../config/config-def.ts';
 
 void describe('the REST API of a worker', () => {
   const root = mkdtempSync(join(tmpdir(), 'moldau-rest-'));
@@ -16,7 +16,7 @@ void describe('the REST API of a worker', () => {
   mkdirSync(data);
   mkdirSync(secrets);
   writeFileSync(join(secrets, 'token'), 'Hunter2,hunter3');
-  writeFileSync(plugin, 'export default { kind: \'sink\', name: \'mine\', configDef: {}, open() {} };');
+  writeFileSync(plugin, "export default { kind: 'sink', name: 'mine', configDef: {}, open() {} };");
   symlinkSync(plugin, join(data, 'link'));
 
   const hook = defineSink({

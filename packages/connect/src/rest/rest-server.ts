@@ -8,14 +8,80 @@
 // - A request is forwarded at most twice.
 // - Cross-site requests from browsers are rejected.
 
-import type { IncomingMessage, ServerResponse } from 'node:http';
-import { basicAuthHeader } from '../connectors/http-request.ts';
-import { errorMessage } from '../sink/patience.ts';
+import { createHash, timingSafeEqual } from 'node:crypto';
+import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
+import { isIP } from 'node:net';
+import { basicAuthHeader } from '../connectors/http-client.ts';
+import { errorMessage } from '../sink/retry.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
-import { checkBrowserRequest } from './browser-guard.ts';
 import { RestError } from './rest-error.ts';
-import { authenticate, type RestCredentials } from './rest-login.ts';
 import type { RestResponse, Route } from './routes.ts';
+
+// Rejects REST requests that a hostile web page makes through the browser of someone who can reach the worker.
+//
+//     cross-site request forgery   a POST that needs no CORS preflight, because it does not declare a JSON body
+//     DNS rebinding                the page's own host name resolves to the worker, so the browser allows everything
+//
+// Invariants: the Host header is checked on every listener. A client that sends no Origin header is not a browser,
+// and needs only a valid Host.
+
+/** Returns the lower-case host of `host:port`, without IPv6 brackets or a trailing dot. */
+function hostName(address: string): string {
+  if (isIP(address) !== 0) return address;
+  return address
+    .replace(/:\d+$/, '')
+    .replace(/^\[(.*)\]$|\.$/, '$1')
+    .toLowerCase();
+}
+
+/**
+ * Returns the reason to reject the request, or undefined to accept it.
+ * @param allowedHosts the worker's names. IP addresses and `localhost` are always accepted, because they cannot
+ *   be rebound.
+ */
+export function checkBrowserRequest(
+  method: string,
+  headers: IncomingHttpHeaders,
+  allowedHosts: readonly string[],
+): string | undefined {
+  const name = hostName(headers.host ?? '');
+  const isAllowed =
+    name === '' ||
+    isIP(name) !== 0 ||
+    /(?:^|\.)localhost$/.test(name) ||
+    allowedHosts.some((allowed) => hostName(allowed) === name);
+  if (!isAllowed)
+    return `The Host header "${name}" is not a name of this worker. If it should be, start the worker with --allow-host ${name}.`;
+  const { origin } = headers;
+  const isCrossSite =
+    method === 'POST' &&
+    origin !== undefined &&
+    headers['sec-fetch-site'] !== 'same-origin' &&
+    URL.parse(origin)?.host !== headers.host &&
+    !/^application\/json\b/.test(headers['content-type'] ?? '');
+  return isCrossSite ? `A request from ${origin} must have content-type: application/json.` : undefined;
+}
+
+// HTTP Basic authentication for the REST API, with a single user.
+
+export interface RestCredentials {
+  readonly user: string;
+  readonly password: string;
+}
+
+/**
+ * Verifies the Authorization header in constant time.
+ *
+ * @throws RestError 401 if the credentials are missing or wrong
+ */
+export function authenticate(
+  { user, password }: RestCredentials,
+  { authorization = '' }: IncomingHttpHeaders,
+): void {
+  const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
+  if (!timingSafeEqual(digest(authorization), digest(basicAuthHeader(user, password)['authorization']!)))
+    throw new RestError(401, 'User cannot access the resource.');
+}
 
 export const MAX_BODY_BYTES = 1_048_576;
 const FORWARD_TIMEOUT_MS = 90_000;
@@ -63,7 +129,8 @@ export class RestServer {
     const text = await readBody(request);
     if (text !== '' && !/^application\/json\b/.test(headers['content-type'] ?? ''))
       throw new RestError(415, 'HTTP 415 Unsupported Media Type');
-    if (route.leader === true && !(await this.#worker.isLeader())) return this.#forward(route.method, url, text);
+    if (route.leader === true && !(await this.#worker.isLeader()))
+      return this.#forward(route.method, url, text);
     const respond = (): RestResponse | Promise<RestResponse> =>
       route.handle({ path, query: url.searchParams, body: text === '' ? undefined : parseBody(text) });
     if (route.leader !== true) return respond();
@@ -164,7 +231,11 @@ function toErrorResponse(error: unknown): RestResponse {
   return { status, body: { error_code: status, message: errorMessage(error) } };
 }
 
-function write(request: IncomingMessage, response: ServerResponse, { status, body, location }: RestResponse): void {
+function write(
+  request: IncomingMessage,
+  response: ServerResponse,
+  { status, body, location }: RestResponse,
+): void {
   // An unread body would keep the connection busy.
   if (!request.complete) response.setHeader('connection', 'close');
   if (status === 401) response.setHeader('www-authenticate', 'Basic realm="connect"');

@@ -2,15 +2,14 @@
 //
 // Only the leader handles a route marked `leader`. Other workers forward such requests to it.
 
-import { isObject, toDisplayText } from '../json-value.ts';
-import type { RawConfig } from '../settings/check-settings.ts';
-import { loggerRecord, type TargetState } from '../worker/stored-connectors.ts';
+import type { RawConfig } from '../config/parse-config.ts';
+import { isObject, toDisplayText } from '../data/json.ts';
+import { loggerRecord, type TargetState } from '../worker/config-store.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import { ConnectorChanges } from './connector-changes.ts';
 import { ConnectorOffsets } from './connector-offsets.ts';
 import { ConnectorPlugins } from './connector-plugins.ts';
-import { ConnectorViews } from './connector-views.ts';
-import { KAFKA_VERSION } from './kafka-version.ts';
+import { ConnectorViews, KAFKA_VERSION } from './connector-views.ts';
 import { type Level, LEVELS, type Loggers } from './loggers.ts';
 import { RestError } from './rest-error.ts';
 
@@ -127,7 +126,10 @@ function configRoutes(views: ConnectorViews, changes: ConnectorChanges): readonl
       handle: async ({ body }) => {
         const { name: requested, config, initial_state: state } = isObject(body) ? body : {};
         const name = typeof requested === 'string' ? requested.trim() : '';
-        await changes.put(name, parseConfigBody(config), { replace: false, target: parseInitialState(state) });
+        await changes.put(name, parseConfigBody(config), {
+          replace: false,
+          target: parseInitialState(state),
+        });
         return { status: 201, body: info(name), location: `/connectors/${encodeURIComponent(name)}` };
       },
     },
@@ -237,7 +239,8 @@ function pluginRoutes(plugins: ConnectorPlugins): readonly Route[] {
     {
       method: 'PUT',
       path: '/connector-plugins/:plugin/config/validate',
-      handle: async ({ path: [plugin = ''], body }) => ok(await plugins.validate(plugin, parseConfigBody(body))),
+      handle: async ({ path: [plugin = ''], body }) =>
+        ok(await plugins.validate(plugin, parseConfigBody(body))),
     },
   ];
 }
@@ -281,8 +284,7 @@ const MAX_CONFIGS = 500;
  * @throws RestError 400 if it is not an object or has too many entries
  */
 function parseConfigBody(value: unknown): RawConfig {
-  if (!isObject(value))
-    throw new RestError(400, 'The config must be a JSON object of names and values.');
+  if (!isObject(value)) throw new RestError(400, 'The config must be a JSON object of names and values.');
   if (Object.keys(value).length > MAX_CONFIGS)
     throw new RestError(400, `A connector can have at most ${MAX_CONFIGS} configs.`);
   return value;
@@ -309,6 +311,9 @@ function parseInitialState(state: unknown): TargetState | undefined {
     toDisplayText(state).toUpperCase() as 'RUNNING'
   ];
   if (target === undefined)
-    throw new RestError(400, `"initial_state" must be one of RUNNING, PAUSED, STOPPED, but is ${toDisplayText(state)}`);
+    throw new RestError(
+      400,
+      `"initial_state" must be one of RUNNING, PAUSED, STOPPED, but is ${toDisplayText(state)}`,
+    );
   return target;
 }

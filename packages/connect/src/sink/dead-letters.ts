@@ -10,8 +10,8 @@
 import { type Kafka, KafkaError, type Producer } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/consumer/record-source.ts';
 import { ConnectorFailure, RetriableError } from '../connector.ts';
-import { isRetriableKafkaError, errorMessage, type RetryOptions, asSentence, retry } from './patience.ts';
-import type { SinkConfig } from './sink-settings.ts';
+import { isRetriableKafkaError, errorMessage, type RetryOptions, asSentence, retry } from './retry.ts';
+import type { SinkConfig } from './sink-config.ts';
 
 /** The stage that rejected a record, with Kafka Connect's names. */
 export type Stage = 'KEY_CONVERTER' | 'VALUE_CONVERTER' | 'TRANSFORMATION' | 'TASK_PUT';
@@ -79,13 +79,18 @@ export class DeadLetters {
    *
    * @throws ConnectorFailure if errors.tolerance is `none`, or if the topic permanently rejects dead letters
    */
-  async handle(rejected: readonly RejectedRecord[], retryOptions: RetryOptions, signal: AbortSignal): Promise<void> {
+  async handle(
+    rejected: readonly RejectedRecord[],
+    retryOptions: RetryOptions,
+    signal: AbortSignal,
+  ): Promise<void> {
     const [first] = rejected;
     if (first === undefined) return;
     const message = errorMessage(first.reason).slice(0, MAX_MESSAGE_LENGTH);
     if (!this.canSkip)
       throw new ConnectorFailure(
-        `The record of ${location(first.record)} was rejected: ${asSentence(message)} To skip such records, ` + 'set errors.tolerance=all. To store them, also set "errors.deadletterqueue.topic.name".',
+        `The record of ${location(first.record)} was rejected: ${asSentence(message)} To skip such records, ` +
+          'set errors.tolerance=all. To store them, also set "errors.deadletterqueue.topic.name".',
         { cause: first.reason },
       );
     const topic = this.#options.config['errors.deadletterqueue.topic.name'];
@@ -138,7 +143,10 @@ export class DeadLetters {
     }
   }
 
-  #buildDeadLetter({ record, reason, stage }: RejectedRecord, { maxBytes, dropTimestamp, addKey }: Reduction) {
+  #buildDeadLetter(
+    { record, reason, stage }: RejectedRecord,
+    { maxBytes, dropTimestamp, addKey }: Reduction,
+  ) {
     const { name, task, config } = this.#options;
     const changes: string[] = [];
     const truncate = (part: 'key' | 'value'): Uint8Array | null => {
@@ -204,7 +212,10 @@ function headerSize([name, value]: Header): number {
 }
 
 function sendFailure(topic: string, { record, reason }: RejectedRecord, error: unknown): Error {
-  const message = `The record of ${location(record)} cannot be written to the dead-letter topic ${topic} ` + `("errors.deadletterqueue.topic.name"): ${asSentence(errorMessage(error))} The record was ` + `originally rejected with: ${asSentence(errorMessage(reason).slice(0, MAX_MESSAGE_LENGTH))}`;
+  const message =
+    `The record of ${location(record)} cannot be written to the dead-letter topic ${topic} ` +
+    `("errors.deadletterqueue.topic.name"): ${asSentence(errorMessage(error))} The record was ` +
+    `originally rejected with: ${asSentence(errorMessage(reason).slice(0, MAX_MESSAGE_LENGTH))}`;
   // The producer has already waited for a missing topic to appear.
   const missing = error instanceof KafkaError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION';
   return isRetriableKafkaError(error) && !missing

@@ -1,8 +1,14 @@
 // Adapts a SinkWriter to the PartitionWriter interface, so that the runtime has one code path for all sinks.
 
 import type { TopicPartition } from '@moldau/client';
-import type { BufferingSinkWriter, PartitionWriter, SinkWriter, RejectRecord, SinkRecord } from '../connector.ts';
-import { bisectBatch } from './in-halves.ts';
+import type {
+  BufferingSinkWriter,
+  PartitionWriter,
+  SinkWriter,
+  RejectRecord,
+  SinkRecord,
+} from '../connector.ts';
+import { bisectBatch } from './bisect-batch.ts';
 
 export function toBufferingWriter(writer: SinkWriter | BufferingSinkWriter): BufferingSinkWriter {
   if ('openPartition' in writer) return writer;

@@ -16,7 +16,11 @@ import { runConnectors, type RunningConnectors } from '../run-connectors.ts';
 
 const TOLERANT = { 'errors.tolerance': 'all', 'errors.deadletterqueue.topic.name': 'letters' };
 
-function run(kafka: Kafka, writer: SinkWriter | BufferingSinkWriter, config = {}): Promise<RunningConnectors> {
+function run(
+  kafka: Kafka,
+  writer: SinkWriter | BufferingSinkWriter,
+  config = {},
+): Promise<RunningConnectors> {
   return runConnectors({
     kafka,
     plugins: [defineSink({ name: 'own', doc: 'for the test', config: {}, open: () => writer })],
@@ -139,7 +143,8 @@ void test('a record is not committed if it is rejected too late for a dead lette
   let reject: () => void;
   const writer: PartitionWriter = {
     position: 0,
-    put: async ([record], _next, rejectWith) => void (reject = () => rejectWith(record!, new RecordError('late'))),
+    put: async ([record], _next, rejectWith) =>
+      void (reject = () => rejectWith(record!, new RecordError('late'))),
     flush: async (force) => (force ? (reject(), 1) : 0),
     discard: async () => {},
   };

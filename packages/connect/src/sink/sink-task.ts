@@ -23,12 +23,12 @@ import {
   type SinkRecord,
   type RetryPolicy,
 } from '../connector.ts';
-import type { Conversion } from '../plan-conversion.ts';
+import type { Conversion } from '../conversion.ts';
 import { DeadLetters, type RejectedRecord } from './dead-letters.ts';
-import { PartitionPipeline } from './partition-lane.ts';
-import { Backoff, isRetriableKafkaError, errorMessage, type RetryOptions, asSentence } from './patience.ts';
-import { type RawConsumerRecord, convertRecords } from './read-records.ts';
-import type { SinkConfig } from './sink-settings.ts';
+import { PartitionPipeline } from './partition-pipeline.ts';
+import { Backoff, isRetriableKafkaError, errorMessage, type RetryOptions, asSentence } from './retry.ts';
+import { type RawConsumerRecord, convertRecords } from './convert-records.ts';
+import type { SinkConfig } from './sink-config.ts';
 
 type RawConsumer = Consumer<RawConsumerRecord>;
 type FetchedBatch = FetchedRecords<RawConsumerRecord>;
@@ -221,7 +221,8 @@ export class SinkTask {
   #onError(pipeline: PartitionPipeline, error: unknown): void {
     // The errors of a revoked partition are irrelevant, because its next owner starts from the committed offset.
     if (pipeline.isClosed) return;
-    if (error instanceof RewindError) this.#rewind(pipeline, error).catch((fatal: unknown) => this.#fail(fatal));
+    if (error instanceof RewindError)
+      this.#rewind(pipeline, error).catch((fatal: unknown) => this.#fail(fatal));
     else this.#fail(error);
   }
 
@@ -286,7 +287,9 @@ export class SinkTask {
     // New records would be skipped as duplicates.
     if (end !== undefined && end.offset < writer.position)
       throw new ConnectorFailure(
-        `The destination has ${partition.topic}-${partition.partition} up to offset ${writer.position}, ` + `but the partition ends at offset ${end.offset}. The topic was probably deleted and recreated. ` + 'Configure another destination.',
+        `The destination has ${partition.topic}-${partition.partition} up to offset ${writer.position}, ` +
+          `but the partition ends at offset ${end.offset}. The topic was probably deleted and recreated. ` +
+          'Configure another destination.',
       );
     return writer;
   }
@@ -310,7 +313,10 @@ export class SinkTask {
   }
 
   #warnRetry(error: unknown): void {
-    this.#warn(this.lastError === undefined, `${asSentence(errorMessage(error))} Retrying until it succeeds.`);
+    this.#warn(
+      this.lastError === undefined,
+      `${asSentence(errorMessage(error))} Retrying until it succeeds.`,
+    );
   }
 
   #recovered(): void {
@@ -328,7 +334,8 @@ export class SinkTask {
   #checkConsumer(): void {
     const { status } = this.#consumer;
     const reason = status.state === 'stalled' ? status.reason : undefined;
-    if (reason !== undefined) this.#warn(this.#stalled === undefined, `${asSentence(reason)} Waiting for it to become available.`);
+    if (reason !== undefined)
+      this.#warn(this.#stalled === undefined, `${asSentence(reason)} Waiting for it to become available.`);
     this.#stalled = reason;
   }
 
@@ -355,7 +362,8 @@ export class SinkTask {
     const flush = (pipeline: PartitionPipeline): Promise<void> =>
       pipeline.end(deadline).catch((error: unknown) => {
         // After a retriable failure, the next owner of the partition delivers the records.
-        if (!(pipeline.isClosed || error instanceof RetriableError || error instanceof RewindError)) this.#fail(error);
+        if (!(pipeline.isClosed || error instanceof RetriableError || error instanceof RewindError))
+          this.#fail(error);
       });
     await Promise.all(pipelines.map(flush));
     await this.#commit(pipelines, deadline).catch((error: unknown) =>
@@ -365,7 +373,8 @@ export class SinkTask {
       ),
     );
     for (const pipeline of pipelines) {
-      for (const state of [this.#pipelines, this.#errors, this.#rewinds]) state.delete(partitionKey(pipeline.partition));
+      for (const state of [this.#pipelines, this.#errors, this.#rewinds])
+        state.delete(partitionKey(pipeline.partition));
       void pipeline.discard();
     }
   }

@@ -3,7 +3,7 @@
 //     ["access log",{"filename":"access.log"}]    { "position": 1024 }
 // Invariants: a source partition has one key, regardless of the order of its fields.
 
-import { isObject } from '../json-value.ts';
+import { isObject } from '../data/json.ts';
 import type { TopicEntry } from '../worker/compacted-topic.ts';
 
 /** A position within a source partition, for example `{ position: 1024 }`. */
@@ -44,7 +44,10 @@ export class SourceOffsetStore {
 
   /** Returns the record that stores an offset. A null offset gives a tombstone. */
   entry(connector: string, sourcePartition: SourcePartition, offset: unknown): TopicEntry {
-    return [this.#find(connector, sourcePartition)?.key ?? JSON.stringify([connector, sourcePartition]), offset ?? null];
+    return [
+      this.#find(connector, sourcePartition)?.key ?? JSON.stringify([connector, sourcePartition]),
+      offset ?? null,
+    ];
   }
 
   forConnector(connector: string, write: (entry: TopicEntry) => Promise<void>): SourceOffsets {
@@ -57,7 +60,10 @@ export class SourceOffsetStore {
     };
   }
 
-  #find(connector: string, sourcePartition: SourcePartition): (StoredOffset & { readonly key: string }) | undefined {
+  #find(
+    connector: string,
+    sourcePartition: SourcePartition,
+  ): (StoredOffset & { readonly key: string }) | undefined {
     const wanted = canonicalJson(sourcePartition);
     return this.#entriesFor(connector).find(({ partition }) => canonicalJson(partition) === wanted);
   }

@@ -3,11 +3,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { openConverter } from '../../test-support/open-converter.ts';
 import type { Data } from '../data/schema.ts';
-import { openConverter } from '../testing/open-converter.ts';
-import { TRANSFORMS } from './known-transforms.ts';
-import { planTransforms } from './plan-transforms.ts';
-import { PREDICATES } from './predicates.ts';
+import { planTransforms, PREDICATES, TRANSFORMS } from './transform-chain.ts';
 
 interface Outcome {
   readonly topic?: string;
@@ -115,7 +113,7 @@ for (const { name } of TRANSFORMS.filter((testCase) => !WITHOUT_ORACLE.has(testC
     assert.equal(overflows, name === 'Cast' ? 12 : 0);
   });
 
-void test('supports every config of Kafka\'s transforms, with the same default', () => {
+void test("supports every config of Kafka's transforms, with the same default", () => {
   const all = new Map([...TRANSFORMS, ...PREDICATES].map((testCase) => [testCase.name, testCase.configDef]));
   for (const { class: name, kafka } of LINES.filter((line): line is ClassDefaults => 'class' in line)) {
     const config = all.get(name.split('.').at(-1)!.split('$')[0]!);

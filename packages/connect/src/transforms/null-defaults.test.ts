@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { DataSchema } from '../data/schema.ts';
-import { planTransforms } from './plan-transforms.ts';
+import { planTransforms } from './transform-chain.ts';
 
 const schema: DataSchema = {
   type: 'struct',

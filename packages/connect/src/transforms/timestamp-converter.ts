@@ -12,8 +12,16 @@ import { isIntegerLiteral, isNumeric, toBigInt } from '../data/exact-number.ts';
 import { floorDiv, MILLIS_PER_DAY } from '../data/iso-time.ts';
 import { validateDateFormat, JavaDateFormat } from '../data/java-date-format.ts';
 import { temporalCount, getTemporalType } from '../data/logical-type.ts';
-import { DATE, type DataSchema, getField, memoizeBySchema, setField, TIME, TIMESTAMP } from '../data/schema.ts';
-import { string, oneOf } from '../settings/setting.ts';
+import {
+  DATE,
+  type DataSchema,
+  getField,
+  memoizeBySchema,
+  setField,
+  TIME,
+  TIMESTAMP,
+} from '../data/schema.ts';
+import { string, oneOf } from '../config/config-def.ts';
 import { copyFields, definePartTransform, fieldSchema, NULL_TO_DEFAULT, withFields } from './transform.ts';
 
 const TARGETS = ['string', 'unix', 'Date', 'Time', 'Timestamp'] as const;

@@ -21,8 +21,8 @@ import {
   setField,
   withoutField,
 } from '../data/schema.ts';
-import type { ConfigSection } from '../settings/check-section.ts';
-import { boolean, type ConfigDef, type ParsedConfig } from '../settings/setting.ts';
+import type { ConfigSection } from '../config/parse-config.ts';
+import { boolean, type ConfigDef, type ParsedConfig } from '../config/config-def.ts';
 
 /** A record between the converters and the connector. */
 export interface DataRecord {
@@ -54,12 +54,18 @@ export interface TransformDefinition<S extends ConfigDef = ConfigDef> extends Co
 
 /** Defines a transform of whole records. */
 export function defineTransform<const S extends ConfigDef>(
-  definition: { readonly configDef: S } & Omit<TransformDefinition<NoInfer<S>>, 'hasKeyValueVariants' | 'configDef'>,
+  definition: { readonly configDef: S } & Omit<
+    TransformDefinition<NoInfer<S>>,
+    'hasKeyValueVariants' | 'configDef'
+  >,
 ): TransformDefinition<S> {
   return { ...definition, hasKeyValueVariants: false };
 }
 
-interface PartDefinition<S extends ConfigDef> extends Omit<TransformDefinition<S>, 'hasKeyValueVariants' | 'open'> {
+interface PartDefinition<S extends ConfigDef> extends Omit<
+  TransformDefinition<S>,
+  'hasKeyValueVariants' | 'open'
+> {
   open(config: ParsedConfig<S>): (data: Data, record: DataRecord) => Data;
 }
 

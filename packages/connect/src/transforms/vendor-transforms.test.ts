@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DataError } from '../data/data-error.ts';
 import { ExactNumber } from '../data/exact-number.ts';
-import { planTransforms } from './plan-transforms.ts';
+import { planTransforms } from './transform-chain.ts';
 import type { DataRecord } from './transform.ts';
 
 function apply(config: Record<string, string>, value: unknown, key: unknown = null): DataRecord | undefined {

@@ -50,7 +50,13 @@ export class CompactedTopic {
   #isReplay = true;
   #stopped = false;
 
-  private constructor(topic: string, partitions: number, kafka: Kafka, producer: Producer, onRecord: RecordHandler) {
+  private constructor(
+    topic: string,
+    partitions: number,
+    kafka: Kafka,
+    producer: Producer,
+    onRecord: RecordHandler,
+  ) {
     this.topic = topic;
     this.partitions = partitions;
     this.#producer = producer;
@@ -145,7 +151,8 @@ export class CompactedTopic {
       for (const { key, value } of batch.records) this.#applyRecord(key, value);
       source.done(batch.partition, batch.nextOffset);
       this.#positions.set(batch.partition.partition, batch.nextOffset);
-      const isReached = ({ partition, next }: Waiter): boolean => (this.#positions.get(partition) ?? 0) >= next;
+      const isReached = ({ partition, next }: Waiter): boolean =>
+        (this.#positions.get(partition) ?? 0) >= next;
       const done = this.#waiters.filter(isReached);
       this.#waiters = this.#waiters.filter((waiter) => !isReached(waiter));
       for (const { complete } of done) complete();
@@ -181,14 +188,12 @@ async function ensureTopic(
   } catch (error) {
     if (!(error instanceof KafkaError) || error.code !== 'TOPIC_ALREADY_EXISTS') throw error;
   }
-  const configs = await admin.configs.describe(
-    { type: 'topic', name: topic },
-    { names: ['cleanup.policy'] },
-  );
+  const configs = await admin.configs.describe({ type: 'topic', name: topic }, { names: ['cleanup.policy'] });
   const policy = configs.get('cleanup.policy')?.value;
   if (policy !== 'compact')
     throw new Error(
-      `The topic ${topic} has cleanup.policy=${policy}, so retention would delete connectors, ` + 'offsets and statuses. Set it to compact, or configure another topic.',
+      `The topic ${topic} has cleanup.policy=${policy}, so retention would delete connectors, ` +
+        'offsets and statuses. Set it to compact, or configure another topic.',
     );
   return (await admin.topics.describe(topic)).partitions.length;
 }

@@ -10,10 +10,13 @@
 // rebalance, because their own consumer groups guarantee one owner per partition.
 
 import type { Kafka } from '@moldau/client';
-import { createMembership } from '@moldau/client/consumer/group/create-membership.ts';
-import type { CustomAssignor, SubscribedMember } from '@moldau/client/consumer/group/assignor/own-assignor.ts';
+import { createMembership } from '@moldau/client/consumer/group/group-membership.ts';
+import type {
+  CustomAssignor,
+  SubscribedMember,
+} from '@moldau/client/consumer/group/assignor/custom-assignor.ts';
 import type { Membership } from '@moldau/client/consumer/membership.ts';
-import { assignSlots, type SlotAssignment, type SlotLoad } from './work-shares.ts';
+import { assignSlots, type SlotAssignment, type SlotLoad } from './task-assignment.ts';
 
 export interface WorkerGroupOptions {
   readonly kafka: Kafka;

@@ -6,8 +6,8 @@
 // Invariants: a task starts only after the previous instance of that task has stopped.
 
 import type { RunningConnector } from '../running-connector.ts';
-import { errorMessage } from '../sink/patience.ts';
-import type { ConnectorConfig, RestartRequest } from './stored-connectors.ts';
+import { errorMessage } from '../sink/retry.ts';
+import type { ConnectorConfig, RestartRequest } from './config-store.ts';
 
 export interface TaskSpec {
   readonly connector: string;
@@ -41,14 +41,16 @@ export class WorkerTasks {
   reconcile(specs: readonly TaskSpec[]): void {
     const names = new Map(specs.map((task) => [taskId(task), task]));
     for (const [name, { spec: current }] of this.#tasks)
-      if (JSON.stringify(names.get(name)?.config) !== JSON.stringify(current.config)) void this.#stopTask(name);
+      if (JSON.stringify(names.get(name)?.config) !== JSON.stringify(current.config))
+        void this.#stopTask(name);
     for (const [name, task] of names) if (!this.#tasks.has(name)) this.#startTask(name, task);
   }
 
   restart({ connector, includeTasks, onlyFailed, task }: RestartRequest): void {
     if (!includeTasks) return;
     for (const workerTask of this.all) {
-      const isSelected = workerTask.spec.connector === connector && (task ?? workerTask.spec.task) === workerTask.spec.task;
+      const isSelected =
+        workerTask.spec.connector === connector && (task ?? workerTask.spec.task) === workerTask.spec.task;
       if (!isSelected || (onlyFailed && workerTask.state !== 'FAILED')) continue;
       const name = taskId(workerTask.spec);
       void this.#stopTask(name);
@@ -58,7 +60,9 @@ export class WorkerTasks {
 
   /** Stops the tasks that match the predicate, and resolves when they have stopped. */
   async stop(predicate: (task: WorkerTask) => boolean): Promise<void> {
-    await Promise.all([...this.#tasks].filter(([, task]) => predicate(task)).map(([name]) => this.#stopTask(name)));
+    await Promise.all(
+      [...this.#tasks].filter(([, task]) => predicate(task)).map(([name]) => this.#stopTask(name)),
+    );
   }
 
   async close(): Promise<void> {

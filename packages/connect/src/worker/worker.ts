@@ -10,20 +10,19 @@
 
 import type { Kafka, Producer } from '@moldau/client';
 import type { Timer } from '@moldau/runtime';
-import type { ConnectorDefinition } from '../connector.ts';
+import { type RawConfig, SECRET_MASK } from '../config/parse-config.ts';
 import type { ConnectorAccess } from '../connector-access.ts';
-import { maskConnectorConfig } from '../shown-config.ts';
-import { changedDestination } from '../settings/stored-secrets.ts';
-import { findRegisteredConnector } from '../known-connectors.ts';
-import { planConnectors, getConfigDef } from '../planned-connectors.ts';
-import { openConnector, type RunningConnector, type LogFunction } from '../running-connector.ts';
-import { errorMessage, sleep } from '../sink/patience.ts';
-import { type RawConfig, SECRET_MASK } from '../settings/check-settings.ts';
+import { getConfigDef, planConnectors } from '../connector-plan.ts';
+import { findRegisteredConnector } from '../connector-registry.ts';
+import type { ConnectorDefinition } from '../connector.ts';
+import { type LogFunction, openConnector, type RunningConnector } from '../running-connector.ts';
+import { changedDestination, maskConnectorConfig } from '../secrets.ts';
+import { errorMessage, sleep } from '../sink/retry.ts';
 import { SourceOffsetStore } from '../source/source-offsets.ts';
 import { CompactedTopic, OFFSETS_TOPIC, type RecordHandler, type TopicEntry } from './compacted-topic.ts';
-import { type Leader, missingConfigRecords, missingStatusRecords, slotLoads } from './leader-duties.ts';
-import { type StoredConnector, StoredConnectors } from './stored-connectors.ts';
-import { type State, type StoredState, StoredStates, taskKey, topicRecord } from './stored-states.ts';
+import { type StoredConnector, StoredConnectors } from './config-store.ts';
+import { type State, type StoredState, StoredStates, taskKey, topicRecord } from './status-store.ts';
+import { type Leader, missingConfigRecords, missingStatusRecords, slotLoads } from './task-assignment.ts';
 import { WorkerGroup } from './worker-group.ts';
 import { type TaskSpec, type WorkerTask, WorkerTasks } from './worker-tasks.ts';
 
@@ -160,7 +159,11 @@ export class ConnectWorker {
 
   async #openTopics(): Promise<void> {
     const { kafka, topics, replicationFactor } = this.options;
-    const open = async (topic: string, partitions: number, onRecord: RecordHandler): Promise<CompactedTopic> => {
+    const open = async (
+      topic: string,
+      partitions: number,
+      onRecord: RecordHandler,
+    ): Promise<CompactedTopic> => {
       const spec = { topic, partitions, replicationFactor };
       const compacted = await CompactedTopic.open(kafka, this.#producer, spec, onRecord);
       compacted.ended.catch(this.#fail);
@@ -176,7 +179,8 @@ export class ConnectWorker {
     ]);
     if (configs.partitions !== 1)
       throw new Error(
-        `The topic ${configs.topic} has ${configs.partitions} partitions, but it must have exactly one ` + 'so that all workers read changes in the same order. Configure another topic.',
+        `The topic ${configs.topic} has ${configs.partitions} partitions, but it must have exactly one ` +
+          'so that all workers read changes in the same order. Configure another topic.',
       );
     this.#topics = { configs, offsets, states };
   }
@@ -194,11 +198,7 @@ export class ConnectWorker {
       stopSources: () => this.#tasks.stop((task) => task.kind !== 'sink'),
       onStable: () => this.#reconcile(),
       onDuplicateId: () =>
-        log(
-          '',
-          'warn',
-          'two workers advertise the same address, so one of them gets no tasks',
-        ),
+        log('', 'warn', 'two workers advertise the same address, so one of them gets no tasks'),
       onFailure: this.#fail,
     });
     this.#group.join();
@@ -250,7 +250,8 @@ export class ConnectWorker {
     };
     for (const record of missingConfigRecords(this.connectors, leader))
       void this.#write(this.#topics.configs, record);
-    for (const record of missingStatusRecords(this.connectors, this.states, leader)) this.#reportStatus(record);
+    for (const record of missingStatusRecords(this.connectors, this.states, leader))
+      this.#reportStatus(record);
   }
 
   #reportTaskStatus(task: WorkerTask): void {
@@ -280,11 +281,7 @@ export class ConnectWorker {
       this.#scheduleReconcile();
     } catch (error) {
       if (!this.#closing)
-        this.options.log(
-          '',
-          'warn',
-          `write to ${topic.topic} failed, will retry: ${errorMessage(error)}`,
-        );
+        this.options.log('', 'warn', `write to ${topic.topic} failed, will retry: ${errorMessage(error)}`);
     } finally {
       this.#writing.delete(name);
     }
@@ -320,10 +317,7 @@ export class ConnectWorker {
    *
    * @throws ConfigError with every validation error
    */
-  async plan(
-    name: string,
-    config: RawConfig,
-  ): Promise<Awaited<ReturnType<typeof planConnectors>>[number]> {
+  async plan(name: string, config: RawConfig): Promise<Awaited<ReturnType<typeof planConnectors>>[number]> {
     const { access, plugins, converters } = this.options;
     const found = findRegisteredConnector(config['connector.class'], plugins);
     const known = typeof found === 'string' ? {} : getConfigDef(found);

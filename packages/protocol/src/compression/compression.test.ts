@@ -3,9 +3,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import {
+  CODEC_NAMES,
+  codecId,
+  codecName,
+  type CodecName,
+  CompressionError,
+  type CompressionErrorCode,
+} from './codec.ts';
 import { codecs as browserCodecs } from './codecs-browser.ts';
-import { CODEC_NAMES, CompressionError, codecId, codecName } from './codec.ts';
-import type { CodecName, CompressionErrorCode } from './codec.ts';
 import { compress, compressAsync, decompress, decompressAsync, decompressChunks } from './compression.ts';
 
 const compressing = CODEC_NAMES.filter((name) => name !== 'none');

@@ -2,8 +2,7 @@
 // package.json maps to codecs-node.ts in Node and to codecs-browser.ts elsewhere.
 
 import { codecs } from '#codecs';
-import { CompressionError, codecName } from './codec.ts';
-import type { Codec, CodecName } from './codec.ts';
+import { type Codec, codecName, type CodecName, CompressionError } from './codec.ts';
 
 /**
  * The default limit on the decompressed size of a batch. It is far above what producers build (the Java
@@ -18,7 +17,8 @@ function getCodec(codec: Exclude<CodecName, 'none'>): Codec {
 }
 
 function checkLimit(maxSize: number): void {
-  if (!Number.isSafeInteger(maxSize) || maxSize < 1) throw new RangeError(`maxSize must be a positive integer, but is ${maxSize}`);
+  if (!Number.isSafeInteger(maxSize) || maxSize < 1)
+    throw new RangeError(`maxSize must be a positive integer, but is ${maxSize}`);
 }
 
 function resolveCodecName(codec: CodecName | number): CodecName {

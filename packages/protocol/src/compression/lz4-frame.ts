@@ -16,8 +16,115 @@
 // - The input must be exactly one frame, which is what Kafka writes.
 
 import { corrupt, tooLarge } from './codec.ts';
-import { decodeLz4Block } from './lz4-block.ts';
-import { xxh32 } from './xxh32.ts';
+import { xxh32, Xxh32 } from './xxh32.ts';
+
+// Decodes one LZ4 block. A block is a series of sequences. The last sequence ends after its literals.
+//
+//   token      4 bits of literal length, 4 bits of match length minus 4.
+//              15 means that more length bytes follow, up to the first that is not 255
+//   literals   copied to the output
+//   offset     uint16, little-endian, at least 1: the distance back to the start of the match
+//   match      copied from earlier output. It repeats if it overlaps the bytes being written
+//
+// We decode in JavaScript instead of a native library, because decoding must stop exactly at the output
+// limit, whatever the block declares.
+
+const MIN_MATCH = 4;
+/** Up to this many bytes, a loop is faster than `copyWithin` or `set`. */
+const SHORT_COPY = 24;
+
+/** The reason why a block cannot be decoded. */
+export type Lz4BlockFailure = 'corrupt' | 'output-full';
+
+/** The input position at which decoding of a block resumes. */
+export interface Lz4Pause {
+  /** The start of the next sequence, or the end of the block when decoding is complete. */
+  at: number;
+}
+
+/**
+ * Decodes `input[at, end)` into `output`, starting at `start`. Never writes past `limit` or reads matches
+ * before `historyStart`. Returns the output position after the last written byte.
+ *
+ * If `pause` is given, returns early once the output reaches `pauseAt`, and stores the input position in
+ * `pause`.
+ */
+export function decodeLz4Block(
+  input: Uint8Array,
+  at: number,
+  end: number,
+  output: Uint8Array,
+  start: number,
+  limit: number,
+  historyStart: number,
+  pause?: Lz4Pause,
+  pauseAt = Infinity,
+): number | Lz4BlockFailure {
+  let out = start;
+  while (at < end) {
+    const token = input[at++]!;
+    let literals = token >> 4;
+    if (literals === 15) {
+      let byte = 255;
+      while (byte === 255) {
+        if (at >= end) return 'corrupt';
+        byte = input[at++]!;
+        literals += byte;
+      }
+    }
+    if (literals > end - at) return 'corrupt';
+    if (literals > limit - out) return 'output-full';
+    if (literals <= SHORT_COPY)
+      for (let copied = 0; copied < literals; copied++) output[out++] = input[at++]!;
+    else {
+      output.set(input.subarray(at, at + literals), out);
+      out += literals;
+      at += literals;
+    }
+    if (at === end) {
+      if (pause !== undefined) pause.at = at;
+      return out;
+    }
+
+    if (end - at < 2) return 'corrupt';
+    const offset = input[at]! | (input[at + 1]! << 8);
+    at += 2;
+    if (offset === 0 || offset > out - historyStart) return 'corrupt';
+    let length = (token & 15) + MIN_MATCH;
+    if (length === 15 + MIN_MATCH) {
+      let byte = 255;
+      while (byte === 255) {
+        if (at >= end) return 'corrupt';
+        byte = input[at++]!;
+        length += byte;
+      }
+    }
+    if (length > limit - out) return 'output-full';
+    out = copyMatch(output, out, offset, length);
+    if (out >= pauseAt && pause !== undefined && at < end) {
+      pause.at = at;
+      return out;
+    }
+  }
+  // A block must end with literals (possibly zero of them), not with a match.
+  return 'corrupt';
+}
+
+function copyMatch(output: Uint8Array, out: number, offset: number, length: number): number {
+  if (length <= SHORT_COPY) {
+    for (let from = out - offset, last = out + length; out < last;) output[out++] = output[from++]!;
+    return out;
+  }
+  // Each iteration doubles the amount that the next one can copy.
+  const from = out - offset;
+  const last = out + length;
+  while (out < last) {
+    const size = Math.min(out - from, last - out);
+    output.copyWithin(out, from, from + size);
+    out += size;
+  }
+  return out;
+}
 
 const MAGIC = 0x184d2204;
 const MIN_HEADER_SIZE = 7;
@@ -141,4 +248,79 @@ export function decodeLz4Frame(bytes: Uint8Array, maxSize: number): Uint8Array {
   }
   // Record views keep this buffer alive, so copy it if much of it is unused.
   return output === scratch || capacity - out > out / 4 ? output.slice(0, out) : output.subarray(0, out);
+}
+
+// Chunked decoding, for a single pass over content that need not be in memory all at the same time.
+//
+//   [ 64 KiB of history ][ the decoded part of the current block ... ]
+//
+// Invariants:
+// - Memory use is one block (at most 4 MiB) plus the history window.
+// - Decoding one chunk takes about a millisecond.
+
+/** The maximum match distance, in bytes. */
+const WINDOW_SIZE = 64 * 1024;
+const CHUNK_SIZE = 256 * 1024;
+
+/**
+ * Decodes a frame in chunks. Each chunk is a view that is valid only until the next one is requested.
+ *
+ * @throws CompressionError
+ */
+export function* decodeLz4Chunks(bytes: Uint8Array, maxSize: number): Generator<Uint8Array, void, void> {
+  const header = readLz4FrameHeader(bytes);
+  const { contentSize, blockChecksums, independent, maxBlockSize } = header;
+  if (contentSize !== undefined && contentSize > maxSize) throw tooLarge('lz4', maxSize);
+  const upperBound = maxLz4ContentSize(bytes, header);
+  const output = new Uint8Array(WINDOW_SIZE + Math.min(maxBlockSize, upperBound));
+  const hash = header.contentChecksum ? new Xxh32() : undefined;
+  const pause = { at: 0 };
+  let total = 0;
+  /** The number of bytes from earlier blocks at the start of `output`. */
+  let history = 0;
+  let at = header.size;
+  for (let word = uint32(bytes, at); word !== 0; word = uint32(bytes, at)) {
+    const start = at + 4;
+    const end = start + (word >= STORED_FLAG ? word - STORED_FLAG : word);
+    if (blockChecksums && xxh32(bytes, start, end) !== uint32(bytes, end))
+      throw corrupt('lz4', `checksum mismatch in the block at position ${start}`);
+    let out = history;
+    for (pause.at = start; pause.at < end;) {
+      const from = out;
+      if (word >= STORED_FLAG) {
+        const size = Math.min(CHUNK_SIZE, end - pause.at);
+        output.set(bytes.subarray(pause.at, pause.at + size), out);
+        out += size;
+        pause.at += size;
+      } else {
+        const limit = Math.min(output.length, history + maxBlockSize);
+        const historyStart = independent ? history : 0;
+        const result = decodeLz4Block(
+          bytes,
+          pause.at,
+          end,
+          output,
+          out,
+          limit,
+          historyStart,
+          pause,
+          out + CHUNK_SIZE,
+        );
+        if (typeof result === 'string') throw corrupt('lz4', `invalid block at position ${start}`);
+        out = result;
+      }
+      total += out - from;
+      if (total > maxSize) throw tooLarge('lz4', maxSize);
+      hash?.update(output, from, out);
+      if (out > from) yield output.subarray(from, out);
+    }
+    const kept = Math.min(WINDOW_SIZE, out);
+    output.copyWithin(0, out - kept, out);
+    history = kept;
+    at = end + (blockChecksums ? 4 : 0);
+  }
+  if (contentSize !== undefined && contentSize !== total)
+    throw corrupt('lz4', `expected ${contentSize} bytes of content, found ${total}`);
+  if (hash !== undefined && hash.digest() !== uint32(bytes, at + 4))
+    throw corrupt('lz4', 'content checksum mismatch');
 }

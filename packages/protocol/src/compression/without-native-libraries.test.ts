@@ -6,8 +6,8 @@ import fc from 'fast-check';
 import { decompressFrameSync } from 'lz4-napi';
 import * as native from 'snappy';
 import { decodeLz4Frame } from './lz4-frame.ts';
-import { encodeLz4Frame } from './lz4-writer.ts';
-import { compressSnappyBlock, decompressSnappyBlock } from './snappy-block.ts';
+import { encodeLz4Frame } from './lz4.ts';
+import { compressSnappyBlock, decompressSnappyBlock } from './snappy.ts';
 
 const SNAPPY_BLOCK = 64 * 1024;
 

@@ -27,8 +27,7 @@ import {
   batchSizeInBytes,
   batchTimestampType,
 } from './batch-header.ts';
-import { readRecords } from './record-reader.ts';
-import type { ReadOptions, RecordView } from './record-reader.ts';
+import { type ReadOptions, readRecords, type RecordView } from './record-reader.ts';
 
 /** Longer values are shown as length and checksum. */
 const MAX_HEX_BYTES = 200;

@@ -115,7 +115,11 @@ test('setting LogAppendTime updates the type, timestamp and CRC at any buffer po
   assert.equal(batchCrc(bytes, 5), batchComputedCrc(bytes, 5));
   assert.notEqual(batchCrc(bytes, 5), batchCrc(batch, 0));
   setBatchMaxTimestamp(bytes, 5, 'CreateTime', 1000);
-  assert.deepEqual(bytes.subarray(5, 5 + batch.length), batch, 'switching back must restore the original bytes');
+  assert.deepEqual(
+    bytes.subarray(5, 5 + batch.length),
+    batch,
+    'switching back must restore the original bytes',
+  );
   assert.ok(
     bytes.subarray(0, 5).every((byte) => byte === 0xaa) && bytes.subarray(-5).every((byte) => byte === 0xaa),
   );

@@ -4,10 +4,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { batchComputedCrc, batchSizeInBytes } from './batch-header.ts';
-import { BATCH_FAILURE_ERRORS, checkBatch, checkBatchHeader } from './check-batch.ts';
-import type { BatchFailure, BatchOrigin } from './check-batch.ts';
-import { buildBatch } from './record-writer.ts';
-import type { BatchOptions } from './record-writer.ts';
+import {
+  BATCH_FAILURE_ERRORS,
+  type BatchFailure,
+  type BatchOrigin,
+  checkBatch,
+  checkBatchHeader,
+} from './check-batch.ts';
+import { type BatchOptions, buildBatch } from './record-writer.ts';
 
 const value = new TextEncoder().encode('value');
 const idempotent = { producerId: 5, producerEpoch: 0, baseSequence: 0 };
@@ -34,7 +38,10 @@ test('accepts valid batches', () => {
     undefined,
     undefined,
   ]);
-  assert.deepEqual(checkBothOrigins(batch({ ...idempotent, baseSequence: 2 ** 31 - 1 })), [undefined, undefined]);
+  assert.deepEqual(checkBothOrigins(batch({ ...idempotent, baseSequence: 2 ** 31 - 1 })), [
+    undefined,
+    undefined,
+  ]);
 });
 
 const bad: readonly (readonly [string, Uint8Array, BatchFailure, BatchFailure | undefined])[] = [
@@ -69,7 +76,12 @@ const bad: readonly (readonly [string, Uint8Array, BatchFailure, BatchFailure | 
     'offset-range',
     'offset-range',
   ],
-  ['last offset before base', modifiedBatch((bytes) => bytes.writeInt32BE(-1, 23)), 'offset-range', 'offset-range'],
+  [
+    'last offset before base',
+    modifiedBatch((bytes) => bytes.writeInt32BE(-1, 23)),
+    'offset-range',
+    'offset-range',
+  ],
   [
     'base timestamp 2^53',
     modifiedBatch((bytes) => bytes.writeBigInt64BE(2n ** 53n, 27)),

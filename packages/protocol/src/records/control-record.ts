@@ -3,9 +3,8 @@
 //   key     int16 version = 0, int16 type: 0 abort, 1 commit (higher types are used only by KRaft)
 //   value   int16 version = 0, int32 epoch of the transaction coordinator
 
-import { BatchBuilder } from './record-writer.ts';
-import type { BatchOptions } from './record-writer.ts';
 import { RecordError } from './record-error.ts';
+import { BatchBuilder, type BatchOptions } from './record-writer.ts';
 
 export type EndTransactionType = 'abort' | 'commit';
 

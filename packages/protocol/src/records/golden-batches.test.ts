@@ -7,7 +7,6 @@ import { test } from 'node:test';
 import { codecName } from '../compression/codec.ts';
 import { dumpBatch } from './batch-dump.ts';
 import {
-  RECORD_BATCH_OVERHEAD,
   batchBaseOffset,
   batchBaseSequence,
   batchCodecId,
@@ -19,12 +18,12 @@ import {
   batchProducerEpoch,
   batchProducerId,
   batchTimestampType,
+  RECORD_BATCH_OVERHEAD,
 } from './batch-header.ts';
 import { checkBatch } from './check-batch.ts';
 import { buildEndTransactionBatch, readEndTransactionMarker } from './control-record.ts';
 import { readRecords } from './record-reader.ts';
-import { buildBatch } from './record-writer.ts';
-import type { BatchOptions, NewRecord } from './record-writer.ts';
+import { type BatchOptions, buildBatch, type NewRecord } from './record-writer.ts';
 
 interface Golden {
   readonly name: string;

@@ -10,7 +10,11 @@ import { RecordError } from './record-error.ts';
 test('round-trips topic and partition records in the KRaft frame format', () => {
   const id = new Uint8Array(16).fill(7);
   const bytes = writeMetadataRecord('TopicRecord', newTopicRecord({ name: 'orders', topicId: id }));
-  assert.deepEqual([...bytes.subarray(0, 4)], [1, 2, 0, 7], 'frame version 1, type 2, version 0, then a string of length 6');
+  assert.deepEqual(
+    [...bytes.subarray(0, 4)],
+    [1, 2, 0, 7],
+    'frame version 1, type 2, version 0, then a string of length 6',
+  );
   const topic = readMetadataRecord(bytes);
   assert.equal(topic.name, 'TopicRecord');
   assert.equal((topic.message as { name: string }).name, 'orders');

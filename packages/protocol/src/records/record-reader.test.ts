@@ -8,8 +8,7 @@ import { batchComputedCrc, batchRecordCount, RECORD_BATCH_OVERHEAD } from './bat
 import { checkBatch } from './check-batch.ts';
 import { RecordError } from './record-error.ts';
 import { openBatch, openBatchAsync, readRecords } from './record-reader.ts';
-import { BatchBuilder, buildBatch } from './record-writer.ts';
-import type { NewRecord } from './record-writer.ts';
+import { BatchBuilder, buildBatch, type NewRecord } from './record-writer.ts';
 
 const utf8 = new TextEncoder();
 const bytes = fc.uint8Array({ maxLength: 40 });

@@ -122,7 +122,8 @@ export class RecordCursor {
   /** Reads the next record through its offset delta. Returns false after the last record. */
   #begin(): boolean {
     if (this.#recordsRead === this.#count) {
-      if (this.#at !== this.#end) throw this.#error(`${this.#end - this.#at} unexpected bytes after the last record`);
+      if (this.#at !== this.#end)
+        throw this.#error(`${this.#end - this.#at} unexpected bytes after the last record`);
       return false;
     }
     this.#recordAt = this.#at;
@@ -138,7 +139,11 @@ export class RecordCursor {
     this.timestamp = this.#logAppendTime ?? timestamp;
     if (!Number.isSafeInteger(timestamp)) throw this.#error(`invalid timestamp ${timestamp}`);
     const offset = this.#baseOffset + this.#varint(end);
-    if (offset > this.#lastOffset || offset < this.#baseOffset || (this.#recordsRead > 0 && offset <= this.offset)) {
+    if (
+      offset > this.#lastOffset ||
+      offset < this.#baseOffset ||
+      (this.#recordsRead > 0 && offset <= this.offset)
+    ) {
       throw this.#error(`invalid offset ${offset}`);
     }
     this.offset = offset;
@@ -208,7 +213,8 @@ export class RecordCursor {
   /** Reads a field length and checks it against `end`. A negative length means null. */
   #fieldSize(end: number, detail: string): number {
     const size = this.#varint(end);
-    if (size > end - this.#at) throw this.#error(`${detail} length ${size} exceeds the remaining ${end - this.#at} bytes`);
+    if (size > end - this.#at)
+      throw this.#error(`${detail} length ${size} exceeds the remaining ${end - this.#at} bytes`);
     return size;
   }
 

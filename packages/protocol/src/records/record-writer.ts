@@ -11,8 +11,7 @@
 //
 // The buffer reserves space for the header, so an uncompressed batch is completed in place.
 
-import type { CodecName } from '../compression/codec.ts';
-import { codecId } from '../compression/codec.ts';
+import { codecId, type CodecName } from '../compression/codec.ts';
 import { compress, compressAsync } from '../compression/compression.ts';
 import {
   CONTROL_FLAG,
@@ -27,7 +26,7 @@ import {
   TRANSACTIONAL_FLAG,
   writeBatchHeader,
 } from './batch-header.ts';
-import { fieldSize, headersSize, writeField, writeHeaders, type RecordHeader } from './record-fields.ts';
+import { fieldSize, headersSize, type RecordHeader, writeField, writeHeaders } from './record-fields.ts';
 import { varintSize, varlongSize, writeVarint, writeVarlong } from './varint.ts';
 
 export type { RecordHeader } from './record-fields.ts';
@@ -252,6 +251,8 @@ function checkDeltas(
     );
   }
   if (!isIncreasing || !Number.isInteger(offsetDelta) || offsetDelta > MAX_INT32) {
-    throw new RangeError(`invalid offset delta ${offsetDelta}: offsets must increase and the delta must fit into an int32`);
+    throw new RangeError(
+      `invalid offset delta ${offsetDelta}: offsets must increase and the delta must fit into an int32`,
+    );
   }
 }

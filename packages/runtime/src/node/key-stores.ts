@@ -95,7 +95,11 @@ export async function loadTruststore(
 }
 
 /** Java trusts a store's certificate entries and the first certificate of each key entry. */
-async function readTrustedCertificates(store: StoreConfig, file: Uint8Array, loadJks: LoadJks): Promise<string> {
+async function readTrustedCertificates(
+  store: StoreConfig,
+  file: Uint8Array,
+  loadJks: LoadJks,
+): Promise<string> {
   const format = detectFormat(file);
   if (format === 'PEM') return Buffer.from(file).toString('latin1');
   if (format === 'PKCS12' && parsePKCS12 !== undefined) {

@@ -6,11 +6,152 @@
 //   entries.
 
 import fs from 'node:fs';
-
-import type { Disk, DiskEntry, DiskFile, DiskLock, OpenOptions } from '../disk.ts';
+import type { DatabaseSync } from 'node:sqlite';
+import {
+  type Disk,
+  type DiskEntry,
+  DiskError,
+  type DiskFile,
+  type DiskLock,
+  type OpenOptions,
+} from '../disk.ts';
 import { diskCall, diskError, getErrno } from './disk-call.ts';
 import { NodeFile } from './node-file.ts';
-import { acquireNodeLock, acquireSharedNodeLock } from './node-lock.ts';
+
+// An inter-process file lock that is released when the process exits for any reason.
+//
+// Node has no flock. Marker files and PID files are unreliable after a crash, because PIDs are reused and two
+// processes may both consider the file stale. Node does include SQLite, which uses operating system locks
+// (fcntl on Linux and macOS, LockFileEx on Windows). So we open the lock file as an SQLite database and begin
+// an exclusive transaction that never writes.
+//
+//   PATH         the lock. Always empty. Never removed, or two processes could lock different files of one
+//                name
+//   PATH.owner   describes the holder. Used only in error messages
+//
+// Kafka also locks the entire `.lock` file in its log directory with fcntl, so Kafka and Moldau exclude each
+// other on the same path.
+//
+// Invariants: nothing else in this process opens PATH. Closing any descriptor of a file releases the fcntl
+// locks of the process on that file.
+
+/** The primary result code of SQLite for a lock that is already held. */
+const SQLITE_BUSY = 5;
+
+/**
+ * How long to wait for the lock. SQLite takes a shared lock first, so two processes that start together can
+ * briefly block each other. Without a wait, both would fail.
+ */
+const LOCK_TIMEOUT_MS = 500;
+
+const PRIMARY_RESULT_CODE = 0xff;
+
+export async function acquireNodeLock(path: string, timeoutMs = LOCK_TIMEOUT_MS): Promise<DiskLock> {
+  // Create the file here, so that a missing directory or permission gives a specific error instead of
+  // SQLite's "unable to open". The `wx` flag avoids opening an existing file, because closing it would
+  // release a lock that this process holds.
+  await diskCall(path, 'create the lock file', (done) => {
+    fs.writeFile(path, '', { flag: 'wx' }, (error) =>
+      done(error?.code === 'EEXIST' ? null : error, undefined),
+    );
+  });
+  const { DatabaseSync } = await import('node:sqlite');
+  let database: DatabaseSync | undefined;
+  try {
+    database = new DatabaseSync(path);
+    // Keep the journal in memory. SQLite would otherwise create a journal file for page 1 of the empty
+    // database.
+    database.exec(`PRAGMA busy_timeout = ${timeoutMs}; PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE`);
+  } catch (error) {
+    database?.close();
+    throw await lockError(path, error);
+  }
+  return new NodeLock(path, database, await writeOwner(path));
+}
+
+/**
+ * Acquires a shared lock without writing to the file. This prevents a stopped Kafka from starting while its
+ * log directory is being copied.
+ */
+export async function acquireSharedNodeLock(path: string): Promise<DiskLock> {
+  // Open the file first, so that a missing or unreadable file gives a specific error.
+  const fd = await diskCall<number>(path, 'open', (done) => fs.open(path, fs.constants.O_RDONLY, done));
+  await diskCall(path, 'close', (done) => fs.close(fd, (error) => done(error ?? null, undefined)));
+  const { DatabaseSync } = await import('node:sqlite');
+  let database: DatabaseSync | undefined;
+  try {
+    database = new DatabaseSync(path, { readOnly: true });
+    // The first read acquires the shared lock of SQLite, which is held while the transaction stays open.
+    database.exec(`PRAGMA busy_timeout = ${LOCK_TIMEOUT_MS}; BEGIN; SELECT count(*) FROM sqlite_schema`);
+  } catch (error) {
+    database?.close();
+    throw await lockError(path, error);
+  }
+  return new NodeLock(path, database, undefined);
+}
+
+class NodeLock implements DiskLock {
+  readonly #path: string;
+  readonly #database: DatabaseSync;
+  readonly #ownerPath: string | undefined;
+  #released = false;
+
+  constructor(path: string, database: DatabaseSync, ownerPath: string | undefined) {
+    this.#path = path;
+    this.#database = database;
+    this.#ownerPath = ownerPath;
+  }
+
+  async release(): Promise<void> {
+    if (this.#released) {
+      return;
+    }
+    this.#released = true;
+    const ownerPath = this.#ownerPath;
+    if (ownerPath !== undefined) {
+      // Remove the owner file before releasing the lock, because afterwards it may belong to the next holder.
+      await diskCall(ownerPath, 'remove', (done) =>
+        fs.rm(ownerPath, { force: true }, (error) => done(error, undefined)),
+      );
+    }
+    try {
+      this.#database.close();
+    } catch (error) {
+      throw diskError(this.#path, 'release the lock', error);
+    }
+  }
+}
+
+/** Records which process holds the lock. Errors are ignored, so that a full disk does not prevent startup. */
+async function writeOwner(path: string): Promise<string | undefined> {
+  const ownerPath = `${path}.owner`;
+  const text = `process ${process.pid}, started ${new Date(performance.timeOrigin).toISOString()}\n`;
+  try {
+    await diskCall(ownerPath, 'write', (done) =>
+      fs.writeFile(ownerPath, text, (error) => done(error, undefined)),
+    );
+    return ownerPath;
+  } catch {
+    return undefined;
+  }
+}
+
+async function lockError(path: string, error: unknown): Promise<DiskError> {
+  const result = (error as { errcode?: unknown }).errcode;
+  if (typeof result !== 'number' || (result & PRIMARY_RESULT_CODE) !== SQLITE_BUSY) {
+    const detail = error instanceof Error ? error.message : String(error);
+    return new DiskError('OTHER', path, `Cannot lock ${path}: ${detail}`, { cause: error });
+  }
+  let owner = 'another process';
+  try {
+    const ownerPath = `${path}.owner`;
+    const text = await diskCall<string>(ownerPath, 'read', (done) => fs.readFile(ownerPath, 'utf8', done));
+    owner = `another process (${text.trim()})`;
+  } catch {
+    // The owner file is missing or unreadable. It only adds detail to the message.
+  }
+  return new DiskError('LOCKED', path, `Cannot lock ${path}: ${owner} holds it`, { cause: error });
+}
 
 const OPEN_FLAGS: Readonly<Record<OpenOptions['mode'], number>> = {
   read: fs.constants.O_RDONLY,

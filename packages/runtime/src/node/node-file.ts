@@ -235,7 +235,9 @@ export class NodeFile implements DiskFile {
     let cursor = position;
     while (batch.byteLength > 0) {
       const parts = batch.parts;
-      const written = await diskCall<number>(this.path, 'write', (done) => this.#writev(fd, parts, cursor, done));
+      const written = await diskCall<number>(this.path, 'write', (done) =>
+        this.#writev(fd, parts, cursor, done),
+      );
       if (written === 0) {
         throw new DiskError(
           'IO',

@@ -17,7 +17,6 @@
 
 import net from 'node:net';
 import type { SecureContext } from 'node:tls';
-
 import type {
   Address,
   Connection,
@@ -27,10 +26,9 @@ import type {
   ListenerTls,
   Network,
 } from '../network.ts';
-import { destroyOnAbort } from './abandon-socket.ts';
-import { NodeConnection } from './node-connection.ts';
+import { destroyOnAbort, NodeConnection } from './node-connection.ts';
 import { NodeTlsNetwork } from './node-tls-network.ts';
-import { upgradeToTls } from './secure-socket.ts';
+import { upgradeToTls } from './tls-socket.ts';
 
 const SHARED_READ_BUFFER_BYTES = 256 * 1024;
 const PRIVATE_READ_BUFFER_BYTES = 64 * 1024;

@@ -16,10 +16,7 @@ const MAX_BOUND = 2 ** 32;
 const crypto = (): typeof Crypto => process.getBuiltinModule('node:crypto');
 
 function checkBound(bound: number): void {
-  assert(
-    Number.isSafeInteger(bound) && bound > 0 && bound <= MAX_BOUND,
-    `bound ${bound} is not in 1..2^32`,
-  );
+  assert(Number.isSafeInteger(bound) && bound > 0 && bound <= MAX_BOUND, `bound ${bound} is not in 1..2^32`);
 }
 
 export class NodeRandom implements Random {

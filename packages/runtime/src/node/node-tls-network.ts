@@ -9,12 +9,9 @@
 
 import net from 'node:net';
 import type tls from 'node:tls';
-
 import type { Address, Connection, ConnectionHandler, Dialer } from '../network.ts';
-import { destroyOnAbort } from './abandon-socket.ts';
-import { NodeConnection } from './node-connection.ts';
-import { createTlsPeer } from './secure-socket.ts';
-import { TLS_RECORD_BYTES } from './server-tls-socket.ts';
+import { destroyOnAbort, NodeConnection } from './node-connection.ts';
+import { createTlsPeer, TLS_RECORD_BYTES } from './tls-socket.ts';
 
 /** The connection options of node:tls, without the target address. */
 export type NodeTlsOptions = Omit<tls.ConnectionOptions, 'host' | 'port' | 'path' | 'socket' | 'onread'>;

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { after, afterEach, beforeEach, describe, it } from 'node:test';
 
 import type { ObjectStore } from '../object-store.ts';
-import { s3Error, ScriptedS3 } from '../testing/scripted-s3.ts';
-import { testBucket } from '../testing/test-bucket.ts';
+import { s3Error, ScriptedS3 } from '../../test-support/scripted-s3.ts';
+import { testBucket } from '../../test-support/test-bucket.ts';
 import { NodeClock } from './node-clock.ts';
 import { NodeRandom } from './node-random.ts';
 import { type BucketOptions, openBucket } from './open-bucket.ts';
@@ -43,7 +43,9 @@ describe('a bucket on a real S3 server', { skip: real.missing }, () => {
     assert.ok(
       expected.subarray(70_000, 90_000).equals(await store.get('x/1', { start: 70_000, length: 20_000 })),
     );
-    assert.ok(expected.subarray(-5).equals(await store.get('x/1', { start: expected.length - 5, length: 100 })));
+    assert.ok(
+      expected.subarray(-5).equals(await store.get('x/1', { start: expected.length - 5, length: 100 })),
+    );
     assert.equal((await store.get('x/1', { start: expected.length, length: 1 })).length, 0);
     assert.equal((await store.get('x/2')).length, 0);
     assert.deepEqual(await store.list('x/', 'x/1'), [{ key: 'x/2', bytes: 0 }]);
@@ -123,7 +125,10 @@ describe('opening a bucket', () => {
 
   it('does not create a bucket that must already exist', async () => {
     server.respond = () => s3Error(404, 'NoSuchBucket');
-    await assert.rejects(open({ mustExist: true }), { code: 'REFUSED', message: /no such bucket.*Check the bucket name/ });
+    await assert.rejects(open({ mustExist: true }), {
+      code: 'REFUSED',
+      message: /no such bucket.*Check the bucket name/,
+    });
     assert.deepEqual(
       server.requests.map(({ method }) => method),
       ['GET'],
@@ -143,7 +148,10 @@ describe('opening a bucket', () => {
     await assert.rejects(open({ bucket: 's3://key:se/cret@bucket' }), {
       message: /^s3:\/\/\.\.\.@bucket is not a valid/,
     });
-    await assert.rejects(open({ endpoint: 'localhost:9000' }), { code: 'REFUSED', message: /must have the form/ });
+    await assert.rejects(open({ endpoint: 'localhost:9000' }), {
+      code: 'REFUSED',
+      message: /must have the form/,
+    });
   });
 
   it('reads the endpoint, region and credentials from the environment and reports missing credentials', async () => {

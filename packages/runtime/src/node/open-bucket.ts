@@ -11,12 +11,10 @@
 // Import this module lazily (`await import`). The AWS libraries take 100 ms and 15 MB to load.
 
 import { buffer } from 'node:stream/consumers';
-
 import { type ObjectStore, ObjectStoreError } from '../object-store.ts';
-import { loadS3Config } from './s3-access.ts';
+import { loadS3Config, S3Client, type S3Options } from './s3-client.ts';
 import { S3Error } from './s3-error.ts';
 import { type S3Location, S3ObjectStore } from './s3-object-store.ts';
-import { type S3Options, S3Client } from './s3-requests.ts';
 
 /**
  * The region to try when none is configured. Amazon S3 responds there with the actual region of the bucket.
@@ -70,7 +68,8 @@ function parseBucket(url: string, endpoint: string | undefined): S3Location & { 
   if (bucket === undefined || keyPrefix.length > MAX_PREFIX_LENGTH)
     throw new ObjectStoreError(
       'REFUSED',
-      `${redactCredentials(url)} is not a valid bucket URL. Use s3://name or s3://name/prefix. The ` + 'name may contain lowercase letters, digits, hyphens and dots.',
+      `${redactCredentials(url)} is not a valid bucket URL. Use s3://name or s3://name/prefix. The ` +
+        'name may contain lowercase letters, digits, hyphens and dots.',
     );
   if (endpoint !== undefined && !/^https?:\/\/[^/@]+\/?$/.test(endpoint))
     throw new ObjectStoreError(
@@ -115,7 +114,8 @@ async function ensureBucket(
     if (mustExist)
       throw new ObjectStoreError(
         'REFUSED',
-        `Cannot use ${name}: there is no such bucket. It should already contain data, so it was not ` + 'created. Check the bucket name.',
+        `Cannot use ${name}: there is no such bucket. It should already contain data, so it was not ` +
+          'created. Check the bucket name.',
       );
     // Another process may be creating the bucket concurrently.
     await createBucket(requests, name, region).catch((createError: unknown) =>

@@ -9,7 +9,8 @@ const MAX_BYTES = 1024 * 1024;
 export async function readUrl(url: string): Promise<string> {
   if (url.startsWith('file:')) return await readFile(fileURLToPath(url), 'utf8');
   const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MS) });
-  if (!response.ok || response.body === null) throw new Error(`the server responded with HTTP ${response.status}`);
+  if (!response.ok || response.body === null)
+    throw new Error(`the server responded with HTTP ${response.status}`);
   const chunks: Uint8Array[] = [];
   let bytes = 0;
   for await (const chunk of response.body) {

@@ -7,9 +7,9 @@ import { crc32 } from 'node:zlib';
 import type { Clock, Timer } from '../clock.ts';
 import { SeededRandom } from '../simulated/seeded-random.ts';
 import { SimulatedClock } from '../simulated/simulated-clock.ts';
-import { s3Error, type ScriptedResponse, ScriptedS3 } from '../testing/scripted-s3.ts';
+import { s3Error, type ScriptedResponse, ScriptedS3 } from '../../test-support/scripted-s3.ts';
 import { S3ObjectStore } from './s3-object-store.ts';
-import { S3Client } from './s3-requests.ts';
+import { S3Client } from './s3-client.ts';
 
 const TIMEOUT_MS = 5000;
 const SECRET = 'the-secret-key';
@@ -173,7 +173,8 @@ describe('S3ObjectStore', () => {
     await assert.rejects(secure.get('a'), {
       code: 'UNAVAILABLE',
       message:
-        'Cannot read a from s3://bucket/prefix: the endpoint does not support TLS. Check whether it ' + 'should be http:// instead of https://.',
+        'Cannot read a from s3://bucket/prefix: the endpoint does not support TLS. Check whether it ' +
+        'should be http:// instead of https://.',
     });
     secure.close();
   });

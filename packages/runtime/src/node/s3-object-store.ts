@@ -9,7 +9,6 @@ import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { buffer, text } from 'node:stream/consumers';
 import { crc32 } from 'node:zlib';
-
 import {
   assertObjectKey,
   type ObjectRange,
@@ -18,9 +17,8 @@ import {
   type PutOptions,
   type StoredObject,
 } from '../object-store.ts';
-import { S3Error } from './s3-error.ts';
-import type { S3Client } from './s3-requests.ts';
-import { findElements, escapeXml, findText } from './s3-xml.ts';
+import type { S3Client } from './s3-client.ts';
+import { escapeXml, findElements, findText, S3Error } from './s3-error.ts';
 
 /** The S3 limit for one DeleteObjects request. */
 const MAX_KEYS_PER_DELETE = 1000;
@@ -144,7 +142,8 @@ async function readBody(response: IncomingMessage, into?: Uint8Array): Promise<U
   const contentLength = response.headers['content-length'];
   // A proxy may omit Content-Length.
   if (contentLength === undefined && into === undefined) return buffer(response);
-  const bytes = into?.subarray(0, Number(contentLength ?? into.length)) ?? new Uint8Array(Number(contentLength));
+  const bytes =
+    into?.subarray(0, Number(contentLength ?? into.length)) ?? new Uint8Array(Number(contentLength));
   let received = 0;
   for await (const chunk of response as AsyncIterable<Uint8Array>) {
     // The request was aborted, so the caller may already have reused the buffer.
@@ -155,6 +154,9 @@ async function readBody(response: IncomingMessage, into?: Uint8Array): Promise<U
   if (contentLength === undefined) return bytes.subarray(0, received);
   // Node reports a truncated response as an error. This check catches a wrong Content-Length.
   if (received !== bytes.length)
-    throw new ObjectStoreError('UNAVAILABLE', `the response ended after ${received} of ${bytes.length} bytes`);
+    throw new ObjectStoreError(
+      'UNAVAILABLE',
+      `the response ended after ${received} of ${bytes.length} bytes`,
+    );
   return bytes;
 }

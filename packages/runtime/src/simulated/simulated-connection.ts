@@ -7,8 +7,218 @@
 // Connection method.
 
 import type { Address, Connection, ConnectionHandler } from '../network.ts';
-import { SimulatedPipe } from './simulated-pipe.ts';
-import type { SimulatedWire } from './simulated-wire.ts';
+import type { SeededRandom } from './seeded-random.ts';
+
+// One direction of a simulated connection.
+//
+//   write ---> [ unsent ] ---chunk, latency---> [ in flight ] ---> [ arrived ] ---> data
+//               buffers of                       together at most WINDOW_BYTES
+//               the sender
+//
+// Bytes are split into chunks at random boundaries, regardless of the writes, and arrive in order. If the
+// receiver pauses, the window fills up and further bytes stay unsent, which signals backpressure to the
+// sender.
+//
+// The pipe deliberately exposes buffer misuse. It copies a write buffer only when it sends the bytes, so
+// early modifications are visible. It overwrites a read buffer as soon as `data` returns.
+
+/** The maximum number of bytes between sender and receiver. Models the socket buffers. */
+const WINDOW_BYTES = 64 * 1024;
+
+/**
+ * The sender waits until this many bytes, or all of its unsent bytes, fit into the window. This avoids many
+ * tiny chunks.
+ */
+const SENDABLE_BYTES = WINDOW_BYTES / 4;
+
+/** The size limits from which each chunk draws one. They include single bytes and header-sized chunks. */
+const CHUNK_LIMITS = [1, 7, 100, 1460, ...new Array<number>(12).fill(WINDOW_BYTES)];
+
+/** The value with which a read buffer is filled after `data` returns. */
+const REUSED_BYTE = 0xdb;
+
+export interface PipeCallbacks {
+  /** Runs `arrive` after a latency. */
+  travel(arrive: () => void): void;
+  /** Whether the receiver currently accepts data. */
+  ready(): boolean;
+  receive(bytes: Uint8Array): void;
+  /** Called when the sender has closed and all bytes have been received. */
+  receiveEnd(): void;
+  /** Called when no unsent bytes remain. */
+  allSent(): void;
+}
+
+export class SimulatedPipe {
+  readonly #callbacks: PipeCallbacks;
+  readonly #random: SeededRandom;
+  #queue: Uint8Array[] = [];
+  #unsentBytes = 0;
+  #written = 0;
+  readonly #sentCallbacks: { readonly upTo: number; readonly onSent: () => void }[] = [];
+  #window = 0;
+  readonly #inFlight: (Uint8Array | 'end')[] = [];
+  readonly #arrived: (Uint8Array | 'end')[] = [];
+  #ending = false;
+  #blocked = false;
+  #closed = false;
+
+  constructor(random: SeededRandom, callbacks: PipeCallbacks) {
+    this.#random = random;
+    this.#callbacks = callbacks;
+  }
+
+  get unsentBytes(): number {
+    return this.#unsentBytes;
+  }
+
+  /** @param onSent called when all buffers have been sent or discarded */
+  write(buffers: readonly Uint8Array[], onSent?: () => void): void {
+    for (const buffer of buffers) {
+      if (buffer.length > 0) {
+        this.#queue.push(buffer);
+        this.#unsentBytes += buffer.length;
+        this.#written += buffer.length;
+      }
+    }
+    if (onSent !== undefined) {
+      this.#sentCallbacks.push({ upTo: this.#written, onSent });
+    }
+    this.#send();
+    this.#notifySent();
+  }
+
+  /** Calls the callbacks of all writes that have been sent or discarded. */
+  #notifySent(): void {
+    while (
+      this.#sentCallbacks.length > 0 &&
+      this.#sentCallbacks[0]!.upTo <= this.#written - this.#unsentBytes
+    ) {
+      this.#sentCallbacks.shift()!.onSent();
+    }
+  }
+
+  /** Sends an end-of-stream marker after the queued bytes. */
+  end(): void {
+    this.#ending = true;
+    this.#send();
+  }
+
+  /** Discards unsent bytes. If `graceful` is set, sends an end-of-stream marker. */
+  abort(graceful: boolean): void {
+    this.#drop();
+    if (graceful) {
+      this.end();
+    }
+  }
+
+  /** Closes the pipe. Nothing more is delivered. */
+  close(): void {
+    this.#closed = true;
+    this.#drop();
+  }
+
+  #drop(): void {
+    this.#queue = [];
+    this.#unsentBytes = 0;
+    this.#notifySent();
+  }
+
+  /** While blocked, the pipe neither sends nor delivers data, and loses none. */
+  setBlocked(blocked: boolean): void {
+    this.#blocked = blocked;
+    if (!blocked) {
+      this.deliver();
+      this.#send();
+    }
+  }
+
+  /** Delivers arrived chunks while the receiver accepts them. */
+  deliver(): void {
+    while (!this.#closed && !this.#blocked && this.#callbacks.ready()) {
+      const item = this.#arrived.shift();
+      if (item === undefined) {
+        return;
+      }
+      if (item === 'end') {
+        this.#callbacks.receiveEnd();
+        return;
+      }
+      this.#window -= item.length;
+      this.#callbacks.receive(item);
+      item.fill(REUSED_BYTE);
+      this.#send();
+    }
+  }
+
+  #send(): void {
+    if (this.#closed || this.#blocked) {
+      return;
+    }
+    const hadUnsent = this.#unsentBytes > 0;
+    while (
+      this.#unsentBytes > 0 &&
+      WINDOW_BYTES - this.#window >= Math.min(this.#unsentBytes, SENDABLE_BYTES)
+    ) {
+      const limit = CHUNK_LIMITS[this.#random.integer(CHUNK_LIMITS.length)]!;
+      const maxLength = Math.min(limit, this.#unsentBytes, WINDOW_BYTES - this.#window);
+      // Use the maximum size half of the time, so that large transfers also get large chunks.
+      const length = this.#random.integer(2) === 0 ? maxLength : 1 + this.#random.integer(maxLength);
+      this.#window += length;
+      this.#launch(this.#take(length));
+    }
+    if (this.#unsentBytes > 0) {
+      return;
+    }
+    if (this.#ending) {
+      this.#ending = false;
+      this.#launch('end');
+    }
+    if (hadUnsent) {
+      this.#callbacks.allSent();
+    }
+  }
+
+  #launch(item: Uint8Array | 'end'): void {
+    this.#inFlight.push(item);
+    // Whichever timer fires first delivers the oldest chunk, which preserves the order.
+    this.#callbacks.travel(() => {
+      this.#arrived.push(this.#inFlight.shift()!);
+      this.deliver();
+    });
+  }
+
+  #take(length: number): Uint8Array {
+    const chunk = new Uint8Array(length);
+    let at = 0;
+    while (at < length) {
+      const first = this.#queue[0]!;
+      const part = first.subarray(0, length - at);
+      chunk.set(part, at);
+      at += part.length;
+      if (part.length === first.length) {
+        this.#queue.shift();
+      } else {
+        this.#queue[0] = first.subarray(part.length);
+      }
+    }
+    this.#unsentBytes -= length;
+    this.#notifySent();
+    return chunk;
+  }
+}
+
+// The services that the simulated network provides to its connections.
+
+export interface SimulatedWire {
+  readonly random: SeededRandom;
+  /** Runs `arrive` after a latency drawn from the seed. */
+  travel(arrive: () => void): void;
+  /** Runs `task` asynchronously at the current simulated time. */
+  soon(task: () => void): void;
+  /** Reports that this end of a connection has closed. */
+  onClosed(connection: SimulatedConnection): void;
+}
 
 /** `write` returns false when at least this many bytes are unsent. */
 const HIGH_WATER_BYTES = 64 * 1024;

@@ -141,7 +141,11 @@ export class SimulatedDirectoryTree {
     }
     const target = this.#resolve(to, action);
     if (node.kind === 'directory' || target.node !== undefined) {
-      throw new DiskError('OTHER', from, `Cannot ${action} ${from}: the source is a directory or the target exists`);
+      throw new DiskError(
+        'OTHER',
+        from,
+        `Cannot ${action} ${from}: the source is a directory or the target exists`,
+      );
     }
     this.#change(target.directory, [{ directory: target.directory, name: target.name, node }]);
   }

@@ -117,10 +117,10 @@ describe('a power cut', () => {
       return file;
     };
     assert.deepEqual(await collectOutcomes(create, describeContent('/f')), ['', '0*512', '1*512', 'missing']);
-    assert.deepEqual(await collectOutcomes(async (disk) => (await create(disk)).sync(), describeContent('/f')), [
-      '1*512',
-      'missing',
-    ]);
+    assert.deepEqual(
+      await collectOutcomes(async (disk) => (await create(disk)).sync(), describeContent('/f')),
+      ['1*512', 'missing'],
+    );
     const both = async (disk: Disk): Promise<void> => {
       await (await create(disk)).sync();
       await disk.syncDirectory('/');
@@ -259,7 +259,10 @@ describe('a power cut', () => {
             disk = disk.restart();
             file = await disk.open('/f', { mode: 'write' });
             const surviving = await readAll(file);
-            assert.ok(sizes.has(surviving.length), `size ${surviving.length} is not one of ${[...sizes].join()}`);
+            assert.ok(
+              sizes.has(surviving.length),
+              `size ${surviving.length} is not one of ${[...sizes].join()}`,
+            );
             surviving.forEach((byte, index) => {
               assert.ok(
                 possible[index]?.has(byte),

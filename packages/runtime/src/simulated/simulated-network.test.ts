@@ -77,9 +77,12 @@ describe('SimulatedNetwork', () => {
     server.write([Buffer.from('answer')]);
     await scheduler.runFor(1000);
     assert.deepEqual([clientHandler.text, serverHandler.text], ['', '']);
-    await assert.rejects(scheduler.run(network.host('client').connect(ADDRESS, () => new RecordingHandler())), {
-      code: 'ETIMEDOUT',
-    });
+    await assert.rejects(
+      scheduler.run(network.host('client').connect(ADDRESS, () => new RecordingHandler())),
+      {
+        code: 'ETIMEDOUT',
+      },
+    );
     await scheduler.run(network.host('elsewhere').connect(ADDRESS, () => new RecordingHandler()));
     network.heal('client', 'server');
     await scheduler.runFor(1000);
@@ -93,7 +96,10 @@ describe('SimulatedNetwork', () => {
     network.resetConnections('client', 'server');
     await scheduler.runFor(100);
     assert.equal(serverHandler.text, '');
-    assert.deepEqual([clientHandler.closeReasons, serverHandler.closeReasons], [['ECONNRESET'], ['ECONNRESET']]);
+    assert.deepEqual(
+      [clientHandler.closeReasons, serverHandler.closeReasons],
+      [['ECONNRESET'], ['ECONNRESET']],
+    );
     assert.equal(client.write([Buffer.from('x')]), false);
     await scheduler.run(network.host('client').connect(ADDRESS, () => new RecordingHandler()));
   });

@@ -2,7 +2,7 @@
 //
 // Fault model:
 // - Each chunk has its own latency, but bytes stay in order. Writes are split and coalesced at arbitrary
-//   boundaries (simulated-pipe.ts).
+//   boundaries (simulated-connection.ts).
 // - `partition(a, b)` blocks traffic between two hosts. As with TCP, the data arrives after `heal` unless one
 //   end closes first. New connections fail with ETIMEDOUT.
 // - `resetConnections(a, b)` breaks the connections between two hosts and drops in-flight data. Each end sees
@@ -17,9 +17,8 @@
 
 import type { Address, Connection, ConnectionHandler, Listener, Network } from '../network.ts';
 import type { SeededRandom } from './seeded-random.ts';
-import { SimulatedConnection } from './simulated-connection.ts';
+import { SimulatedConnection, type SimulatedWire } from './simulated-connection.ts';
 import type { Latency, SimulatedScheduler } from './simulated-scheduler.ts';
-import type { SimulatedWire } from './simulated-wire.ts';
 
 const DEFAULT_LATENCY: Latency = { minMs: 0.02, maxMs: 0.5 };
 

@@ -114,7 +114,10 @@ describe('a failed request', () => {
     assert.ok(failed > 60 && failed < 140, `${failed} failed`);
     assert.ok(storedCount > 200 - failed, 'some failed writes must have taken effect');
     await scheduler.runUntilIdle();
-    assert.ok(store.objects.size > storedCount && store.objects.size < 200, 'some failed writes must take effect late, and some never');
+    assert.ok(
+      store.objects.size > storedCount && store.objects.size < 200,
+      'some failed writes must take effect late, and some never',
+    );
   });
 
   it('is the result of every request while the store is unavailable', async () => {

@@ -116,7 +116,11 @@ export class SimulatedObjectStore implements ObjectStore {
       const digest = hash('sha1', sent);
       // Conditional writers compete for a key, and a late one may find it deleted.
       if (options.ifAbsent !== true)
-        assert.equal(this.#written.get(key) ?? digest, digest, `${key} was written again with different bytes`);
+        assert.equal(
+          this.#written.get(key) ?? digest,
+          digest,
+          `${key} was written again with different bytes`,
+        );
       this.#written.set(key, digest);
       this.#objects.set(key, sent);
     });

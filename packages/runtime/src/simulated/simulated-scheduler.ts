@@ -73,7 +73,8 @@ export class SimulatedScheduler {
     await this.#drive(limit.limitMs ?? DEFAULT_LIMIT_MS, () => settled);
     assert(
       settled,
-      `the awaited work has not settled at ${this.clock.monotonic()} ms, with ${this.clock.pending} ` + 'callbacks pending',
+      `the awaited work has not settled at ${this.clock.monotonic()} ms, with ${this.clock.pending} ` +
+        'callbacks pending',
     );
     return work;
   }

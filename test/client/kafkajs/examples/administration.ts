@@ -1,6 +1,6 @@
 // Admin examples: topics, offsets, configs, groups, records and the cluster.
 
-import type { Example } from '../scene.ts';
+import type { Example } from '../example-fixture.ts';
 
 export const topics: Example = async ({ kafka, lib, uniqueName }) => {
   const admin = kafka.admin();

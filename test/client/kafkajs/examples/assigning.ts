@@ -2,7 +2,7 @@
 
 import type * as Kafkajs from '@moldau/kafkajs';
 
-import { type Example, type Library } from '../scene.ts';
+import { type Example, type Library } from '../example-fixture.ts';
 
 const PARTITIONS = 4;
 

@@ -3,7 +3,7 @@
 import net from 'node:net';
 import tls from 'node:tls';
 
-import { type Example } from '../scene.ts';
+import { type Example } from '../example-fixture.ts';
 
 export const customSocketFactory: Example = async ({ lib, brokers, topic: newTopic, uniqueName }) => {
   const topic = await newTopic();
@@ -66,7 +66,13 @@ export const customLogger: Example = async ({ lib, brokers }) => {
     logCreator: (level) => {
       created.push(level);
       return ({ namespace, level: entryLevel, label, log }) =>
-        void entries.push({ namespace, label, level: entryLevel, message: log.message, extra: log['extra_data'] });
+        void entries.push({
+          namespace,
+          label,
+          level: entryLevel,
+          message: log.message,
+          extra: log['extra_data'],
+        });
     },
   });
   kafka.logger().warn('careful', { extra_data: true });

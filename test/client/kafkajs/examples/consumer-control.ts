@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import type { Example, ExampleFixture } from '../scene.ts';
+import type { Example, ExampleFixture } from '../example-fixture.ts';
 
 async function createFilledTopic({ kafka, topic: newTopic }: ExampleFixture, count: number): Promise<string> {
   const topic = await newTopic();
@@ -180,7 +180,9 @@ export const events: Example = async (fixture) => {
     REQUEST,
   } = consumer.events;
   for (const name of [CONNECT, STOP, DISCONNECT, FETCH, HEARTBEAT])
-    consumer.on(name, (event: { type: string; id: string }) => observed.set(name, [event.type, typeof event.id]));
+    consumer.on(name, (event: { type: string; id: string }) =>
+      observed.set(name, [event.type, typeof event.id]),
+    );
   const remove = consumer.on(REQUEST, ({ payload }) => {
     if (payload.apiName === 'JoinGroup') observed.set(REQUEST, Object.keys(payload).toSorted());
   });

@@ -1,6 +1,6 @@
 // Consumer examples: eachMessage, eachBatch, manual commits and multiple topics.
 
-import { type Example } from '../scene.ts';
+import { type Example } from '../example-fixture.ts';
 
 const createMessages = (count: number): { value: string; partition: number }[] =>
   Array.from({ length: count }, (_, index) => ({ value: `m${index}`, partition: 0 }));

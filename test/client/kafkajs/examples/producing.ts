@@ -1,6 +1,6 @@
 // Producer examples: keys, headers, partitions, timestamps, multi-topic batches, compression and acks.
 
-import { readAll, type Example } from '../scene.ts';
+import { readAll, type Example } from '../example-fixture.ts';
 
 export const sending: Example = async (fixture) => {
   const topic = await fixture.topic(3);

@@ -1,6 +1,6 @@
 // Transaction examples: multiple topics, aborts, and consume-transform-produce.
 
-import { readAll, type Example } from '../scene.ts';
+import { readAll, type Example } from '../example-fixture.ts';
 
 export const committedAndAborted: Example = async (fixture) => {
   const { kafka, topic: newTopic, uniqueName } = fixture;

@@ -1,44 +1,79 @@
 // Handles DescribeGroups, ListGroups and DeleteGroups.
 import {
+  type DeletableGroupResult,
+  type DeleteGroupsRequest,
+  type DeleteGroupsResponse,
+  newDeletableGroupResult,
+  newDeleteGroupsResponse,
+} from '@moldau/protocol/generated/delete-groups.ts';
+import {
+  type DescribedGroup,
+  type DescribeGroupsRequest,
+  type DescribeGroupsResponse,
   newDescribedGroup,
   newDescribedGroupMember,
   newDescribeGroupsResponse,
 } from '@moldau/protocol/generated/describe-groups.ts';
-import type {
-  DescribedGroup,
-  DescribeGroupsRequest,
-  DescribeGroupsResponse,
-} from '@moldau/protocol/generated/describe-groups.ts';
+import { ErrorCode, type ErrorName } from '@moldau/protocol/generated/errors.ts';
 import {
-  newDeletableGroupResult,
-  newDeleteGroupsResponse,
-} from '@moldau/protocol/generated/delete-groups.ts';
-import type {
-  DeletableGroupResult,
-  DeleteGroupsRequest,
-  DeleteGroupsResponse,
-} from '@moldau/protocol/generated/delete-groups.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { newListGroupsResponse } from '@moldau/protocol/generated/list-groups.ts';
-import type {
-  ListedGroup,
-  ListGroupsRequest,
-  ListGroupsResponse,
+  type ListedGroup,
+  type ListGroupsRequest,
+  type ListGroupsResponse,
+  newListGroupsResponse,
 } from '@moldau/protocol/generated/list-groups.ts';
-import { memberMetadata } from './classic-group.ts';
-import type { ClassicGroup, ClassicMember } from './classic-group.ts';
-import { CONSUMER_PROTOCOL_TYPE } from './consumer-subscription.ts';
-import { deleteGroups } from './delete-groups.ts';
-import type { DeleteGroupsResult } from './delete-groups.ts';
-import { toKafkaError } from '../unanswered.ts';
+import { toKafkaError } from '../runtime/coordinator-error.ts';
+import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
+import type { DecisionContext } from '../runtime/coordinator-runtime.ts';
+import {
+  type ClassicGroup,
+  type ClassicMember,
+  CONSUMER_PROTOCOL_TYPE,
+  memberMetadata,
+} from './classic/classic-group.ts';
+import type { ClientContext } from './classic/classic-requests.ts';
+import { type GroupDecision, type GroupMetadataManager, respondWith } from './group-metadata-manager.ts';
+import { groupTombstone, offsetTombstone } from './group-records.ts';
 import type { GroupShards } from './group-shards.ts';
-import { respondWith } from './group-state.ts';
-import type { GroupMetadataManager } from './group-state.ts';
-import type { ClientContext } from './membership-requests.ts';
-import { getShareGroupState } from './share/share-group.ts';
-import { deleteShareState } from './share/share-offset-requests.ts';
-import type { Persister } from './share/share-states.ts';
+import type { Persister } from './share/persister.ts';
+import { deleteShareState } from './share/share-group-requests.ts';
+import { getShareGroupState, SHARE_GROUP_SERDE } from './share/share-group.ts';
 import { getStreamsGroupState } from './streams/streams-group.ts';
+
+// DeleteGroups removes empty groups and all their offsets, including pending transactional offsets.
+
+/** One error per group, in request order. */
+export type DeleteGroupsResult = readonly ErrorName[];
+
+/** @param groupIds must not contain duplicates */
+export function deleteGroups(
+  state: GroupMetadataManager,
+  context: DecisionContext,
+  groupIds: readonly string[],
+): GroupDecision {
+  const records: CoordinatorRecord[] = [];
+  const response = groupIds.map((groupId): ErrorName => {
+    const shareGroup = state.shareGroups.get(groupId);
+    if (shareGroup !== undefined) {
+      if (shareGroup.members.size > 0) return 'NON_EMPTY_GROUP';
+      records.push(...SHARE_GROUP_SERDE.diff(groupId, shareGroup, undefined));
+      return 'NONE';
+    }
+    const modernGroup = state.offsetGroup(groupId);
+    const group = state.classicGroup(groupId);
+    if (modernGroup === undefined && group === undefined) return 'GROUP_ID_NOT_FOUND';
+    if (modernGroup === undefined ? group?.state !== 'Empty' : !modernGroup.isEmpty) return 'NON_EMPTY_GROUP';
+    for (const [topic, partitions] of state.offsets.forGroup(groupId)) {
+      for (const [partition] of partitions) records.push(offsetTombstone(groupId, topic, partition));
+    }
+    for (const { topic, partition } of state.pendingOffsets.forGroup(groupId)) {
+      if (state.offsets.get(groupId, topic, partition) === undefined)
+        records.push(offsetTombstone(groupId, topic, partition));
+    }
+    records.push(...(modernGroup?.tombstones() ?? [groupTombstone(groupId)]));
+    return 'NONE';
+  });
+  return { records, changes: [], replies: [{ to: context.reply, response }] };
+}
 
 /** From this version on, an unknown group returns GROUP_ID_NOT_FOUND in addition to the `Dead` state. */
 const DESCRIBE_NOT_FOUND_VERSION = 6;
@@ -162,7 +197,9 @@ export async function handleDeleteGroups(
       try {
         // If deleting the share state fails, it is orphaned. Nothing reads it, and it is removed with the
         // topic.
-        await Promise.all(filterShareGroups(shards, groupIds).map((groupId) => deleteShareState(shards, persister, groupId)));
+        await Promise.all(
+          filterShareGroups(shards, groupIds).map((groupId) => deleteShareState(shards, persister, groupId)),
+        );
         const errors = await shards.decideIn<DeleteGroupsResult>(partition, (state, context) =>
           deleteGroups(state, context, groupIds),
         );

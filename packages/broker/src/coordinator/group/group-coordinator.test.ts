@@ -7,9 +7,12 @@ import { newOffsetCommitRequest } from '@moldau/protocol/generated/offset-commit
 import { newOffsetFetchRequest } from '@moldau/protocol/generated/offset-fetch.ts';
 import { newSyncGroupRequest } from '@moldau/protocol/generated/sync-group.ts';
 import { uuidFromString } from '@moldau/protocol/uuid.ts';
-import { MemoryCoordinatorLog } from '../memory-coordinator-log.ts';
-import { GroupCoordinatorFixture, bytes } from './coordinator-world.ts';
-import { GroupTranscript } from './group-transcript.ts';
+import { MemoryCoordinatorLog } from '../../../test-support/coordinator/memory-coordinator-log.ts';
+import {
+  GroupCoordinatorFixture,
+  bytes,
+} from '../../../test-support/coordinator/group/group-coordinator-fixture.ts';
+import { GroupTranscript } from '../../../test-support/coordinator/group/classic-transcript.ts';
 
 void test('a consumer joins, gets its assignment, commits, and finds its offsets after a restart', async () => {
   const fixture = await GroupCoordinatorFixture.start();

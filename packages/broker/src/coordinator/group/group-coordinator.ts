@@ -6,6 +6,10 @@
 //           --> CoordinatorRuntime     decides, appends, applies and responds once durable
 //           --> decision functions     pure functions over GroupMetadataManager
 import type {
+  AlterShareGroupOffsetsRequest,
+  AlterShareGroupOffsetsResponse,
+} from '@moldau/protocol/generated/alter-share-group-offsets.ts';
+import type {
   ConsumerGroupDescribeRequest,
   ConsumerGroupDescribeResponse,
 } from '@moldau/protocol/generated/consumer-group-describe.ts';
@@ -13,6 +17,35 @@ import type {
   ConsumerGroupHeartbeatRequest,
   ConsumerGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
+import type { DeleteGroupsRequest, DeleteGroupsResponse } from '@moldau/protocol/generated/delete-groups.ts';
+import type {
+  DeleteShareGroupOffsetsRequest,
+  DeleteShareGroupOffsetsResponse,
+} from '@moldau/protocol/generated/delete-share-group-offsets.ts';
+import type {
+  DescribeGroupsRequest,
+  DescribeGroupsResponse,
+} from '@moldau/protocol/generated/describe-groups.ts';
+import type {
+  DescribeShareGroupOffsetsRequest,
+  DescribeShareGroupOffsetsResponse,
+} from '@moldau/protocol/generated/describe-share-group-offsets.ts';
+import type { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import type { HeartbeatRequest, HeartbeatResponse } from '@moldau/protocol/generated/heartbeat.ts';
+import type { JoinGroupRequest, JoinGroupResponse } from '@moldau/protocol/generated/join-group.ts';
+import type { LeaveGroupRequest, LeaveGroupResponse } from '@moldau/protocol/generated/leave-group.ts';
+import type { ListGroupsRequest, ListGroupsResponse } from '@moldau/protocol/generated/list-groups.ts';
+import type { OffsetCommitRequest, OffsetCommitResponse } from '@moldau/protocol/generated/offset-commit.ts';
+import type { OffsetDeleteRequest, OffsetDeleteResponse } from '@moldau/protocol/generated/offset-delete.ts';
+import type { OffsetFetchRequest, OffsetFetchResponse } from '@moldau/protocol/generated/offset-fetch.ts';
+import type {
+  ShareGroupDescribeRequest,
+  ShareGroupDescribeResponse,
+} from '@moldau/protocol/generated/share-group-describe.ts';
+import type {
+  ShareGroupHeartbeatRequest,
+  ShareGroupHeartbeatResponse,
+} from '@moldau/protocol/generated/share-group-heartbeat.ts';
 import type {
   StreamsGroupDescribeRequest,
   StreamsGroupDescribeResponse,
@@ -22,78 +55,50 @@ import type {
   StreamsGroupTopologyDescriptionUpdateRequest,
   StreamsGroupTopologyDescriptionUpdateResponse,
 } from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
-import type {
-  ShareGroupHeartbeatRequest,
-  ShareGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/share-group-heartbeat.ts';
-import type {
-  ShareGroupDescribeRequest,
-  ShareGroupDescribeResponse,
-} from '@moldau/protocol/generated/share-group-describe.ts';
-import type {
-  DescribeShareGroupOffsetsRequest,
-  DescribeShareGroupOffsetsResponse,
-} from '@moldau/protocol/generated/describe-share-group-offsets.ts';
-import type {
-  AlterShareGroupOffsetsRequest,
-  AlterShareGroupOffsetsResponse,
-} from '@moldau/protocol/generated/alter-share-group-offsets.ts';
-import type {
-  DeleteShareGroupOffsetsRequest,
-  DeleteShareGroupOffsetsResponse,
-} from '@moldau/protocol/generated/delete-share-group-offsets.ts';
-import type { DeleteGroupsRequest, DeleteGroupsResponse } from '@moldau/protocol/generated/delete-groups.ts';
-import type {
-  DescribeGroupsRequest,
-  DescribeGroupsResponse,
-} from '@moldau/protocol/generated/describe-groups.ts';
-import type { HeartbeatRequest, HeartbeatResponse } from '@moldau/protocol/generated/heartbeat.ts';
-import type { JoinGroupRequest, JoinGroupResponse } from '@moldau/protocol/generated/join-group.ts';
-import type { LeaveGroupRequest, LeaveGroupResponse } from '@moldau/protocol/generated/leave-group.ts';
-import type { ListGroupsRequest, ListGroupsResponse } from '@moldau/protocol/generated/list-groups.ts';
-import type { OffsetCommitRequest, OffsetCommitResponse } from '@moldau/protocol/generated/offset-commit.ts';
-import type { OffsetDeleteRequest, OffsetDeleteResponse } from '@moldau/protocol/generated/offset-delete.ts';
-import type { OffsetFetchRequest, OffsetFetchResponse } from '@moldau/protocol/generated/offset-fetch.ts';
 import type { SyncGroupRequest, SyncGroupResponse } from '@moldau/protocol/generated/sync-group.ts';
 import type {
   TxnOffsetCommitRequest,
   TxnOffsetCommitResponse,
 } from '@moldau/protocol/generated/txn-offset-commit.ts';
-import type { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { TransactionMarker } from '../../partition/transaction-marker.ts';
-import type { CoordinatorLog } from '../coordinator-log.ts';
+import type { CoordinatorLog } from '../runtime/coordinator-log.ts';
 import type { PartitionVerifier } from '../transaction/partition-verifier.ts';
-import { handleDeleteGroups, handleDescribeGroups, handleListGroups } from './group-admin-requests.ts';
-import { handleConsumerGroupDescribe, handleConsumerGroupHeartbeat } from './consumer/consumer-requests.ts';
-import type { ConsumerClient } from './consumer/consumer-requests.ts';
-import { RegexResolver } from './consumer/pattern-matcher.ts';
-import { GroupShards } from './group-shards.ts';
-import type { GroupShardsOptions } from './group-shards.ts';
 import {
+  type ClientContext,
   handleHeartbeat,
   handleJoinGroup,
   handleLeaveGroup,
   handleSyncGroup,
-} from './membership-requests.ts';
-import type { ClientContext } from './membership-requests.ts';
-import { deleteTopicOffsets } from './offset-delete.ts';
-import type { DeletedTopic } from './offset-delete.ts';
-import { handleOffsetCommit, handleOffsetDelete, handleOffsetFetch } from './offset-requests.ts';
-import type { TopicCatalog } from './commit-partitions.ts';
-import { handleShareGroupDescribe, handleShareGroupHeartbeat } from './share/share-group-requests.ts';
+} from './classic/classic-requests.ts';
+import {
+  type ConsumerClient,
+  handleConsumerGroupDescribe,
+  handleConsumerGroupHeartbeat,
+} from './consumer/consumer-requests.ts';
+import { RegexResolver } from './consumer/regex-resolver.ts';
+import { handleDeleteGroups, handleDescribeGroups, handleListGroups } from './group-admin-requests.ts';
+import { GroupShards, type GroupShardsOptions } from './group-shards.ts';
+import { type DeletedTopic, deleteTopicOffsets } from './offsets/offset-decisions.ts';
+import { handleOffsetCommit, handleOffsetDelete, handleOffsetFetch } from './offsets/offset-requests.ts';
+import { completeTransaction, handleTxnOffsetCommit } from './offsets/txn-offset-requests.ts';
+import type { Persister } from './share/persister.ts';
 import {
   handleAlterShareGroupOffsets,
   handleDeleteShareGroupOffsets,
   handleDescribeShareGroupOffsets,
-} from './share/share-offset-requests.ts';
-import type { Persister } from './share/share-states.ts';
-import { handleStreamsGroupDescribe } from './streams/streams-description.ts';
-import { handleStreamsGroupHeartbeat, type StreamsHeartbeatOutcome } from './streams/streams-requests.ts';
+  handleShareGroupDescribe,
+  handleShareGroupHeartbeat,
+} from './share/share-group-requests.ts';
+import {
+  handleStreamsGroupDescribe,
+  handleStreamsGroupHeartbeat,
+  type StreamsHeartbeatOutcome,
+} from './streams/streams-requests.ts';
 import { handleTopologyDescriptionUpdate } from './streams/topology-description.ts';
-import { completeTransaction, handleTxnOffsetCommit } from './transaction-requests.ts';
+import type { TopicCatalog } from './topic-catalog.ts';
 
-export type { ClientContext } from './membership-requests.ts';
-export type { TopicCatalog } from './commit-partitions.ts';
+export type { ClientContext } from './classic/classic-requests.ts';
+export type { TopicCatalog } from './topic-catalog.ts';
 
 export interface GroupCoordinatorOptions extends GroupShardsOptions {
   /** Verifies transactional offset commits with the transaction coordinator. */

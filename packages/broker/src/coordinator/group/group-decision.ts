@@ -1,11 +1,11 @@
 // The decision and change types shared by all group types.
-import type { Decision, DecisionContext } from '../coordinator-shard.ts';
-import type { ClassicGroup } from './classic-group.ts';
-import type { ConsumerChange } from './consumer/consumer-groups.ts';
-import type { ModernGroupChange } from './member-groups.ts';
+import type { Decision, DecisionContext } from '../runtime/coordinator-runtime.ts';
+import type { ClassicGroup } from './classic/classic-group.ts';
+import type { ConsumerChange } from './consumer/consumer-group-store.ts';
+import type { ModernGroupChange } from './modern-group.ts';
 import type { ShareGroup } from './share/share-group.ts';
 import type { StreamsGroup } from './streams/streams-group.ts';
-import type { ClassicGroupTransition, SessionStart } from './group-transition.ts';
+import type { ClassicGroupTransition, SessionStart } from './classic/classic-group-transition.ts';
 
 /** An in-memory state change that has no record. */
 export type GroupChange =

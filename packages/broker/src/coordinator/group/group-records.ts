@@ -11,23 +11,27 @@ import {
   groupMetadataKey,
   groupMetadataType,
   groupMetadataValue,
+  type GroupMetadataValue,
   newMemberMetadata,
 } from '@moldau/protocol/generated/records/group-metadata.ts';
-import type { GroupMetadataValue } from '@moldau/protocol/generated/records/group-metadata.ts';
 import {
   offsetCommitKey,
   offsetCommitType,
   offsetCommitValue,
+  type OffsetCommitValue,
 } from '@moldau/protocol/generated/records/offset-commit.ts';
-import type { OffsetCommitValue } from '@moldau/protocol/generated/records/offset-commit.ts';
 import { Reader } from '@moldau/protocol/reader.ts';
 import { isZeroUuid, uuidFromString, uuidToString, ZERO_UUID } from '@moldau/protocol/uuid.ts';
-import type { CoordinatorRecord } from '../coordinator-log.ts';
-import { emptyGroup, memberMetadata } from './classic-group.ts';
-import type { ClassicGroup, ClassicMember } from './classic-group.ts';
-import { GroupMembers } from './group-members.ts';
-import type { OffsetAndMetadata } from './committed-offsets.ts';
-import { computeSubscribedTopics } from './consumer-subscription.ts';
+import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
+import {
+  type ClassicGroup,
+  type ClassicMember,
+  computeSubscribedTopics,
+  emptyGroup,
+  GroupMembers,
+  memberMetadata,
+} from './classic/classic-group.ts';
+import type { OffsetAndMetadata } from './offsets/committed-offsets.ts';
 import { decodeValue, encode } from './record-codec.ts';
 
 /** The key type of offsets written before Kafka 0.8.2. The layout is the same. */

@@ -1,16 +1,20 @@
 // Holds one shard for each partition of `__consumer_offsets` that this broker leads, and routes each group to
 // its shard.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock, Random } from '@moldau/runtime';
-import { CoordinatorError } from '../coordinator-error.ts';
-import type { CoordinatorLog } from '../coordinator-log.ts';
-import { coordinatorPartition } from '../coordinator-partition.ts';
-import { CoordinatorRuntime } from '../coordinator-shard.ts';
-import type { DecisionContext } from '../coordinator-shard.ts';
-import type { TopicCatalog } from './commit-partitions.ts';
-import type { GroupCoordinatorConfig } from './group-settings.ts';
+import { CoordinatorError, toKafkaError } from '../runtime/coordinator-error.ts';
+import type { CoordinatorLog } from '../runtime/coordinator-log.ts';
+import { coordinatorPartition } from '../runtime/coordinator-partition.ts';
+import { CoordinatorRuntime, type DecisionContext } from '../runtime/coordinator-runtime.ts';
+import type { GroupCoordinatorConfig } from './group-coordinator-config.ts';
+import {
+  type GroupChange,
+  type GroupDecision,
+  GroupMetadataManager,
+  respondWith,
+} from './group-metadata-manager.ts';
 import type { MemberMemory } from './member-memory.ts';
-import { GroupMetadataManager } from './group-state.ts';
-import type { GroupChange, GroupDecision } from './group-state.ts';
+import type { TopicCatalog } from './topic-catalog.ts';
 
 type GroupShard = CoordinatorRuntime<GroupChange, GroupMetadataManager>;
 
@@ -140,3 +144,27 @@ const notCoordinatorError = (partition: number): CoordinatorError =>
     'NOT_COORDINATOR',
     `this broker does not lead partition ${partition} of __consumer_offsets`,
   );
+
+/** Describes each distinct group on its shard. If a shard fails, all of its groups get that shard's error. */
+export async function describeGroupsByShard<Described extends { readonly groupId: string }>(
+  shards: GroupShards,
+  requestedIds: readonly string[],
+  describe: (state: GroupMetadataManager, groupId: string) => Described,
+  toErrorResult: (fields: { readonly groupId: string; readonly errorCode: ErrorCode }) => Described,
+): Promise<Described[]> {
+  const shardResults = [...shards.byPartition(requestedIds)].map(async ([partition, groupIds]) => {
+    try {
+      return await shards.decideIn<Described[]>(partition, (state, context) =>
+        respondWith(
+          context,
+          groupIds.map((groupId) => describe(state, groupId)),
+        ),
+      );
+    } catch (error) {
+      const errorCode = ErrorCode[toKafkaError(error)];
+      return groupIds.map((groupId) => toErrorResult({ groupId, errorCode }));
+    }
+  });
+  const described = new Map((await Promise.all(shardResults)).flat().map((group) => [group.groupId, group]));
+  return [...described.values()];
+}

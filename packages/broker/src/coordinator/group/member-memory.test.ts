@@ -11,8 +11,8 @@ import {
   newSubtopology,
 } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
 import { newSyncGroupRequest } from '@moldau/protocol/generated/sync-group.ts';
-import { GroupCoordinatorFixture } from './coordinator-world.ts';
-import { GroupTranscript } from './group-transcript.ts';
+import { GroupCoordinatorFixture } from '../../../test-support/coordinator/group/group-coordinator-fixture.ts';
+import { GroupTranscript } from '../../../test-support/coordinator/group/classic-transcript.ts';
 import { memberBytes, textBytes } from './member-memory.ts';
 
 const large = { protocols: [`range:${'x'.repeat(50_000)}`] };
@@ -52,7 +52,10 @@ test('at the member memory limit, rejects large members in any group but admits 
 
 const LONG = 'x'.repeat(30_000);
 
-async function awaitResponse<Response>(fixture: GroupCoordinatorFixture, response: Promise<Response>): Promise<Response> {
+async function awaitResponse<Response>(
+  fixture: GroupCoordinatorFixture,
+  response: Promise<Response>,
+): Promise<Response> {
   await fixture.shareEnv().waitUntilIdle();
   return response;
 }
@@ -90,10 +93,16 @@ async function streamsHeartbeat(
       subtopologies: [newSubtopology({ subtopologyId, sourceTopics: [topic], ...overrides })],
     },
   });
-  return (await awaitResponse(fixture, fixture.coordinator.streamsGroupHeartbeat(request, fixture.client(0)))).response;
+  return (await awaitResponse(fixture, fixture.coordinator.streamsGroupHeartbeat(request, fixture.client(0))))
+    .response;
 }
 
-async function classicJoin(fixture: GroupCoordinatorFixture, apiVersion: number, clientId: string, overrides: object) {
+async function classicJoin(
+  fixture: GroupCoordinatorFixture,
+  apiVersion: number,
+  clientId: string,
+  overrides: object,
+) {
   const protocols = [{ name: 'range', metadata: new Uint8Array(0) }];
   const fields = {
     sessionTimeoutMs: 600_000,
@@ -109,7 +118,10 @@ async function classicJoin(fixture: GroupCoordinatorFixture, apiVersion: number,
 }
 
 /** Each function creates one group that uses at least 8 KB. */
-const LARGE_GROUP_FACTORIES: Record<string, (fixture: GroupCoordinatorFixture, groupId: string) => Promise<{ errorCode: number }>> = {
+const LARGE_GROUP_FACTORIES: Record<
+  string,
+  (fixture: GroupCoordinatorFixture, groupId: string) => Promise<{ errorCode: number }>
+> = {
   'pending member IDs': (fixture, groupId) => classicJoin(fixture, 4, LONG, { groupId }),
   'client IDs': (fixture, groupId) => classicJoin(fixture, 3, LONG, { groupId }),
   'assignments sent by the leader': async (fixture, groupId) => {
@@ -162,7 +174,10 @@ for (const [label, makeGroup] of Object.entries(LARGE_GROUP_FACTORIES))
   });
 
 test('an existing group can rebalance after a flood of small members reaches the memory limit', async () => {
-  const fixture = await GroupCoordinatorFixture.start({ maxMembersBytes: 80_000, initialRebalanceDelayMs: 0 });
+  const fixture = await GroupCoordinatorFixture.start({
+    maxMembersBytes: 80_000,
+    initialRebalanceDelayMs: 0,
+  });
   const groupId = 'bystander';
   const { memberId } = await classicJoin(fixture, 3, 'c', { groupId });
   let flood = 0;
@@ -178,7 +193,10 @@ test('an existing group can rebalance after a flood of small members reaches the
 });
 
 test('subscribed topics computed by a timer use little more memory than the join reserved', async () => {
-  const fixture = await GroupCoordinatorFixture.start({ maxMembersBytes: 100_000, initialRebalanceDelayMs: 3_000 });
+  const fixture = await GroupCoordinatorFixture.start({
+    maxMembersBytes: 100_000,
+    initialRebalanceDelayMs: 3_000,
+  });
   const names = Array.from({ length: 2_000 }, (_, index) => `\0\x03${index.toString(36).padStart(3)}`);
   const metadata = Buffer.concat([Uint8Array.of(0, 0, 0, 0, 0x07, 0xd0), Buffer.from(names.join(''))]);
   const join = async (groupId: string, overrides: object): Promise<number> => {

@@ -107,7 +107,10 @@ export function fitsMemoryLimit(
   maxBytes: number,
 ): boolean {
   const fairShare = maxBytes / (used.members + 1);
-  return used.bytes + bytes <= maxBytes || bytesPerMember <= (addsMember ? fairShare : EXISTING_MEMBER_SHARE_FACTOR * fairShare);
+  return (
+    used.bytes + bytes <= maxBytes ||
+    bytesPerMember <= (addsMember ? fairShare : EXISTING_MEMBER_SHARE_FACTOR * fairShare)
+  );
 }
 
 const TEXT_BYTES = 60;

@@ -5,10 +5,10 @@ import { errorName } from '@moldau/protocol/generated/errors.ts';
 import { uuidFromString } from '@moldau/protocol/uuid.ts';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { MemoryCoordinatorLog } from '../memory-coordinator-log.ts';
+import { MemoryCoordinatorLog } from '../../../test-support/coordinator/memory-coordinator-log.ts';
 import { ShareCoordinator } from './share-coordinator.ts';
 import { readShareRecord } from './share-records.ts';
-import { DEFAULT_SHARE_COORDINATOR_CONFIG, type ShareCoordinatorConfig } from './share-state-settings.ts';
+import { DEFAULT_SHARE_COORDINATOR_CONFIG, type ShareCoordinatorConfig } from './share-coordinator-shard.ts';
 
 const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAQ';
 const topicId = uuidFromString(TOPIC);
@@ -127,7 +127,11 @@ test('fences writes with a stale leader epoch or state epoch', async () => {
   assert.equal(await fixture.write({ leaderEpoch: 2 }), 'FENCED_LEADER_EPOCH');
   assert.equal(await fixture.read(2), 'FENCED_LEADER_EPOCH');
   await fixture.restart();
-  assert.equal(await fixture.write({ leaderEpoch: 2 }), 'FENCED_LEADER_EPOCH', 'the leader epoch is persisted');
+  assert.equal(
+    await fixture.write({ leaderEpoch: 2 }),
+    'FENCED_LEADER_EPOCH',
+    'the leader epoch is persisted',
+  );
   assert.equal(await fixture.initialize(2, 40), 'NONE');
   assert.equal(await fixture.write({ leaderEpoch: 3 }), 'FENCED_STATE_EPOCH');
   assert.equal(await fixture.initialize(1, 0), 'FENCED_STATE_EPOCH');
@@ -140,12 +144,17 @@ test('after deletion, the summary reports an uninitialized partition', async () 
   await fixture.initialize(1, 5);
   const topics = [{ topicId, partitions: [{ partition: 0, leaderEpoch: 0 }] }];
   const summary = async () => {
-    const { results } = await fixture.flushAndAwait(fixture.coordinator.readSummary({ groupId: 'g', topics }));
+    const { results } = await fixture.flushAndAwait(
+      fixture.coordinator.readSummary({ groupId: 'g', topics }),
+    );
     return results[0]?.partitions[0]?.startOffset;
   };
   assert.equal(await summary(), 5);
   for (let times = 0; times < 2; times++)
-    assert.equal(firstError(await fixture.flushAndAwait(fixture.coordinator.delete({ groupId: 'g', topics }))), 'NONE');
+    assert.equal(
+      firstError(await fixture.flushAndAwait(fixture.coordinator.delete({ groupId: 'g', topics }))),
+      'NONE',
+    );
   assert.equal(await summary(), -1);
   await fixture.restart();
   assert.equal(await summary(), -1);

@@ -20,8 +20,8 @@ import {
 import { Reader } from '@moldau/protocol/reader.ts';
 import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
 import { Writer } from '@moldau/protocol/writer.ts';
-import type { CoordinatorRecord } from '../coordinator-log.ts';
-import type { StateBatch } from './stored-batches.ts';
+import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
+import type { StateBatch } from './state-batches.ts';
 
 /** Identifies a share partition: one topic partition as consumed by one share group. */
 export interface SharePartitionId {
@@ -68,7 +68,10 @@ export const snapshotRecord = (id: SharePartitionId, snapshot: ShareSnapshot): C
     writeTimestamp: writtenMs,
     stateBatches: [...batches],
   });
-  return { key: encodeKey(shareSnapshotKey, SNAPSHOT, id), value: encode(shareSnapshotValue, VERSION, value) };
+  return {
+    key: encodeKey(shareSnapshotKey, SNAPSHOT, id),
+    value: encode(shareSnapshotValue, VERSION, value),
+  };
 };
 
 export const updateRecord = (

@@ -1,7 +1,7 @@
 // Tests batching, retries and cancellation of transaction markers.
 import assert from 'node:assert/strict';
-import { setImmediate } from 'node:timers/promises';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type {
   WriteTxnMarkersRequest,
@@ -9,9 +9,13 @@ import type {
 } from '@moldau/protocol/generated/write-txn-markers.ts';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { MarkerSender, type MarkerDelay, type MarkerLeader } from './marker-sender.ts';
-import { newTransaction, type TransactionMetadata } from './transaction.ts';
-import { withPartitions, NO_PARTITIONS } from './transaction-partitions.ts';
+import { type MarkerDelay, type MarkerLeader, MarkerSender } from './marker-sender.ts';
+import {
+  newTransaction,
+  NO_PARTITIONS,
+  type TransactionMetadata,
+  withPartitions,
+} from './transaction-metadata.ts';
 
 interface SentRequest {
   readonly brokerId: number;
@@ -66,7 +70,12 @@ function start() {
     onDelay: (delay) => delays.push(delay),
   });
   const owner = {};
-  const send = (id: string, producerId: number, partitions: readonly number[], markerOwner: object = owner): void =>
+  const send = (
+    id: string,
+    producerId: number,
+    partitions: readonly number[],
+    markerOwner: object = owner,
+  ): void =>
     sender.send({
       owner: markerOwner,
       transaction: preparedTransaction(id, producerId, partitions),
@@ -89,7 +98,8 @@ const preparedTransaction = (
     partitions.length === 0 ? NO_PARTITIONS : withPartitions(NO_PARTITIONS, [{ name: 't', partitions }]),
 });
 
-const producersIn = ({ request }: SentRequest): number[] => request.markers.map(({ producerId }) => producerId);
+const producersIn = ({ request }: SentRequest): number[] =>
+  request.markers.map(({ producerId }) => producerId);
 
 void test('sends markers to each partition leader and completes when all are written', async () => {
   const { sent, setLeader, send, written } = start();

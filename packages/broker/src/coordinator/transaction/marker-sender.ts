@@ -24,9 +24,9 @@ import type {
   WriteTxnMarkersResponse,
 } from '@moldau/protocol/generated/write-txn-markers.ts';
 import type { Clock, Random } from '@moldau/runtime';
-import { DeadlineQueue } from '../deadline-queue.ts';
-import { EarliestTimer } from '../earliest-timer.ts';
-import type { TransactionMetadata } from './transaction.ts';
+import { DeadlineQueue } from '../runtime/deadline-queue.ts';
+import { EarliestTimer } from '../runtime/earliest-timer.ts';
+import type { TransactionMetadata } from './transaction-metadata.ts';
 
 /** Further transactions wait for the next request. */
 const MAX_PARTITIONS_PER_REQUEST = 10_000;

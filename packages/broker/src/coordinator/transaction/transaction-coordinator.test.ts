@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { MemoryCoordinatorLog } from '../memory-coordinator-log.ts';
-import { TransactionTranscript } from './transaction-transcript.ts';
-import { TransactionCoordinatorFixture } from './transaction-world.ts';
-import type { TransactionCoordinatorConfig } from './transaction-settings.ts';
+import { MemoryCoordinatorLog } from '../../../test-support/coordinator/memory-coordinator-log.ts';
+import { TransactionTranscript } from '../../../test-support/coordinator/transaction/transaction-transcript.ts';
+import { TransactionCoordinatorFixture } from '../../../test-support/coordinator/transaction/transaction-coordinator-fixture.ts';
+import type { TransactionCoordinatorConfig } from './transaction-coordinator-config.ts';
 
 async function setUp(config: Partial<TransactionCoordinatorConfig> = {}) {
   const fixture = await TransactionCoordinatorFixture.start(config);
@@ -358,7 +358,11 @@ void test('expires unused IDs but not IDs with an open transaction', async () =>
   assert.equal(other.read(), lines('describe', '  NONE Ongoing P1/0 begun orders-0'));
   await fixture.restart();
   await t.describe();
-  assert.equal(t.read(), lines('describe', '  TRANSACTIONAL_ID_NOT_FOUND P2/0 0'), 'the ID stays expired after a restart');
+  assert.equal(
+    t.read(),
+    lines('describe', '  TRANSACTIONAL_ID_NOT_FOUND P2/0 0'),
+    'the ID stays expired after a restart',
+  );
 });
 
 void test('waits for a producer ID block when none is available', async () => {

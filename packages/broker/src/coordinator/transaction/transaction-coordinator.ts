@@ -28,19 +28,20 @@ import type {
   ListTransactionsResponse,
 } from '@moldau/protocol/generated/list-transactions.ts';
 import type { Clock, Random } from '@moldau/runtime';
-import type { CoordinatorLog } from '../coordinator-log.ts';
-import { MarkerSender, type MarkerDelay, type MarkerSenderOptions } from './marker-sender.ts';
-import { handleDescribeTransactions, handleListTransactions } from './transaction-admin-requests.ts';
+import type { CoordinatorLog } from '../runtime/coordinator-log.ts';
+import { type MarkerDelay, MarkerSender, type MarkerSenderOptions } from './marker-sender.ts';
+import type { TransactionCoordinatorConfig } from './transaction-coordinator-config.ts';
 import {
   handleAddOffsetsToTxn,
   handleAddPartitionsToTxn,
+  handleDescribeTransactions,
   handleEndTxn,
   handleInitProducerId,
+  handleListTransactions,
   type ProducerIdSource,
   type TransactionCatalog,
   type TransactionRequestDeps,
 } from './transaction-requests.ts';
-import type { TransactionCoordinatorConfig } from './transaction-settings.ts';
 import { TransactionShards } from './transaction-shards.ts';
 
 export type { ProducerIdSource, TransactionCatalog } from './transaction-requests.ts';

@@ -10,18 +10,20 @@
 // - Every request gets a response. Once partitions accept markers, no transaction stays prepared.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { newAddPartitionsToTxnRequest } from '@moldau/protocol/generated/add-partitions-to-txn.ts';
 import { newDescribeTransactionsRequest } from '@moldau/protocol/generated/describe-transactions.ts';
 import { newEndTxnRequest } from '@moldau/protocol/generated/end-txn.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { newInitProducerIdRequest } from '@moldau/protocol/generated/init-producer-id.ts';
-import type { CoordinatorRecord } from '../coordinator-log.ts';
-import type { MemoryCoordinatorLog } from '../memory-coordinator-log.ts';
-import type { TransactionMetadata } from './transaction.ts';
+import fc from 'fast-check';
+import type { MemoryCoordinatorLog } from '../../../test-support/coordinator/memory-coordinator-log.ts';
+import {
+  TransactionCoordinatorFixture,
+  type WrittenMarker,
+} from '../../../test-support/coordinator/transaction/transaction-coordinator-fixture.ts';
+import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
+import { isComplete, isPrepared, type TransactionMetadata } from './transaction-metadata.ts';
 import { readTransactionRecord } from './transaction-records.ts';
-import { isComplete, isPrepared } from './transaction-status.ts';
-import { TransactionCoordinatorFixture, type WrittenMarker } from './transaction-world.ts';
 
 const IDS = ['x', 'y'];
 const CONFIG = { abortTimedOutIntervalMs: 1_000, idExpirationMs: 200_000, removeExpiredIntervalMs: 50_000 };
@@ -148,7 +150,8 @@ class InvariantChecker {
       for (const [topic, partitions] of before.partitions)
         for (const partition of partitions)
           assert(written.has(`${topic}-${partition}`), 'a Complete record follows all markers');
-    } else assert(after === undefined || !isComplete(after.status), 'a Complete record follows a Prepare record');
+    } else
+      assert(after === undefined || !isComplete(after.status), 'a Complete record follows a Prepare record');
     if (after !== undefined) return;
     assert.notEqual(before.status, 'Ongoing');
     // Any producer may claim an expired ID.
@@ -247,8 +250,12 @@ class InvariantChecker {
       this.#fixture.coordinator.endTxn(request, { apiVersion: version }),
       (response) => {
         if (response.errorCode !== ErrorCode.NONE) return;
-        const expectedStatuses = committed ? ['PrepareCommit', 'CompleteCommit'] : ['PrepareAbort', 'CompleteAbort'];
-        const durable = durableRecords(this.#fixture.log).filter((t) => t.transactionalId === transactionalId);
+        const expectedStatuses = committed
+          ? ['PrepareCommit', 'CompleteCommit']
+          : ['PrepareAbort', 'CompleteAbort'];
+        const durable = durableRecords(this.#fixture.log).filter(
+          (t) => t.transactionalId === transactionalId,
+        );
         assert(
           durable.some(({ status }) => expectedStatuses.includes(status)),
           'a successful response reflects durable state',
@@ -269,7 +276,8 @@ class InvariantChecker {
     onResponse: (response: Response) => void,
     sender: ProducerHandle | undefined,
   ): void {
-    const fenced = sender !== undefined && sender.generation < (this.#generations.get(sender.transactionalId) ?? 0);
+    const fenced =
+      sender !== undefined && sender.generation < (this.#generations.get(sender.transactionalId) ?? 0);
     this.pending++;
     response
       .then((value) => {
@@ -294,7 +302,10 @@ function durableRecords(log: MemoryCoordinatorLog): TransactionMetadata[] {
   });
 }
 
-function findLatest(records: readonly CoordinatorRecord[], transactionalId: string): TransactionMetadata | undefined {
+function findLatest(
+  records: readonly CoordinatorRecord[],
+  transactionalId: string,
+): TransactionMetadata | undefined {
   for (const record of records.toReversed()) {
     const read = readTransactionRecord(record);
     if (read.kind === 'transaction' && read.transactionalId === transactionalId) return read.transaction;
@@ -313,7 +324,11 @@ async function describe(fixture: TransactionCoordinatorFixture): Promise<unknown
   return responses[0];
 }
 
-async function perform(fixture: TransactionCoordinatorFixture, checker: InvariantChecker, next: Step): Promise<void> {
+async function perform(
+  fixture: TransactionCoordinatorFixture,
+  checker: InvariantChecker,
+  next: Step,
+): Promise<void> {
   fixture.clock.advance(1);
   switch (next.kind) {
     case 'init':

@@ -1,10 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { DecodeError } from '@moldau/protocol';
+import fc from 'fast-check';
+import { TRANSACTION_STATUSES, type TransactionMetadata } from './transaction-metadata.ts';
 import { readTransactionRecord, transactionRecord, transactionTombstone } from './transaction-records.ts';
-import { TRANSACTION_STATUSES } from './transaction-status.ts';
-import type { TransactionMetadata } from './transaction.ts';
 
 const anyTransaction: fc.Arbitrary<TransactionMetadata> = fc
   .record(
@@ -125,7 +124,10 @@ void test('decoding corrupt bytes throws nothing but DecodeError', () => {
       fc.nat(),
       (transaction, flips, truncation) => {
         const { key, value } = transactionRecord(transaction, 2);
-        const bytes = Uint8Array.from(value ?? []).subarray(0, truncation % 2 === 0 ? undefined : truncation % 40);
+        const bytes = Uint8Array.from(value ?? []).subarray(
+          0,
+          truncation % 2 === 0 ? undefined : truncation % 40,
+        );
         for (const [at, byte] of flips) if (bytes.length > 0) bytes[at % bytes.length] = byte;
         try {
           readTransactionRecord({ key, value: bytes });

@@ -15,9 +15,13 @@ import {
 import { DecodeError } from '@moldau/protocol/protocol-error.ts';
 import { Reader } from '@moldau/protocol/reader.ts';
 import { Writer } from '@moldau/protocol/writer.ts';
-import type { CoordinatorRecord } from '../coordinator-log.ts';
-import { NO_PRODUCER_EPOCH, type TransactionMetadata } from './transaction.ts';
-import { statusNumber, TRANSACTION_STATUSES } from './transaction-status.ts';
+import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
+import {
+  NO_PRODUCER_EPOCH,
+  statusNumber,
+  TRANSACTION_STATUSES,
+  type TransactionMetadata,
+} from './transaction-metadata.ts';
 
 const KEY_VERSION = 0;
 const INITIAL_BYTES = 128;
@@ -96,11 +100,7 @@ function fromLogValue(transactionalId: string, value: TransactionLogValue): Tran
   const status = TRANSACTION_STATUSES[value.transactionStatus];
   // Guessing a state could undo a commit or an abort.
   if (status === undefined)
-    throw new DecodeError(
-      'transactionStatus',
-      `unknown transaction state ${value.transactionStatus}`,
-      0,
-    );
+    throw new DecodeError('transactionStatus', `unknown transaction state ${value.transactionStatus}`, 0);
   return {
     transactionalId,
     producerId: value.producerId,

@@ -1,39 +1,66 @@
 // Handles the transaction APIs. Validates requests and converts between wire versions and internal types.
-import { ErrorCode, type ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type {
   AddOffsetsToTxnRequest,
   AddOffsetsToTxnResponse,
 } from '@moldau/protocol/generated/add-offsets-to-txn.ts';
 import {
-  newAddPartitionsToTxnResponse,
   type AddPartitionsToTxnRequest,
   type AddPartitionsToTxnResponse,
   type AddPartitionsToTxnTopicResult,
+  newAddPartitionsToTxnResponse,
 } from '@moldau/protocol/generated/add-partitions-to-txn.ts';
 import {
-  newEndTxnResponse,
+  type DescribeTransactionsRequest,
+  type DescribeTransactionsResponse,
+  newTransactionState,
+  type TransactionState as DescribedState,
+} from '@moldau/protocol/generated/describe-transactions.ts';
+import {
   type EndTxnRequest,
   type EndTxnResponse,
+  newEndTxnResponse,
 } from '@moldau/protocol/generated/end-txn.ts';
+import { ErrorCode, type ErrorName } from '@moldau/protocol/generated/errors.ts';
 import {
-  newInitProducerIdResponse,
   type InitProducerIdRequest,
   type InitProducerIdResponse,
+  newInitProducerIdResponse,
 } from '@moldau/protocol/generated/init-producer-id.ts';
 import {
+  type ListTransactionsRequest,
+  type ListTransactionsResponse,
+  newListTransactionsResponse,
+} from '@moldau/protocol/generated/list-transactions.ts';
+import { compileBoundedPattern } from '../../resources/bounded-pattern.ts';
+import { toKafkaError } from '../runtime/coordinator-error.ts';
+import type { TransactionCoordinatorConfig } from './transaction-coordinator-config.ts';
+import {
   addPartitions,
-  verifyPartitions,
+  type DescribedTransaction,
+  describeTransaction,
+  initProducerId,
+  isValidTimeout,
+  listTransactions,
   type PartitionsToAdd,
+  type TransactionFilter,
   type VerifiedPartitions,
-} from './add-partitions.ts';
-import { endTransaction } from './end-transaction.ts';
-import { initProducerId, isValidTimeout } from './init-producer-id.ts';
-import { NO_PRODUCER_EPOCH, NO_PRODUCER_ID } from './transaction.ts';
-import { NEEDS_PRODUCER_ID, withoutProducer, type ProducerResult } from './transaction-answer.ts';
-import type { TopicPartitionList } from './transaction-partitions.ts';
-import type { TransactionCoordinatorConfig } from './transaction-settings.ts';
-import { toKafkaError } from '../unanswered.ts';
+  verifyPartitions,
+} from './transaction-decisions.ts';
+import {
+  NO_PRODUCER_EPOCH,
+  NO_PRODUCER_ID,
+  type TopicPartitionList,
+  TRANSACTION_STATUSES,
+  type TransactionMetadata,
+  type TransactionStatus,
+} from './transaction-metadata.ts';
 import type { DecideFunction, TransactionShards } from './transaction-shards.ts';
+import {
+  endTransaction,
+  NEEDS_PRODUCER_ID,
+  type ProducerResult,
+  withoutProducer,
+} from './transaction-state-manager.ts';
 
 /**
  * The first versions that support PRODUCER_FENCED. Older ones get INVALID_PRODUCER_EPOCH, which is also
@@ -95,7 +122,8 @@ function initProducer(
   if (transactionalId === null) return idempotentProducer(deps);
   if (transactionalId === '') return withoutProducer('INVALID_REQUEST');
   const { config } = deps;
-  if (request.enable2Pc && !config.twoPhaseCommit) return withoutProducer('TRANSACTIONAL_ID_AUTHORIZATION_FAILED');
+  if (request.enable2Pc && !config.twoPhaseCommit)
+    return withoutProducer('TRANSACTIONAL_ID_AUTHORIZATION_FAILED');
   // As in Kafka, the field exists but is not implemented yet (KIP-939).
   if (request.keepPreparedTxn) return withoutProducer('UNSUPPORTED_VERSION');
   const timeoutMs = request.transactionTimeoutMs;
@@ -272,8 +300,7 @@ async function addOrVerify(
     }
     return all;
   };
-  const exists = (topic: string, partition: number): boolean =>
-    deps.catalog.hasPartition(topic, partition);
+  const exists = (topic: string, partition: number): boolean => deps.catalog.hasPartition(topic, partition);
   // The request is atomic. If any partition is unknown, none is added.
   if (!topics.every(({ name, partitions: numbers }) => numbers.every((number) => exists(name, number))))
     return results((topic, partition) =>
@@ -283,4 +310,84 @@ async function addOrVerify(
   const byBroker = apiVersion >= BATCHED_ADD_VERSION;
   const error = await add(deps, partitions, byBroker ? 2 : 0, byBroker);
   return results(() => error);
+}
+
+// Handles DescribeTransactions and ListTransactions.
+
+export async function handleDescribeTransactions(
+  shards: TransactionShards,
+  request: DescribeTransactionsRequest,
+): Promise<DescribeTransactionsResponse> {
+  const transactionStates = await Promise.all(
+    request.transactionalIds.map((transactionalId) => describe(shards, transactionalId)),
+  );
+  return { throttleTimeMs: 0, transactionStates };
+}
+
+async function describe(shards: TransactionShards, transactionalId: string): Promise<DescribedState> {
+  const failed = (errorCode: number): DescribedState => newTransactionState({ transactionalId, errorCode });
+  if (transactionalId === '') return failed(ErrorCode.INVALID_REQUEST);
+  let described: DescribedTransaction;
+  try {
+    described = await shards.decide<DescribedTransaction>(transactionalId, (state, context) =>
+      describeTransaction(state, context, transactionalId),
+    );
+  } catch (error) {
+    return failed(ErrorCode[toKafkaError(error)]);
+  }
+  if (described.error !== 'NONE') return failed(ErrorCode[described.error]);
+  const { transaction } = described;
+  return newTransactionState({
+    transactionalId,
+    transactionState: transaction.status,
+    transactionTimeoutMs: transaction.timeoutMs,
+    transactionStartTimeMs: transaction.startMs,
+    producerId: transaction.producerId,
+    producerEpoch: transaction.producerEpoch,
+    topics: [...transaction.partitions].map(([topic, partitions]) => ({
+      topic,
+      partitions: [...partitions],
+    })),
+  });
+}
+
+/** @param pause called between pattern matches to yield to the event loop */
+export async function handleListTransactions(
+  shards: TransactionShards,
+  request: ListTransactionsRequest,
+  pause: () => Promise<void> | undefined,
+): Promise<ListTransactionsResponse> {
+  const { stateFilters, producerIdFilters, durationFilter, transactionalIdPattern } = request;
+  const hasPattern = transactionalIdPattern !== null && transactionalIdPattern !== '';
+  const pattern = hasPattern ? compileBoundedPattern(transactionalIdPattern) : undefined;
+  if (hasPattern && pattern === undefined)
+    return newListTransactionsResponse({ errorCode: ErrorCode.INVALID_REGULAR_EXPRESSION });
+  const knownStatuses = new Set<string>(TRANSACTION_STATUSES);
+  const filter: TransactionFilter = {
+    statuses: stateFilters.length === 0 ? undefined : new Set(stateFilters as TransactionStatus[]),
+    producerIds: producerIdFilters.length === 0 ? undefined : new Set(producerIdFilters),
+    openForMs: durationFilter < 0 ? undefined : durationFilter,
+  };
+  let found: TransactionMetadata[][];
+  try {
+    found = await shards.decideInAll<TransactionMetadata[]>((state, context) =>
+      listTransactions(state, context, filter),
+    );
+  } catch (error) {
+    return newListTransactionsResponse({ errorCode: ErrorCode[toKafkaError(error)] });
+  }
+  const listed: TransactionMetadata[] = [];
+  for (const transaction of found.flat()) {
+    if (pattern?.matches(transaction.transactionalId) !== false) listed.push(transaction);
+    const yielded = pattern === undefined ? undefined : pause();
+    if (yielded !== undefined) await yielded;
+  }
+  return newListTransactionsResponse({
+    unknownStateFilters: stateFilters.filter((name) => !knownStatuses.has(name)),
+    transactionStates: listed.map(({ transactionalId, producerId, status }) => ({
+      transactionalId,
+      producerId,
+      transactionState: status,
+    })),
+  });
 }

@@ -1,11 +1,17 @@
 // Compares the transaction scenarios with their golden file.
 import assert from 'node:assert/strict';
-import { testGoldenScenarios } from '../golden-stories.ts';
-import { TransactionCoordinatorFixture } from './transaction-world.ts';
-import { SCENARIOS, SCENARIO_CONFIG } from './transaction-scenarios.ts';
-import { TransactionTranscript } from './transaction-transcript.ts';
+import { testGoldenScenarios } from '../../../test-support/coordinator/golden-scenarios.ts';
+import { TransactionCoordinatorFixture } from '../../../test-support/coordinator/transaction/transaction-coordinator-fixture.ts';
+import {
+  SCENARIOS,
+  SCENARIO_CONFIG,
+} from '../../../test-support/coordinator/transaction/transaction-scenarios.ts';
+import { TransactionTranscript } from '../../../test-support/coordinator/transaction/transaction-transcript.ts';
 
-const GOLDEN = new URL('transaction-scenarios.golden.txt', import.meta.url);
+const GOLDEN = new URL(
+  '../../../test-support/coordinator/transaction/transaction-scenarios.golden.txt',
+  import.meta.url,
+);
 
 await testGoldenScenarios(GOLDEN, Object.keys(SCENARIOS), async (name) => {
   const fixture = await TransactionCoordinatorFixture.start(SCENARIO_CONFIG);

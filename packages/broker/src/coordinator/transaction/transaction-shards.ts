@@ -6,24 +6,73 @@
 // If writing the Complete record fails, it is retried after `retryDelayMs` for as long as this broker leads
 // the partition.
 import type { Clock, Random } from '@moldau/runtime';
-import { CoordinatorError } from '../coordinator-error.ts';
-import type { CoordinatorLog } from '../coordinator-log.ts';
-import { coordinatorPartition } from '../coordinator-partition.ts';
-import { CoordinatorRuntime } from '../coordinator-shard.ts';
-import type { DecisionContext } from '../coordinator-shard.ts';
-import { completeTransaction } from './complete-transaction.ts';
-import { evictIdleIds } from './id-expiration.ts';
+import { CoordinatorError } from '../runtime/coordinator-error.ts';
+import type { CoordinatorLog } from '../runtime/coordinator-log.ts';
+import { coordinatorPartition } from '../runtime/coordinator-partition.ts';
+import { CoordinatorRuntime, type DecisionContext } from '../runtime/coordinator-runtime.ts';
 import type { MarkerSender } from './marker-sender.ts';
-import type { TransactionMetadata } from './transaction.ts';
-import { CompletionWaiters } from './transaction-ends.ts';
-import { TransactionStateManager } from './transaction-state.ts';
-import { isPrepared } from './transaction-status.ts';
-import type {
-  MarkersNeeded,
-  TransactionChange,
-  TransactionDecision,
-  TransactionEnvironment,
-} from './transaction-state.ts';
+import { completeTransaction } from './transaction-decisions.ts';
+import { isPrepared, type TransactionMetadata } from './transaction-metadata.ts';
+import {
+  evictIdleIds,
+  type MarkersNeeded,
+  type TransactionChange,
+  type TransactionDecision,
+  type TransactionEnvironment,
+  TransactionStateManager,
+} from './transaction-state-manager.ts';
+
+// Lets a request wait for the previous transaction of its ID to complete.
+//
+// A producer that starts a transaction right after a commit arrives a few milliseconds before the markers are
+// durable. CONCURRENT_TRANSACTIONS would cost it a backoff of 20 to 100 ms, so the coordinator holds the
+// request and decides it again after completion.
+//
+// Invariants:
+// - No caller waits longer than its timeout.
+// - A waiter is woken by the first completion and must check the state itself.
+
+export class CompletionWaiters {
+  readonly #clock: Clock;
+  readonly #waiting = new Map<string, Set<() => void>>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Resolves with true if a transaction of the ID completes within `waitMs`. */
+  waitForCompletion(transactionalId: string, waitMs: number): Promise<boolean> {
+    if (waitMs <= 0) return Promise.resolve(false);
+    return new Promise((resolve) => {
+      const waiting = this.#waiting.get(transactionalId) ?? new Set();
+      this.#waiting.set(transactionalId, waiting);
+      const onCompleted = (): void => {
+        timer.cancel();
+        resolve(true);
+      };
+      const timer = this.#clock.setTimer(waitMs, () => {
+        waiting.delete(onCompleted);
+        if (waiting.size === 0) this.#removeIfCurrent(transactionalId, waiting);
+        resolve(false);
+      });
+      waiting.add(onCompleted);
+    });
+  }
+
+  /**
+   * Wakes the ID's waiters, because its transaction has completed or this broker no longer coordinates it.
+   */
+  notifyCompleted(transactionalId: string): void {
+    const waiting = this.#waiting.get(transactionalId);
+    if (waiting === undefined) return;
+    this.#waiting.delete(transactionalId);
+    for (const wake of waiting) wake();
+  }
+
+  #removeIfCurrent(transactionalId: string, waiting: Set<() => void>): void {
+    if (this.#waiting.get(transactionalId) === waiting) this.#waiting.delete(transactionalId);
+  }
+}
 
 type TransactionShard = CoordinatorRuntime<TransactionChange, TransactionStateManager>;
 
@@ -44,7 +93,10 @@ const EVICTION_THRESHOLD = 7 / 8;
 const EVICTION_TARGET = 3 / 4;
 
 /** A decision on the state of one shard. */
-export type DecideFunction = (state: TransactionStateManager, context: DecisionContext) => TransactionDecision;
+export type DecideFunction = (
+  state: TransactionStateManager,
+  context: DecisionContext,
+) => TransactionDecision;
 
 interface ShardEntry {
   readonly epoch: number;
@@ -104,7 +156,8 @@ export class TransactionShards {
   #storedBytes(): number {
     let bytes = 0;
     for (const { shard } of this.#shards.values()) bytes += shard.state.storedBytes;
-    if (bytes > this.#options.config.maxStoredBytes * EVICTION_THRESHOLD && !this.#isEvicting) void this.#evict();
+    if (bytes > this.#options.config.maxStoredBytes * EVICTION_THRESHOLD && !this.#isEvicting)
+      void this.#evict();
     return bytes;
   }
 
@@ -163,7 +216,11 @@ export class TransactionShards {
       const remainingMs = untilMs - clock.monotonic();
       if (remainingMs <= 0) return response;
       // The transaction may have completed while the response was waiting to become durable.
-      if (this.#isCompleting(transactionalId) && !(await this.#completions.waitForCompletion(transactionalId, remainingMs))) return response;
+      if (
+        this.#isCompleting(transactionalId) &&
+        !(await this.#completions.waitForCompletion(transactionalId, remainingMs))
+      )
+        return response;
     }
   }
 

@@ -2,7 +2,11 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
-import { createTopic, describeMetadataStore, topicNames } from '../../testing/metadata-store-contract.ts';
+import {
+  createTopic,
+  describeMetadataStore,
+  topicNames,
+} from '../../../test-support/metadata-store-contract.ts';
 import { MetadataError, type MetadataStore } from '../metadata-store.ts';
 import { openLocalMetadataStore, type LocalMetadataStoreOptions } from './local-metadata-store.ts';
 

@@ -19,16 +19,25 @@
 //   with UNAVAILABLE, and `onFatal` is called once.
 //
 // Invariant: `image` and everything reported to subscribers and proposers is durable.
-import { DiskError } from '@moldau/runtime';
+import { type Disk, DiskError, type DiskFile } from '@moldau/runtime';
 import { makeDurableDirectory } from '@moldau/runtime/small-files.ts';
-import type { Disk, DiskFile } from '@moldau/runtime';
-import { emptyImage } from '../../image/apply-change.ts';
-import type { MetadataChange } from '../../image/change.ts';
-import type { MetadataImage } from '../../image/image.ts';
-import { MetadataError } from '../metadata-store.ts';
-import type { MetadataListener, MetadataStore } from '../metadata-store.ts';
-import { DEFAULT_MAX_BYTES, evaluateProposals, metadataFullError, createProposal, type Proposal } from '../decide-proposals.ts';
-import { ImagePublisher, getChangedTopics } from '../published-image.ts';
+import { emptyImage } from '../image/apply-change.ts';
+import type { MetadataChange } from '../image/change.ts';
+import type { MetadataImage } from '../image/image.ts';
+import {
+  getChangedTopics,
+  ImagePublisher,
+  MetadataError,
+  type MetadataListener,
+  type MetadataStore,
+} from '../metadata-store.ts';
+import {
+  createProposal,
+  DEFAULT_MAX_BYTES,
+  evaluateProposals,
+  metadataFullError,
+  type Proposal,
+} from '../proposals.ts';
 import {
   createMetadataFile,
   encodeChanges,
@@ -85,7 +94,12 @@ export async function openLocalMetadataStore(options: LocalMetadataStoreOptions)
     const recovered = await recoverMetadataFile(file);
     if (recovered.tornBytes > 0) {
       logger?.info(
-        { event: 'metadata.log_truncated', file: file.path, position: recovered.end, bytes: recovered.tornBytes },
+        {
+          event: 'metadata.log_truncated',
+          file: file.path,
+          position: recovered.end,
+          bytes: recovered.tornBytes,
+        },
         'truncated an incomplete write at the end of the metadata log',
       );
       await file.truncate(recovered.end);
@@ -194,7 +208,11 @@ class LocalMetadataStore implements MetadataStore {
       return;
     }
     const availableBytes = (this.#options.maxBytes ?? DEFAULT_MAX_BYTES) - this.#end;
-    const { accepted, changes, encoded, image, overLimit } = evaluateProposals(group, this.image, availableBytes);
+    const { accepted, changes, encoded, image, overLimit } = evaluateProposals(
+      group,
+      this.image,
+      availableBytes,
+    );
     if (changes.length > 0) {
       try {
         await this.#append(encodeChanges(encoded, image.version), image.version);
@@ -221,7 +239,8 @@ class LocalMetadataStore implements MetadataStore {
    */
   async #compact(): Promise<boolean> {
     const previous = this.#end;
-    if (previous - this.#snapshotEnd < Math.max(this.#snapshotAfterBytes, this.#snapshotEnd / 8)) return false;
+    if (previous - this.#snapshotEnd < Math.max(this.#snapshotAfterBytes, this.#snapshotEnd / 8))
+      return false;
     await this.#roll();
     return this.#end < previous;
   }

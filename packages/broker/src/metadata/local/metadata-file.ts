@@ -13,11 +13,11 @@
 // - Durable data is never truncated.
 // - The file is not modified until it has been read completely without finding corruption.
 import type { Disk, DiskFile } from '@moldau/runtime';
-import type { MetadataChange } from '../../image/change.ts';
-import type { MetadataImage } from '../../image/image.ts';
-import { ImageDraft } from '../../image/apply-change.ts';
+import type { MetadataChange } from '../image/change.ts';
+import type { MetadataImage } from '../image/image.ts';
+import { ImageDraft } from '../image/apply-change.ts';
 import { MetadataError } from '../metadata-store.ts';
-import { decodeSnapshot, encodeSnapshotChunks } from '../image-snapshot.ts';
+import { decodeSnapshot, encodeSnapshotChunks } from '../image/snapshot.ts';
 import {
   FILE_HEADER_BYTES,
   FRAME_HEADER_BYTES,
@@ -42,7 +42,9 @@ export async function listMetadataFiles(
   disk: Disk,
   directory: string,
 ): Promise<{ files: string[]; unfinished: string[] }> {
-  const names = (await disk.list(directory)).filter((entry) => entry.kind === 'file').map((entry) => entry.name);
+  const names = (await disk.list(directory))
+    .filter((entry) => entry.kind === 'file')
+    .map((entry) => entry.name);
   return {
     files: names
       .filter((name) => FILE_NAME_PATTERN.test(name))
@@ -76,7 +78,8 @@ export async function recoverMetadataFile(file: DiskFile): Promise<RecoveredFile
   const corrupt: CorruptErrorFactory = (position, problem, cause) =>
     new MetadataError(
       'CORRUPT',
-      `The metadata log ${file.path} is corrupt at byte ${position}: ${problem}. Nothing was ` + 'changed. Restore the file from a backup, and keep this one for analysis.',
+      `The metadata log ${file.path} is corrupt at byte ${position}: ${problem}. Nothing was ` +
+        'changed. Restore the file from a backup, and keep this one for analysis.',
       { cause },
     );
   const { draft, snapshotEnd } = readHeaderAndSnapshot(bytes, corrupt);

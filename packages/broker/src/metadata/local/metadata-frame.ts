@@ -70,7 +70,9 @@ export function decodeFileHeader(
   const version = bytes.readUInt32BE(8);
   if (version !== FORMAT_VERSION) {
     return {
-      problem: `the file has format version ${version}, but this release reads version ${FORMAT_VERSION}; use ` + 'the release that wrote it',
+      problem:
+        `the file has format version ${version}, but this release reads version ${FORMAT_VERSION}; use ` +
+        'the release that wrote it',
     };
   }
   return { sequence: Number(bytes.readBigUInt64BE(16)) };
@@ -92,10 +94,7 @@ export function encodeFrameHeader(
   header.writeUInt32BE(length, 8);
   header.writeUInt8(FRAME_KINDS.indexOf(kind) + 1, 12);
   header.writeBigUInt64BE(BigInt(sequence), 16);
-  const checksum = payload.reduce(
-    (crc, chunk) => crc32c(chunk, 0, chunk.length, crc),
-    crc32c(header, 8),
-  );
+  const checksum = payload.reduce((crc, chunk) => crc32c(chunk, 0, chunk.length, crc), crc32c(header, 8));
   header.writeUInt32BE(checksum, 4);
   return header;
 }

@@ -14,20 +14,119 @@
 // Invariants:
 // - A broker is in the metadata only while its process has a session.
 // - Renewal never waits for a shared connection or for other cluster work, which runs in the background.
-import type { Timer } from '@moldau/runtime';
-import { DatabaseError, type OrderedQueries } from '../../database/database.ts';
-import { MIGRATIONS } from '../../database/schema.ts';
-import type { BrokerImage, MetadataImage } from '../../image/image.ts';
-import type { MetadataChange } from '../../image/change.ts';
-import { planMembershipChange } from '../brokers-for-run.ts';
+import type { Clock, Timer } from '@moldau/runtime';
+import { DatabaseError, type OrderedQueries } from '../../storage/postgres/database.ts';
+import { MIGRATIONS } from '../../storage/postgres/schema.ts';
+import { planMembershipChange } from '../controller/membership.ts';
+import { newUuid } from '../ids.ts';
+import type { MetadataChange } from '../image/change.ts';
+import type { BrokerImage, MetadataImage } from '../image/image.ts';
 import { MetadataError } from '../metadata-store.ts';
-import { newUuid } from '../new-id.ts';
-import { ClusterError, brokerIdsInUseError, lostHistoryError, outdatedError, type Cluster, type ClusterOptions } from './cluster.ts';
-import { LeaseOutageLogger } from './lease-outage.ts';
-import { LocalLease } from './own-lease.ts';
+import {
+  brokerIdsInUseError,
+  type Cluster,
+  ClusterError,
+  type ClusterOptions,
+  lostHistoryError,
+  outdatedError,
+} from './cluster.ts';
 import type { PostgresMetadataStore } from './postgres-metadata-store.ts';
 import * as sessions from './sessions.ts';
 import type { SessionInfo } from './sessions.ts';
+
+// Logs once when lease renewal starts to fail, and once when it works again.
+
+export class LeaseOutageLogger {
+  readonly #options: Pick<ClusterOptions, 'clock' | 'logger'>;
+  /** When the outage began, in monotonic time. */
+  #since: number | undefined;
+
+  constructor(options: Pick<ClusterOptions, 'clock' | 'logger'>) {
+    this.#options = options;
+  }
+
+  onFailure(error: unknown): void {
+    if (this.#since !== undefined) return;
+    const { clock, logger } = this.#options;
+    this.#since = clock.monotonic();
+    logger.error(
+      { event: 'cluster.lease_renewal_failed', err: error },
+      'lease renewal in PostgreSQL failed, will retry',
+    );
+  }
+
+  onSuccess(): void {
+    if (this.#since === undefined) return;
+    const { clock, logger } = this.#options;
+    const ms = Math.round(clock.monotonic() - this.#since);
+    this.#since = undefined;
+    logger.info({ event: 'cluster.lease_renewed', ms }, 'lease renewal works again');
+  }
+}
+
+// Tracks this process's lease on the local clock. While the lease is held, no other process can take over its
+// partitions.
+//
+//   held --not renewed in time--> lapsed --renewed and caught up with the metadata--> held
+//
+// Invariant: the lease expires locally no later than in PostgreSQL. Durability does not depend on this,
+// because commits are fenced. Only the freshness of responses does.
+
+export class LocalLease {
+  readonly #clock: Clock;
+  readonly #leaseMs: number;
+  /** In monotonic time. */
+  #expiresAt = -Infinity;
+  #timer: Timer | undefined;
+  #lapsed = false;
+  onLapseChange: (lapsed: boolean) => void = () => {};
+
+  constructor(clock: Clock, leaseMs: number) {
+    this.#clock = clock;
+    this.#leaseMs = leaseMs;
+  }
+
+  get isLapsed(): boolean {
+    return this.#lapsed;
+  }
+
+  /**
+   * Checks the clock directly, because a process that resumes from a pause handles requests before its timers
+   * fire.
+   */
+  get isHeld(): boolean {
+    return !this.#lapsed && this.#clock.monotonic() < this.#expiresAt;
+  }
+
+  /**
+   * Records a granted lease. @param requestedAt when the request was sent, which is earlier than PostgreSQL's
+   * start time
+   */
+  extendFrom(requestedAt: number): void {
+    this.stop();
+    this.#expiresAt = requestedAt + this.#leaseMs;
+    const remainingMs = Math.max(0, this.#expiresAt - this.#clock.monotonic());
+    this.#timer = this.#clock.setTimer(remainingMs, () => this.#setLapsed(true));
+  }
+
+  /**
+   * Records that the metadata is current again. It has no effect if the lease has expired again in the
+   * meantime.
+   */
+  markCaughtUp(): void {
+    if (this.#clock.monotonic() < this.#expiresAt) this.#setLapsed(false);
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+  }
+
+  #setLapsed(lapsed: boolean): void {
+    if (lapsed === this.#lapsed) return;
+    this.#lapsed = lapsed;
+    this.onLapseChange(lapsed);
+  }
+}
 
 const RENEWALS_PER_LEASE = 6;
 
@@ -202,7 +301,13 @@ export class ClusterMember implements Cluster {
     const session = this.#session;
     const state = { seen: this.metadata.position.version, unopened: this.#unopened() };
     try {
-      const renewed = await sessions.renewSession(this.#renewalConnection, session, leaseMs, state, leaseMs / 2);
+      const renewed = await sessions.renewSession(
+        this.#renewalConnection,
+        session,
+        leaseMs,
+        state,
+        leaseMs / 2,
+      );
       this.#outage.onSuccess();
       this.metadata.observeHead(renewed);
       const isSteady = this.#isSteady();
@@ -261,9 +366,7 @@ export class ClusterMember implements Cluster {
   async #rejoin(): Promise<void> {
     if (!this.#evicted) {
       this.#evicted = true;
-      this.#options.logger.warn(
-        { event: 'cluster.rejoining' }, 'own lease expired, rejoining the cluster',
-      );
+      this.#options.logger.warn({ event: 'cluster.rejoining' }, 'own lease expired, rejoining the cluster');
     }
     if (this.#brokers.length === 0) await this.#register(false);
     else {
@@ -335,7 +438,15 @@ export class ClusterMember implements Cluster {
         others = await sessions.sessionsWithIds(queries, brokerIds);
         if (others.length > 0) throw idsTaken;
         const schemaVersion = MIGRATIONS.length;
-        const session = { id, folder: this.#directoryIdentity, host, program, schemaVersion, brokerIds, secret };
+        const session = {
+          id,
+          folder: this.#directoryIdentity,
+          host,
+          program,
+          schemaVersion,
+          brokerIds,
+          secret,
+        };
         if (!(await sessions.beginSession(queries, session, leaseMs))) throw outdatedError();
         this.#brokerIds = brokerIds;
       });
@@ -370,7 +481,10 @@ export class ClusterMember implements Cluster {
    * Ends a session and removes its brokers from the metadata. Returns false if nothing was changed. @param
    * onlyIfExpired end it only if its lease has expired
    */
-  async #endSession(session: Pick<SessionInfo, 'id' | 'brokerIds'>, onlyIfExpired: boolean): Promise<boolean> {
+  async #endSession(
+    session: Pick<SessionInfo, 'id' | 'brokerIds'>,
+    onlyIfExpired: boolean,
+  ): Promise<boolean> {
     const notEnded = new Error('the session was renewed or no longer exists');
     try {
       await this.metadata.propose(

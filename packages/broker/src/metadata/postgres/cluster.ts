@@ -9,11 +9,11 @@
 // After a missed lease, other processes may have taken over its partitions. The process then rejoins
 // automatically.
 import type { Clock, Disk, Random } from '@moldau/runtime';
-import type { Database } from '../../database/database.ts';
-import type { BrokerImage } from '../../image/image.ts';
-import type { BrokerConfig } from '../../settings/broker-settings.ts';
-import type { Logger } from '../../telemetry/logger.ts';
-import type { Membership } from '../../security/sasl/membership.ts';
+import type { Database } from '../../storage/postgres/database.ts';
+import type { BrokerImage } from '../image/image.ts';
+import type { BrokerConfig } from '../../config/broker-config.ts';
+import type { Logger } from '../../observability/logger.ts';
+import type { Membership } from '../../security/sasl/peer-authentication.ts';
 import type { MetadataStore } from '../metadata-store.ts';
 import type { ConfigCipher } from './config-cipher.ts';
 
@@ -117,7 +117,10 @@ export class ClusterError extends Error {
 export function lostHistoryError(database: string, missing: string): ClusterError {
   return new ClusterError(
     'LOST',
-    `PostgreSQL ${database} has lost committed data: ${missing} is not in it. Either a lagging ` + 'standby was promoted or an old backup was restored. Acknowledged records are probably missing ' + 'too. Stop all brokers and make the up-to-date server the primary again. If there is none, run ' + '"moldau cluster takeover" to review and accept the loss.',
+    `PostgreSQL ${database} has lost committed data: ${missing} is not in it. Either a lagging ` +
+      'standby was promoted or an old backup was restored. Acknowledged records are probably missing ' +
+      'too. Stop all brokers and make the up-to-date server the primary again. If there is none, run ' +
+      '"moldau cluster takeover" to review and accept the loss.',
   );
 }
 
@@ -130,13 +133,15 @@ export function brokerIdsInUseError({
 }): ClusterError {
   return new ClusterError(
     'IN_USE',
-    `The broker ids ${brokerIds.join(', ')} belong to a process that is running on ${host}. Stop ` + 'that process, or give this one another node.id or a data directory that is not a copy.',
+    `The broker ids ${brokerIds.join(', ')} belong to a process that is running on ${host}. Stop ` +
+      'that process, or give this one another node.id or a data directory that is not a copy.',
   );
 }
 
 export function outdatedError(): ClusterError {
   return new ClusterError(
     'OUTDATED',
-    'The cluster was upgraded to a newer schema while this process was disconnected. Start the ' + 'version of Moldau that the cluster\'s other processes run.',
+    'The cluster was upgraded to a newer schema while this process was disconnected. Start the ' +
+      "version of Moldau that the cluster's other processes run.",
   );
 }

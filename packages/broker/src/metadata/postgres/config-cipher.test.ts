@@ -3,10 +3,10 @@ import { after, describe, it } from 'node:test';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
-import { migrate } from '../../database/migrate.ts';
-import { openPostgres } from '../../database/postgres-database.ts';
-import { recordingLogger } from '../../testing/recording-logger.ts';
-import { testDatabase } from '../../testing/test-database.ts';
+import { migrate } from '../../storage/postgres/migrate.ts';
+import { openPostgres } from '../../storage/postgres/postgres-database.ts';
+import { recordingLogger } from '../../../test-support/recording-logger.ts';
+import { testDatabase } from '../../../test-support/test-database.ts';
 import { configCipher, openConfigCipher, type ConfigCipher } from './config-cipher.ts';
 import { openPostgresMetadataStore } from './postgres-metadata-store.ts';
 

@@ -9,12 +9,12 @@
 //   metadata without the bucket rely on this.
 import { createCipheriv, createDecipheriv } from 'node:crypto';
 import { ObjectStoreError, type ObjectStore, type Random } from '@moldau/runtime';
-import type { Queries, Statement } from '../../database/database.ts';
-import type { MetadataChange } from '../../image/change.ts';
-import type { MetadataImage } from '../../image/image.ts';
-import { findBrokerDefinition } from '../../settings/setting-values.ts';
-import { isSensitive } from '../../settings/setting.ts';
-import { decodeSnapshot, encodeSnapshot } from '../image-snapshot.ts';
+import type { Queries, Statement } from '../../storage/postgres/database.ts';
+import type { MetadataChange } from '../image/change.ts';
+import type { MetadataImage } from '../image/image.ts';
+import { findBrokerDefinition } from '../../config/config-lookup.ts';
+import { isSensitive } from '../../config/config-definition.ts';
+import { decodeSnapshot, encodeSnapshot } from '../image/snapshot.ts';
 import { MetadataError } from '../metadata-store.ts';
 import { readSnapshot } from './metadata-tables.ts';
 

@@ -8,8 +8,8 @@
 //
 // Invariants: a stored result comes from a check that finished after the request was made.
 import type { Clock, Timer } from '@moldau/runtime';
-import { DatabaseError, type Database, type Statement } from '../../database/database.ts';
-import { HEALTH_VERSION } from '../../database/schema.ts';
+import { DatabaseError, type Database, type Statement } from '../../storage/postgres/database.ts';
+import { HEALTH_VERSION } from '../../storage/postgres/schema.ts';
 
 const POLL_MS = 1000;
 const RESULT_POLL_MS = 200;

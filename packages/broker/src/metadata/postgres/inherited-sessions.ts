@@ -1,8 +1,8 @@
 // Removes the brokers that a copy of the database inherited from its original. They are still running, at the
 // addresses in the metadata, so clients and brokers of the copy would otherwise be sent to the original.
 import type { Clock } from '@moldau/runtime';
-import type { Queries, Statement } from '../../database/database.ts';
-import { planMembershipChange } from '../brokers-for-run.ts';
+import type { Queries, Statement } from '../../storage/postgres/database.ts';
+import { planMembershipChange } from '../controller/membership.ts';
 import type { PostgresMetadataStore } from './postgres-metadata-store.ts';
 import { endSession, type SessionInfo } from './sessions.ts';
 

@@ -5,12 +5,12 @@ import { after, it } from 'node:test';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { migrate } from '../../database/migrate.ts';
-import { openPostgres } from '../../database/postgres-database.ts';
-import { silentLogger } from '../../telemetry/logger.ts';
-import { createTopicOnce } from '../../testing/metadata-store-contract.ts';
-import { TcpProxy } from '../../testing/tcp-proxy.ts';
-import { testDatabase } from '../../testing/test-database.ts';
+import { migrate } from '../../storage/postgres/migrate.ts';
+import { openPostgres } from '../../storage/postgres/postgres-database.ts';
+import { silentLogger } from '../../observability/logger.ts';
+import { createTopicOnce } from '../../../test-support/metadata-store-contract.ts';
+import { TcpProxy } from '../../../test-support/tcp-proxy.ts';
+import { testDatabase } from '../../../test-support/test-database.ts';
 import { MetadataError } from '../metadata-store.ts';
 import { openPostgresMetadataStore, type PostgresMetadataStore } from './postgres-metadata-store.ts';
 
@@ -38,7 +38,11 @@ async function createMember(): Promise<Member> {
   const onFatal = (error: Error): void => assert.fail(error);
   const common = { database, clock, random: new NodeRandom(), logger: silentLogger(), onFatal };
   // The threshold is so low that a disconnected process misses changes and must catch up from a snapshot.
-  const store = await openPostgresMetadataStore({ ...common, snapshotAfterBytes: 2000, retryTimeoutMs: 60_000 });
+  const store = await openPostgresMetadataStore({
+    ...common,
+    snapshotAfterBytes: 2000,
+    retryTimeoutMs: 60_000,
+  });
   opened.push(proxy, database, store);
   return { proxy, store };
 }

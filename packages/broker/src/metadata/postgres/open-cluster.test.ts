@@ -5,18 +5,18 @@ import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { readFileIfExists, replaceFileAtomically } from '@moldau/runtime/small-files.ts';
 import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
-import type { Database } from '../../database/database.ts';
-import { migrate } from '../../database/migrate.ts';
-import { openPostgres } from '../../database/postgres-database.ts';
-import type { MetadataImage, PartitionImage } from '../../image/image.ts';
-import { parseBrokerConfig } from '../../settings/broker-settings.ts';
-import { silentLogger } from '../../telemetry/logger.ts';
-import { TcpProxy } from '../../testing/tcp-proxy.ts';
-import { testDatabase } from '../../testing/test-database.ts';
+import type { Database } from '../../storage/postgres/database.ts';
+import { migrate } from '../../storage/postgres/migrate.ts';
+import { openPostgres } from '../../storage/postgres/postgres-database.ts';
+import type { MetadataImage, PartitionImage } from '../image/image.ts';
+import { parseBrokerConfig } from '../../config/broker-config.ts';
+import { silentLogger } from '../../observability/logger.ts';
+import { TcpProxy } from '../../../test-support/tcp-proxy.ts';
+import { testDatabase } from '../../../test-support/test-database.ts';
 import type { MetadataStore } from '../metadata-store.ts';
 import type { Cluster, ClusterOptions } from './cluster.ts';
 import { openCluster } from './open-cluster.ts';
-import { recordingLogger } from '../../testing/recording-logger.ts';
+import { recordingLogger } from '../../../test-support/recording-logger.ts';
 
 const postgres = await testDatabase('cluster');
 const clock = new NodeClock();
@@ -56,7 +56,14 @@ async function open(
   const common = { database, disk, clock, random: new NodeRandom(), logger: silentLogger(), config };
   const onFatal = (error: Error): void => assert.fail(error);
   const directory = `/${name}/metadata`;
-  const cluster = await openCluster({ ...common, directory, leaseMs: LONG_LEASE_MS, brokers: 1, onFatal, ...options });
+  const cluster = await openCluster({
+    ...common,
+    directory,
+    leaseMs: LONG_LEASE_MS,
+    brokers: 1,
+    onFatal,
+    ...options,
+  });
   opened.push(cluster);
   return cluster;
 }
@@ -211,7 +218,11 @@ describe('cluster processes', { skip: postgres.missing }, () => {
     const cut = nextReachabilityChange();
     proxy.block();
     assert.equal(await cut, true);
-    assert.equal(await b.members.findSecret(a.members.id), undefined, 'peers cannot authenticate during the outage');
+    assert.equal(
+      await b.members.findSecret(a.members.id),
+      undefined,
+      'peers cannot authenticate during the outage',
+    );
     const without = await waitForImage(a.metadata, ({ brokers }) => !brokers.has(1));
     const recovered = new Promise<MetadataImage>((resolve) => {
       b.onClusterUnreachable(() => resolve(b.metadata.image));
@@ -276,7 +287,9 @@ describe('cluster processes', { skip: postgres.missing }, () => {
     const logger = recordingLogger(logLines, 'info');
     for (const name of ['a5', 'b5', 'c5']) {
       const options = name === 'a5' ? { logger } : {};
-      members.push(await start(await openDatabase(schema, proxy.port), name, { leaseMs: SHORT_LEASE_MS, ...options }));
+      members.push(
+        await start(await openDatabase(schema, proxy.port), name, { leaseMs: SHORT_LEASE_MS, ...options }),
+      );
     }
     const observer = await openDatabase(schema);
     const count = async (condition: string): Promise<number> => {

@@ -1,16 +1,69 @@
 // Opens a process's cluster membership. It checks that PostgreSQL is configured safely, that this is the same
 // cluster as before and that no committed data is missing. It then acquires the broker ids.
 import { hostname } from 'node:os';
-import type { Database } from '../../database/database.ts';
-import { planClusterCreation } from '../new-cluster.ts';
-import { ClusterError, lostHistoryError, type Cluster, type ClusterOptions } from './cluster.ts';
-import { IdentityFile, type ClusterIdentity } from './cluster-identity.ts';
+import type { Disk, Random } from '@moldau/runtime';
+import {
+  makeDurableDirectory,
+  readFileIfExists,
+  replaceFileAtomically,
+} from '@moldau/runtime/small-files.ts';
+import type { Database } from '../../storage/postgres/database.ts';
+import { newUuid, planClusterCreation } from '../ids.ts';
 import { ClusterMember } from './cluster-member.ts';
+import { type Cluster, ClusterError, type ClusterOptions, lostHistoryError } from './cluster.ts';
 import { classifySessions, endSessions } from './inherited-sessions.ts';
-import { containsPosition } from './metadata-tables.ts';
+import { type ChainPosition, containsPosition } from './metadata-tables.ts';
 import { openPostgresMetadataStore, type PostgresMetadataStore } from './postgres-metadata-store.ts';
-import { checkServer } from './server-check.ts';
-import { wasRolledBack, type KnownSession } from './sessions.ts';
+import { checkServer } from './server-monitor.ts';
+import { type KnownSession, wasRolledBack } from './sessions.ts';
+
+// `cluster.json` in the data directory, which records this process's identity in the cluster:
+//
+// - The cluster id. The directory cannot be used with another cluster.
+// - The directory's own id, by which the cluster assigns the same broker ids after a restart.
+// - The latest metadata version seen, and the session with a recent lease renewal count. A PostgreSQL server
+//   that has less than these has lost committed data.
+//
+// Invariant: the directory id is durable before it is sent to the cluster.
+
+export interface ClusterIdentity {
+  /** The cluster id, or '' before the directory has joined a cluster. */
+  readonly cluster: string;
+  readonly folder: string;
+  readonly seen: ChainPosition;
+  readonly session?: KnownSession | undefined;
+  /** The generation of the last takeover when `seen` was written. Absent in files of earlier versions. */
+  readonly takeover?: number;
+}
+
+export class IdentityFile {
+  readonly #disk: Disk;
+  readonly #directory: string;
+
+  constructor(disk: Disk, directory: string) {
+    this.#disk = disk;
+    this.#directory = directory;
+  }
+
+  get path(): string {
+    return `${this.#directory}/cluster.json`;
+  }
+
+  /** Reads the identity, or creates a new one. @throws DiskError, SyntaxError (rejects) */
+  async read(random: Random): Promise<ClusterIdentity> {
+    await makeDurableDirectory(this.#disk, this.#directory);
+    const bytes = await readFileIfExists(this.#disk, this.path);
+    if (bytes !== undefined) return JSON.parse(Buffer.from(bytes).toString()) as ClusterIdentity;
+    const identity = { cluster: '', folder: newUuid(random), seen: { version: 0, id: '' } };
+    await this.write(identity);
+    return identity;
+  }
+
+  async write(identity: ClusterIdentity): Promise<void> {
+    await replaceFileAtomically(this.#disk, this.path, Buffer.from(`${JSON.stringify(identity)}\n`));
+    await this.#disk.syncDirectory(this.#directory);
+  }
+}
 
 /** How often the lease state is saved, in ms. Bucket ownership detects restores of more recent backups. */
 const SAVE_LEASE_INTERVAL_MS = 30_000;
@@ -29,7 +82,8 @@ export async function openCluster(options: ClusterOptions): Promise<Cluster> {
   const metadata = await openPostgresMetadataStore({ ...options, snapshotAfterBytes });
   try {
     const found = metadata.image.clusterId;
-    if (identity.cluster !== '' && identity.cluster !== found) throw foreignClusterError(file, identity, database, found);
+    if (identity.cluster !== '' && identity.cluster !== found)
+      throw foreignClusterError(file, identity, database, found);
     const { takeover = 0, readOnly = false } = options;
     if (readOnly) await endSessions(metadata, (await classifySessions(database, options.clock)).inherited);
     else if (takeover <= (identity.takeover ?? 0)) await checkHistory(database, identity);
@@ -70,7 +124,8 @@ function foreignClusterError(
   const actual = found === '' ? 'no cluster yet' : `the cluster ${found}`;
   return new ClusterError(
     'FOREIGN',
-    `The data directory of ${file.path} belongs to the cluster ${cluster}, but PostgreSQL ${name} ` + `has ${actual}. Use a separate data directory for each cluster.`,
+    `The data directory of ${file.path} belongs to the cluster ${cluster}, but PostgreSQL ${name} ` +
+      `has ${actual}. Use a separate data directory for each cluster.`,
   );
 }
 
@@ -105,7 +160,10 @@ function createIdentitySaver(
       written = seen;
       writtenAt = now;
     } catch (error) {
-      logger.warn({ event: 'cluster.identity_write_failed', err: error, file: file.path }, 'saving the cluster identity file failed');
+      logger.warn(
+        { event: 'cluster.identity_write_failed', err: error, file: file.path },
+        'saving the cluster identity file failed',
+      );
     } finally {
       writing = false;
     }

@@ -2,22 +2,22 @@ import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import type { Database } from '../../database/database.ts';
-import { migrate } from '../../database/migrate.ts';
-import { openPostgres } from '../../database/postgres-database.ts';
-import type { MetadataChange } from '../../image/change.ts';
-import type { PartitionImage } from '../../image/image.ts';
+import type { Database } from '../../storage/postgres/database.ts';
+import { migrate } from '../../storage/postgres/migrate.ts';
+import { openPostgres } from '../../storage/postgres/postgres-database.ts';
+import type { MetadataChange } from '../image/change.ts';
+import type { PartitionImage } from '../image/image.ts';
 import type { MetadataStore } from '../metadata-store.ts';
-import { silentLogger } from '../../telemetry/logger.ts';
+import { silentLogger } from '../../observability/logger.ts';
 import {
   createTopic,
   createTopicOnce,
   describeMetadataStore,
   topicCreated,
   topicNames,
-} from '../../testing/metadata-store-contract.ts';
-import { TcpProxy } from '../../testing/tcp-proxy.ts';
-import { testDatabase } from '../../testing/test-database.ts';
+} from '../../../test-support/metadata-store-contract.ts';
+import { TcpProxy } from '../../../test-support/tcp-proxy.ts';
+import { testDatabase } from '../../../test-support/test-database.ts';
 import {
   openPostgresMetadataStore,
   type PostgresMetadataStore,
@@ -125,7 +125,7 @@ describe('metadata shared by several processes', { skip: postgres.missing }, () 
     }
   });
 
-  it('raises a partition row\'s epoch with every leader change', async () => {
+  it("raises a partition row's epoch with every leader change", async () => {
     const { database } = await newDatabase();
     const store = await open(database);
     const led = (leader: number, leaderEpoch: number): PartitionImage => ({

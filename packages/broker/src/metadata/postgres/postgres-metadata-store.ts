@@ -19,37 +19,61 @@
 // - One operation runs at a time, so the image only moves forward along the chain.
 // - A change reported to its proposer is permanently in the chain.
 import assert from 'node:assert/strict';
+import { isDeepStrictEqual } from 'node:util';
 import type { Clock, Random } from '@moldau/runtime';
-import { DatabaseError, type Database, type Queries } from '../../database/database.ts';
-import { ImageDraft, emptyImage } from '../../image/apply-change.ts';
-import type { MetadataChange } from '../../image/change.ts';
-import type { MetadataImage } from '../../image/image.ts';
-import type { Logger } from '../../telemetry/logger.ts';
+import type { Logger } from '../../observability/logger.ts';
+import { type Database, DatabaseError, type Queries } from '../../storage/postgres/database.ts';
+import { newUuid } from '../ids.ts';
+import { emptyImage, ImageDraft } from '../image/apply-change.ts';
+import type { MetadataChange } from '../image/change.ts';
+import type { MetadataImage } from '../image/image.ts';
+import { decodeSnapshot, encodeSnapshot } from '../image/snapshot.ts';
 import {
+  getChangedTopics,
+  ImagePublisher,
+  MetadataError,
+  type MetadataListener,
+  type MetadataStore,
+} from '../metadata-store.ts';
+import {
+  createProposal,
   DEFAULT_MAX_BYTES,
   evaluateProposals,
   metadataFullError,
-  createProposal,
-  type ProposalBatch,
   type Proposal,
-} from '../decide-proposals.ts';
-import { decodeSnapshot, encodeSnapshot } from '../image-snapshot.ts';
-import { MetadataError, type MetadataListener, type MetadataStore } from '../metadata-store.ts';
-import { newUuid } from '../new-id.ts';
-import { ImagePublisher, getChangedTopics } from '../published-image.ts';
-import * as tables from './metadata-tables.ts';
-import type { ChainPosition, MetadataSizes, StoredChanges } from './metadata-tables.ts';
+  type ProposalBatch,
+} from '../proposals.ts';
 import { lostHistoryError } from './cluster.ts';
 import {
   CONFIG_KEY_OBJECT,
+  type ConfigCipher,
   mapChange,
   mapImage,
   NO_CIPHER,
   undecryptedConfigs,
-  type ConfigCipher,
 } from './config-cipher.ts';
-import { diffPartitionRows } from './partition-rows.ts';
-import { diffTopics } from './topics-between.ts';
+import * as tables from './metadata-tables.ts';
+import {
+  type ChainPosition,
+  diffPartitionRows,
+  type MetadataSizes,
+  type StoredChanges,
+} from './metadata-tables.ts';
+
+/**
+ * Returns the topics that differ between two images. A process that catches up from a snapshot uses it to
+ * notify its subscribers, because it does not have the changes in between.
+ */
+export function diffTopics(before: MetadataImage, next: MetadataImage): ReadonlySet<string> {
+  const names = new Set([...before.topics.keys(), ...next.topics.keys()]);
+  for (const name of names) {
+    const same =
+      isDeepStrictEqual(before.topics.get(name), next.topics.get(name)) &&
+      isDeepStrictEqual(before.topicConfigs.get(name), next.topicConfigs.get(name));
+    if (same) names.delete(name);
+  }
+  return names;
+}
 
 export interface PostgresMetadataStoreOptions {
   /** The schema must already be migrated. */
@@ -248,7 +272,10 @@ export class PostgresMetadataStore implements MetadataStore {
   }
 
   /** Appends the batch. Returns false if another append won, in which case the image has advanced. */
-  async #store({ changes, encoded, image }: ProposalBatch, condition: Condition | undefined): Promise<boolean> {
+  async #store(
+    { changes, encoded, image }: ProposalBatch,
+    condition: Condition | undefined,
+  ): Promise<boolean> {
     const { database, random } = this.#options;
     const topics = getChangedTopics(changes);
     const rows = diffPartitionRows(this.image, image, topics);
@@ -327,19 +354,30 @@ export class PostgresMetadataStore implements MetadataStore {
    * The changes after our position are missing. Either a snapshot has replaced them, or the history has
    * diverged.
    */
-  async #catchUpFromSnapshot(end: ChainPosition, sizes: MetadataSizes, first: StoredChanges | undefined): Promise<void> {
+  async #catchUpFromSnapshot(
+    end: ChainPosition,
+    sizes: MetadataSizes,
+    first: StoredChanges | undefined,
+  ): Promise<void> {
     const { version } = this.#position;
     const snapshot = await tables.readSnapshot(this.#options.database);
     const isContiguous = first !== undefined && first.version - countChanges(first) === version;
     if (end.version <= version || isContiguous || snapshot === undefined || snapshot.version <= version) {
-      throw this.#failPermanently(lostHistoryError(this.#options.database.name, `version ${version} of the metadata`));
+      throw this.#failPermanently(
+        lostHistoryError(this.#options.database.name, `version ${version} of the metadata`),
+      );
     }
     const image = decodeStoredSnapshot(snapshot.image, this.#options);
     if (this.#pendingAppend?.state === 'sent') this.#pendingAppend.state = 'unknown';
     this.#advanceTo(snapshot, sizes, image, diffTopics(this.image, image));
   }
 
-  #advanceTo({ version, id }: ChainPosition, sizes: MetadataSizes, image: MetadataImage, topics: ReadonlySet<string>): void {
+  #advanceTo(
+    { version, id }: ChainPosition,
+    sizes: MetadataSizes,
+    image: MetadataImage,
+    topics: ReadonlySet<string>,
+  ): void {
     this.#position = { version, id };
     this.#sizes = sizes;
     this.#publisher.publish(image, topics);
@@ -395,16 +433,23 @@ export class PostgresMetadataStore implements MetadataStore {
       await tables.writeSnapshot(database, this.#position, text);
       this.#sizes = { changeSize: 0, snapshotSize: text.length };
     } catch (error) {
-      logger.warn({ event: 'metadata.snapshot_failed', err: error }, 'storing a metadata snapshot failed, will retry');
+      logger.warn(
+        { event: 'metadata.snapshot_failed', err: error },
+        'storing a metadata snapshot failed, will retry',
+      );
     }
   }
 
   #failPermanently(cause: unknown): MetadataError {
     if (this.#fatalError !== undefined) return this.#fatalError;
     const reason = cause instanceof Error ? cause.message : String(cause);
-    this.#fatalError = new MetadataError('UNAVAILABLE', `This process can no longer follow the metadata: ${reason}`, {
-      cause,
-    });
+    this.#fatalError = new MetadataError(
+      'UNAVAILABLE',
+      `This process can no longer follow the metadata: ${reason}`,
+      {
+        cause,
+      },
+    );
     this.#options.onFatal(this.#fatalError);
     return this.#fatalError;
   }
@@ -437,11 +482,17 @@ function unavailable(cause: unknown): MetadataError {
   });
 }
 
-function encodeStoredSnapshot(image: MetadataImage, { cipher = NO_CIPHER }: PostgresMetadataStoreOptions): string {
+function encodeStoredSnapshot(
+  image: MetadataImage,
+  { cipher = NO_CIPHER }: PostgresMetadataStoreOptions,
+): string {
   return Buffer.from(encodeSnapshot(mapImage(image, cipher.encrypt))).toString();
 }
 
-function decodeStoredSnapshot(text: string, { cipher = NO_CIPHER }: PostgresMetadataStoreOptions): MetadataImage {
+function decodeStoredSnapshot(
+  text: string,
+  { cipher = NO_CIPHER }: PostgresMetadataStoreOptions,
+): MetadataImage {
   return mapImage(decodeSnapshot(Buffer.from(text)), cipher.decrypt);
 }
 

@@ -4,13 +4,39 @@
 // Invariants: the clock is synchronized once before the monitor is returned, so the broker never runs on an
 // unchecked local clock. An unsafe config stops the process. An outage does not.
 import type { Clock, Timer } from '@moldau/runtime';
-import { CONNECTIONS_PER_PROCESS, type ConnectionLimit } from '../../database/connection-check.ts';
-import { DatabaseError, type Database } from '../../database/database.ts';
-import type { Logger } from '../../telemetry/logger.ts';
-import { ClusterClock } from '../../time/cluster-clock.ts';
-import { JumpGuard, type JumpLimits } from '../../time/jump-guard.ts';
+import type { Logger } from '../../observability/logger.ts';
+import { type ConnectionLimit, CONNECTIONS_PER_PROCESS } from '../../storage/postgres/connection-check.ts';
+import { type Database, DatabaseError, type Statement } from '../../storage/postgres/database.ts';
+import { ClusterClock } from '../../storage/time/cluster-clock.ts';
+import { JumpGuard, type JumpLimits } from '../../storage/time/jump-guard.ts';
 import { ClusterError } from './cluster.ts';
-import { checkServer } from './server-check.ts';
+
+// Checks the PostgreSQL configs that durability depends on and that a session cannot override.
+//
+// `synchronous_commit` is not checked here: every session pins it (postgres/postgres-connection.ts).
+
+export interface ServerState {
+  readonly fsync: string;
+  readonly fullPageWrites: string;
+  /** The server's clock, in milliseconds since the Unix epoch. */
+  readonly nowMs: number;
+}
+
+const SERVER_STATE: Statement = {
+  name: 'server_state',
+  text: `select current_setting('fsync') as fsync, current_setting('full_page_writes') as "fullPageWrites",
+    (extract(epoch from clock_timestamp()) * 1000)::float8 as "nowMs"`,
+};
+
+/** @throws ClusterError `UNSAFE` if the server can lose acknowledged commits, DatabaseError (rejects) */
+export async function checkServer(database: Database): Promise<ServerState> {
+  const [state] = await database.query<ServerState>(SERVER_STATE);
+  if (state!.fsync === 'on') return state!;
+  throw new ClusterError(
+    'UNSAFE',
+    `PostgreSQL ${database.name} runs with fsync off, so a power failure can lose acknowledged records. Set fsync = on, reload PostgreSQL and start the broker again.`,
+  );
+}
 
 const POLL_MS = 1000;
 

@@ -4,7 +4,7 @@
 // Invariants:
 // - No two sessions share a broker id.
 // - A session ends in the same transaction that removes its brokers from the metadata.
-import type { Queries, Statement } from '../../database/database.ts';
+import type { Queries, Statement } from '../../storage/postgres/database.ts';
 import type { ChainPosition } from './metadata-tables.ts';
 
 export interface Session {
@@ -94,7 +94,10 @@ const EXPIRED: Statement = {
   name: 'sessions_over',
   text: `select ${COLUMNS} from sessions where lease_end < clock_timestamp() order by id`,
 };
-const FEWER_RENEWALS: Statement = { name: '', text: 'select id from sessions where id = $1 and renewals < $2' };
+const FEWER_RENEWALS: Statement = {
+  name: '',
+  text: 'select id from sessions where id = $1 and renewals < $2',
+};
 const HOLD: Statement = { name: '', text: 'select id from sessions where id = $1 for key share' };
 const END: Statement = { name: '', text: 'delete from sessions where id = $1 returning id' };
 const END_IF_EXPIRED: Statement = {
@@ -120,7 +123,9 @@ export async function acquireBrokerIds(
   }
   const existing = await queries.query<{ id: number }>(DIRECTORY_BROKER_IDS, [directory, count]);
   const allocated =
-    existing.length === count ? [] : await queries.query<{ id: number }>(ALLOCATE_IDS, [directory, count - existing.length]);
+    existing.length === count
+      ? []
+      : await queries.query<{ id: number }>(ALLOCATE_IDS, [directory, count - existing.length]);
   return [...existing, ...allocated].map(({ id }) => id).toSorted((a, b) => a - b);
 }
 

@@ -6,9 +6,9 @@ import {
   PermissionType,
   ResourceType,
   type AclBinding,
-} from '../../image/acl-binding.ts';
+} from '../../metadata/image/acl-binding.ts';
 import { validateAclFilter, matchesFilter, type AclFilter } from './acl-filter.ts';
-import { testAcl } from '../../testing/acls.ts';
+import { testAcl } from '../../../test-support/acls.ts';
 
 const ACL = testAcl();
 const MATCH_ALL: AclFilter = {

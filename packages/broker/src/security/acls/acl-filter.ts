@@ -13,7 +13,7 @@ import {
   ResourceType,
   WILDCARD,
   type AclBinding,
-} from '../../image/acl-binding.ts';
+} from '../../metadata/image/acl-binding.ts';
 
 export interface AclFilter {
   readonly resourceType: number;

@@ -9,10 +9,10 @@ import {
   PermissionType,
   ResourceType,
   type AclBinding,
-} from '../../image/acl-binding.ts';
-import type { MetadataChange } from '../../image/change.ts';
-import type { MetadataImage } from '../../image/image.ts';
-import { errorOutcome, SUCCESS, type Outcome } from '../../settings/outcome.ts';
+} from '../../metadata/image/acl-binding.ts';
+import type { MetadataChange } from '../../metadata/image/change.ts';
+import type { MetadataImage } from '../../metadata/image/image.ts';
+import { errorOutcome, SUCCESS, type Outcome } from '../../config/outcome.ts';
 import { validateAclFilter, isKnownCode, matchesFilter, type AclFilter } from './acl-filter.ts';
 
 /** Per cluster. Every ACL is held in memory and in metadata snapshots. */
@@ -83,7 +83,10 @@ const TOO_MANY_FILTERS = errorOutcome(
   'The filters in this request must be compared with too many ACLs. Send fewer filters at a time.',
 );
 
-function toAclChanges(added: readonly AclBinding[], removed: readonly AclBinding[]): readonly MetadataChange[] {
+function toAclChanges(
+  added: readonly AclBinding[],
+  removed: readonly AclBinding[],
+): readonly MetadataChange[] {
   return added.length + removed.length === 0 ? [] : [{ kind: 'acls-changed', added, removed }];
 }
 

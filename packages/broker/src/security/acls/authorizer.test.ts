@@ -8,9 +8,9 @@ import {
   PermissionType,
   ResourceType,
   type AclBinding,
-} from '../../image/acl-binding.ts';
+} from '../../metadata/image/acl-binding.ts';
 import { Authorizer, type AuthorizerConfig, type Subject } from './authorizer.ts';
-import { testAcl } from '../../testing/acls.ts';
+import { testAcl } from '../../../test-support/acls.ts';
 
 const ALICE: Subject = { principal: 'User:alice', host: '10.0.0.1' };
 const { READ, WRITE, DESCRIBE, ALL, ALTER_CONFIGS, DESCRIBE_CONFIGS } = AclOperation;
@@ -88,7 +88,10 @@ test('isAllowedOnAnyResource needs an ALLOW that no DENY covers completely', () 
     authorizer([denyAll], { allowEveryoneIfNoAclFound: true }).isAllowedOnAnyResource(ALICE, READ, TOPIC),
     false,
   );
-  assert.equal(authorizer([], { allowEveryoneIfNoAclFound: true }).isAllowedOnAnyResource(ALICE, READ, TOPIC), true);
+  assert.equal(
+    authorizer([], { allowEveryoneIfNoAclFound: true }).isAllowedOnAnyResource(ALICE, READ, TOPIC),
+    true,
+  );
 });
 
 test('the index gives the same result as a linear scan', () => {
@@ -116,7 +119,9 @@ test('the index gives the same result as a linear scan', () => {
               ? topic.startsWith(resourceName)
               : resourceName === topic || resourceName === '*'),
         );
-        const mine = matching.filter(({ principal, host }) => principal !== 'User:bob' && host !== '10.0.0.2');
+        const mine = matching.filter(
+          ({ principal, host }) => principal !== 'User:bob' && host !== '10.0.0.2',
+        );
         const applies = (acl: AclBinding) => acl.operation === operation || acl.operation === ALL;
         const denied = mine.some((acl) => acl.permissionType === PermissionType.DENY && applies(acl));
         const allowed = mine.some(

@@ -17,7 +17,7 @@ import {
   PermissionType,
   WILDCARD,
   type AclBinding,
-} from '../../image/acl-binding.ts';
+} from '../../metadata/image/acl-binding.ts';
 
 /** The principal and host being authorized. */
 export interface Subject {

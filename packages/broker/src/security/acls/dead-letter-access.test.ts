@@ -3,17 +3,17 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { AclOperation, ResourceType, type AclBinding } from '../../image/acl-binding.ts';
-import type { MetadataChange } from '../../image/change.ts';
-import { ConfigResourceType } from '../../settings/config-resource.ts';
-import { DEAD_LETTER_GRANTOR } from '../../settings/group-config.ts';
-import { testAcl } from '../../testing/acls.ts';
-import { testBatch } from '../../testing/batches.ts';
-import { createTopic, deleteTopic, produce, readAll } from '../../testing/calls.ts';
-import { getConfig, setConfig } from '../../testing/config-calls.ts';
-import { authenticate, handshake } from '../../testing/login-calls.ts';
-import { parseAcks, ShareMember } from '../../testing/share-calls.ts';
-import { simulate, type SimulatedCluster } from '../../testing/simulated-cluster.ts';
+import { AclOperation, ResourceType, type AclBinding } from '../../metadata/image/acl-binding.ts';
+import type { MetadataChange } from '../../metadata/image/change.ts';
+import { ConfigResourceType } from '../../config/config-resource.ts';
+import { DEAD_LETTER_GRANTOR } from '../../config/group-config.ts';
+import { testAcl } from '../../../test-support/acls.ts';
+import { testBatch } from '../../../test-support/batches.ts';
+import { createTopic, deleteTopic, produce, readAll } from '../../../test-support/requests/topics.ts';
+import { getConfig, setConfig } from '../../../test-support/requests/configs.ts';
+import { authenticate, handshake } from '../../../test-support/requests/sasl.ts';
+import { parseAcks, ShareMember } from '../../../test-support/requests/share.ts';
+import { simulate, type SimulatedCluster } from '../../../test-support/simulation/simulated-cluster.ts';
 
 const config = [
   'listeners=PLAINTEXT://broker:9092,SASL_PLAINTEXT://broker:9093',

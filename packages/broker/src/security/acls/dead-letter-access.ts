@@ -6,10 +6,10 @@
 //
 // Invariants: a dead letter is written only if the grantor could produce it at that moment. That takes WRITE on
 // the dead-letter topic, CREATE if the broker creates it, and READ on the source topic if records are copied.
-import { AclOperation, PatternType, PermissionType, ResourceType } from '../../image/acl-binding.ts';
-import type { MetadataImage } from '../../image/image.ts';
-import { DEAD_LETTER_GRANTOR } from '../../settings/group-config.ts';
-import type { AccessControl, Client } from './access.ts';
+import { AclOperation, PatternType, PermissionType, ResourceType } from '../../metadata/image/acl-binding.ts';
+import type { MetadataImage } from '../../metadata/image/image.ts';
+import { DEAD_LETTER_GRANTOR } from '../../config/group-config.ts';
+import type { AccessControl, Client } from './access-control.ts';
 import { matchesFilter } from './acl-filter.ts';
 
 export interface DeadLetterWrite {
@@ -34,7 +34,10 @@ export function findMissingDeadLetterPermission(
   if (!access.isAllowed(client, AclOperation.WRITE, ResourceType.TOPIC, topic))
     return { operation: 'write', topic };
   if (createsTopic && !access.canCreateTopic(client, topic)) return { operation: 'create', topic };
-  if (copiedTopic !== undefined && !access.isAllowed(client, AclOperation.READ, ResourceType.TOPIC, copiedTopic))
+  if (
+    copiedTopic !== undefined &&
+    !access.isAllowed(client, AclOperation.READ, ResourceType.TOPIC, copiedTopic)
+  )
     return { operation: 'read', topic: copiedTopic };
   return undefined;
 }
@@ -48,7 +51,11 @@ export const encodeGrantor = ({ principal, clientHost }: Client): string => `${c
  * No grantor is stored for configs set by an earlier release or without an authorizer. Every principal that
  * may alter the group's configs could have set those, so all of them are returned.
  */
-export function findGrantors(access: AccessControl, image: MetadataImage, groupId: string): readonly Client[] {
+export function findGrantors(
+  access: AccessControl,
+  image: MetadataImage,
+  groupId: string,
+): readonly Client[] {
   if (!access.enabled) return [];
   const stored = image.groupConfigs.get(groupId)?.get(DEAD_LETTER_GRANTOR);
   if (stored !== undefined) {

@@ -2,16 +2,16 @@
 // atomically, independently of the others. Error codes, messages and the order of checks follow Kafka.
 import { isIP } from 'node:net';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import type { MetadataChange } from '../../image/change.ts';
+import type { MetadataChange } from '../../metadata/image/change.ts';
 import {
   isQuotaEntityType,
   quotaEntityKey,
   type QuotaEntity,
   type QuotaEntityType,
-} from '../../image/client-quota-entity.ts';
-import type { MetadataImage } from '../../image/image.ts';
-import { errorOutcome, SUCCESS, type Outcome } from '../../settings/outcome.ts';
-import { validateQuotaValue } from './quota-keys.ts';
+} from '../../metadata/image/client-quota-entity.ts';
+import type { MetadataImage } from '../../metadata/image/image.ts';
+import { errorOutcome, SUCCESS, type Outcome } from '../../config/outcome.ts';
+import { validateQuotaValue } from './quota-limits.ts';
 
 /** Per cluster. Every entity is held in memory and in metadata snapshots. */
 export const MAX_QUOTA_ENTITIES = 10_000;
@@ -58,7 +58,8 @@ export function alterClientQuotas(
         entity: components,
         ...errorOutcome(
           ErrorCode.INVALID_REQUEST,
-          `The cluster has reached its limit of ${MAX_QUOTA_ENTITIES} quota entities. Remove some, or ` + 'use default quotas.',
+          `The cluster has reached its limit of ${MAX_QUOTA_ENTITIES} quota entities. Remove some, or ` +
+            'use default quotas.',
         ),
       });
       continue;

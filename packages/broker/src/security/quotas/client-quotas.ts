@@ -8,9 +8,16 @@
 // Invariants:
 // - TrackedClients bounds the memory.
 // - A quota change applies from the next request, including to usage that was measured before it.
-import type { MetadataImage } from '../../image/image.ts';
-import { CONSUMER_BYTE_RATE, PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE } from './quota-keys.ts';
-import { normalizeAddress, QuotaLimits, type ResolvedLimit, type QuotaClient } from './quota-limits.ts';
+import type { MetadataImage } from '../../metadata/image/image.ts';
+import {
+  CONSUMER_BYTE_RATE,
+  normalizeAddress,
+  PRODUCER_BYTE_RATE,
+  type QuotaClient,
+  QuotaLimits,
+  REQUEST_PERCENTAGE,
+  type ResolvedLimit,
+} from './quota-limits.ts';
 import { SampledRate } from './sampled-rate.ts';
 import { TrackedClients } from './tracked-clients.ts';
 
@@ -153,7 +160,8 @@ export class ClientQuotas {
     this.#quotas = quotas;
     this.#limits = new QuotaLimits(quotas);
     if (quotas.size > 0) return;
-    for (const rates of [this.#produceRates, this.#fetchRates, this.#requestTime, this.#connections]) rates.clear();
+    for (const rates of [this.#produceRates, this.#fetchRates, this.#requestTime, this.#connections])
+      rates.clear();
   }
 }
 

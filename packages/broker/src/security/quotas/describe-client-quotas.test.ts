@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { applyChanges, emptyImage } from '../../image/apply-change.ts';
+import { applyChanges, emptyImage } from '../../metadata/image/apply-change.ts';
 import { describeClientQuotas } from './describe-client-quotas.ts';
 
 const EXACT = 0;
@@ -23,7 +23,10 @@ const image = applyChanges(
   })),
 );
 
-function findEntities(filter: readonly (readonly [string, number, string | null])[], strict = false): unknown {
+function findEntities(
+  filter: readonly (readonly [string, number, string | null])[],
+  strict = false,
+): unknown {
   const components = filter.map(([entityType, matchType, match]) => ({ entityType, matchType, match }));
   const result = describeClientQuotas(image, components, strict);
   return 'errorCode' in result ? result : result.map(({ entity }) => entity);

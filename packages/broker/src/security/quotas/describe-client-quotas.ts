@@ -4,9 +4,9 @@ import {
   isQuotaEntityType,
   type QuotaEntity,
   type QuotaEntityType,
-} from '../../image/client-quota-entity.ts';
-import type { EntityQuotas, MetadataImage } from '../../image/image.ts';
-import { errorOutcome, type Outcome } from '../../settings/outcome.ts';
+} from '../../metadata/image/client-quota-entity.ts';
+import type { EntityQuotas, MetadataImage } from '../../metadata/image/image.ts';
+import { errorOutcome, type Outcome } from '../../config/outcome.ts';
 
 const MATCH_EXACT = 0;
 const MATCH_DEFAULT = 1;

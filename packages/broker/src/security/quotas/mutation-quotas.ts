@@ -11,11 +11,10 @@
 // There is one instance per process. In Kafka, too, the controller enforces this quota across brokers.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock } from '@moldau/runtime';
-import type { MetadataImage } from '../../image/image.ts';
-import { errorOutcome, type Outcome } from '../../settings/outcome.ts';
+import { errorOutcome, type Outcome } from '../../config/outcome.ts';
+import type { MetadataImage } from '../../metadata/image/image.ts';
 import type { QuotaWindows } from './client-quotas.ts';
-import { CONTROLLER_MUTATION_RATE } from './quota-keys.ts';
-import { QuotaLimits, type QuotaClient } from './quota-limits.ts';
+import { CONTROLLER_MUTATION_RATE, type QuotaClient, QuotaLimits } from './quota-limits.ts';
 import { TokenBucket } from './token-bucket.ts';
 import { TrackedClients } from './tracked-clients.ts';
 

@@ -5,7 +5,7 @@
 // entries, not those of other principals.
 //
 // Invariants: `#entries` is ordered by last use and has the same keys as `#pool`.
-import { FairPool } from '../../fairness/fair-pool.ts';
+import { FairPool } from '../../resources/fair-pool.ts';
 
 /** Measured size of a rate with all its windows, without its key. */
 const ENTRY_BYTES = 700;

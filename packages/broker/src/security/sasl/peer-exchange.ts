@@ -1,13 +1,23 @@
 // The responder's side of the inter-broker handshake (see membership.ts).
 import type { Random } from '@moldau/runtime';
-import { BROKER_PRINCIPAL } from '../acls/access.ts';
+import { BROKER_PRINCIPAL } from '../acls/access-control.ts';
 import { rejected, type SaslExchange, type SaslStep } from './exchange.ts';
-import { verifyPeerProof, newNonce, computePeerProof, type Membership, type PeerHandshake } from './membership.ts';
+import {
+  verifyPeerProof,
+  newNonce,
+  computePeerProof,
+  type Membership,
+  type PeerHandshake,
+} from './peer-authentication.ts';
 
 const FIRST_MESSAGE = /^([\w-]{1,100}) ([\w-]{16,100})$/;
 
 /** @param binding returns the TLS channel binding, which is empty without TLS */
-export function peerExchange(membership: Membership, random: Random, binding: () => Uint8Array): SaslExchange {
+export function peerExchange(
+  membership: Membership,
+  random: Random,
+  binding: () => Uint8Array,
+): SaslExchange {
   let started: { readonly secret: string; readonly handshake: PeerHandshake } | undefined;
   return {
     async next(message): Promise<SaslStep> {

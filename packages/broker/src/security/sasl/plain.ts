@@ -1,7 +1,13 @@
 // SASL/PLAIN (RFC 4616). The client sends a single message:
 //
 //   [authorization ID, may be empty] NUL [user] NUL [password]
+import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
+import type { Random } from '@moldau/runtime';
+import { type ScramCredential, scramKey, ScramMechanism } from '../../metadata/image/credentials.ts';
+import type { MetadataImage } from '../../metadata/image/image.ts';
+import { FairQueue } from '../../resources/fair-queue.ts';
 import type { StoredCredential } from '../revocation.ts';
+import { type Salting, toSalting, toScramCredential } from '../scram-credentials.ts';
 import { rejected, type SaslExchange } from './exchange.ts';
 
 /** Returns false for a wrong password. Otherwise returns the stored credential, or true if there is none. */
@@ -34,4 +40,100 @@ export function plainExchange(check: CheckPassword): SaslExchange {
       };
     },
   };
+}
+
+// Verifies PLAIN passwords against the users in `sasl.jaas.config`, or else against the stored SCRAM
+// credentials.
+//
+// Checking a SCRAM credential is deliberately expensive. It runs on the thread pool, which disk I/O also
+// needs, so only one password is checked at a time. Waiting checks are served round-robin by address, so an
+// attacker delays only itself.
+//
+// A verified password is cached as an HMAC under a random per-process key. Later attempts with it, including
+// those already waiting, skip the expensive check.
+//
+// Invariants:
+// - An unknown user takes as long as a known user with a wrong password.
+// - A password change takes effect immediately.
+
+/** Per address. Further attempts fail immediately. */
+const MAX_WAITING = 1000;
+const UNKNOWN_USER_SALTING: Salting = {
+  mechanism: ScramMechanism.SCRAM_SHA_256,
+  iterations: 4096,
+  salt: Buffer.alloc(0),
+};
+
+export function createStaticPasswordCheck(users: ReadonlyMap<string, string>): CheckPassword {
+  const digests = new Map([...users].map(([user, password]) => [user, digest(password)]));
+  const unknownUserDigest = digest('');
+  return (user, password) =>
+    timingSafeEqual(digest(password), digests.get(user) ?? unknownUserDigest) && digests.has(user);
+}
+
+const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
+
+/** See `saltedPassword`. */
+export type SaltPassword = (password: string, salting: Salting) => Promise<Buffer>;
+
+export class StoredPasswordVerifier {
+  readonly #image: () => MetadataImage;
+  readonly #salt: SaltPassword;
+  /** HMACs of verified passwords, keyed by credential. A password change replaces the credential object. */
+  readonly #verified = new WeakMap<ScramCredential, Buffer>();
+  readonly #key: Uint8Array;
+  readonly #waiting = new FairQueue<() => void>();
+  #busy = false;
+
+  constructor(image: () => MetadataImage, salt: SaltPassword, random: Random) {
+    this.#image = image;
+    this.#key = random.bytes(32);
+    this.#salt = salt;
+  }
+
+  /** @param address the client's IP address */
+  async check(user: string, password: string, address: string): Promise<boolean> {
+    const mac = createHmac('sha256', this.#key).update(password).digest();
+    if (this.#isCached(this.find(user), mac)) return true;
+    if (this.#waiting.countFor(address) >= MAX_WAITING) return false;
+    if (this.#busy) await new Promise<void>((resolve) => this.#waiting.add(address, resolve));
+    this.#busy = true;
+    try {
+      const credential = this.find(user);
+      return this.#isCached(credential, mac) || (await this.#verify(password, credential, mac));
+    } finally {
+      const next = this.#waiting.next();
+      if (next === undefined) this.#busy = false;
+      else next();
+    }
+  }
+
+  /** The credential that the user's password is checked against. */
+  find(user: string): ScramCredential | undefined {
+    const { scramCredentials } = this.#image();
+    return [ScramMechanism.SCRAM_SHA_256, ScramMechanism.SCRAM_SHA_512]
+      .map((mechanism) => scramCredentials.get(scramKey(user, mechanism)))
+      .find((credential) => credential !== undefined);
+  }
+
+  #isCached(credential: ScramCredential | undefined, mac: Buffer): boolean {
+    const verified = credential && this.#verified.get(credential);
+    return verified !== undefined && timingSafeEqual(mac, verified);
+  }
+
+  async #verify(password: string, credential: ScramCredential | undefined, mac: Buffer): Promise<boolean> {
+    const storedKey = await this.#deriveStoredKey(password, credential);
+    const matches =
+      credential !== undefined &&
+      timingSafeEqual(Buffer.from(storedKey, 'base64'), Buffer.from(credential.storedKey, 'base64'));
+    if (matches) this.#verified.set(credential, mac);
+    return matches;
+  }
+
+  /** Derives the SCRAM stored key from a password. */
+  async #deriveStoredKey(password: string, credential: ScramCredential | undefined): Promise<string> {
+    const salting = credential === undefined ? UNKNOWN_USER_SALTING : toSalting(credential);
+    const saltedPassword = await this.#salt(password, salting);
+    return toScramCredential({ name: '', ...salting, saltedPassword }).storedKey;
+  }
 }

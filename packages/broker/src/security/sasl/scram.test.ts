@@ -31,13 +31,18 @@ async function runExchange(...messages: string[]): Promise<string[]> {
   const replies: string[] = [];
   for (const message of messages) {
     const step = await exchange.next(Buffer.from(message));
-    replies.push(step.kind === 'rejected' ? (step.reason ?? 'rejected') : Buffer.from(step.response).toString());
+    replies.push(
+      step.kind === 'rejected' ? (step.reason ?? 'rejected') : Buffer.from(step.response).toString(),
+    );
   }
   return replies;
 }
 
 test('matches the example in RFC 7677', async () => {
-  assert.deepEqual(await runExchange(FIRST, FINAL), [CHALLENGE, 'v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=']);
+  assert.deepEqual(await runExchange(FIRST, FINAL), [
+    CHALLENGE,
+    'v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=',
+  ]);
 });
 
 test('accepts the repeated client nonce of old librdkafka versions', async () => {
@@ -67,14 +72,22 @@ test('rejects a modified, truncated or replayed proof', async () => {
 
 test('an unknown user gets a challenge with a stable salt and fails only at the proof', async () => {
   const [challenge] = await runExchange('n,,n=nobody,r=x');
-  assert.match(challenge!, /^r=x.*,s=[A-Za-z0-9+/]{22}==,i=8192$/, 'the challenge resembles that of a real user');
+  assert.match(
+    challenge!,
+    /^r=x.*,s=[A-Za-z0-9+/]{22}==,i=8192$/,
+    'the challenge resembles that of a real user',
+  );
   assert.deepEqual(await runExchange('n,,n=nobody,r=x', FINAL), [challenge, 'rejected']);
   assert.notEqual((await runExchange('n,,n=another,r=x'))[0], challenge);
 });
 
 test('decodes escaped user names', async () => {
   const seen: string[] = [];
-  const exchange = scramExchange('sha256', { ...users, findCredential: (user) => void seen.push(user) }, NONCE);
+  const exchange = scramExchange(
+    'sha256',
+    { ...users, findCredential: (user) => void seen.push(user) },
+    NONCE,
+  );
   await exchange.next(Buffer.from('n,,n=a=2Cb=3Dé,r=x'));
   assert.deepEqual(seen, ['a,b=é']);
 });

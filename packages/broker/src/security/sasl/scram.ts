@@ -10,9 +10,8 @@
 // Invariants: an unknown user gets a normal challenge with a stable fake salt, and fails only at the proof.
 // This prevents user enumeration.
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
-import type { DelegationToken } from '../../image/delegation-token.ts';
-import type { ScramCredential } from '../../image/scram-credential.ts';
-import type { TokenCredential } from '../tokens/token-logins.ts';
+import type { DelegationToken, ScramCredential } from '../../metadata/image/credentials.ts';
+import type { TokenCredential } from '../tokens/token-credentials.ts';
 import { rejected, type SaslExchange, type SaslStep } from './exchange.ts';
 
 export type ScramHash = 'sha256' | 'sha512';
@@ -50,7 +49,9 @@ export function scramExchange(hash: ScramHash, users: ScramUsers, serverNonce: s
       const text = Buffer.from(message).toString('utf8');
       if (state !== undefined) return handleClientFinal(hash, state, text);
       state = await handleClientFirst(hash, users, text, serverNonce);
-      return state === undefined ? rejected() : { kind: 'challenge', response: Buffer.from(state.serverFirst) };
+      return state === undefined
+        ? rejected()
+        : { kind: 'challenge', response: Buffer.from(state.serverFirst) };
     },
   };
 }
@@ -90,7 +91,8 @@ async function handleClientFirst(
   return {
     user,
     token: token?.token,
-    authorizationId: groups['authorizationId'] === undefined ? undefined : decodeSaslName(groups['authorizationId']),
+    authorizationId:
+      groups['authorizationId'] === undefined ? undefined : decodeSaslName(groups['authorizationId']),
     bare,
     serverFirst: `r=${combinedNonce},s=${salt},i=${iterations}`,
     nonce: combinedNonce,
@@ -135,7 +137,13 @@ function handleClientFinal(hash: ScramHash, state: ScramState, text: string): Sa
   const accepted = { kind: 'accepted', response: Buffer.from(`v=${serverSignature}`) } as const;
   return token === undefined
     ? { ...accepted, user, credential }
-    : { ...accepted, user: token.owner, expiresAtMs: token.expiresMs, usesDelegationToken: true, credential: token };
+    : {
+        ...accepted,
+        user: token.owner,
+        expiresAtMs: token.expiresMs,
+        usesDelegationToken: true,
+        credential: token,
+      };
 }
 
 const decodeSaslName = (encoded: string): string => encoded.replaceAll('=2C', ',').replaceAll('=3D', '=');

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { connect, type ConnectionOptions } from 'node:tls';
 import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
-import { parseBrokerConfig } from '../../settings/broker-settings.ts';
+import { parseBrokerConfig } from '../../config/broker-config.ts';
 import { loadCertificates } from './certificate-store.ts';
 
 const hasOpenssl3 = /^OpenSSL [3-9]/.test(

@@ -7,7 +7,7 @@
 import { constants, X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
 import { loadKeystore, loadTruststore, toCertificateError } from '@moldau/runtime/node/key-stores.ts';
-import type { TlsConfig } from '../../settings/tls-settings.ts';
+import type { TlsConfig } from '../../config/tls-config.ts';
 
 export { CertificateError } from '@moldau/runtime/node/key-stores.ts';
 

@@ -11,10 +11,10 @@ import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
 import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
 import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
 import { replaceFileAtomically } from '@moldau/runtime/small-files.ts';
-import { createTestCa, type TestCertificate } from '@moldau/runtime/testing/test-certificates.ts';
-import { parseBrokerConfig } from '../../settings/broker-settings.ts';
-import type { TlsConfig } from '../../settings/tls-settings.ts';
-import { recordingLogger } from '../../testing/recording-logger.ts';
+import { createTestCa, type TestCertificate } from '@moldau/runtime/test-support/test-certificates.ts';
+import { parseBrokerConfig } from '../../config/broker-config.ts';
+import type { TlsConfig } from '../../config/tls-config.ts';
+import { recordingLogger } from '../../../test-support/recording-logger.ts';
 import { loadCertificates } from './certificate-store.ts';
 import { RELOAD_INTERVAL_MS, ListenerCertificates } from './listener-certificates.ts';
 
@@ -191,17 +191,14 @@ async function withClient(
   }
 }
 
-test(
-  'rejects TLS 1.2 renegotiation',
-  options,
-  () =>
-    withClient('TLSv1.2', async (client) => {
-      const outcome = await new Promise<string>((resolve) => {
-        client.on('error', (error) => resolve(error.message));
-        client.renegotiate({}, () => resolve('renegotiated'));
-      });
-      assert.match(outcome, /no renegotiation/);
-    }),
+test('rejects TLS 1.2 renegotiation', options, () =>
+  withClient('TLSv1.2', async (client) => {
+    const outcome = await new Promise<string>((resolve) => {
+      client.on('error', (error) => resolve(error.message));
+      client.renegotiate({}, () => resolve('renegotiated'));
+    });
+    assert.match(outcome, /no renegotiation/);
+  }),
 );
 
 test('prefers AES-128 over the cipher order of the client', options, async () => {

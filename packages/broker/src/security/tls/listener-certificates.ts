@@ -9,8 +9,8 @@ import type { Clock, Disk, Timer } from '@moldau/runtime';
 import { readFileIfExists } from '@moldau/runtime/small-files.ts';
 import type { SecureContext } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
-import type { TlsConfig } from '../../settings/tls-settings.ts';
-import type { Logger } from '../../telemetry/logger.ts';
+import type { TlsConfig } from '../../config/tls-config.ts';
+import type { Logger } from '../../observability/logger.ts';
 import {
   CertificateError,
   loadCertificates,
@@ -113,7 +113,10 @@ export class ListenerCertificates {
       const reason = (error as Error).message;
       if (this.#lastError === reason) return;
       this.#lastError = reason;
-      logger.warn({ event: 'tls.certificate_reload_failed', listener, reason }, 'failed to reload TLS certificates, keeping the previous ones');
+      logger.warn(
+        { event: 'tls.certificate_reload_failed', listener, reason },
+        'failed to reload TLS certificates, keeping the previous ones',
+      );
       return;
     }
     this.#lastError = undefined;
@@ -138,7 +141,9 @@ async function readFiles({ keys, trusted }: TlsConfig, disk: Disk): Promise<Stor
     if (path === undefined) return undefined;
     const bytes = await readFileIfExists(disk, path);
     if (bytes === undefined)
-      throw new CertificateError(`The TLS store file ${path} does not exist. Check the keystore and truststore locations.`);
+      throw new CertificateError(
+        `The TLS store file ${path} does not exist. Check the keystore and truststore locations.`,
+      );
     return bytes;
   };
   return { keys: await read(keys.location), trusted: await read(trusted.location) };

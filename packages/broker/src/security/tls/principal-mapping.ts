@@ -5,7 +5,8 @@
 //
 // Invariants: a rule gives the same name as in Kafka, or it is rejected at startup.
 // test/oracle/security-configs compares both implementations.
-import { translateJavaPattern, type JavaPattern } from './java-pattern.ts';
+import { readSubject } from './distinguished-name.ts';
+import { type JavaPattern, translateJavaPattern } from './java-pattern.ts';
 
 /** Returns the principal name for a subject in RFC 2253 form, or undefined if no rule matches. */
 export type PrincipalMapping = (subject: string) => string | undefined;
@@ -72,4 +73,21 @@ function translateReplacement(replacement: string, { groupCount, groupNumbers }:
       throw new SyntaxError(`"${token}" in the replacement does not refer to a group`);
     },
   );
+}
+
+/**
+ * Returns a function that maps a client certificate to a user name. That function throws if no rule matches.
+ *
+ * @throws SyntaxError if the rules are invalid
+ */
+export function createCertificateMapper(rules: string): (certificate: Uint8Array) => string {
+  const mapping = compilePrincipalMapping(rules);
+  return (certificate) => {
+    const name = readSubject(certificate);
+    const user = mapping(name);
+    if (user === undefined) throw new RangeError(`No rule of ssl.principal.mapping.rules applies to ${name}`);
+    // The empty name is reserved for brokers (BROKER_PRINCIPAL).
+    if (user === '') throw new RangeError('The mapped principal name is empty');
+    return user;
+  };
 }

@@ -12,20 +12,25 @@ import {
   newAlterConfigsRequest,
 } from '@moldau/protocol/generated/alter-configs.ts';
 import {
+  type AlterableConfig,
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
   newIncrementalAlterConfigsRequest,
-  type AlterableConfig,
 } from '@moldau/protocol/generated/incremental-alter-configs.ts';
 import type { RequestOptions, Target } from '../../cluster/cluster.ts';
 import { clientError } from '../../errors/kafka-error.ts';
-import { executeBatch, type Outcome } from '../core/ask-each.ts';
+import type { AdminContext } from '../core/admin-context.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminContext } from '../core/door.ts';
+import { executeBatch, type Outcome } from '../core/executor.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 import type { ConfigValue } from '../topics/create-topics.ts';
-import { describeConfigs } from './describe-configs.ts';
-import { resourceTarget, formatResource, resourceTypeId, type ConfigResource } from './resource.ts';
+import {
+  type ConfigResource,
+  describeConfigs,
+  formatResource,
+  resourceTarget,
+  resourceTypeId,
+} from './describe-configs.ts';
 
 /** The changes to one resource. They are applied atomically. */
 export interface ConfigChange extends ConfigResource {
@@ -69,7 +74,9 @@ export function alterConfigs(
           return batch.map(({ change }) => toOutcome(context, change, responses));
         },
         errorDetails: ({ change }) =>
-          change.type === 'topic' ? { topic: change.name } : { hint: `The request was for ${formatResource(change)}.` },
+          change.type === 'topic'
+            ? { topic: change.name }
+            : { hint: `The request was for ${formatResource(change)}.` },
       },
       options,
     );
@@ -170,7 +177,8 @@ function assertNoSensitiveConfigs(
   if (secrets.length === 0) return;
   throw clientError(
     'UNSUPPORTED_BY_BROKER',
-    `${change.type} ${change.name} has sensitive configs (${secrets.join(', ')}). This broker ` + 'supports only AlterConfigs, which would erase them',
+    `${change.type} ${change.name} has sensitive configs (${secrets.join(', ')}). This broker ` +
+      'supports only AlterConfigs, which would erase them',
     { hint: 'Use the tools of that Kafka version, or upgrade to Kafka 2.3 or later.' },
   );
 }
@@ -195,9 +203,15 @@ export function applyOperation(
   else values.set(name, list.filter((part) => !parts.includes(part)).join(','));
 }
 
-function toOutcome(context: AdminContext, change: ConfigChange, responses: readonly ResourceResponse[]): Outcome<undefined> {
+function toOutcome(
+  context: AdminContext,
+  change: ConfigChange,
+  responses: readonly ResourceResponse[],
+): Outcome<undefined> {
   const type = resourceTypeId(change.type);
-  const response = responses.find((candidate) => candidate.resourceType === type && candidate.resourceName === change.name);
+  const response = responses.find(
+    (candidate) => candidate.resourceType === type && candidate.resourceName === change.name,
+  );
   if (response?.errorCode === 0) return { value: undefined };
   const errorCode = response?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
   const retry = errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && context.isNewTopic(change.name);

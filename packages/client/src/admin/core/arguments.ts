@@ -23,7 +23,10 @@ export function requireNonEmpty(text: unknown, label: string): string {
 
 export function requireInteger(value: unknown, min: number, label: string): number {
   if (Number.isSafeInteger(value) && (value as number) >= min) return value as number;
-  throw clientError('INVALID_ARGUMENT', `${label} must be an integer of at least ${min}, not ${String(value)}`);
+  throw clientError(
+    'INVALID_ARGUMENT',
+    `${label} must be an integer of at least ${min}, not ${String(value)}`,
+  );
 }
 
 /** @throws KafkaError INVALID_ARGUMENT if the text is not a Kafka UUID */
@@ -31,9 +34,13 @@ export function requireUuid(text: string, label: string): Uint8Array {
   try {
     return uuidFromString(text);
   } catch (cause) {
-    throw clientError('INVALID_ARGUMENT', `${label} must be a UUID of 22 characters, not ${JSON.stringify(text)}`, {
-      cause,
-    });
+    throw clientError(
+      'INVALID_ARGUMENT',
+      `${label} must be a UUID of 22 characters, not ${JSON.stringify(text)}`,
+      {
+        cause,
+      },
+    );
   }
 }
 

@@ -4,46 +4,121 @@
 //   ConsumerGroupDescribe --> ShareGroupDescribe --> StreamsGroupDescribe --> DescribeGroups
 //   (KIP-848)                 (KIP-932)              (KIP-1071)               (classic)
 
-import { ErrorCode, Reader } from '@moldau/protocol';
-import type { Codec } from '@moldau/protocol';
+import { type Codec, ErrorCode, Reader } from '@moldau/protocol';
 import {
+  type Assignment,
   consumerGroupDescribeRequest,
   consumerGroupDescribeResponse,
-  newConsumerGroupDescribeRequest,
-  type Assignment,
   type DescribedGroup as DescribedConsumerGroup,
+  newConsumerGroupDescribeRequest,
 } from '@moldau/protocol/generated/consumer-group-describe.ts';
 import {
+  type DescribedGroup as DescribedClassicGroup,
   describeGroupsRequest,
   describeGroupsResponse,
   newDescribeGroupsRequest,
-  type DescribedGroup as DescribedClassicGroup,
 } from '@moldau/protocol/generated/describe-groups.ts';
+import {
+  listGroupsRequest,
+  listGroupsResponse,
+  newListGroupsRequest,
+} from '@moldau/protocol/generated/list-groups.ts';
 import { consumerProtocolAssignment } from '@moldau/protocol/generated/records/consumer-protocol-assignment.ts';
 import { consumerProtocolSubscription } from '@moldau/protocol/generated/records/consumer-protocol-subscription.ts';
 import {
+  type DescribedGroup as DescribedShareGroup,
   newShareGroupDescribeRequest,
   shareGroupDescribeRequest,
   shareGroupDescribeResponse,
-  type DescribedGroup as DescribedShareGroup,
 } from '@moldau/protocol/generated/share-group-describe.ts';
 import {
+  type DescribedGroup as DescribedStreamsGroup,
   newStreamsGroupDescribeRequest,
   streamsGroupDescribeRequest,
   streamsGroupDescribeResponse,
-  type DescribedGroup as DescribedStreamsGroup,
 } from '@moldau/protocol/generated/streams-group-describe.ts';
 import type { ApiCodecs, RequestOptions, Target } from '../../cluster/cluster.ts';
 import type { TopicPartition } from '../../record.ts';
+import type { AdminContext } from '../core/admin-context.ts';
 import { requireNonEmpty } from '../core/arguments.ts';
-import { executeBatch, type Outcome } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminContext } from '../core/door.ts';
+import {
+  executeBatch,
+  executeOnBrokers,
+  fetchBrokerIds,
+  invalidateGroupCoordinator,
+  type Outcome,
+  routeToCoordinators,
+} from '../core/executor.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
-import { routeToCoordinators } from '../core/routes.ts';
-import { decodeOperations, type AclOperation } from '../security/operations.ts';
-import { invalidateGroupCoordinator } from './moved-group.ts';
-import type { GroupType } from './list-groups.ts';
+import { type AclOperation, decodeOperations } from '../security/operations.ts';
+
+// ListGroups is sent to every broker, because each reports only the groups that it coordinates.
+
+/** The group protocol: `classic`, `consumer` (KIP-848), `share` (KIP-932) or `streams` (KIP-1071). */
+export type GroupType = 'classic' | 'consumer' | 'share' | 'streams';
+
+export interface ListedGroup {
+  readonly group: string;
+  /** The group state, for example `Stable`, `Empty` or `PreparingRebalance`. Undefined before Kafka 2.6. */
+  readonly state: string | undefined;
+  /** Undefined before Kafka 3.7, where all groups are classic. */
+  readonly type: GroupType | undefined;
+  /** For example `consumer` or `connect`. Empty for a group that only has committed offsets. */
+  readonly protocolType: string;
+  /** The broker ID of the coordinator. */
+  readonly coordinator: number;
+}
+
+export interface ListGroupsOptions extends CallOptions {
+  /** Returns only groups in these states, for example `Stable` (KIP-518). Requires Kafka 2.6. */
+  readonly states?: readonly string[];
+  readonly types?: readonly GroupType[];
+  /** Returns only groups with these protocol types, for example `consumer` or `connect`. */
+  readonly protocolTypes?: readonly string[];
+}
+
+const listGroupsApi = { request: listGroupsRequest, response: listGroupsResponse };
+const STATES_FILTER_MIN_VERSION = 4;
+const TYPES_FILTER_MIN_VERSION = 5;
+
+/** @throws KafkaError if any broker does not respond in time, because the list would be incomplete */
+export async function listGroups(
+  context: AdminContext,
+  options: ListGroupsOptions = {},
+): Promise<readonly ListedGroup[]> {
+  const states = [...(options.states ?? [])];
+  const types = [...(options.types ?? [])];
+  const minVersion =
+    types.length > 0 ? TYPES_FILTER_MIN_VERSION : states.length > 0 ? STATES_FILTER_MIN_VERSION : 0;
+  const results = await executeOnBrokers(
+    context,
+    'listing groups',
+    await fetchBrokerIds(context, 'listing groups', options),
+    async (broker, request) => {
+      const message = newListGroupsRequest({ statesFilter: states, typesFilter: types });
+      const response = await context.request(broker, listGroupsApi, message, { ...request, minVersion });
+      if (response.message.errorCode !== 0) return { errorCode: response.message.errorCode };
+      return {
+        value: response.message.groups.map((group) => ({
+          group: group.groupId,
+          state: group.groupState === '' ? undefined : group.groupState,
+          type: group.groupType === '' ? undefined : (group.groupType.toLowerCase() as GroupType),
+          protocolType: group.protocolType,
+          coordinator: broker,
+        })),
+      };
+    },
+    options,
+  );
+  // If a coordinator moved during the call, two brokers may report the same group.
+  const byName = new Map(results.orThrow().flatMap((groups) => groups.map((group) => [group.group, group])));
+  const { protocolTypes } = options;
+  const matching = [...byName.values()].filter(
+    ({ protocolType }) => protocolTypes === undefined || protocolTypes.includes(protocolType),
+  );
+  return matching.sort((a, b) => (a.group < b.group ? -1 : 1));
+}
 
 export interface GroupMember {
   readonly memberId: string;
@@ -87,7 +162,9 @@ const streamsApi = { request: streamsGroupDescribeRequest, response: streamsGrou
 const classicApi = { request: describeGroupsRequest, response: describeGroupsResponse };
 const CLASSIC_OPERATIONS_MIN_VERSION = 3;
 
-export function describeGroups(context: AdminContext): OneOrMany<string, GroupDescription, DescribeGroupsOptions> {
+export function describeGroups(
+  context: AdminContext,
+): OneOrMany<string, GroupDescription, DescribeGroupsOptions> {
   return oneOrMany((groups, options = {}) =>
     executeBatch<string, GroupDescription>(
       context,
@@ -101,7 +178,8 @@ export function describeGroups(context: AdminContext): OneOrMany<string, GroupDe
           for (const describer of DESCRIBERS) {
             const unresolved = batch.filter((group) => isUnresolved(found.get(group)));
             const withOperations = options.authorizedOperations ?? false;
-            if (unresolved.length > 0) await describer(context, target, unresolved, withOperations, request, found);
+            if (unresolved.length > 0)
+              await describer(context, target, unresolved, withOperations, request, found);
           }
           return batch.map((group) => found.get(group) ?? { errorCode: ErrorCode.GROUP_ID_NOT_FOUND });
         },
@@ -147,7 +225,10 @@ function createDescriber<Request, Group extends Described>(
     if ((await context.cluster.version(target, api, request)) === undefined) return;
     const isClassic = api.request.apiKey === classicApi.request.apiKey;
     const minVersion = withOperations && isClassic ? CLASSIC_OPERATIONS_MIN_VERSION : 0;
-    const response = await context.request(target, api, message(groups, withOperations), { ...request, minVersion });
+    const response = await context.request(target, api, message(groups, withOperations), {
+      ...request,
+      minVersion,
+    });
     for (const group of response.message.groups) {
       const value = group.errorCode === 0 ? describe(group) : undefined;
       const operations = withOperations
@@ -290,9 +371,9 @@ function describeClassic(group: DescribedClassicGroup): GroupDescription | undef
         : [],
       subscribedPattern: undefined,
       assignment: isConsumerGroup
-        ? (decodeEmbedded(consumerProtocolAssignment, member.memberAssignment)?.assignedPartitions ?? []).flatMap(
-            ({ topic, partitions }) => partitions.map((partition) => ({ topic, partition })),
-          )
+        ? (
+            decodeEmbedded(consumerProtocolAssignment, member.memberAssignment)?.assignedPartitions ?? []
+          ).flatMap(({ topic, partitions }) => partitions.map((partition) => ({ topic, partition })))
         : [],
       targetAssignment: undefined,
     })),

@@ -10,11 +10,11 @@ import type { KafkaError } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
 import { partitionKey } from '../core/arguments.ts';
 import { withSharedDeadline, type CallOptions } from '../core/call-options.ts';
-import type { AdminContext } from '../core/door.ts';
+import type { AdminContext } from '../core/admin-context.ts';
 import { oneOrMany, Results, type OneOrMany } from '../core/results.ts';
-import { getTopicMetadata } from '../core/routes.ts';
-import { listOffsets } from '../offsets/list-offsets.ts';
-import { committedOffsets, type CommittedOffset } from './committed-offsets.ts';
+import { getTopicMetadata } from '../core/executor.ts';
+import { listOffsets } from '../list-offsets.ts';
+import { committedOffsets, type CommittedOffset } from './group-offsets.ts';
 import { describeGroups } from './describe-groups.ts';
 
 export interface PartitionLag extends TopicPartition {
@@ -67,7 +67,10 @@ export function groupLag(context: AdminContext): OneOrMany<string, GroupLag, Lag
         if (result.error !== undefined) return result;
         const topics = new Set(options.topics ?? result.value.map(({ topic }) => topic));
         const groupOffsets = result.value.filter(({ topic }) => topics.has(topic));
-        return { item: result.item, value: computeLag(result.item, groupOffsets, topics, partitions, starts, ends) };
+        return {
+          item: result.item,
+          value: computeLag(result.item, groupOffsets, topics, partitions, starts, ends),
+        };
       }),
     );
   });
@@ -76,7 +79,11 @@ export function groupLag(context: AdminContext): OneOrMany<string, GroupLag, Lag
 type Committed = Results<string, readonly CommittedOffset[]>;
 
 /** Replaces the result of each group that does not exist with an error. */
-async function failUnknownGroups(context: AdminContext, committed: Committed, call: CallOptions): Promise<Committed> {
+async function failUnknownGroups(
+  context: AdminContext,
+  committed: Committed,
+  call: CallOptions,
+): Promise<Committed> {
   const emptyGroups = Array.from(committed).flatMap(({ item, value }) => (value?.length === 0 ? [item] : []));
   if (emptyGroups.length === 0) return committed;
   const missing = new Map<string, KafkaError>();
@@ -138,7 +145,8 @@ export function computeLag(
     const commit = byKey.get(key);
     const start = starts.get(key);
     const end = ends.get(key);
-    const from = commit === undefined || start === undefined ? commit?.offset : Math.max(commit.offset, start);
+    const from =
+      commit === undefined || start === undefined ? commit?.offset : Math.max(commit.offset, start);
     return {
       topic,
       partition,

@@ -4,19 +4,24 @@
 // As in Kafka, a target outside the log is clamped to its start or end. For a share group, the reset moves
 // the share partition start offsets.
 
-import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import { ErrorCode } from '@moldau/protocol';
+import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
-import { requireInteger, requireNonEmpty, partitionKey, topicName, type TopicName } from '../core/arguments.ts';
-import { withSharedDeadline, type CallOptions } from '../core/call-options.ts';
-import type { AdminContext } from '../core/door.ts';
+import type { AdminContext } from '../core/admin-context.ts';
+import {
+  partitionKey,
+  requireInteger,
+  requireNonEmpty,
+  topicName,
+  type TopicName,
+} from '../core/arguments.ts';
+import { type CallOptions, withSharedDeadline } from '../core/call-options.ts';
+import { getTopicMetadata } from '../core/executor.ts';
 import type { Results } from '../core/results.ts';
-import { getTopicMetadata } from '../core/routes.ts';
-import { listOffsets, type OffsetLookup } from '../offsets/list-offsets.ts';
-import { alterOffsets } from './alter-offsets.ts';
-import { committedOffsets } from './committed-offsets.ts';
-import { shareGroupsAdmin } from '../share-groups/share-groups.ts';
+import { listOffsets, type OffsetLookup } from '../list-offsets.ts';
 import { describeGroups, type GroupDescription } from './describe-groups.ts';
+import { alterOffsets, committedOffsets } from './group-offsets.ts';
+import { shareGroupsAdmin } from './share-groups.ts';
 
 /**
  * The position to reset a group to.
@@ -79,7 +84,11 @@ export async function seekGroup(
       : [...new Set(Array.from(committed.values(), ({ topic }) => topic))]);
   const partitions = await resolvePartitions(context, selected, call);
   if (partitions.length === 0) {
-    throw clientError('INVALID_ARGUMENT', 'the group has no committed offsets, so the topics must be specified', { group });
+    throw clientError(
+      'INVALID_ARGUMENT',
+      'the group has no committed offsets, so the topics must be specified',
+      { group },
+    );
   }
   const steps = await planSeek(context, partitions, target, committed, call);
   if (options.dryRun === true) return steps;
@@ -114,7 +123,8 @@ function shareOffsetStore(context: AdminContext): OffsetStore {
 function checkTarget(target: SeekTarget): void {
   if (target === 'earliest' || target === 'latest') return;
   if (typeof target === 'object' && target !== null) {
-    if ('time' in target) return void requireInteger(Number(target.time), 0, '`time` (ms since the Unix epoch)');
+    if ('time' in target)
+      return void requireInteger(Number(target.time), 0, '`time` (ms since the Unix epoch)');
     if ('ago' in target) return void requireInteger(target.ago, 0, '`ago` (ms)');
     if ('offset' in target) return void requireInteger(target.offset, 0, '`offset`');
     if ('shift' in target) return void requireInteger(target.shift, Number.MIN_SAFE_INTEGER, '`shift`');
@@ -148,7 +158,9 @@ async function resolvePartitions(
         partition: isPartition(entry) ? entry.partition : undefined,
       });
     }
-    const numbers = isPartition(entry) ? [entry.partition] : Array.from({ length: count }, (_, number) => number);
+    const numbers = isPartition(entry)
+      ? [entry.partition]
+      : Array.from({ length: count }, (_, number) => number);
     for (const partition of numbers)
       partitions.set(partitionKey(name, partition), { topic: name, partition });
   }
@@ -202,12 +214,18 @@ function targetOffset(
   if ('offsets' in target) {
     const match = target.offsets.find((entry) => entry.topic === topic && entry.partition === partition);
     if (match === undefined)
-      throw clientError('INVALID_ARGUMENT', '`offsets` has no entry for this partition', { topic, partition });
+      throw clientError('INVALID_ARGUMENT', '`offsets` has no entry for this partition', {
+        topic,
+        partition,
+      });
     return match.offset;
   }
   if ('shift' in target) {
     if (from === undefined) {
-      throw clientError('INVALID_ARGUMENT', 'there is no committed offset to shift from', { topic, partition });
+      throw clientError('INVALID_ARGUMENT', 'there is no committed offset to shift from', {
+        topic,
+        partition,
+      });
     }
     return from + target.shift;
   }

@@ -18,9 +18,9 @@ import {
   newDescribeAclsRequest,
 } from '@moldau/protocol/generated/describe-acls.ts';
 import { requireNonEmpty, requireOneOf } from '../core/arguments.ts';
-import { executeBatch, executeOne } from '../core/ask-each.ts';
+import { executeBatch, executeOne } from '../core/executor.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminContext } from '../core/door.ts';
+import type { AdminContext } from '../core/admin-context.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 import { OPERATIONS, type AclOperation } from './operations.ts';
 
@@ -104,7 +104,8 @@ export function aclsAdmin(context: AdminContext): AclsAdmin {
           const { patternTypeFilter, ...rest } = toWireFilter(filter);
           const message = newDescribeAclsRequest({ patternTypeFilter, ...rest });
           const response = (await context.request(target, describeApi, message, request)).message;
-          if (response.errorCode !== 0) return { errorCode: response.errorCode, message: response.errorMessage };
+          if (response.errorCode !== 0)
+            return { errorCode: response.errorCode, message: response.errorMessage };
           return {
             value: response.resources.flatMap(({ acls, ...resource }) =>
               acls.map((acl) => toAcl({ ...resource, ...acl })),
@@ -136,7 +137,12 @@ function createAcls(context: AdminContext): OneOrMany<Acl, void, CallOptions> {
             operation: toWireValue(OPERATIONS, acl.operation, '`operation`'),
             permissionType: toWireValue(PERMISSIONS, acl.permission, '`permission`'),
           }));
-          const response = await context.request(target, createApi, newCreateAclsRequest({ creations }), request);
+          const response = await context.request(
+            target,
+            createApi,
+            newCreateAclsRequest({ creations }),
+            request,
+          );
           return batch.map((_, index) => {
             const result = response.message.results[index];
             if (result?.errorCode === 0) return { value: undefined };

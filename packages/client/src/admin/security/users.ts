@@ -18,9 +18,9 @@ import {
 } from '@moldau/protocol/generated/describe-user-scram-credentials.ts';
 import { clientError } from '../../errors/kafka-error.ts';
 import { requireInteger, requireNonEmpty, requireOneOf } from '../core/arguments.ts';
-import { executeBatch, executeOne } from '../core/ask-each.ts';
+import { executeBatch, executeOne } from '../core/executor.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminContext } from '../core/door.ts';
+import type { AdminContext } from '../core/admin-context.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 
 export type ScramMechanism = 'SCRAM-SHA-256' | 'SCRAM-SHA-512';
@@ -94,7 +94,8 @@ export function usersAdmin(context: AdminContext): UsersAdmin {
           // responds to null if the caller is not authorized.
           const message = newDescribeUserScramCredentialsRequest({ users: [] });
           const response = (await context.request(target, describeApi, message, request)).message;
-          if (response.errorCode !== 0) return { errorCode: response.errorCode, message: response.errorMessage };
+          if (response.errorCode !== 0)
+            return { errorCode: response.errorCode, message: response.errorMessage };
           return { value: response.results.map(toScramUser) };
         },
         options,
@@ -106,7 +107,9 @@ export function usersAdmin(context: AdminContext): UsersAdmin {
           description: 'describing users',
           items: users.map((user) => requireNonEmpty(user, 'a user')),
           send: async (target, batch, request) => {
-            const message = newDescribeUserScramCredentialsRequest({ users: batch.map((name) => ({ name })) });
+            const message = newDescribeUserScramCredentialsRequest({
+              users: batch.map((name) => ({ name })),
+            });
             const response = (await context.request(target, describeApi, message, request)).message;
             if (response.errorCode !== 0) {
               return batch.map(() => ({ errorCode: response.errorCode, message: response.errorMessage }));
@@ -139,7 +142,10 @@ export function usersAdmin(context: AdminContext): UsersAdmin {
 async function alter<Item extends { readonly name: string }>(
   context: AdminContext,
   items: readonly Item[],
-  message: (batch: Item[]) => { upsertions: ScramCredentialUpsertion[]; deletions: ScramCredentialDeletion[] },
+  message: (batch: Item[]) => {
+    upsertions: ScramCredentialUpsertion[];
+    deletions: ScramCredentialDeletion[];
+  },
   options: CallOptions,
 ): ReturnType<typeof executeBatch<string, void>> {
   if (new Set(items.map(({ name }) => name)).size < items.length) {
@@ -175,7 +181,10 @@ async function toUpsertion(context: AdminContext, input: UserToSet): Promise<Scr
   const mechanism = input.mechanism ?? 'SCRAM-SHA-512';
   const iterations = requireInteger(input.iterations ?? MIN_ITERATIONS, MIN_ITERATIONS, '`iterations`');
   if (iterations > MAX_ITERATIONS) {
-    throw clientError('INVALID_ARGUMENT', `\`iterations\` must be at most ${MAX_ITERATIONS}, not ${iterations}`);
+    throw clientError(
+      'INVALID_ARGUMENT',
+      `\`iterations\` must be at most ${MAX_ITERATIONS}, not ${iterations}`,
+    );
   }
   const number = mechanismId(mechanism);
   const salt = context.cluster.random.bytes(SALT_BYTES);

@@ -4,16 +4,15 @@ import { ErrorCode } from '@moldau/protocol';
 import { clientError } from '../../errors/kafka-error.ts';
 import { alterConfigs, type ConfigChange } from '../configs/alter-configs.ts';
 import { describeConfigs } from '../configs/describe-configs.ts';
+import type { AdminContext } from '../core/admin-context.ts';
 import { groupBy, requireInteger, topicName } from '../core/arguments.ts';
-import { withSharedDeadline, type CallOptions } from '../core/call-options.ts';
-import type { AdminContext } from '../core/door.ts';
-import { fetchBrokerIds } from '../core/every-broker.ts';
-import { alterReassignments } from '../reassignments/alter-reassignments.ts';
-import { addPartitions } from './add-partitions.ts';
+import { type CallOptions, withSharedDeadline } from '../core/call-options.ts';
+import { fetchBrokerIds } from '../core/executor.ts';
+import { alterReassignments } from '../reassignments.ts';
+import { addPartitions, deleteTopics } from './alter-topics.ts';
 import { createTopics } from './create-topics.ts';
-import { deleteTopics } from './delete-topics.ts';
 import { describeTopics } from './describe-topics.ts';
-import { planTopic, type DeclaredTopic, type ExistingTopic, type TopicStep } from './topic-plan.ts';
+import { type DeclaredTopic, type ExistingTopic, planTopic, type TopicStep } from './topic-plan.ts';
 
 export interface ApplyOptions extends CallOptions {
   /** Returns the plan without executing it. Defaults to false. */
@@ -38,7 +37,8 @@ export async function applyTopics(
   const steps = declared.flatMap((topic) => planTopic(topic, existing.get(topic.topic), brokers));
   if (options.dryRun === true) return steps;
   const rejected = steps.find((step) => step.step === 'rejected');
-  if (rejected !== undefined) throw clientError('INVALID_ARGUMENT', rejected.reason, { topic: rejected.topic });
+  if (rejected !== undefined)
+    throw clientError('INVALID_ARGUMENT', rejected.reason, { topic: rejected.topic });
   await executeSteps(context, steps, call);
   return steps;
 }
@@ -88,7 +88,11 @@ async function existingTopics(
   );
 }
 
-async function executeSteps(context: AdminContext, steps: readonly TopicStep[], call: CallOptions): Promise<void> {
+async function executeSteps(
+  context: AdminContext,
+  steps: readonly TopicStep[],
+  call: CallOptions,
+): Promise<void> {
   const stepsOfKind = <S extends TopicStep['step']>(step: S): Extract<TopicStep, { step: S }>[] =>
     steps.filter((candidate): candidate is Extract<TopicStep, { step: S }> => candidate.step === step);
   const created = stepsOfKind('create').map(({ topic, partitions, replicationFactor, configs }) => ({
@@ -102,7 +106,11 @@ async function executeSteps(context: AdminContext, steps: readonly TopicStep[], 
   if (grown.length > 0) (await addPartitions(context)(grown, call)).orThrow();
   const changes = configChanges(stepsOfKind('set-config'), stepsOfKind('remove-config'));
   if (changes.length > 0) (await alterConfigs(context)(changes, call)).orThrow();
-  const moved = stepsOfKind('reassign').map(({ topic, partition, to }) => ({ topic, partition, replicas: to }));
+  const moved = stepsOfKind('reassign').map(({ topic, partition, to }) => ({
+    topic,
+    partition,
+    replicas: to,
+  }));
   if (moved.length > 0) {
     (await alterReassignments(context)(moved, { ...call, allowReplicationFactorChange: true })).orThrow();
   }

@@ -2,21 +2,75 @@
 
 import { ErrorCode, isZeroUuid, uuidToString } from '@moldau/protocol';
 import {
+  type CreatableTopic,
+  type CreatableTopicResult,
   createTopicsRequest,
   createTopicsResponse,
   newCreatableTopic,
   newCreateTopicsRequest,
-  type CreatableTopic,
-  type CreatableTopicResult,
 } from '@moldau/protocol/generated/create-topics.ts';
 import type { RequestOptions, Target } from '../../cluster/cluster.ts';
-import { clientError } from '../../errors/kafka-error.ts';
+import { clientError, KafkaError } from '../../errors/kafka-error.ts';
+import { describeConfigs } from '../configs/describe-configs.ts';
+import type { AdminContext } from '../core/admin-context.ts';
 import { requireInteger, topicName, type TopicName } from '../core/arguments.ts';
-import { executeBatch, type Outcome } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminContext } from '../core/door.ts';
+import { executeBatch, type Outcome } from '../core/executor.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
-import { usesDefaults, withBrokerDefaults } from './broker-defaults.ts';
+
+// Broker defaults for the partition count and replication factor. From Kafka 2.4 (KIP-464), brokers apply
+// them. For older brokers, the client reads the configs and fills in the values.
+
+const NUM_PARTITIONS_CONFIG = 'num.partitions';
+const REPLICATION_FACTOR_CONFIG = 'default.replication.factor';
+
+export function usesDefaults(topic: CreatableTopic): boolean {
+  return topic.assignments.length === 0 && (topic.numPartitions < 0 || topic.replicationFactor < 0);
+}
+
+/**
+ * Fills in the missing values from the configs of the controller.
+ *
+ * @throws KafkaError UNSUPPORTED_BY_BROKER if those configs cannot be read
+ */
+export async function withBrokerDefaults(
+  context: AdminContext,
+  topics: readonly CreatableTopic[],
+  { timeout, signal }: RequestOptions,
+): Promise<readonly CreatableTopic[]> {
+  const controller = { type: 'broker', name: String(context.cluster.image.controller) } as const;
+  const described = await describeConfigs(context)(controller, {
+    names: [NUM_PARTITIONS_CONFIG, REPLICATION_FACTOR_CONFIG],
+    signal,
+    ...(timeout === undefined ? {} : { timeout }),
+  }).catch((error: unknown) => {
+    throw error instanceof KafkaError && !error.retriable ? defaultsUnavailableError(error) : error;
+  });
+  const readCount = (name: string): number => {
+    const value = Number(described.get(name)?.value);
+    if (!Number.isInteger(value) || value < 1) throw defaultsUnavailableError();
+    return value;
+  };
+  return topics.map((topic) =>
+    usesDefaults(topic)
+      ? {
+          ...topic,
+          numPartitions: topic.numPartitions < 0 ? readCount(NUM_PARTITIONS_CONFIG) : topic.numPartitions,
+          replicationFactor:
+            topic.replicationFactor < 0 ? readCount(REPLICATION_FACTOR_CONFIG) : topic.replicationFactor,
+        }
+      : topic,
+  );
+}
+
+function defaultsUnavailableError(cause?: KafkaError): KafkaError {
+  return clientError(
+    'UNSUPPORTED_BY_BROKER',
+    'brokers before Kafka 2.4 do not apply defaults to new topics, and the configs of this broker ' +
+      'cannot be read',
+    { cause, hint: 'Specify `partitions` and `replicationFactor` for the topic.' },
+  );
+}
 
 export interface NewTopic {
   readonly topic: TopicName;
@@ -144,7 +198,11 @@ function toOutcome(
   response: CreatableTopicResult | undefined,
   validateOnly: boolean,
 ): Outcome<CreatedTopic> {
-  if (response === undefined) return { errorCode: ErrorCode.UNKNOWN_SERVER_ERROR, message: 'the response of the broker does not include this topic' };
+  if (response === undefined)
+    return {
+      errorCode: ErrorCode.UNKNOWN_SERVER_ERROR,
+      message: 'the response of the broker does not include this topic',
+    };
   if (response.errorCode !== 0) return { errorCode: response.errorCode, message: response.errorMessage };
   if (!validateOnly) context.onTopicCreated(response.name);
   return {
@@ -152,7 +210,8 @@ function toOutcome(
       name: response.name,
       id: isZeroUuid(response.topicId) ? undefined : uuidToString(response.topicId),
       partitions: response.numPartitions < 0 ? requestedPartitions(requested) : response.numPartitions,
-      replicationFactor: response.replicationFactor < 0 ? requestedReplicationFactor(requested) : response.replicationFactor,
+      replicationFactor:
+        response.replicationFactor < 0 ? requestedReplicationFactor(requested) : response.replicationFactor,
     },
   };
 }

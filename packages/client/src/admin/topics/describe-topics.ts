@@ -22,9 +22,9 @@ import type { RequestOptions, Target } from '../../cluster/cluster.ts';
 import { clientError } from '../../errors/kafka-error.ts';
 import type { AnyTopic } from '../../topic.ts';
 import { topicName, requireUuid } from '../core/arguments.ts';
-import { executeBatch, type Outcome } from '../core/ask-each.ts';
+import { executeBatch, type Outcome } from '../core/executor.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminContext } from '../core/door.ts';
+import type { AdminContext } from '../core/admin-context.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 import { decodeOperations, type AclOperation } from '../security/operations.ts';
 
@@ -64,7 +64,10 @@ export interface TopicDescription {
   readonly authorizedOperations?: readonly AclOperation[] | undefined;
 }
 
-const describeTopicPartitionsApi = { request: describeTopicPartitionsRequest, response: describeTopicPartitionsResponse };
+const describeTopicPartitionsApi = {
+  request: describeTopicPartitionsRequest,
+  response: describeTopicPartitionsResponse,
+};
 const metadataApi = { request: metadataRequest, response: metadataResponse };
 const METADATA_BY_ID_MIN_VERSION = 12;
 const METADATA_OPERATIONS_MIN_VERSION = 8;
@@ -92,7 +95,9 @@ export function describeTopics(
             describeByName(context, target, names, options, request),
             describeById(context, target, ids, options, request),
           ]);
-          return batch.map((item) => (item.byId ? identified : named).get(item.text) ?? unknownTopicOutcome(context, item));
+          return batch.map(
+            (item) => (item.byId ? identified : named).get(item.text) ?? unknownTopicOutcome(context, item),
+          );
         },
         errorDetails: (item) => (item.byId ? {} : { topic: item.text }),
       },
@@ -102,7 +107,10 @@ export function describeTopics(
   });
 }
 
-function unknownTopicOutcome(context: AdminContext, item: { readonly text: string; readonly byId: boolean }): Outcome<never> {
+function unknownTopicOutcome(
+  context: AdminContext,
+  item: { readonly text: string; readonly byId: boolean },
+): Outcome<never> {
   return item.byId
     ? { errorCode: ErrorCode.UNKNOWN_TOPIC_ID }
     : { errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, retry: context.isNewTopic(item.text) };

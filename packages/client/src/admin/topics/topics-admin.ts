@@ -2,15 +2,19 @@
 
 import { isZeroUuid, uuidToString } from '@moldau/protocol';
 import type { TopicPartition } from '../../record.ts';
+import type { AdminContext } from '../core/admin-context.ts';
 import { topicName, type TopicName } from '../core/arguments.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import type { AdminContext } from '../core/door.ts';
 import type { OneOrMany, Results } from '../core/results.ts';
-import { addPartitions, type NewPartitions } from './add-partitions.ts';
-import { applyTopics, type ApplyOptions } from './apply-topics.ts';
-import { createTopics, type CreatedTopic, type CreateTopicsOptions, type NewTopic } from './create-topics.ts';
-import { deleteRecords, type RecordsToDelete } from './delete-records.ts';
-import { deleteTopics } from './delete-topics.ts';
+import {
+  addPartitions,
+  deleteRecords,
+  deleteTopics,
+  type NewPartitions,
+  type RecordsToDelete,
+} from './alter-topics.ts';
+import { type ApplyOptions, applyTopics } from './apply-topics.ts';
+import { type CreatedTopic, createTopics, type CreateTopicsOptions, type NewTopic } from './create-topics.ts';
 import {
   describeTopics,
   type DescribeTopicsOptions,

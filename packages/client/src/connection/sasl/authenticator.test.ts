@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-
 import { ErrorCode } from '@moldau/protocol';
 import {
   heartbeatRequest,
@@ -13,8 +12,8 @@ import {
 import {
   newSaslAuthenticateResponse,
   saslAuthenticateRequest,
-  saslAuthenticateResponse,
   type SaslAuthenticateRequest,
+  saslAuthenticateResponse,
   type SaslAuthenticateResponse,
 } from '@moldau/protocol/generated/sasl-authenticate.ts';
 import {
@@ -22,12 +21,14 @@ import {
   saslHandshakeRequest,
   saslHandshakeResponse,
 } from '@moldau/protocol/generated/sasl-handshake.ts';
-
-import { forEachSeed, ScriptedBroker, type Simulation } from '../../testing/scripted-broker.ts';
+import {
+  forEachSeed,
+  ScriptedBroker,
+  type Simulation,
+} from '../../../test-support/scripted/scripted-broker.ts';
 import type { KafkaError } from '../../errors/kafka-error.ts';
-import { openConnection } from '../connect.ts';
-import type { KafkaConnection } from '../kafka-connection.ts';
-import { PendingRequest } from '../pending-request.ts';
+import { type KafkaConnection, PendingRequest } from '../kafka-connection.ts';
+import { openConnection } from '../open-connection.ts';
 import { Authenticator } from './authenticator.ts';
 import type { OauthToken, SaslOptions } from './sasl-options.ts';
 
@@ -126,7 +127,11 @@ describe('authentication', () => {
       const heartbeatCount = broker.requestedApis.filter((api) => api === 'Heartbeat').length;
       heartbeats.push(sendHeartbeat(simulation, connection));
       await simulation.sleep(100);
-      assert.equal(broker.requestedApis.filter((api) => api === 'Heartbeat').length, heartbeatCount, 'new requests are queued');
+      assert.equal(
+        broker.requestedApis.filter((api) => api === 'Heartbeat').length,
+        heartbeatCount,
+        'new requests are queued',
+      );
       retained[0]!();
       await Promise.all(heartbeats);
       assert.equal(broker.accepted, 1);
@@ -140,24 +145,30 @@ describe('authentication', () => {
     );
     await simulation.sleep(9_600);
     assert.equal(connection.open, false);
-    await assert.rejects(sendHeartbeat(simulation, connection), { code: 'SASL_AUTHENTICATION_FAILED', retriable: false });
+    await assert.rejects(sendHeartbeat(simulation, connection), {
+      code: 'SASL_AUTHENTICATION_FAILED',
+      retriable: false,
+    });
   });
 
-  scenario('lists the broker\'s mechanisms if the configured one is unsupported', async ({ simulation, broker, open }) => {
-    broker.on(HANDSHAKE, () =>
-      newSaslHandshakeResponse({
-        errorCode: ErrorCode.UNSUPPORTED_SASL_MECHANISM,
-        mechanisms: ['SCRAM-SHA-512'],
-      }),
-    );
-    await assert.rejects(open(PLAIN), {
-      code: 'UNSUPPORTED_SASL_MECHANISM',
-      retriable: false,
-      message: /does not offer PLAIN; it offers SCRAM-SHA-512.*Set `sasl.mechanism`/,
-    });
-    await simulation.sleep(20);
-    assert.equal(broker.connections.size, 0);
-  });
+  scenario(
+    "lists the broker's mechanisms if the configured one is unsupported",
+    async ({ simulation, broker, open }) => {
+      broker.on(HANDSHAKE, () =>
+        newSaslHandshakeResponse({
+          errorCode: ErrorCode.UNSUPPORTED_SASL_MECHANISM,
+          mechanisms: ['SCRAM-SHA-512'],
+        }),
+      );
+      await assert.rejects(open(PLAIN), {
+        code: 'UNSUPPORTED_SASL_MECHANISM',
+        retriable: false,
+        message: /does not offer PLAIN; it offers SCRAM-SHA-512.*Set `sasl.mechanism`/,
+      });
+      await simulation.sleep(20);
+      assert.equal(broker.connections.size, 0);
+    },
+  );
 
   scenario('never includes the password in an error', async ({ broker, open }) => {
     broker.on(AUTHENTICATE, () =>
@@ -173,19 +184,22 @@ describe('authentication', () => {
     });
   });
 
-  scenario('requests a new token when the cached one is about to expire', async ({ simulation, payloads, open }) => {
-    let requested = 0;
-    const token = (): OauthToken => ({
-      value: `token-${++requested}`,
-      expiresAt: simulation.scheduler.clock.now() + 90_000,
-      extensions: { logicalCluster: 'lkc-1' },
-    });
-    const sasl: SaslOptions = { mechanism: 'OAUTHBEARER', token };
-    await open(sasl);
-    await simulation.sleep(60_000);
-    assert.equal(payloads[0], 'n,,\u0001auth=Bearer token-1\u0001logicalCluster=lkc-1\u0001\u0001');
-    assert.equal(new Set(payloads).size, 2, 'a token is reused until it nears expiry');
-  });
+  scenario(
+    'requests a new token when the cached one is about to expire',
+    async ({ simulation, payloads, open }) => {
+      let requested = 0;
+      const token = (): OauthToken => ({
+        value: `token-${++requested}`,
+        expiresAt: simulation.scheduler.clock.now() + 90_000,
+        extensions: { logicalCluster: 'lkc-1' },
+      });
+      const sasl: SaslOptions = { mechanism: 'OAUTHBEARER', token };
+      await open(sasl);
+      await simulation.sleep(60_000);
+      assert.equal(payloads[0], 'n,,\u0001auth=Bearer token-1\u0001logicalCluster=lkc-1\u0001\u0001');
+      assert.equal(new Set(payloads).size, 2, 'a token is reused until it nears expiry');
+    },
+  );
 
   scenario('fails with a retriable error if the token callback throws', async ({ open }) => {
     const token = (): OauthToken => {
@@ -210,7 +224,10 @@ describe('authentication', () => {
         retriable: true,
         message: /OAUTHBEARER token callback did not settle within 500 ms.*`sasl\.token` function/,
       };
-      await Promise.all([assert.rejects(open(sasl), expectedError), assert.rejects(open(sasl), expectedError)]);
+      await Promise.all([
+        assert.rejects(open(sasl), expectedError),
+        assert.rejects(open(sasl), expectedError),
+      ]);
       await simulation.sleep(500);
       assert.equal((await open(sasl)).open, true);
       assert.equal(calls, 2);
@@ -232,47 +249,41 @@ describe('authentication', () => {
     },
   );
 
-  scenario(
-    'caches a token that arrives after the timeout',
-    async ({ simulation, open }) => {
-      let calls = 0;
-      let resolveToken: (token: OauthToken) => void = () => {};
-      const token = (): Promise<OauthToken> => {
-        calls++;
-        return new Promise((resolve) => (resolveToken = resolve));
-      };
-      const sasl: SaslOptions = { mechanism: 'OAUTHBEARER', token };
-      await assert.rejects(open(sasl), { code: 'CONNECTION_FAILED' });
-      resolveToken({ value: 'token', expiresAt: simulation.scheduler.clock.now() + 600_000 });
-      await simulation.sleep(1);
-      assert.equal((await open(sasl)).open, true);
-      assert.equal(calls, 1);
-    },
-  );
+  scenario('caches a token that arrives after the timeout', async ({ simulation, open }) => {
+    let calls = 0;
+    let resolveToken: (token: OauthToken) => void = () => {};
+    const token = (): Promise<OauthToken> => {
+      calls++;
+      return new Promise((resolve) => (resolveToken = resolve));
+    };
+    const sasl: SaslOptions = { mechanism: 'OAUTHBEARER', token };
+    await assert.rejects(open(sasl), { code: 'CONNECTION_FAILED' });
+    resolveToken({ value: 'token', expiresAt: simulation.scheduler.clock.now() + 600_000 });
+    await simulation.sleep(1);
+    assert.equal((await open(sasl)).open, true);
+    assert.equal(calls, 1);
+  });
 
-  scenario(
-    'relays the messages of a custom mechanism',
-    async ({ broker, payloads, open }) => {
-      const received: string[] = [];
-      broker.on<SaslAuthenticateRequest, SaslAuthenticateResponse>(AUTHENTICATE, ({ authBytes }) => {
-        payloads.push(Buffer.from(authBytes).toString());
-        return newSaslAuthenticateResponse({ authBytes: Buffer.from(`answer ${payloads.length}`) });
-      });
-      const connection = await open({
-        mechanism: 'SIMON',
-        exchange: async (where) => ({
-          first: () => Buffer.from(`hello ${where}`),
-          next: async (challenge) => {
-            received.push(Buffer.from(challenge).toString());
-            return received.length === 1 ? Buffer.from('and good bye') : undefined;
-          },
-        }),
-      });
-      assert.equal(connection.open, true);
-      assert.deepEqual(payloads, ['hello broker:9093', 'and good bye']);
-      assert.deepEqual(received, ['answer 1', 'answer 2']);
-    },
-  );
+  scenario('relays the messages of a custom mechanism', async ({ broker, payloads, open }) => {
+    const received: string[] = [];
+    broker.on<SaslAuthenticateRequest, SaslAuthenticateResponse>(AUTHENTICATE, ({ authBytes }) => {
+      payloads.push(Buffer.from(authBytes).toString());
+      return newSaslAuthenticateResponse({ authBytes: Buffer.from(`answer ${payloads.length}`) });
+    });
+    const connection = await open({
+      mechanism: 'SIMON',
+      exchange: async (where) => ({
+        first: () => Buffer.from(`hello ${where}`),
+        next: async (challenge) => {
+          received.push(Buffer.from(challenge).toString());
+          return received.length === 1 ? Buffer.from('and good bye') : undefined;
+        },
+      }),
+    });
+    assert.equal(connection.open, true);
+    assert.deepEqual(payloads, ['hello broker:9093', 'and good bye']);
+    assert.deepEqual(received, ['answer 1', 'answer 2']);
+  });
 
   scenario('fails permanently if a custom mechanism throws', async ({ open }) => {
     const createOptions = (where: 'exchange' | 'first' | 'next'): SaslOptions => {

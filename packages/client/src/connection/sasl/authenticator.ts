@@ -17,15 +17,50 @@ import {
   saslHandshakeResponse,
 } from '@moldau/protocol/generated/sasl-handshake.ts';
 import type { Clock, Random } from '@moldau/runtime';
-
 import { brokerError, clientError, type KafkaError } from '../../errors/kafka-error.ts';
-import { sendControlRequest } from '../exchange.ts';
-import type { KafkaConnection } from '../kafka-connection.ts';
-import { oauthBearer } from './oauth-bearer.ts';
-import { plain } from './plain.ts';
-import type { SaslExchange } from './sasl-exchange.ts';
-import type { SaslCustomOptions, OauthToken, SaslOptions } from './sasl-options.ts';
+import { type KafkaConnection, sendControlRequest } from '../kafka-connection.ts';
+import type { OauthToken, SaslCustomOptions, SaslExchange, SaslOptions } from './sasl-options.ts';
 import { SaltedPasswordCache, scram } from './scram.ts';
+
+// SASL/OAUTHBEARER (RFC 7628, KIP-255), with Kafka's extensions (KIP-342).
+//
+//   client: n,,^Aauth=Bearer TOKEN^Akey=value^A^A
+//   broker: an empty message on success, or JSON with a `status` on failure
+//   client: ^A after a failure, to which the broker returns an error
+
+const SEPARATOR = '\u0001';
+
+/** @throws KafkaError INVALID_ARGUMENT if the token or an extension contains invalid characters */
+export function oauthBearer({ value, extensions = {} }: OauthToken): SaslExchange {
+  if (typeof value !== 'string' || !/^[-._~+/A-Za-z0-9]+=*$/.test(value)) {
+    throw clientError('INVALID_ARGUMENT', 'the OAUTHBEARER token callback returned an invalid token', {
+      hint: '`token()` must return `{ value }` with only the token, without the `Bearer` prefix.',
+    });
+  }
+  let message = `n,,${SEPARATOR}auth=Bearer ${value}${SEPARATOR}`;
+  for (const [key, text] of Object.entries(extensions)) {
+    if (!/^[A-Za-z]+$/.test(key) || key === 'auth' || !/^[\x20-\x7e\t\r\n]*$/.test(text)) {
+      throw clientError('INVALID_ARGUMENT', `invalid OAUTHBEARER extension \`${key}\``, {
+        hint: 'Keys must consist of letters and must not be `auth`. Values must be printable ASCII.',
+      });
+    }
+    message += `${key}=${text}${SEPARATOR}`;
+  }
+  const first = Buffer.from(message + SEPARATOR);
+  return {
+    first: () => first,
+    next: (challenge) => Promise.resolve(challenge.length === 0 ? undefined : Buffer.from(SEPARATOR)),
+  };
+}
+
+// SASL/PLAIN (RFC 4616). It sends the password in clear text, so use it only over TLS or a trusted network.
+
+export function plain(username: string, password: string): SaslExchange {
+  return {
+    first: () => Buffer.from(`\0${username}\0${password}`),
+    next: () => Promise.resolve(undefined),
+  };
+}
 
 /** No known mechanism needs more round trips. */
 const MAX_MESSAGES = 5;
@@ -79,7 +114,11 @@ export class Authenticator {
     let lifetime = 0;
     for (let count = 0; message !== undefined; count++) {
       if (count === MAX_MESSAGES) {
-        throw clientError('PROTOCOL_ERROR', `the SASL exchange did not finish within ${MAX_MESSAGES} messages`, { broker: connection.name });
+        throw clientError(
+          'PROTOCOL_ERROR',
+          `the SASL exchange did not finish within ${MAX_MESSAGES} messages`,
+          { broker: connection.name },
+        );
       }
       const response: {
         errorCode: number;
@@ -93,7 +132,8 @@ export class Authenticator {
         newSaslAuthenticateRequest({ authBytes: message }),
         version,
       );
-      if (response.errorCode !== 0) throw this.#authenticationError(connection, response.errorCode, response.errorMessage);
+      if (response.errorCode !== 0)
+        throw this.#authenticationError(connection, response.errorCode, response.errorMessage);
       lifetime = response.sessionLifetimeMs;
       message = await sasl.next(response.authBytes);
     }
@@ -125,14 +165,18 @@ export class Authenticator {
       return this.#token;
     }
     // Concurrent connections share one token request.
-    this.#tokenRequest ??= this.#withTimeout(this.#requestToken(callback)).finally(() => (this.#tokenRequest = undefined));
+    this.#tokenRequest ??= this.#withTimeout(this.#requestToken(callback)).finally(
+      () => (this.#tokenRequest = undefined),
+    );
     return this.#tokenRequest;
   }
 
   /** Times out the token callback. Otherwise one hung call would block all later connections. */
   #withTimeout(tokenRequest: Promise<OauthToken>): Promise<OauthToken> {
     return new Promise((resolve, reject) => {
-      const timer = this.#clock.setTimer(this.#tokenTimeout, () => reject(tokenTimeoutError(this.#tokenTimeout)));
+      const timer = this.#clock.setTimer(this.#tokenTimeout, () =>
+        reject(tokenTimeoutError(this.#tokenTimeout)),
+      );
       tokenRequest.then(resolve, reject).finally(() => timer.cancel());
     });
   }
@@ -192,7 +236,11 @@ export class Authenticator {
   #authenticationError(connection: KafkaConnection, errorCode: number, message: string | null): KafkaError {
     const options = this.#options;
     const subject =
-      'username' in options ? `user ${options.username}` : 'token' in options ? 'the token' : 'the credentials';
+      'username' in options
+        ? `user ${options.username}`
+        : 'token' in options
+          ? 'the token'
+          : 'the credentials';
     // Do not reuse a rejected token.
     this.#token = undefined;
     const detail = message === null || message === '' ? '' : `: ${message}`;
@@ -202,7 +250,7 @@ export class Authenticator {
       retriable: false,
       hint:
         'token' in options
-          ? 'Check the token\'s issuer, audience and expiry against the broker\'s configuration.'
+          ? "Check the token's issuer, audience and expiry against the broker's configuration."
           : 'Check the user name, password and mechanism. Each mechanism has its own credentials.',
     });
   }
@@ -214,7 +262,9 @@ function tokenTimeoutError(timeout: number): KafkaError {
     `the OAUTHBEARER token callback did not settle within ${timeout} ms`,
     {
       retriable: true,
-      hint: 'The `sasl.token` function must resolve or reject within `connectTimeout`. Add a timeout to ' + 'the requests that it makes.',
+      hint:
+        'The `sasl.token` function must resolve or reject within `connectTimeout`. Add a timeout to ' +
+        'the requests that it makes.',
     },
   );
 }

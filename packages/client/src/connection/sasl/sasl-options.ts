@@ -1,6 +1,16 @@
 // Public SASL types: options for the built-in mechanisms, and the interface for custom ones.
 
-import type { SaslExchange } from './sasl-exchange.ts';
+/** The client side of one SASL exchange. The connection transports the messages. */
+export interface SaslExchange {
+  /** Returns the client's initial message. */
+  first(): Uint8Array;
+  /**
+   * Returns the reply to a broker message, or undefined if the exchange has completed successfully.
+   *
+   * @throws KafkaError if the broker's message is invalid
+   */
+  next(challenge: Uint8Array): Promise<Uint8Array | undefined>;
+}
 
 /** The result of an OAUTHBEARER token callback. */
 export interface OauthToken {

@@ -1,13 +1,18 @@
 import assert from 'node:assert/strict';
 import { createHash, createHmac, pbkdf2Sync } from 'node:crypto';
 import { describe, it } from 'node:test';
-
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import fc from 'fast-check';
-
 import { KafkaError } from '../../errors/kafka-error.ts';
-import { parseServerFinal, parseServerFirst, saslName } from './scram-message.ts';
-import { SaltedPasswordCache, scram, scramWithNonce, type ScramHash } from './scram.ts';
+import {
+  parseServerFinal,
+  parseServerFirst,
+  SaltedPasswordCache,
+  saslName,
+  scram,
+  type ScramHash,
+  scramWithNonce,
+} from './scram.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const text = (message: Uint8Array | undefined): string => Buffer.from(message ?? []).toString();

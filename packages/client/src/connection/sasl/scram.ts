@@ -14,12 +14,70 @@
 
 import type * as Crypto from 'node:crypto';
 import { promisify } from 'node:util';
-
 import type { Random } from '@moldau/runtime';
+import { clientError, type KafkaError } from '../../errors/kafka-error.ts';
+import type { SaslExchange } from './sasl-options.ts';
 
-import { clientError } from '../../errors/kafka-error.ts';
-import type { SaslExchange } from './sasl-exchange.ts';
-import { parseServerFinal, parseServerFirst, saslName, type ServerFirst } from './scram-message.ts';
+// Parses SCRAM server messages (RFC 5802), which are comma-separated one-letter attributes.
+//
+//   server-first:  r=<nonce>,s=<salt>,i=<iterations>          extra attributes are ignored
+//   server-final:  v=<signature>   or   e=<error>
+//
+// Invariants: every input is either parsed or rejected with a PROTOCOL_ERROR that names the problem.
+
+export interface ServerFirst {
+  readonly nonce: string;
+  readonly salt: Buffer;
+  readonly iterations: number;
+}
+
+/** @throws KafkaError PROTOCOL_ERROR */
+export function parseServerFirst(message: string): ServerFirst {
+  const [r, s, i, ...rest] = message.split(',');
+  const nonce = attribute('r', r);
+  const salt = base64(attribute('s', s));
+  const iterations = attribute('i', i);
+  if (!/^[\x21-\x2b\x2d-\x7e]+$/.test(nonce)) throw malformed('the nonce is not printable');
+  if (salt.length === 0) throw malformed('the salt is empty');
+  if (!/^[1-9][0-9]{0,8}$/.test(iterations)) throw malformed('the iteration count is invalid');
+  if (rest.some((entry) => !/^[A-Za-z]=/.test(entry))) throw malformed('an extension is invalid');
+  return { nonce, salt, iterations: Number(iterations) };
+}
+
+/**
+ * Returns the server's signature or its error.
+ *
+ * @throws KafkaError PROTOCOL_ERROR
+ */
+export function parseServerFinal(message: string): { signature: Buffer } | { error: string } {
+  const [first] = message.split(',');
+  if (first?.startsWith('e=') === true) return { error: first.slice(2) };
+  return { signature: base64(attribute('v', first)) };
+}
+
+/** Escapes a user name for SCRAM. */
+export function saslName(name: string): string {
+  return name.replaceAll('=', '=3D').replaceAll(',', '=2C');
+}
+
+function attribute(letter: string, text: string | undefined): string {
+  if (text?.startsWith(`${letter}=`) !== true) {
+    throw malformed(
+      `\`${letter}=\` was expected, got ${text === undefined ? 'nothing' : JSON.stringify(text.slice(0, 20))}`,
+    );
+  }
+  return text.slice(2);
+}
+
+function base64(text: string): Buffer {
+  if (!/^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/.test(text))
+    throw malformed('a value is not valid base64');
+  return Buffer.from(text, 'base64');
+}
+
+function malformed(reason: string): KafkaError {
+  return clientError('PROTOCOL_ERROR', `malformed SCRAM message from the broker: ${reason}`);
+}
 
 /** Loaded lazily, because it uses 3 MB and most clients do not need it. */
 const crypto = (): typeof Crypto => process.getBuiltinModule('node:crypto');
@@ -80,7 +138,10 @@ export function scramWithNonce(
   let expected: Buffer | undefined;
   let done = false;
 
-  const prove = async (text: string, { nonce: combinedNonce, salt, iterations }: ServerFirst): Promise<Uint8Array> => {
+  const prove = async (
+    text: string,
+    { nonce: combinedNonce, salt, iterations }: ServerFirst,
+  ): Promise<Uint8Array> => {
     const salted = await passwords.get(hash, password, salt, iterations);
     const clientKey = hmac(hash, salted, 'Client Key');
     const storedKey = crypto().createHash(hash).update(clientKey).digest();
@@ -95,7 +156,8 @@ export function scramWithNonce(
     first: () => Buffer.from(`n,,${bare}`),
     async next(challenge) {
       const text = Buffer.from(challenge).toString('utf8');
-      if (done) throw clientError('PROTOCOL_ERROR', 'the broker sent a SCRAM message after the exchange ended');
+      if (done)
+        throw clientError('PROTOCOL_ERROR', 'the broker sent a SCRAM message after the exchange ended');
       if (expected === undefined) {
         const message = parseServerFirst(text);
         validateServerFirst(message, nonce);
@@ -110,7 +172,7 @@ export function scramWithNonce(
 
 function validateServerFirst(message: ServerFirst, nonce: string): void {
   if (!message.nonce.startsWith(nonce) || message.nonce.length === nonce.length) {
-    throw clientError('PROTOCOL_ERROR', 'the broker\'s SCRAM nonce does not extend the client\'s nonce', {
+    throw clientError('PROTOCOL_ERROR', "the broker's SCRAM nonce does not extend the client's nonce", {
       hint: 'This may be a man-in-the-middle attack.',
     });
   }
@@ -118,8 +180,9 @@ function validateServerFirst(message: ServerFirst, nonce: string): void {
   if (iterations < MIN_ITERATIONS || iterations > MAX_ITERATIONS) {
     throw clientError(
       'PROTOCOL_ERROR',
-      `the broker requested ${iterations} iterations for SCRAM; the client accepts ${MIN_ITERATIONS} ` + `to ${MAX_ITERATIONS}`,
-      { hint: 'Reset the user\'s password with more iterations, such as 8192.' },
+      `the broker requested ${iterations} iterations for SCRAM; the client accepts ${MIN_ITERATIONS} ` +
+        `to ${MAX_ITERATIONS}`,
+      { hint: "Reset the user's password with more iterations, such as 8192." },
     );
   }
 }
@@ -131,7 +194,7 @@ function checkSignature(final: { signature: Buffer } | { error: string }, expect
   if (final.signature.length !== expected.length || !crypto().timingSafeEqual(final.signature, expected)) {
     throw clientError(
       'PROTOCOL_ERROR',
-      'the broker\'s SCRAM signature is wrong, so it does not have this user\'s credentials',
+      "the broker's SCRAM signature is wrong, so it does not have this user's credentials",
       {
         hint: 'This may be a man-in-the-middle attack.',
       },

@@ -7,18 +7,17 @@
 // - After `fail()` every poll throws that error. After `close()` every poll returns undefined.
 
 import { abortedError, clientError, type KafkaError } from '../../errors/kafka-error.ts';
-import type { AssignedPartition } from '../assigned-partition.ts';
-import { DeserializationError } from '../deserialization-error.ts';
-import type { ReadRecords } from '../fetch/partition-buffer.ts';
-import { OwnedPosition } from '../owned-position.ts';
-import type {
-  OwnedPartition,
-  RawRecord,
-  RecordSource,
-  SkippedRecord,
-  FetchedRecords,
-} from '../record-source.ts';
 import type { ConsumerRecord } from '../../record.ts';
+import { type AssignedPartition, OwnedPosition } from '../assigned-partition.ts';
+import type { ReadRecords } from '../fetch/partition-buffer.ts';
+import {
+  DeserializationError,
+  type FetchedRecords,
+  type OwnedPartition,
+  type RawRecord,
+  type RecordSource,
+  type SkippedRecord,
+} from '../record-source.ts';
 
 export interface SourceHooks {
   /** Called after a buffer was read, which may allow another fetch. */

@@ -14,8 +14,12 @@ import {
 } from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
 import { buildBatch, buildEndTransactionBatch } from '@moldau/protocol/records/index.ts';
 
-import { PARTITION_0, consume, scenario } from '../../testing/consumer-story.ts';
-import { FETCH, hasRecordsOrErrors, type ScriptedPartition } from '../../testing/scripted-cluster.ts';
+import { PARTITION_0, consume, scenario } from '../../../test-support/consumer/consumer-scenario.ts';
+import {
+  FETCH,
+  hasRecordsOrErrors,
+  type ScriptedPartition,
+} from '../../../test-support/scripted/scripted-cluster.ts';
 import type { Consumer } from '../consumer-api.ts';
 import { createConsumer } from '../consumer.ts';
 
@@ -32,14 +36,17 @@ async function read(consumer: Consumer, until: string, beforeBreak: () => void =
 }
 
 void describe('a loop', () => {
-  scenario('that exits redelivers its current record to the next loop', async ({ partition, client, commits }) => {
-    partition.write('a', 'b', 'c', 'd');
-    const consumer = consume(client);
-    assert.equal(await read(consumer, 'b'), 'a b');
-    assert.equal(await read(consumer, 'd'), 'b c d');
-    await consumer.close();
-    assert.deepEqual(commits, [3]);
-  });
+  scenario(
+    'that exits redelivers its current record to the next loop',
+    async ({ partition, client, commits }) => {
+      partition.write('a', 'b', 'c', 'd');
+      const consumer = consume(client);
+      assert.equal(await read(consumer, 'b'), 'a b');
+      assert.equal(await read(consumer, 'd'), 'b c d');
+      await consumer.close();
+      assert.deepEqual(commits, [3]);
+    },
+  );
 
   scenario(
     'that seeks and exits starts the next loop at the seek target',
@@ -55,15 +62,18 @@ void describe('a loop', () => {
     },
   );
 
-  scenario('that pauses and exits redelivers its current record after resume', async ({ simulation, partition, client }) => {
-    partition.write('a', 'b', 'c');
-    const consumer = consume(client);
-    assert.equal(await read(consumer, 'b', () => consumer.pause([PARTITION_0])), 'a b');
-    const more = read(consumer, 'c');
-    await simulation.sleep(1_000);
-    consumer.resume([PARTITION_0]);
-    assert.equal(await more, 'b c');
-  });
+  scenario(
+    'that pauses and exits redelivers its current record after resume',
+    async ({ simulation, partition, client }) => {
+      partition.write('a', 'b', 'c');
+      const consumer = consume(client);
+      assert.equal(await read(consumer, 'b', () => consumer.pause([PARTITION_0])), 'a b');
+      const more = read(consumer, 'c');
+      await simulation.sleep(1_000);
+      consumer.resume([PARTITION_0]);
+      assert.equal(await more, 'b c');
+    },
+  );
 
   scenario(
     'commits a record only after the next one is requested',
@@ -146,43 +156,46 @@ void describe('a finished run()', () => {
 });
 
 void describe('log truncation during a loop', () => {
-  scenario('does not commit the current record', async ({ simulation, cluster, partition, client, commits }) => {
-    partition.write('a', 'b', 'c');
-    partition.write('gone');
-    const consumer = consume(client, { autoCommit: { interval: 100 } });
-    for (const broker of cluster.brokers)
-      broker.on(
-        { request: offsetForLeaderEpochRequest, response: offsetForLeaderEpochResponse },
-        ({ topics }) =>
-          newOffsetForLeaderEpochResponse({
-            topics: topics.map(({ topic }) =>
-              newOffsetForLeaderTopicResult({
-                topic,
-                partitions: [newEpochEndOffset({ partition: 0, leaderEpoch: 3, endOffset: 3 })],
-              }),
-            ),
-          }),
-      );
-    const records = consumer[Symbol.asyncIterator]();
-    await records.next();
-    partition.truncate(3);
-    partition.leader = 2;
-    partition.epoch = 4;
-    partition.write('d');
-    await simulation.sleep(5_000);
-    assert.ok(cluster.requests('OffsetForLeaderEpoch').length > 0);
-    assert.equal(commits.at(-1), 0, 'a is still being processed');
-    const values: string[] = [];
-    for (;;) {
-      const step = await records.next();
-      values.push(Buffer.from(step.value!.value as Uint8Array).toString());
-      if (values.at(-1) === 'd') break;
-    }
-    assert.equal(values.filter((value) => value === 'd').length, 1);
-    assert.deepEqual(values.slice(0, 2), ['b', 'c']);
-    await simulation.sleep(250);
-    assert.equal(commits.at(-1), 3);
-  });
+  scenario(
+    'does not commit the current record',
+    async ({ simulation, cluster, partition, client, commits }) => {
+      partition.write('a', 'b', 'c');
+      partition.write('gone');
+      const consumer = consume(client, { autoCommit: { interval: 100 } });
+      for (const broker of cluster.brokers)
+        broker.on(
+          { request: offsetForLeaderEpochRequest, response: offsetForLeaderEpochResponse },
+          ({ topics }) =>
+            newOffsetForLeaderEpochResponse({
+              topics: topics.map(({ topic }) =>
+                newOffsetForLeaderTopicResult({
+                  topic,
+                  partitions: [newEpochEndOffset({ partition: 0, leaderEpoch: 3, endOffset: 3 })],
+                }),
+              ),
+            }),
+        );
+      const records = consumer[Symbol.asyncIterator]();
+      await records.next();
+      partition.truncate(3);
+      partition.leader = 2;
+      partition.epoch = 4;
+      partition.write('d');
+      await simulation.sleep(5_000);
+      assert.ok(cluster.requests('OffsetForLeaderEpoch').length > 0);
+      assert.equal(commits.at(-1), 0, 'a is still being processed');
+      const values: string[] = [];
+      for (;;) {
+        const step = await records.next();
+        values.push(Buffer.from(step.value!.value as Uint8Array).toString());
+        if (values.at(-1) === 'd') break;
+      }
+      assert.equal(values.filter((value) => value === 'd').length, 1);
+      assert.deepEqual(values.slice(0, 2), ['b', 'c']);
+      await simulation.sleep(250);
+      assert.equal(commits.at(-1), 3);
+    },
+  );
 });
 
 void describe('transactions', () => {

@@ -8,10 +8,9 @@
 // - Undelivered records return to the buffer when the partition is paused or revoked, or when the loop ends.
 // - A revocation waits only while the application holds a record of that partition.
 
-import type { AssignedPartition } from '../assigned-partition.ts';
 import type { TopicPartition } from '../../record.ts';
+import { type AssignedPartition, OwnedPosition } from '../assigned-partition.ts';
 import type { FetchedRecord } from '../fetch/fetched-record.ts';
-import { OwnedPosition } from '../owned-position.ts';
 import type { OwnedPartition } from '../record-source.ts';
 import type { BufferedSource, PolledSlice } from './buffered-source.ts';
 
@@ -83,7 +82,11 @@ export class Delivery {
   /** Returns the next offset to deliver if the slice belongs to this partition. */
   nextOffsetFor(at: TopicPartition): number | undefined {
     const slice = this.#slice;
-    if (slice?.partition.topic !== at.topic || slice.partition.partition !== at.partition || this.#deliveredAsBatch) {
+    if (
+      slice?.partition.topic !== at.topic ||
+      slice.partition.partition !== at.partition ||
+      this.#deliveredAsBatch
+    ) {
       return undefined;
     }
     return this.records[this.deliveredCount]?.offset;
@@ -92,7 +95,12 @@ export class Delivery {
   /** Returns this partition's undelivered records to its buffer. */
   interrupt(partition: AssignedPartition): void {
     const slice = this.#slice;
-    if (slice?.partition.assigned !== partition || this.#interruptedAt !== undefined || this.#deliveredAsBatch) return;
+    if (
+      slice?.partition.assigned !== partition ||
+      this.#interruptedAt !== undefined ||
+      this.#deliveredAsBatch
+    )
+      return;
     this.reportProgress();
     const current = this.records[this.deliveredCount - 1];
     this.#putBack(slice, this.deliveredCount);

@@ -1,12 +1,11 @@
 // The iterator behind `consumer.partitionStreams()`. It yields one independent stream per assigned partition.
 
+import { abortedError } from '../../errors/kafka-error.ts';
 import type { ConsumerRecord } from '../../record.ts';
 import type { AssignedPartition } from '../assigned-partition.ts';
 import type { PartitionStream } from '../consumer-api.ts';
 import type { ConsumerCore } from '../consumer-core.ts';
-import { abortedError } from '../../errors/kafka-error.ts';
-import { BatchLoop, type RecordBatch } from './batch-loop.ts';
-import { RecordLoop, type LoopOptions } from './record-loop.ts';
+import { BatchLoop, type LoopOptions, type RecordBatch, RecordLoop } from './loops.ts';
 
 const DEFAULT_BATCH_RECORDS = 1000;
 
@@ -85,8 +84,10 @@ export class PartitionStreams implements AsyncIterableIterator<PartitionStream, 
       topic: partition.topic,
       partition: partition.partition,
       signal: partition.signal,
-      batches: ({ max = DEFAULT_BATCH_RECORDS, signal } = {}): AsyncIterableIterator<RecordBatch, undefined> =>
-        loop(signal, (delivery, loopOptions) => new BatchLoop(delivery, max, loopOptions)),
+      batches: ({ max = DEFAULT_BATCH_RECORDS, signal } = {}): AsyncIterableIterator<
+        RecordBatch,
+        undefined
+      > => loop(signal, (delivery, loopOptions) => new BatchLoop(delivery, max, loopOptions)),
       [Symbol.asyncIterator]: (): AsyncIterator<ConsumerRecord, undefined> =>
         loop(undefined, (delivery, loopOptions) => new RecordLoop(delivery, loopOptions)),
     };

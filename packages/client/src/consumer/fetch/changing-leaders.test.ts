@@ -23,8 +23,13 @@ import {
 import { batchLeaderEpoch, batchNextOffset } from '@moldau/protocol/records/index.ts';
 
 import type { OpenCluster } from '../../cluster/open-cluster.ts';
-import { forEachSeed, type Simulation } from '../../testing/scripted-broker.ts';
-import { FETCH, hasRecordsOrErrors, ScriptedCluster, type ScriptedPartition } from '../../testing/scripted-cluster.ts';
+import { forEachSeed, type Simulation } from '../../../test-support/scripted/scripted-broker.ts';
+import {
+  FETCH,
+  hasRecordsOrErrors,
+  ScriptedCluster,
+  type ScriptedPartition,
+} from '../../../test-support/scripted/scripted-cluster.ts';
 import { createConsumer } from '../consumer.ts';
 
 const EPOCHS = { request: offsetForLeaderEpochRequest, response: offsetForLeaderEpochResponse };
@@ -120,29 +125,35 @@ function moveLeader(partition: ScriptedPartition, leader: number): void {
 }
 
 void describe('after a leader change', () => {
-  scenario('the consumer continues at its position on the new leader', async ({ cluster, partition, client }) => {
-    partition.write('a', 'b');
-    const reader = new Reader(client);
-    assert.equal(await reader.next(2), 'a b');
-    moveLeader(partition, 2);
-    partition.write('c');
-    assert.equal(await reader.next(1), 'c');
-    moveLeader(partition, 1);
-    partition.write('d');
-    assert.equal(await reader.next(1), 'd');
-    assert.ok(fetches(cluster, 2).length > 0);
-  });
+  scenario(
+    'the consumer continues at its position on the new leader',
+    async ({ cluster, partition, client }) => {
+      partition.write('a', 'b');
+      const reader = new Reader(client);
+      assert.equal(await reader.next(2), 'a b');
+      moveLeader(partition, 2);
+      partition.write('c');
+      assert.equal(await reader.next(1), 'c');
+      moveLeader(partition, 1);
+      partition.write('d');
+      assert.equal(await reader.next(1), 'd');
+      assert.ok(fetches(cluster, 2).length > 0);
+    },
+  );
 
-  scenario('a fetch that spans two epochs is validated against the later one', async ({ partition, client }) => {
-    partition.write('a', 'b');
-    partition.epoch = 5;
-    partition.write('c', 'd');
-    const reader = new Reader(client, { from: 'error' });
-    assert.equal(await reader.next(4), 'a b c d');
-    moveLeader(partition, 2);
-    partition.write('e');
-    assert.equal(await reader.next(1), 'e');
-  });
+  scenario(
+    'a fetch that spans two epochs is validated against the later one',
+    async ({ partition, client }) => {
+      partition.write('a', 'b');
+      partition.epoch = 5;
+      partition.write('c', 'd');
+      const reader = new Reader(client, { from: 'error' });
+      assert.equal(await reader.next(4), 'a b c d');
+      moveLeader(partition, 2);
+      partition.write('e');
+      assert.equal(await reader.next(1), 'e');
+    },
+  );
 
   scenario(
     'a leader hint in the response is used without a metadata refresh',
@@ -179,24 +190,21 @@ void describe('after a leader change', () => {
   );
 
   for (const error of ['FENCED_LEADER_EPOCH', 'UNKNOWN_LEADER_EPOCH'] as const) {
-    scenario(
-      `${error} is retried until the epochs agree`,
-      async ({ cluster, partition, client }) => {
-        partition.write('a', 'b');
-        let rejections = 3;
-        cluster
-          .broker(1)
-          .on(FETCH, (request) =>
-            cluster.fetch(1, request, (data) =>
-              rejections-- > 0
-                ? newPartitionData({ partitionIndex: data.partitionIndex, errorCode: ErrorCode[error] })
-                : data,
-            ),
-          );
-        assert.equal(await new Reader(client).next(2), 'a b');
-        assert.ok(fetches(cluster, 1).length >= 4);
-      },
-    );
+    scenario(`${error} is retried until the epochs agree`, async ({ cluster, partition, client }) => {
+      partition.write('a', 'b');
+      let rejections = 3;
+      cluster
+        .broker(1)
+        .on(FETCH, (request) =>
+          cluster.fetch(1, request, (data) =>
+            rejections-- > 0
+              ? newPartitionData({ partitionIndex: data.partitionIndex, errorCode: ErrorCode[error] })
+              : data,
+          ),
+        );
+      assert.equal(await new Reader(client).next(2), 'a b');
+      assert.ok(fetches(cluster, 1).length >= 4);
+    });
   }
 
   scenario(
@@ -278,45 +286,38 @@ void describe('a truncated log', () => {
 });
 
 void describe('a preferred read replica', () => {
-  scenario(
-    'is used until it returns OFFSET_OUT_OF_RANGE',
-    async ({ cluster, partition, client }) => {
-      partition.write('a');
-      let lagging = false;
-      cluster.broker(1).on(FETCH, (request, _, reply) => {
-        assert.equal(request.rackId, 'here');
-        const response = cluster.fetch(1, request, (data) =>
-          lagging ? data : { ...data, records: null, preferredReadReplica: 2 },
-        );
-        if (!lagging || hasRecordsOrErrors(response)) return response;
-        void cluster.simulation.sleep(request.maxWaitMs).then(() => reply(cluster.fetch(1, request)));
-        return undefined;
-      });
-      cluster.broker(2).on(FETCH, (request, _, reply) => {
-        partition.leader = 2;
-        const response = cluster.fetch(2, request, (data) =>
-          lagging ? newPartitionData({ partitionIndex: 0, errorCode: ErrorCode.OFFSET_OUT_OF_RANGE }) : data,
-        );
-        partition.leader = 1;
-        if (hasRecordsOrErrors(response)) return response;
-        void cluster.simulation.sleep(request.maxWaitMs).then(() => reply(response));
-        return undefined;
-      });
-      const reader = new Reader(client, { rack: 'here' });
-      assert.equal(await reader.next(1), 'a');
-      partition.write('b');
-      assert.equal(await reader.next(1), 'b');
-      assert.ok(fetches(cluster, 2).length >= 2);
-      lagging = true;
-      partition.write('c');
-      assert.equal(
-        await reader.next(1),
-        'c',
-        'a lagging follower must not cause an offset reset',
+  scenario('is used until it returns OFFSET_OUT_OF_RANGE', async ({ cluster, partition, client }) => {
+    partition.write('a');
+    let lagging = false;
+    cluster.broker(1).on(FETCH, (request, _, reply) => {
+      assert.equal(request.rackId, 'here');
+      const response = cluster.fetch(1, request, (data) =>
+        lagging ? data : { ...data, records: null, preferredReadReplica: 2 },
       );
-      assert.equal(cluster.requests('ListOffsets').length, 1, 'only the initial offset lookup was sent');
-    },
-  );
+      if (!lagging || hasRecordsOrErrors(response)) return response;
+      void cluster.simulation.sleep(request.maxWaitMs).then(() => reply(cluster.fetch(1, request)));
+      return undefined;
+    });
+    cluster.broker(2).on(FETCH, (request, _, reply) => {
+      partition.leader = 2;
+      const response = cluster.fetch(2, request, (data) =>
+        lagging ? newPartitionData({ partitionIndex: 0, errorCode: ErrorCode.OFFSET_OUT_OF_RANGE }) : data,
+      );
+      partition.leader = 1;
+      if (hasRecordsOrErrors(response)) return response;
+      void cluster.simulation.sleep(request.maxWaitMs).then(() => reply(response));
+      return undefined;
+    });
+    const reader = new Reader(client, { rack: 'here' });
+    assert.equal(await reader.next(1), 'a');
+    partition.write('b');
+    assert.equal(await reader.next(1), 'b');
+    assert.ok(fetches(cluster, 2).length >= 2);
+    lagging = true;
+    partition.write('c');
+    assert.equal(await reader.next(1), 'c', 'a lagging follower must not cause an offset reset');
+    assert.equal(cluster.requests('ListOffsets').length, 1, 'only the initial offset lookup was sent');
+  });
 });
 
 void describe('a fetch session', () => {

@@ -41,7 +41,9 @@ export const MAX_RETENTION_RATIO = 2.5;
 
 /** Returns the number of bytes that each partition may request per fetch. */
 export function partitionAllowance(budget: number, partitions: number, max: number): number {
-  const allowance = Math.floor(budget / (CHUNKS_PER_PARTITION * MAX_RETENTION_RATIO * Math.max(1, partitions)));
+  const allowance = Math.floor(
+    budget / (CHUNKS_PER_PARTITION * MAX_RETENTION_RATIO * Math.max(1, partitions)),
+  );
   return Math.min(max, Math.max(MIN_ALLOWANCE_BYTES, allowance));
 }
 

@@ -8,7 +8,12 @@ import { FetchSessionHandler, type SessionRequest, type PartitionToFetch } from 
 const ID_A = new Uint8Array(16).fill(1);
 const ID_B = new Uint8Array(16).fill(2);
 
-function toFetch(topic: string, partition: number, offset: number, topicId = ID_A): [string, PartitionToFetch] {
+function toFetch(
+  topic: string,
+  partition: number,
+  offset: number,
+  topicId = ID_A,
+): [string, PartitionToFetch] {
   return [`${topic}:${partition}`, { topic, topicId, partition, offset, leaderEpoch: 0, maxBytes: 100 }];
 }
 
@@ -89,12 +94,13 @@ class Broker {
     for (const { topic, partitions } of forgotten)
       for (const partitionIndex of partitions) this.offsets.delete(`${topic}:${partitionIndex}`);
     for (const { topic, partitions } of topics) {
-      for (const { partition, fetchOffset } of partitions) this.offsets.set(`${topic}:${partition}`, fetchOffset);
+      for (const { partition, fetchOffset } of partitions)
+        this.offsets.set(`${topic}:${partition}`, fetchOffset);
     }
   }
 }
 
-test('property: the broker\'s session always matches the requested partitions, despite failures', () => {
+test("property: the broker's session always matches the requested partitions, despite failures", () => {
   const step = fc.record({
     partitions: fc.uniqueArray(fc.tuple(fc.nat(5), fc.nat(3)), { selector: ([partition]) => partition }),
     outcome: fc.constantFrom('answered', 'answered', 'lost', 'error'),

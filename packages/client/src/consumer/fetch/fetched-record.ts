@@ -4,6 +4,8 @@
 // Invariants: with copying serdes (string, JSON, numbers), a record retains no fetched bytes unless it has
 // headers that were never read.
 
+import { MAX_RECORD_HEADERS, readRecordHeaders } from '@moldau/protocol/records/index.ts';
+import { CLIENT_CODES, KafkaError } from '../../errors/kafka-error.ts';
 import type { ConsumerRecord, Headers } from '../../record.ts';
 
 export class FetchedRecord<Name extends string = string, K = unknown, V = unknown> implements ConsumerRecord<
@@ -41,3 +43,72 @@ export class FetchedRecord<Name extends string = string, K = unknown, V = unknow
     this.leaderEpoch = leaderEpoch;
   }
 }
+
+// The headers of a fetched record, decoded on first use. Most applications never read most headers.
+//
+// Invariants:
+// - A RecordCursor has checked the bytes. Decoding fails only if there are more than MAX_RECORD_HEADERS.
+// - After first use, the headers do not keep the fetched batch alive.
+// - Only short lists stay decoded, because a decoded header takes about a hundred times the memory of an empty one.
+
+const MAX_CACHED_HEADERS = 128;
+
+type Pair = readonly [name: string, value: Uint8Array | null];
+
+const decoder = new TextDecoder();
+
+export class LazyHeaders implements Headers {
+  readonly size: number;
+  #bytes: Uint8Array | undefined;
+  #pairs: readonly Pair[] | undefined;
+
+  constructor(bytes: Uint8Array, count: number) {
+    this.#bytes = bytes;
+    this.size = count;
+  }
+
+  get(name: string): Uint8Array | null | undefined {
+    return this.#decoded().findLast((pair) => pair[0] === name)?.[1];
+  }
+
+  text(name: string): string | undefined {
+    const value = this.get(name);
+    return value === null || value === undefined ? undefined : decoder.decode(value);
+  }
+
+  getAll(name: string): readonly (Uint8Array | null)[] {
+    return this.#decoded()
+      .filter((pair) => pair[0] === name)
+      .map((pair) => pair[1]);
+  }
+
+  has(name: string): boolean {
+    return this.#decoded().some((pair) => pair[0] === name);
+  }
+
+  [Symbol.iterator](): Iterator<Pair> {
+    return this.#decoded()[Symbol.iterator]();
+  }
+
+  /** Shows the decoded headers in `console.log()` and `util.inspect()`. */
+  [Symbol.for('nodejs.util.inspect.custom')](): readonly Pair[] {
+    return this.#decoded();
+  }
+
+  #decoded(): readonly Pair[] {
+    if (this.#pairs !== undefined) return this.#pairs;
+    if (this.size > MAX_RECORD_HEADERS)
+      throw new KafkaError(CLIENT_CODES.DESERIALIZATION_FAILED, {
+        message: `The record has ${this.size} headers, and the client decodes at most ${MAX_RECORD_HEADERS}`,
+        hint: 'Check headers.size before reading the headers.',
+      });
+    const copy = this.#bytes!.slice();
+    const pairs = readRecordHeaders(copy, this.size).map(({ key, value }) => [key, value] as const);
+    if (this.size <= MAX_CACHED_HEADERS) [this.#pairs, this.#bytes] = [pairs, undefined];
+    else this.#bytes = copy;
+    return pairs;
+  }
+}
+
+/** Shared by all records without headers. */
+export const NO_HEADERS: Headers = new LazyHeaders(new Uint8Array(0), 0);

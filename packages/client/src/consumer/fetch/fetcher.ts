@@ -19,23 +19,25 @@
 import { ErrorCode, errorName } from '@moldau/protocol';
 import {
   fetchRequest,
+  type FetchRequest,
   fetchResponse,
   newFetchRequest,
-  type FetchRequest,
 } from '@moldau/protocol/generated/fetch.ts';
 import type { Timer } from '@moldau/runtime';
-
 import type { BrokerResponse, Cluster } from '../../cluster/cluster.ts';
-import { acquireConnectionKey, type ConnectionKeyLease } from '../../cluster/numbered-lanes.ts';
+import { acquireConnectionKey, type ConnectionKeyLease } from '../../cluster/connection-keys.ts';
 import { brokerError, KafkaError } from '../../errors/kafka-error.ts';
 import type { AssignedPartition } from '../assigned-partition.ts';
-import { measureFetchResponse } from './answer-size.ts';
-import { FetchResponseHandler, type FetchEvents, type FetchResponseMessage } from './fetch-answers.ts';
 import type { ByteBudget } from './byte-budget.ts';
-import { planFetches, partitionAllowance, type BrokerPlan } from './fetch-plan.ts';
+import { type BrokerPlan, partitionAllowance, planFetches } from './fetch-plan.ts';
+import {
+  type FetchEvents,
+  FetchResponseHandler,
+  type FetchResponseMessage,
+} from './fetch-response-handler.ts';
 import { FetchSessionHandler, isSessionError, type SessionRequest } from './fetch-session.ts';
-import { responseLimitFor, FetchSizer } from './frame-size.ts';
-import { MinorGcTrigger } from './young-collections.ts';
+import { FetchSizer, measureFetchResponse, responseLimitFor } from './fetch-sizer.ts';
+import { MinorGcTrigger } from './minor-gc-trigger.ts';
 
 export interface FetcherOptions {
   readonly group: string | undefined;
@@ -122,7 +124,8 @@ export class Fetcher {
 
   /** Called when records of the partition were read or processed. */
   onDrained({ buffer, paused }: AssignedPartition): void {
-    if (buffer.unreadBytes < this.#allowance || (this.#budgetExhausted && (paused || this.#hasCapacity))) this.wake();
+    if (buffer.unreadBytes < this.#allowance || (this.#budgetExhausted && (paused || this.#hasCapacity)))
+      this.wake();
   }
 
   /** Called when a reader starts waiting for records. */
@@ -224,13 +227,20 @@ export class Fetcher {
     state.inFlight = true;
     const { maxWait } = this.#options;
     const responseLimit = Math.min(state.sizer.bytes, responseLimitFor(this.#allowance));
-    const requestMaxBytes = this.#budget.idle ? responseLimit : Math.min(responseLimit, Math.max(MIN_FREE_BYTES, this.#budget.free));
+    const requestMaxBytes = this.#budget.idle
+      ? responseLimit
+      : Math.min(responseLimit, Math.max(MIN_FREE_BYTES, this.#budget.free));
     let requestedBytes = 0;
     for (const { maxBytes: bytes } of plan.requested.values()) requestedBytes += bytes;
     const reserved = Math.min(requestMaxBytes, requestedBytes);
     this.#budget.reserve(reserved);
-    const positionVersions = new Map([...plan.partitions].map(([key, { positionVersion }]) => [key, positionVersion]));
-    const wait = plan.draining.length > 0 || this.#hasSlowPartition(plan) ? Math.min(SHORT_MAX_WAIT_MS, maxWait) : maxWait;
+    const positionVersions = new Map(
+      [...plan.partitions].map(([key, { positionVersion }]) => [key, positionVersion]),
+    );
+    const wait =
+      plan.draining.length > 0 || this.#hasSlowPartition(plan)
+        ? Math.min(SHORT_MAX_WAIT_MS, maxWait)
+        : maxWait;
     let session: SessionRequest | undefined;
     let response: BrokerResponse<FetchResponseMessage> | undefined;
     let failure: unknown;
@@ -264,7 +274,12 @@ export class Fetcher {
   /** Whether a slow partition was left out with a full buffer. The long poll must then be short. */
   #hasSlowPartition(plan: BrokerPlan): boolean {
     for (const partition of this.#partitions.values()) {
-      if (partition.slow && !partition.backpressured && !partition.paused && !plan.partitions.has(partition.key))
+      if (
+        partition.slow &&
+        !partition.backpressured &&
+        !partition.paused &&
+        !plan.partitions.has(partition.key)
+      )
         return true;
     }
     return false;

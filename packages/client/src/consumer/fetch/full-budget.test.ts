@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 
-import { forEachSeed, type Simulation } from '../../testing/scripted-broker.ts';
-import { ScriptedCluster, type ScriptedPartition } from '../../testing/scripted-cluster.ts';
+import { forEachSeed, type Simulation } from '../../../test-support/scripted/scripted-broker.ts';
+import { ScriptedCluster, type ScriptedPartition } from '../../../test-support/scripted/scripted-cluster.ts';
 import type { Consumer, PartitionStream } from '../consumer-api.ts';
 import { createConsumer } from '../consumer.ts';
 
@@ -45,15 +45,18 @@ const first = ({ value }: IteratorResult<{ readonly value: unknown }, undefined>
     .toString()
     .slice(0, 1);
 
-scenario('reads a partition while paused partitions fill the budget', async ({ simulation, partitions, consumer }) => {
-  consumer.pause([0, 1, 2].map(at));
-  partitions[3]!.write('3');
-  const { clock } = simulation.scheduler;
-  const before = clock.monotonic();
-  assert.equal(first(await consumer[Symbol.asyncIterator]().next()), '3');
-  // The record must arrive without waiting for a metadata refresh.
-  assert.ok(clock.monotonic() - before < 1_000);
-});
+scenario(
+  'reads a partition while paused partitions fill the budget',
+  async ({ simulation, partitions, consumer }) => {
+    consumer.pause([0, 1, 2].map(at));
+    partitions[3]!.write('3');
+    const { clock } = simulation.scheduler;
+    const before = clock.monotonic();
+    assert.equal(first(await consumer[Symbol.asyncIterator]().next()), '3');
+    // The record must arrive without waiting for a metadata refresh.
+    assert.ok(clock.monotonic() - before < 1_000);
+  },
+);
 
 scenario('reads a stream while unread streams fill the budget', async ({ partitions, consumer }) => {
   const streams: PartitionStream[] = [];

@@ -1,17 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-
 import { CODEC_NAMES } from '@moldau/protocol/compression/codec.ts';
 import { buildBatch, buildEndTransactionBatch } from '@moldau/protocol/records/index.ts';
 import fc from 'fast-check';
-
 import type { KafkaError } from '../../errors/kafka-error.ts';
-import { bytes } from '../../serde/bytes.ts';
-import { nullable } from '../../serde/nullable.ts';
-import { AbortedTransactions, type AbortedTransaction } from './aborted-transactions.ts';
-import { scanCompleteBatches } from './batch-walk.ts';
+import { bytes } from '../../serde/primitives.ts';
+import { nullable } from '../../serde/serde.ts';
+import { scanCompleteBatches } from './batch-scan.ts';
 import { ByteBudget, ResponseBuffer } from './byte-budget.ts';
-import { PartitionBuffer, type RecordSerdes } from './partition-buffer.ts';
+import {
+  type AbortedTransaction,
+  AbortedTransactions,
+  PartitionBuffer,
+  type RecordSerdes,
+} from './partition-buffer.ts';
 
 const RAW: RecordSerdes = { key: nullable(bytes()), value: nullable(bytes()) };
 
@@ -174,31 +176,37 @@ test('property: returns each record once and in order for any batches, codecs an
     { minLength: 1, maxLength: 6 },
   );
   fc.assert(
-    fc.property(shape, fc.integer({ min: 1, max: 7 }), fc.nat(10), fc.nat(3), (batches, max, from, keepCount) => {
-      const fixture = new BufferFixture();
-      fixture.buffer.reset(from);
-      const offsets: number[] = [];
-      let next = 0;
-      for (const { count, codec, gap } of batches) {
-        next += gap;
-        for (let index = 0; index < count; index++) offsets.push(next + index);
-        fixture.add([batch(next, count, { codec })]);
-        next += count;
-      }
-      const expected = offsets.filter((offset) => offset >= from);
-      // Put back part of the first read. Those records must be returned again.
-      const first = fixture.buffer.read(max);
-      const observed: number[] = [];
-      if (first !== undefined) {
-        const returned = first.records.slice(keepCount);
-        for (const { offset } of first.records.slice(0, keepCount)) observed.push(offset);
-        fixture.buffer.putBack({ ...first, records: returned });
-        if (returned.length > 0) assert.equal(fixture.buffer.position, returned[0]!.offset);
-      }
-      assert.deepEqual([...observed, ...fixture.drain(max)], expected);
-      fixture.buffer.done(next);
-      assert.equal(fixture.budget.used, 0);
-    }),
+    fc.property(
+      shape,
+      fc.integer({ min: 1, max: 7 }),
+      fc.nat(10),
+      fc.nat(3),
+      (batches, max, from, keepCount) => {
+        const fixture = new BufferFixture();
+        fixture.buffer.reset(from);
+        const offsets: number[] = [];
+        let next = 0;
+        for (const { count, codec, gap } of batches) {
+          next += gap;
+          for (let index = 0; index < count; index++) offsets.push(next + index);
+          fixture.add([batch(next, count, { codec })]);
+          next += count;
+        }
+        const expected = offsets.filter((offset) => offset >= from);
+        // Put back part of the first read. Those records must be returned again.
+        const first = fixture.buffer.read(max);
+        const observed: number[] = [];
+        if (first !== undefined) {
+          const returned = first.records.slice(keepCount);
+          for (const { offset } of first.records.slice(0, keepCount)) observed.push(offset);
+          fixture.buffer.putBack({ ...first, records: returned });
+          if (returned.length > 0) assert.equal(fixture.buffer.position, returned[0]!.offset);
+        }
+        assert.deepEqual([...observed, ...fixture.drain(max)], expected);
+        fixture.buffer.done(next);
+        assert.equal(fixture.budget.used, 0);
+      },
+    ),
   );
 });
 

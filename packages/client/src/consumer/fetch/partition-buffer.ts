@@ -13,8 +13,9 @@
 // - A chunk is released exactly when all its records are processed, because records may be views of it.
 // - An error is thrown after all records that precede it, and repeats until the position changes.
 
+import { decompress, decompressAsync } from '@moldau/protocol/compression/compression.ts';
 import {
-  type RecordCursor,
+  batchCodecId,
   batchIsControl,
   batchIsTransactional,
   batchLastOffset,
@@ -22,17 +23,232 @@ import {
   batchProducerId,
   batchRecordCount,
   batchSizeInBytes,
+  checkBatch,
+  checkBatchHeader,
+  readEndTransactionMarker,
+  RECORD_BATCH_OVERHEAD,
+  RecordCursor,
 } from '@moldau/protocol/records/index.ts';
-
 import { KafkaError } from '../../errors/kafka-error.ts';
 import type { Serde } from '../../serde/serde.ts';
-import { DeserializationError } from '../deserialization-error.ts';
-import type { RawRecord } from '../record-source.ts';
-import type { AbortedTransactions } from './aborted-transactions.ts';
-import { BatchOpener } from './batch-opening.ts';
+import { DeserializationError, type RawRecord } from '../record-source.ts';
 import type { ByteBudget, ResponseBuffer } from './byte-budget.ts';
-import { FetchedRecord } from './fetched-record.ts';
-import { LazyHeaders, NO_HEADERS } from './lazy-headers.ts';
+import { FetchedRecord, LazyHeaders, NO_HEADERS } from './fetched-record.ts';
+
+// Filters out batches of aborted transactions for `read_committed`. A fetch response lists the aborted
+// transactions in its range. A producer's batches are skipped from the transaction's first offset up to its
+// abort marker.
+//   aborted: (P, first offset 4)      offsets   1 P   4 P   6 Q   7 P   9 marker abort P   11 P
+//                                     kept      yes   no    yes   no    (never a record)    yes
+//
+// Invariants: the caller passes batches, including markers, in offset order. Committed and non-transactional
+// batches are never skipped.
+
+export interface AbortedTransaction {
+  readonly producerId: number;
+  readonly firstOffset: number;
+}
+
+export class AbortedTransactions {
+  /** Sorted by first offset. */
+  readonly #sorted: AbortedTransaction[];
+  #next = 0;
+  readonly #open = new Set<number>();
+
+  constructor(aborted: readonly AbortedTransaction[]) {
+    this.#sorted = aborted.toSorted((a, b) => a.firstOffset - b.firstOffset);
+  }
+
+  /** Returns whether this transactional batch was aborted. */
+  isAborted(producerId: number, lastOffset: number): boolean {
+    this.#openUpTo(lastOffset);
+    return this.#open.has(producerId);
+  }
+
+  /**
+   * Processes a control batch. `cursor` must be positioned before its record.
+   *
+   * @throws RecordError
+   */
+  onControlBatch(producerId: number, lastOffset: number, cursor: RecordCursor): void {
+    this.#openUpTo(lastOffset);
+    if (!this.#open.has(producerId) || !cursor.next()) return;
+    if (readEndTransactionMarker(cursor.key, cursor.value)?.type === 'abort') this.#open.delete(producerId);
+  }
+
+  #openUpTo(lastOffset: number): void {
+    for (; this.#next < this.#sorted.length; this.#next++) {
+      const transaction = this.#sorted[this.#next]!;
+      if (transaction.firstOffset > lastOffset) return;
+      this.#open.add(transaction.producerId);
+    }
+  }
+}
+
+// Validates and decompresses fetched batches and returns a cursor over their records.
+//
+//   open(at) ──uncompressed or small──> cursor
+//       │                                 ^
+//       └──large──> async decompression ──┘   then `onReadable`; `prefetch` starts this for the next batch
+//
+// Invariants:
+// - At most one batch is being decompressed or is waiting to be opened.
+// - A decompression that finishes after `reset()` is discarded.
+// - Decompressed bytes count against the budget until their records are processed.
+
+/** Compressed batches of at least this size are decompressed off the event loop. */
+const ASYNC_DECOMPRESSION_BYTES = 64 * 1024;
+
+export interface BatchOpenerOptions {
+  readonly budget: ByteBudget;
+  readonly checkCrcs: boolean;
+  /** Maximum decompressed size of one batch, in bytes. */
+  readonly maxDecompressedSize: number;
+  /** Called when an asynchronous decompression finishes. */
+  readonly onReadable: () => void;
+}
+
+/** A fetched chunk of batches. Chunks are compared by object identity. */
+export interface BatchBytes {
+  readonly bytes: Uint8Array;
+}
+
+interface PrefetchedBatch {
+  readonly chunk: BatchBytes;
+  readonly at: number;
+  /** Undefined while decompression is in progress. */
+  cursor: RecordCursor | undefined;
+  failure: unknown;
+}
+
+export class BatchOpener {
+  readonly #options: BatchOpenerOptions;
+  #prefetched: PrefetchedBatch | undefined;
+  /** Decompressed batches that are not yet processed, in offset order. */
+  #decompressed: { readonly nextOffset: number; readonly size: number }[] = [];
+
+  constructor(options: BatchOpenerOptions) {
+    this.#options = options;
+  }
+
+  reset(): void {
+    for (const { size } of this.#decompressed) this.#options.budget.release(size);
+    this.#decompressed = [];
+    this.#prefetched = undefined;
+  }
+
+  /** Releases the batches before `offset`, which have been processed. */
+  done(offset: number): void {
+    while (this.#decompressed.length > 0 && this.#decompressed[0]!.nextOffset <= offset) {
+      this.#options.budget.release(this.#decompressed.shift()!.size);
+    }
+  }
+
+  /** Whether this batch was already validated and its decompression has started. */
+  isPrefetched(chunk: BatchBytes, at: number): boolean {
+    return this.#prefetched?.chunk === chunk && this.#prefetched.at === at;
+  }
+
+  /** Whether this batch is still being decompressed. */
+  isPending(chunk: BatchBytes, at: number): boolean {
+    const prefetched = this.#prefetched;
+    return (
+      prefetched?.chunk === chunk &&
+      prefetched.at === at &&
+      prefetched.cursor === undefined &&
+      prefetched.failure === undefined
+    );
+  }
+
+  /** @throws CorruptBatchError */
+  check(bytes: Uint8Array, at: number): void {
+    const failure = this.#options.checkCrcs
+      ? checkBatch(bytes, at, bytes.length, 'log')
+      : checkBatchHeader(bytes, at, bytes.length, 'log');
+    if (failure !== undefined) throw new CorruptBatchError(failure);
+  }
+
+  /** Opens a batch synchronously without charging the budget. The caller must not retain the records. */
+  openSync(bytes: Uint8Array, at: number): RecordCursor {
+    const start = at + RECORD_BATCH_OVERHEAD;
+    const end = at + batchSizeInBytes(bytes, at);
+    const codec = batchCodecId(bytes, at);
+    if (codec === 0) return new RecordCursor(bytes, at, bytes, start, end);
+    const records = decompress(codec, bytes.subarray(start, end), this.#options.maxDecompressedSize);
+    return new RecordCursor(bytes, at, records, 0, records.length);
+  }
+
+  /**
+   * Opens a batch. Returns undefined while it is being decompressed, and calls `onReadable` afterwards.
+   *
+   * @throws if decompression fails
+   */
+  open(chunk: BatchBytes, at: number): RecordCursor | undefined {
+    const prefetched = this.#prefetched;
+    if (prefetched === undefined || prefetched.chunk !== chunk || prefetched.at !== at)
+      return this.#openOrDefer(chunk, at);
+    if (prefetched.cursor === undefined && prefetched.failure === undefined) return undefined;
+    this.#prefetched = undefined;
+    if (prefetched.failure !== undefined) throw prefetched.failure;
+    return prefetched.cursor;
+  }
+
+  /** Starts decompressing the batch at `at` if it is large. */
+  prefetch(chunk: BatchBytes, at: number): void {
+    const { bytes } = chunk;
+    if (at >= bytes.length || batchCodecId(bytes, at) === 0 || this.#options.budget.free === 0) return;
+    if (batchIsControl(bytes, at) || batchSizeInBytes(bytes, at) < ASYNC_DECOMPRESSION_BYTES) return;
+    try {
+      this.check(bytes, at);
+    } catch {
+      return; // The error is reported when the reader reaches this batch.
+    }
+    this.#decompress(chunk, at);
+  }
+
+  #openOrDefer(chunk: BatchBytes, at: number): RecordCursor | undefined {
+    this.#prefetched = undefined;
+    const { bytes } = chunk;
+    const codec = batchCodecId(bytes, at);
+    if (codec === 0) return this.openSync(bytes, at);
+    const size = batchSizeInBytes(bytes, at);
+    if (size >= ASYNC_DECOMPRESSION_BYTES) {
+      this.#decompress(chunk, at);
+      return undefined;
+    }
+    const body = bytes.subarray(at + RECORD_BATCH_OVERHEAD, at + size);
+    return this.#createChargedCursor(chunk, at, decompress(codec, body, this.#options.maxDecompressedSize));
+  }
+
+  #decompress(chunk: BatchBytes, at: number): void {
+    const prefetched: PrefetchedBatch = { chunk, at, cursor: undefined, failure: undefined };
+    this.#prefetched = prefetched;
+    const { bytes } = chunk;
+    const body = bytes.subarray(at + RECORD_BATCH_OVERHEAD, at + batchSizeInBytes(bytes, at));
+    decompressAsync(batchCodecId(bytes, at), body, this.#options.maxDecompressedSize).then(
+      (records) => {
+        if (this.#prefetched !== prefetched) return;
+        prefetched.cursor = this.#createChargedCursor(chunk, at, records);
+        this.#options.onReadable();
+      },
+      (error: unknown) => {
+        if (this.#prefetched !== prefetched) return;
+        prefetched.failure = error;
+        this.#options.onReadable();
+      },
+    );
+  }
+
+  #createChargedCursor(chunk: BatchBytes, at: number, records: Uint8Array): RecordCursor {
+    this.#options.budget.use(records.length);
+    this.#decompressed.push({ nextOffset: batchLastOffset(chunk.bytes, at) + 1, size: records.length });
+    return new RecordCursor(chunk.bytes, at, records, 0, records.length);
+  }
+}
+
+class CorruptBatchError extends Error {
+  override readonly name = 'CorruptBatchError';
+}
 
 /** A read ends after this many record bytes, because deserializing can multiply their size by twenty. */
 const MAX_READ_BYTES = 4 * 1024 * 1024;
@@ -370,7 +586,7 @@ export class PartitionBuffer {
       topic: this.#options.topic,
       partition: this.#options.partition,
       offset: this.#position,
-      hint: 'Seek past the batch to skip it. If the error persists, the broker\'s log is corrupt.',
+      hint: "Seek past the batch to skip it. If the error persists, the broker's log is corrupt.",
       cause: error,
     });
   }

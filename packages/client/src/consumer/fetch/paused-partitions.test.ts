@@ -11,8 +11,8 @@ import {
   offsetForLeaderEpochResponse,
 } from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
 
-import { forEachSeed } from '../../testing/scripted-broker.ts';
-import { ScriptedCluster } from '../../testing/scripted-cluster.ts';
+import { forEachSeed } from '../../../test-support/scripted/scripted-broker.ts';
+import { ScriptedCluster } from '../../../test-support/scripted/scripted-cluster.ts';
 import { createConsumer } from '../consumer.ts';
 
 const at = (partition: number): { topic: string; partition: number } => ({ topic: 't', partition });

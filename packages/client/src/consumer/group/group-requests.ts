@@ -1,12 +1,58 @@
 // Sends requests to a group's coordinator, for all group protocols.
 
+import { ErrorCode, isRetriable } from '@moldau/protocol';
 import type { ApiCodecs, Cluster, RequestOptions } from '../../cluster/cluster.ts';
-import { acquireConnectionKey } from '../../cluster/numbered-lanes.ts';
+import { acquireConnectionKey } from '../../cluster/connection-keys.ts';
+import { cancellableSleep } from '../../cluster/wait.ts';
 import { backoff } from '../../connection/backoff.ts';
-import { cancellableSleep } from '../../cluster/pause.ts';
-import { clientError, KafkaError } from '../../errors/kafka-error.ts';
+import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { GroupOptions } from '../membership.ts';
-import { isCoordinatorMoved } from './group-errors.ts';
+
+// Classifies group coordinator error codes and attaches hints to them.
+
+/** Whether the coordinator must be looked up again. */
+export const isCoordinatorMoved = (code: number): boolean =>
+  code === ErrorCode.NOT_COORDINATOR || code === ErrorCode.COORDINATOR_NOT_AVAILABLE;
+
+/** Whether the request can be retried. */
+export const isRetriableGroupError = (code: number): boolean =>
+  isRetriable(code) || isCoordinatorMoved(code) || code === ErrorCode.REBALANCE_IN_PROGRESS;
+
+const HINTS: ReadonlyMap<number, string> = new Map([
+  [
+    ErrorCode.INCONSISTENT_GROUP_PROTOCOL,
+    'The group has no assignor in common with this member, or it is not a consumer group. ' +
+      'Configure a common assignor on all members.',
+  ],
+  [
+    ErrorCode.INVALID_SESSION_TIMEOUT,
+    "Choose a sessionTimeout between the brokers' group.min.session.timeout.ms and " +
+      'group.max.session.timeout.ms.',
+  ],
+  [ErrorCode.INVALID_GROUP_ID, 'The group id must be a non-empty string.'],
+  [ErrorCode.GROUP_AUTHORIZATION_FAILED, 'The principal needs READ on the group.'],
+  [ErrorCode.TOPIC_AUTHORIZATION_FAILED, 'The principal needs READ on the topics.'],
+  [ErrorCode.GROUP_MAX_SIZE_REACHED, "The group has reached the brokers' group.max.size."],
+  [
+    ErrorCode.FENCED_INSTANCE_ID,
+    'Another member joined with the same group instance id. Give each instance a unique id.',
+  ],
+  [
+    ErrorCode.UNSUPPORTED_ASSIGNOR,
+    'The brokers do not offer this remote assignor (group.consumer.assignors).',
+  ],
+  [
+    ErrorCode.GROUP_ID_NOT_FOUND,
+    "The group uses the classic protocol and the brokers do not convert it. Use protocol 'classic' or 'auto'.",
+  ],
+]);
+
+/** Creates the error for a coordinator's error code. */
+export const groupError = (
+  code: number,
+  group: string,
+  details: { readonly message?: string | null; readonly fatal?: boolean; readonly retriable?: boolean } = {},
+): KafkaError => brokerError(code, { group, hint: HINTS.get(code), ...details });
 
 /** Grace period added to the time for which the coordinator may delay a response. */
 const WAIT_MARGIN_MS = 5_000;
@@ -71,9 +117,11 @@ export class GroupRequests {
     const deadline = clock.monotonic() + Math.min(LEAVE_TIMEOUT_MS, requestTimeout);
     const lease = acquireConnectionKey(this.#cluster, 'group');
     for (let attempts = 0; clock.monotonic() < deadline; attempts++) {
-      if (attempts > 0) await cancellableSleep({ clock }, backoff(retryBackoff, attempts, random), undefined, 'leaving');
+      if (attempts > 0)
+        await cancellableSleep({ clock }, backoff(retryBackoff, attempts, random), undefined, 'leaving');
       const timeout = Math.max(1, Math.min(LEAVE_ATTEMPT_TIMEOUT_MS, deadline - clock.monotonic()));
-      const options = attempts === 0 ? { timeout } : { timeout, connectionKey: lease.name, disconnectOnTimeout: true };
+      const options =
+        attempts === 0 ? { timeout } : { timeout, connectionKey: lease.name, disconnectOnTimeout: true };
       if (await this.#tryLeave(api, message, options)) break;
     }
     lease.release();

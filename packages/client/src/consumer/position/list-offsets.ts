@@ -11,7 +11,7 @@ import {
 } from '@moldau/protocol/generated/list-offsets.ts';
 
 import type { Cluster } from '../../cluster/cluster.ts';
-import { cancellableSleep } from '../../cluster/pause.ts';
+import { cancellableSleep } from '../../cluster/wait.ts';
 import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import { partitionKey, type StartPoint } from '../assigned-partition.ts';
 
@@ -62,7 +62,12 @@ export async function listOffsets(
   let remaining: readonly OffsetQuery[] = queries;
   for (let attempt = 0; ; attempt++) {
     const timeout = Math.max(1, Math.ceil(deadline - cluster.clock.monotonic()));
-    const errors = await sendToLeaders(cluster, remaining, { ...options, timeout, allowMissing: false }, onFound);
+    const errors = await sendToLeaders(
+      cluster,
+      remaining,
+      { ...options, timeout, allowMissing: false },
+      onFound,
+    );
     remaining = remaining.filter(({ topic, partition }) => !found.has(partitionKey(topic, partition)));
     if (remaining.length === 0) return found;
     const remainingMs = deadline - cluster.clock.monotonic();
@@ -86,7 +91,12 @@ export function listOffsetsOnce(
   options: ListOffsetsOptions,
   onFound: (results: ReadonlyMap<string, FoundOffset>) => void,
 ): Promise<ReadonlyMap<string, KafkaError>> {
-  return sendToLeaders(cluster, queries, { timeout: cluster.requestTimeout, ...options, allowMissing: true }, onFound);
+  return sendToLeaders(
+    cluster,
+    queries,
+    { timeout: cluster.requestTimeout, ...options, allowMissing: true },
+    onFound,
+  );
 }
 
 type AttemptOptions = ListOffsetsOptions & {
@@ -125,7 +135,8 @@ async function sendToLeaders(
     }),
   );
   const [firstError] = errors.values();
-  if (firstError !== undefined) void cluster.refreshMetadata(`ListOffsets: ${firstError.code}`).catch(() => {});
+  if (firstError !== undefined)
+    void cluster.refreshMetadata(`ListOffsets: ${firstError.code}`).catch(() => {});
   return errors;
 }
 

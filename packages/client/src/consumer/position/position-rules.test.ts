@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-
-import { chooseOutOfRangeReset } from './out-of-range.ts';
-import { detectTruncation } from './truncation.ts';
+import { chooseOutOfRangeReset, detectTruncation } from './offset-fetcher.ts';
 
 test('detects truncation below the position from the epoch and end offset', () => {
   assert.deepEqual(detectTruncation(50, 3, { leaderEpoch: 3, endOffset: 60 }), { kind: 'keep' });

@@ -61,7 +61,10 @@ test('truncates long messages and converts non-Error values to text', () => {
     ['tags', 'y'],
   ]);
   const odd = deadLetterRecord(policy, record, { error: Object.create(null), attempts: 1, group: undefined });
-  assert.match(String(headersByName(odd.headers)['moldau.dlt.error.message']), /cannot be converted to a string/);
+  assert.match(
+    String(headersByName(odd.headers)['moldau.dlt.error.message']),
+    /cannot be converted to a string/,
+  );
 });
 
 test('plain adds no failure headers', () => {

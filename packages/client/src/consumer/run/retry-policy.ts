@@ -65,8 +65,5 @@ export class RetryPolicy {
 
 function checkMinimum(value: number, min: number, name: string): number {
   if (typeof value === 'number' && value >= min) return value;
-  throw clientError(
-    'INVALID_ARGUMENT',
-    `${name} must be a number of at least ${min}, got ${String(value)}`,
-  );
+  throw clientError('INVALID_ARGUMENT', `${name} must be a number of at least ${min}, got ${String(value)}`);
 }

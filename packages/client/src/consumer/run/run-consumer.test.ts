@@ -16,7 +16,7 @@ import type {
 } from '../record-source.ts';
 import { deadLetter } from './dead-letter.ts';
 import { runConsumer } from './run-consumer.ts';
-import { StallTracker } from './stalled-work.ts';
+import { StallTracker } from './stall-tracker.ts';
 import type { ProcessingContext, RunContext, RunOptions } from './run-options.ts';
 
 type Rec = ConsumerRecord<string, string | null, string>;
@@ -172,7 +172,9 @@ class RunFixture {
       const records = Array.isArray(input) ? (input as readonly Rec[]) : [input as Rec];
       const name = `${records[0]!.partition}:${records.map((item) => item.offset).join('+')}`;
       this.calls.push(`${name}#${call.attempt}`);
-      return new Promise<void>((resolve, reject) => this.pending.set(name, { resolve, reject, context: call }));
+      return new Promise<void>((resolve, reject) =>
+        this.pending.set(name, { resolve, reject, context: call }),
+      );
     };
     const all = { signal: this.stop.signal, ...options, handler } as RunOptions<Rec>;
     this.result = runConsumer(this.source, all, context).then(
@@ -233,7 +235,7 @@ describe('run', () => {
     assert.deepEqual(run.source.calls, ['done 1 8', 'done 0 2'], 'a skipped record counts as processed');
   });
 
-  test('with onFailure stop, throws the handler\'s error and does not commit the record', async () => {
+  test("with onFailure stop, throws the handler's error and does not commit the record", async () => {
     const run = new RunFixture({ retry: { attempts: 1 }, concurrency: 3, order: 'none' });
     run.source.push(new FakePartition(0), [1, null], [2, null], [3, null]);
     await settled();
@@ -246,7 +248,10 @@ describe('run', () => {
   });
 
   test('retries a dead letter and marks the record as done only after it is sent', async () => {
-    const run = new RunFixture({ retry: { attempts: 1, backoff: { initial: 100 } }, onFailure: deadLetter('dlt') });
+    const run = new RunFixture({
+      retry: { attempts: 1, backoff: { initial: 100 } },
+      onFailure: deadLetter('dlt'),
+    });
     run.sendErrors = [new KafkaError('NOT_ENOUGH_REPLICAS', { retriable: true })];
     run.source.push(new FakePartition(0), [1, null], [2, null]);
     await settled();
@@ -287,7 +292,11 @@ describe('run', () => {
   });
 
   test('retries a failed batch record by record', async () => {
-    const run = new RunFixture({ batch: { records: 3 }, retry: { attempts: 1 }, onFailure: deadLetter('dlt') });
+    const run = new RunFixture({
+      batch: { records: 3 },
+      retry: { attempts: 1 },
+      onFailure: deadLetter('dlt'),
+    });
     run.source.push(new FakePartition(0), [1, null], [2, null], [3, null]);
     await settled();
     await run.end('0:1+2+3', new Error('one of them'));
@@ -337,7 +346,9 @@ describe('run', () => {
     const run = new RunFixture({ retry: { attempts: 1 }, onFailure: 'skip' });
     run.source.push(new FakePartition(0), [1, null]);
     await settled();
-    run.pending.get('0:1')!.context.stopSignal.addEventListener('abort', () => void run.end('0:1', new Error('early')));
+    run.pending
+      .get('0:1')!
+      .context.stopSignal.addEventListener('abort', () => void run.end('0:1', new Error('early')));
     run.stop.abort();
     assert.equal(await run.result, 'ended');
     assert.deepEqual(run.source.calls, ['commit', 'unsubscribed']);

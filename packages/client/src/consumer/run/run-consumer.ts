@@ -17,19 +17,16 @@
 // - A failing record affects only its own partition, unless the policy is `stop`.
 
 import type { Timer } from '@moldau/runtime';
-
 import { abortedError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { ConsumerRecord } from '../../record.ts';
-import { hasMoved } from '../owned-position.ts';
+import { hasMoved } from '../assigned-partition.ts';
 import type { OwnedPartition, RecordSource } from '../record-source.ts';
-import { FailureHandler } from './failed-records.ts';
-import { HandlerInvoker } from './handler-calls.ts';
+import { FailureHandler } from './failure-handler.ts';
+import { HandlerInvoker } from './handler-invoker.ts';
 import { RetryPolicy } from './retry-policy.ts';
-import { resolveLimits } from './run-limits.ts';
-import type { RunContext, RunOptions } from './run-options.ts';
-import { runRecordTraits, UndecodableRecord, type RunRecord } from './run-record.ts';
-import { TaskScheduler } from './work-schedule.ts';
-import type { Task, TaskEntry } from './work.ts';
+import { resolveLimits, type RunContext, type RunOptions } from './run-options.ts';
+import { type RunRecord, runRecordTraits, UndecodableRecord } from './run-record.ts';
+import { type Task, type TaskEntry, TaskScheduler } from './task-scheduler.ts';
 
 const DEFAULT_DRAIN_TIMEOUT_MS = 30_000;
 /** Failed attempts after which a record is reported as stalled. */
@@ -169,7 +166,8 @@ class ConsumerRun<R extends ConsumerRecord> {
 
   async #attempt(task: Task<RunRecord<R>>): Promise<void> {
     if (this.#finishIfOutdated(task)) return;
-    if (task.entries.some((entry) => entry.record instanceof UndecodableRecord)) return this.#processIndividually(task);
+    if (task.entries.some((entry) => entry.record instanceof UndecodableRecord))
+      return this.#processIndividually(task);
     const outcome = await this.#invoker.call(task, task.entries);
     if (task.state !== 'running' || this.#finishIfOutdated(task)) return;
     if (outcome === undefined) this.#scheduler.finish(task);
@@ -290,7 +288,8 @@ class ConsumerRun<R extends ConsumerRecord> {
     this.#failure ??= failure;
     if (this.#stopping.signal.aborted) return;
     const { signal } = this.#options;
-    const reason = signal?.aborted === true ? abortedError(signal, 'run') : clientError('CLOSED', 'the run is stopping');
+    const reason =
+      signal?.aborted === true ? abortedError(signal, 'run') : clientError('CLOSED', 'the run is stopping');
     this.#scheduler.stop();
     this.#invoker.requestStopAll(reason);
     this.#stopping.abort(reason);
@@ -328,8 +327,14 @@ class ConsumerRun<R extends ConsumerRecord> {
   }
 }
 
-function describeFailure({ queue, entries, attempt }: Task<RunRecord<ConsumerRecord>>, error: unknown): string {
+function describeFailure(
+  { queue, entries, attempt }: Task<RunRecord<ConsumerRecord>>,
+  error: unknown,
+): string {
   const { topic, partition } = queue.partition.partition;
   const reason = error instanceof Error ? error.message : String(error);
-  return `the handler has failed ${attempt} times for the record at ${topic}-${partition} offset ` + `${entries[0]!.offset}, and will be retried: ${reason}`;
+  return (
+    `the handler has failed ${attempt} times for the record at ${topic}-${partition} offset ` +
+    `${entries[0]!.offset}, and will be retried: ${reason}`
+  );
 }

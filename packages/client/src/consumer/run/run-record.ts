@@ -3,7 +3,7 @@
 
 import type { ConsumerRecord } from '../../record.ts';
 import type { RawRecord, RecordSource, SkippedRecord } from '../record-source.ts';
-import type { RecordTraits } from './work-schedule.ts';
+import type { RecordTraits } from './task-scheduler.ts';
 
 /** A record that failed deserialization. */
 export class UndecodableRecord {

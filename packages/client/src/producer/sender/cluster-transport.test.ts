@@ -15,17 +15,17 @@ import {
   type ProduceResponse,
 } from '@moldau/protocol/generated/produce.ts';
 import { batchCodecId } from '@moldau/protocol/records/index.ts';
-import { concatRecords } from '@moldau/protocol/records/record-pieces.ts';
+import { concatRecords } from '@moldau/protocol/records/record-buffers.ts';
 
 import type { OpenCluster } from '../../cluster/open-cluster.ts';
-import { forEachSeed, type Simulation } from '../../testing/scripted-broker.ts';
+import { forEachSeed, type Simulation } from '../../../test-support/scripted/scripted-broker.ts';
 import {
   INIT_PRODUCER_ID,
   PRODUCE,
   ScriptedCluster,
   type ScriptedClusterOptions,
   type ScriptedPartition,
-} from '../../testing/scripted-cluster.ts';
+} from '../../../test-support/scripted/scripted-cluster.ts';
 import { createProducer } from '../producer.ts';
 
 interface Scenario {
@@ -130,17 +130,14 @@ void describe('lost responses', () => {
     assert.deepEqual(partition.values, ['a', 'b']);
   });
 
-  scenario(
-    'a response that omits the partition causes a retry',
-    async ({ cluster, partition, client }) => {
-      let unresponsive = 1;
-      cluster
-        .broker(1)
-        .on(PRODUCE, (request) => (unresponsive-- > 0 ? newProduceResponse() : produce(partition, request)));
-      assert.deepEqual(await send(client, ['a']), [0]);
-      assert.deepEqual(partition.values, ['a']);
-    },
-  );
+  scenario('a response that omits the partition causes a retry', async ({ cluster, partition, client }) => {
+    let unresponsive = 1;
+    cluster
+      .broker(1)
+      .on(PRODUCE, (request) => (unresponsive-- > 0 ? newProduceResponse() : produce(partition, request)));
+    assert.deepEqual(await send(client, ['a']), [0]);
+    assert.deepEqual(partition.values, ['a']);
+  });
 
   scenario(
     'a batch that was never sent is not reported as possibly stored',
@@ -203,27 +200,24 @@ void describe('a leader change', () => {
     assert.equal(cluster.requests('Metadata').length, metadata, 'no Metadata request was sent');
   });
 
-  scenario(
-    'ignores a leader hint with an older epoch',
-    async ({ cluster, partition, client }) => {
-      partition.leader = 2;
-      partition.epoch = 9;
-      await client.topics(['t']);
-      let rejections = 1;
-      cluster.broker(2).on(PRODUCE, (request) =>
-        rejections-- > 0
-          ? {
-              ...errorResponse(request, ErrorCode.NOT_LEADER_OR_FOLLOWER, {
-                currentLeader: newLeaderIdAndEpoch({ leaderId: 1, leaderEpoch: 8 }),
-              }),
-              nodeEndpoints: [newNodeEndpoint({ nodeId: 1, host: 'b1', port: 9092 })],
-            }
-          : produce(partition, request),
-      );
-      assert.deepEqual(await send(client, ['a']), [0]);
-      assert.equal(cluster.broker(1).requestedApis.filter((api) => api === 'Produce').length, 0);
-    },
-  );
+  scenario('ignores a leader hint with an older epoch', async ({ cluster, partition, client }) => {
+    partition.leader = 2;
+    partition.epoch = 9;
+    await client.topics(['t']);
+    let rejections = 1;
+    cluster.broker(2).on(PRODUCE, (request) =>
+      rejections-- > 0
+        ? {
+            ...errorResponse(request, ErrorCode.NOT_LEADER_OR_FOLLOWER, {
+              currentLeader: newLeaderIdAndEpoch({ leaderId: 1, leaderEpoch: 8 }),
+            }),
+            nodeEndpoints: [newNodeEndpoint({ nodeId: 1, host: 'b1', port: 9092 })],
+          }
+        : produce(partition, request),
+    );
+    assert.deepEqual(await send(client, ['a']), [0]);
+    assert.equal(cluster.broker(1).requestedApis.filter((api) => api === 'Produce').length, 0);
+  });
 });
 
 void describe('Produce version', () => {
@@ -277,22 +271,19 @@ void describe('the identity of an idempotent producer', () => {
     assert.deepEqual(partition.values, ['a']);
   });
 
-  scenario(
-    'fails send() with a hint if it is not authorized',
-    async ({ cluster, partition, client }) => {
-      for (const broker of cluster.brokers)
-        broker.on(INIT_PRODUCER_ID, () =>
-          newInitProducerIdResponse({ errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED }),
-        );
-      await assert.rejects(send(client, ['a']), {
-        code: 'CLUSTER_AUTHORIZATION_FAILED',
-        fatal: true,
-        hint: /IdempotentWrite/,
-      });
-      assert.deepEqual(await send(client, ['b'], { idempotent: false }), [0]);
-      assert.deepEqual(partition.values, ['b']);
-    },
-  );
+  scenario('fails send() with a hint if it is not authorized', async ({ cluster, partition, client }) => {
+    for (const broker of cluster.brokers)
+      broker.on(INIT_PRODUCER_ID, () =>
+        newInitProducerIdResponse({ errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED }),
+      );
+    await assert.rejects(send(client, ['a']), {
+      code: 'CLUSTER_AUTHORIZATION_FAILED',
+      fatal: true,
+      hint: /IdempotentWrite/,
+    });
+    assert.deepEqual(await send(client, ['b'], { idempotent: false }), [0]);
+    assert.deepEqual(partition.values, ['b']);
+  });
 
   scenario(
     'bumps the epoch and resends after UNKNOWN_PRODUCER_ID',
@@ -304,7 +295,9 @@ void describe('the identity of an idempotent producer', () => {
       cluster.broker(1).on(PRODUCE, (request) => {
         const batch = concatRecords(request.topicData[0]!.partitionData[0]!.records);
         epochs.push(`${Buffer.from(batch).readInt16BE(51)}/${Buffer.from(batch).readInt32BE(53)}`);
-        return forgotten-- > 0 ? errorResponse(request, ErrorCode.UNKNOWN_PRODUCER_ID) : produce(partition, request);
+        return forgotten-- > 0
+          ? errorResponse(request, ErrorCode.UNKNOWN_PRODUCER_ID)
+          : produce(partition, request);
       });
       assert.deepEqual((await producer.send('t', { value: 'b' })).offset, 1);
       assert.deepEqual(epochs, ['0/1', '1/0']);
@@ -340,14 +333,18 @@ void describe('a batch that is too large', () => {
   scenario('fails only the oversized record', async ({ cluster, partition, client }) => {
     cluster.broker(1).on(PRODUCE, (request) => {
       const batch = concatRecords(request.topicData[0]!.partitionData[0]!.records);
-      return batch.length > 500 ? errorResponse(request, ErrorCode.MESSAGE_TOO_LARGE) : produce(partition, request);
+      return batch.length > 500
+        ? errorResponse(request, ErrorCode.MESSAGE_TOO_LARGE)
+        : produce(partition, request);
     });
     const producer = createProducer(client, { linger: 50 });
     const outcomes = await Promise.allSettled(
       ['a', 'b', 'x'.repeat(1_000), 'c', 'd'].map((value) => producer.send('t', { value })),
     );
     assert.deepEqual(
-      outcomes.map((item) => (item.status === 'fulfilled' ? 'stored' : (item.reason as { code: string }).code)),
+      outcomes.map((item) =>
+        item.status === 'fulfilled' ? 'stored' : (item.reason as { code: string }).code,
+      ),
       ['stored', 'stored', 'MESSAGE_TOO_LARGE', 'stored', 'stored'],
     );
     assert.deepEqual(partition.values.toSorted(), ['a', 'b', 'c', 'd']);

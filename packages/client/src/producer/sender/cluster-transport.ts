@@ -20,7 +20,7 @@ import type { BrokerResponse, Cluster } from '../../cluster/cluster.ts';
 import { clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { ProducerIdentity } from '../producer-identity.ts';
 import type { ProducerConfig } from '../producer-options.ts';
-import type { BatchOutcome } from './produce-answer.ts';
+import type { BatchOutcome } from './produce-result.ts';
 import type { ProduceTransport, OutgoingBatch } from './sender.ts';
 
 /** The first version that identifies topics by id. */
@@ -40,8 +40,11 @@ const STORED_WITHOUT_OFFSET: BatchOutcome = {
 
 export class ClusterTransport implements ProduceTransport {
   /** Receives the outcomes. Set once by the producer. */
-  onResponse: (broker: number, outgoing: readonly OutgoingBatch[], outcomes: readonly BatchOutcome[]) => void =
-    () => {};
+  onResponse: (
+    broker: number,
+    outgoing: readonly OutgoingBatch[],
+    outcomes: readonly BatchOutcome[],
+  ) => void = () => {};
   readonly #cluster: Cluster;
   readonly #config: ProducerConfig;
   readonly #identity: ProducerIdentity;
@@ -119,7 +122,8 @@ export class ClusterTransport implements ProduceTransport {
     outgoing: readonly OutgoingBatch[],
   ): BatchOutcome[] {
     if (response?.message === undefined) return outgoing.map(() => STORED_WITHOUT_OFFSET);
-    const byTopic = indexResponses(response.message, topics, response.version); this.#applyLeaderHints(response.message, byTopic);
+    const byTopic = indexResponses(response.message, topics, response.version);
+    this.#applyLeaderHints(response.message, byTopic);
     return outgoing.map(({ queue: { topic, partition } }) => {
       const found = byTopic.get(topic)?.get(partition);
       if (found !== undefined) return toOutcome(found);
@@ -136,7 +140,8 @@ export class ClusterTransport implements ProduceTransport {
   }
 
   /** Applies the leader hints and endpoints in the response (KIP-951). */
-  #applyLeaderHints({ nodeEndpoints }: ProduceResponse, byTopic: ResponsesByTopic): void { for (const [topic, partitions] of byTopic) {
+  #applyLeaderHints({ nodeEndpoints }: ProduceResponse, byTopic: ResponsesByTopic): void {
+    for (const [topic, partitions] of byTopic) {
       for (const { index, errorCode, currentLeader } of partitions.values()) {
         if (errorCode === 0 || currentLeader.leaderId < 0) continue;
         const endpoint = nodeEndpoints.find((item) => item.nodeId === currentLeader.leaderId);

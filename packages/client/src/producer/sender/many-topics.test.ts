@@ -2,15 +2,17 @@
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-
-import { newProduceResponse, type ProduceRequest } from '@moldau/protocol/generated/produce.ts';
-import { newPartitionProduceResponse, newTopicProduceResponse } from '@moldau/protocol/generated/produce.ts';
-
+import {
+  newPartitionProduceResponse,
+  newProduceResponse,
+  newTopicProduceResponse,
+  type ProduceRequest,
+} from '@moldau/protocol/generated/produce.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
-import { noIdentity } from '../identity/no-identity.ts';
+import { noIdentity } from '../producer-identity.ts';
 import { resolveProducerConfig } from '../producer-options.ts';
 import { ClusterTransport } from './cluster-transport.ts';
-import type { BatchOutcome } from './produce-answer.ts';
+import type { BatchOutcome } from './produce-result.ts';
 import type { OutgoingBatch } from './sender.ts';
 
 void it('accesses each topic a constant number of times', async () => {

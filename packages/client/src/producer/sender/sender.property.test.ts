@@ -7,8 +7,8 @@ import { test } from 'node:test';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import fc from 'fast-check';
 
-import type { Fault } from './model-broker.ts';
-import { SenderFixture } from './sender-under-test.ts';
+import type { Fault } from '../../../test-support/producer/model-broker.ts';
+import { SenderFixture } from '../../../test-support/producer/sender-fixture.ts';
 
 /**
  * NOT_LEADER_OR_FOLLOWER and NOT_ENOUGH_REPLICAS (retriable), INVALID_RECORD (permanent) and
@@ -43,7 +43,8 @@ function run(seed: number, rate: number, deliveryTimeout: number, moves: boolean
   });
   let epoch = 0;
   for (let step = 0; step < 150; step++) {
-    for (let count = random.integer(8); count > 0; count--) fixture.send(random.integer(3), random.integer(60));
+    for (let count = random.integer(8); count > 0; count--)
+      fixture.send(random.integer(3), random.integer(60));
     if (moves && random.integer(15) === 0)
       fixture.setLeaders([random.integer(2), random.integer(2), random.integer(2)], ++epoch);
     fixture.clock.advance(random.integer(10));
@@ -55,7 +56,11 @@ function run(seed: number, rate: number, deliveryTimeout: number, moves: boolean
 
 function check(fixture: SenderFixture): void {
   for (const result of fixture.results)
-    assert.equal(result.notifications, 1, `record ${result.value} was completed ${result.notifications} times`);
+    assert.equal(
+      result.notifications,
+      1,
+      `record ${result.value} was completed ${result.notifications} times`,
+    );
   for (let partition = 0; partition < 3; partition++) {
     const log = fixture.log(partition);
     for (let at = 1; at < log.length; at++) {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import type { Fault } from './model-broker.ts';
-import { SenderFixture } from './sender-under-test.ts';
+import type { Fault } from '../../../test-support/producer/model-broker.ts';
+import { SenderFixture } from '../../../test-support/producer/sender-fixture.ts';
 
 /** Describes each request by its time, broker and batch count. */
 function requests(fixture: SenderFixture): string[] {
@@ -59,7 +59,7 @@ test('with eager: false waits for linger unless flushed or short of memory', () 
   assert.deepEqual(requests(fixture).slice(1), ['30 ms: broker 0, 1', '35 ms: broker 0, 1']);
 });
 
-test('combines a broker\'s partitions in one request, up to maxRequestSize', () => {
+test("combines a broker's partitions in one request, up to maxRequestSize", () => {
   const fixture = new SenderFixture({ partitions: 4, brokers: 2, maxRequestSize: 1000 });
   for (let partition = 0; partition < 4; partition++) fixture.send(partition, 100);
   fixture.clock.advance(0);
@@ -124,7 +124,7 @@ test('resends batches one by one after a lost request, in order and without dupl
 
 test('does not duplicate batches that a crashed broker stored but forgot', () => {
   let crashed = false;
-const fixture: SenderFixture = new SenderFixture({
+  const fixture: SenderFixture = new SenderFixture({
     batchSize: 300,
     delay: () => 5,
     fault: () => (crashed || fixture.brokers.requests.length < 2 ? { kind: 'fine' } : { kind: 'lost-after' }),
@@ -152,8 +152,10 @@ test('fails only a permanently rejected batch and resequences later ones', () =>
   assert.deepEqual(fixture.log(), [1, 2, 3]);
 });
 
-test('bumps the epoch when the broker has lost the producer\'s state', () => {
-  const fixture = new SenderFixture({ fault: faultSequence({ kind: 'fine' }, rejectWith(59), rejectWith(47)) });
+test("bumps the epoch when the broker has lost the producer's state", () => {
+  const fixture = new SenderFixture({
+    fault: faultSequence({ kind: 'fine' }, rejectWith(59), rejectWith(47)),
+  });
   fixture.send(0);
   fixture.clock.advance(10);
   fixture.send(0);
@@ -208,7 +210,8 @@ test('stores a batch once although it and an expired predecessor are delayed in 
   const delayed: Fault = { kind: 'lost-late', after: Infinity };
   const dropped: Fault = { kind: 'lost-before' };
   let delay = 1;
-  const fixture: SenderFixture = new SenderFixture({ linger: 0,
+  const fixture: SenderFixture = new SenderFixture({
+    linger: 0,
     deliveryTimeout: 100,
     retryBackoff: { initial: 10, max: 10 },
     delay: () => delay,

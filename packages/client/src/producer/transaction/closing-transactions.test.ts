@@ -9,8 +9,8 @@ import { endTxnRequest, endTxnResponse, newEndTxnResponse } from '@moldau/protoc
 
 import type { OpenCluster } from '../../cluster/open-cluster.ts';
 import { KafkaError } from '../../errors/kafka-error.ts';
-import { forEachSeed, type Simulation } from '../../testing/scripted-broker.ts';
-import { ScriptedCluster } from '../../testing/scripted-cluster.ts';
+import { forEachSeed, type Simulation } from '../../../test-support/scripted/scripted-broker.ts';
+import { ScriptedCluster } from '../../../test-support/scripted/scripted-cluster.ts';
 import { createTransactionalProducer, type TransactionalProducer } from './transactional-producer.ts';
 
 interface Scenario {
@@ -74,19 +74,22 @@ void describe('closing a transactional producer', () => {
     assert.equal(await outcome(producer.transaction(() => {})), 'CLOSED');
   });
 
-  scenario('aborts once and rejects transaction() with CLOSED', async ({ simulation, producer, endRequests }) => {
-    const call = outcome(
-      producer.transaction(async (tx) => {
-        await tx.send('t', { value: 'a' });
-        await new Promise((resolve) => tx.signal.addEventListener('abort', resolve));
-        await tx.send('t', { value: 'b' });
-      }),
-    );
-    await simulation.sleep(1_000);
-    await producer.close();
-    assert.equal(await call, 'CLOSED');
-    assert.deepEqual(endRequests, ['abort']);
-  });
+  scenario(
+    'aborts once and rejects transaction() with CLOSED',
+    async ({ simulation, producer, endRequests }) => {
+      const call = outcome(
+        producer.transaction(async (tx) => {
+          await tx.send('t', { value: 'a' });
+          await new Promise((resolve) => tx.signal.addEventListener('abort', resolve));
+          await tx.send('t', { value: 'b' });
+        }),
+      );
+      await simulation.sleep(1_000);
+      await producer.close();
+      assert.equal(await call, 'CLOSED');
+      assert.deepEqual(endRequests, ['abort']);
+    },
+  );
 
   scenario('waits for a commit in progress', async ({ simulation, producer, endRequests, errorCodes }) => {
     errorCodes.push(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS);
@@ -125,7 +128,7 @@ void describe('closing a transactional producer', () => {
 });
 
 void describe('a retried transaction', () => {
-  scenario('leaves no listener on the caller\'s signal', async ({ producer, errorCodes, endRequests }) => {
+  scenario("leaves no listener on the caller's signal", async ({ producer, errorCodes, endRequests }) => {
     const { signal } = new AbortController();
     errorCodes.push(ErrorCode.TRANSACTION_ABORTABLE, 0, ErrorCode.TRANSACTION_ABORTABLE, 0);
     await producer.transaction((tx) => tx.send('t', { value: 'a' }), { signal });

@@ -56,7 +56,11 @@ const UNKNOWN_PRODUCER: ReadonlySet<number> = new Set([E.UNKNOWN_PRODUCER_ID, E.
 const FENCED: ReadonlySet<number> = new Set([E.INVALID_PRODUCER_EPOCH, E.PRODUCER_FENCED]);
 
 /** Classifies an error code for a kind of request. */
-export function classifyTransactionError(kind: TransactionRequestKind, errorCode: number, context: ErrorContext): TransactionOutcome {
+export function classifyTransactionError(
+  kind: TransactionRequestKind,
+  errorCode: number,
+  context: ErrorContext,
+): TransactionOutcome {
   if (errorCode === E.NONE) return OK;
   if (errorCode === E.NOT_COORDINATOR || errorCode === E.COORDINATOR_NOT_AVAILABLE)
     return { kind: 'retry', errorCode, lookUp: true };
@@ -77,7 +81,10 @@ export function classifyTransactionError(kind: TransactionRequestKind, errorCode
     errorCode !== E.INVALID_TXN_STATE
   )
     return abortable(errorCode, context, false);
-  return { kind: 'fatal', error: brokerError(errorCode, { ...errorDetails(context), fatal: true, retriable: false }) };
+  return {
+    kind: 'fatal',
+    error: brokerError(errorCode, { ...errorDetails(context), fatal: true, retriable: false }),
+  };
 }
 
 /** Classifies a permanently failed batch. */
@@ -95,14 +102,22 @@ export function classifyBatchFailure(error: KafkaError, transactionalId: string)
 
 export function fencedError(transactionalId: string): KafkaError {
   return brokerError(E.PRODUCER_FENCED, {
-    message: `this producer was fenced: another producer uses the transactional id ${transactionalId}, or ` + 'the transaction exceeded transactionTimeout',
+    message:
+      `this producer was fenced: another producer uses the transactional id ${transactionalId}, or ` +
+      'the transaction exceeded transactionTimeout',
     fatal: true,
-    hint: 'Only one producer may use a transactional id at a time. Give each process a unique id, and ' + 'close this producer.',
+    hint:
+      'Only one producer may use a transactional id at a time. Give each process a unique id, and ' +
+      'close this producer.',
   });
 }
 
 function abortable(errorCode: number, context: ErrorContext, renew: boolean): TransactionOutcome {
-  return { kind: 'abortable', error: brokerError(errorCode, { ...errorDetails(context), abortable: true }), renew };
+  return {
+    kind: 'abortable',
+    error: brokerError(errorCode, { ...errorDetails(context), abortable: true }),
+    renew,
+  };
 }
 
 function errorDetails(context: ErrorContext): { group?: string; topic?: string; partition?: number } {

@@ -39,7 +39,11 @@ class CoordinatorDriver {
     assert(request !== undefined);
     this.state.onRequestSent(request);
     if (request.kind === 'commit-offsets' && errorCode === 0) request.job.offsets = [];
-    this.state.handleResponse(request, classifyTransactionError(request.kind, errorCode, { transactionalId: 'tx' }), id);
+    this.state.handleResponse(
+      request,
+      classifyTransactionError(request.kind, errorCode, { transactionalId: 'tx' }),
+      id,
+    );
     return description;
   }
 

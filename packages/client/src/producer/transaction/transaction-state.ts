@@ -20,10 +20,8 @@
 // - A commit or abort that has been sent is retried until it gets a response, and is never changed.
 
 import assert from 'node:assert/strict';
-
 import type { KafkaError } from '../../errors/kafka-error.ts';
-import type { OffsetToCommit, GroupMetadata } from '../../group-position.ts';
-import type { TopicPartition } from '../../record.ts';
+import type { GroupMetadata, OffsetToCommit, TopicPartition } from '../../record.ts';
 import type { IdAndEpoch } from '../producer-identity.ts';
 import type { TransactionOutcome } from './transaction-errors.ts';
 
@@ -190,7 +188,8 @@ export class TransactionState {
     if (this.#phase === 'committing' || (this.#phase === 'aborting' && this.#drained))
       return { kind: 'end', id, committed: this.#phase === 'committing' };
     if (this.#phase !== 'open') return undefined;
-    if (this.#partitionsToAdd.size > 0) return { kind: 'add-partitions', id, partitions: [...this.#partitionsToAdd.values()] };
+    if (this.#partitionsToAdd.size > 0)
+      return { kind: 'add-partitions', id, partitions: [...this.#partitionsToAdd.values()] };
     const job = this.#jobs[0];
     if (job === undefined) return undefined;
     return { kind: job.added || this.#protocol === 2 ? 'commit-offsets' : 'add-offsets', id, job };

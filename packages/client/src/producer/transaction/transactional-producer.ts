@@ -1,12 +1,349 @@
 // The public transactional producer, which wraps the batching producer.
 
-import type { CloseOptions } from '../../cluster/close-options.ts';
+import type { Clock, Random } from '@moldau/runtime';
+import { type CloseOptions, waitAtMost } from '../../cluster/close-options.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
-import { clientError } from '../../errors/kafka-error.ts';
-import { createProducer } from '../producer.ts';
+import { cancellableSleep } from '../../cluster/wait.ts';
+import { backoff, type BackoffLimits } from '../../connection/backoff.ts';
+import { abortedError, clientError, KafkaError } from '../../errors/kafka-error.ts';
+import type { GroupMetadata, OffsetToCommit, RecordFor, RecordToSend, StoredRecord } from '../../record.ts';
+import type { AnyTopic } from '../../topic.ts';
 import type { ProducerOptions } from '../producer-options.ts';
-import { TransactionRunner, type Transaction, type TransactionOptions } from './transaction.ts';
-import { TransactionManager } from './transactional-identity.ts';
+import { createProducer } from '../producer.ts';
+import { isTransactionRetriable } from './transaction-errors.ts';
+import { TransactionManager } from './transaction-manager.ts';
+
+// Runs a transaction around a callback.
+//
+//   transaction(body)   begin ──> body(tx) ── returned ──> flush ──> commit ──> value
+//                                    │            └ a send failed ─┐  └ abortable ─┐
+//                                    └ threw ──────────────────────┴──> abort <────┘ ──> throw or retry
+//
+// Invariants:
+// - It commits only if the callback returned and all its records were acknowledged.
+// - The application's errors are rethrown unchanged and are not retried.
+// - The transaction has ended when the promise settles.
+// - `close()` aborts an open transaction even if its callback hangs, because it would block `read_committed`
+//   consumers until its timeout.
+
+/** The key and value types of a topic that is given by name. */
+type Plain = Uint8Array | string | null;
+
+/** The record type that `tx.send()` accepts for a typed topic or a topic name. */
+export type RecordInTransaction<T extends AnyTopic | string> = T extends AnyTopic
+  ? RecordFor<T>
+  : RecordToSend<Plain, Plain>;
+
+/** An offset for `sendOffsets()`. `offset` is the next record to read. */
+export type OffsetInTransaction = Omit<OffsetToCommit, 'leaderEpoch'> & { readonly leaderEpoch?: number };
+
+/** An open transaction. It is valid only until its callback returns. */
+export interface Transaction {
+  /**
+   * Sends a record in the transaction. The commit waits for it even if it is not awaited. A failed send
+   * aborts the transaction even if its error is caught.
+   */
+  send<T extends AnyTopic | string>(topic: T, record: RecordInTransaction<T>): Promise<StoredRecord>;
+  sendMany<T extends AnyTopic | string>(
+    topic: T,
+    records: Iterable<RecordInTransaction<T>> | AsyncIterable<RecordInTransaction<T>>,
+  ): Promise<unknown>;
+  /**
+   * Commits consumer offsets as part of the transaction, like `sendOffsetsToTransaction()` in Java. Pass the
+   * consumer or its `groupMetadata`, so that the coordinator can fence a stale member (KIP-447).
+   */
+  sendOffsets(
+    consumer: GroupMetadata | { readonly groupMetadata: GroupMetadata | undefined },
+    offsets: readonly OffsetInTransaction[],
+  ): Promise<void>;
+  /** Aborted when the transaction can no longer commit. */
+  readonly signal: AbortSignal;
+}
+
+export interface TransactionOptions {
+  /** Aborts the transaction, unless its commit has already started. */
+  readonly signal?: AbortSignal | undefined;
+  /** How many times the callback is rerun after a transient error aborts its transaction. Default: 3. */
+  readonly retries?: number;
+  /** Maximum time in ms to wait for the coordinator and a producer id. Default: 60,000. */
+  readonly startTimeout?: number;
+}
+
+/** The underlying producer that sends a transaction's records. */
+export interface TransactionSender {
+  send(topic: never, record: never): Promise<StoredRecord>;
+  sendMany(topic: never, records: never): Promise<unknown>;
+  /** Resolves when all earlier records have been acknowledged or have failed. */
+  flush(): Promise<unknown>;
+  /** Fails the records that were never sent. */
+  abortUnsent(error: KafkaError): void;
+}
+
+export interface TransactionDeps {
+  readonly clock: Clock;
+  /** Aborted when the client closes. */
+  readonly closed: AbortSignal;
+  readonly random: Random;
+  readonly retryBackoff: BackoffLimits;
+  /** The connection error if no broker is reachable. */
+  readonly unreachable: KafkaError | undefined;
+}
+
+const DEFAULT_RETRIES = 3;
+const DEFAULT_START_TIMEOUT = 60_000;
+
+export class TransactionRunner {
+  readonly #identity: TransactionManager;
+  readonly #producer: TransactionSender;
+  readonly #deps: TransactionDeps;
+  #open = false;
+  #tx: OpenTransaction | undefined;
+  #closed: KafkaError | undefined;
+
+  constructor(identity: TransactionManager, producer: TransactionSender, deps: TransactionDeps) {
+    this.#identity = identity;
+    this.#producer = producer;
+    this.#deps = deps;
+  }
+
+  /**
+   * Runs `body` in a transaction and commits it.
+   *
+   * @returns the result of `body`
+   * @throws the error of `body`, KafkaError INVALID_STATE if another transaction is open, or a fatal
+   *   KafkaError such as PRODUCER_FENCED
+   */
+  async run<T>(body: (tx: Transaction) => Promise<T> | T, options: TransactionOptions = {}): Promise<T> {
+    if (this.#closed !== undefined) throw this.#closed;
+    if (this.#open)
+      throw clientError(
+        'INVALID_STATE',
+        `${this.#identity.transactionalId} already has an open transaction`,
+        {
+          hint:
+            'A producer runs one transaction at a time. Await the first, or use another producer with a ' +
+            'different transactional id.',
+        },
+      );
+    this.#open = true;
+    try {
+      for (let failures = 1; ; failures++) {
+        const outcome = await this.#attempt(body, options);
+        if (outcome.committed) return outcome.value;
+        const canRetry = failures <= (options.retries ?? DEFAULT_RETRIES) && options.signal?.aborted !== true;
+        if (!canRetry || this.#identity.hasFatalError || !isTransactionRetriable(outcome.error))
+          throw outcome.error;
+        const delay = backoff(this.#deps.retryBackoff, failures, this.#deps.random);
+        await cancellableSleep(this.#deps, delay, options.signal, 'the transaction');
+      }
+    } finally {
+      this.#open = false;
+    }
+  }
+
+  /**
+   * Aborts an open transaction or waits for a commit in progress, for at most `timeout` ms. Later
+   * transactions are rejected.
+   */
+  async close(timeout: number): Promise<void> {
+    if (this.#closed !== undefined) return;
+    const error = clientError('CLOSED', `the producer ${this.#identity.transactionalId} was closed`);
+    this.#closed = error;
+    const { phase } = this.#identity;
+    if (phase !== 'open' && phase !== 'failed' && phase !== 'aborting' && phase !== 'committing') return;
+    if (phase === 'open') this.#tx?.fail(error);
+    const ending = phase === 'committing' ? this.#identity.committed() : this.#abort(error);
+    await waitAtMost(this.#deps.clock, timeout, ending);
+  }
+
+  async #attempt<T>(
+    body: (tx: Transaction) => Promise<T> | T,
+    options: TransactionOptions,
+  ): Promise<
+    { readonly committed: true; readonly value: T } | { readonly committed: false; readonly error: unknown }
+  > {
+    const { signal } = options;
+    if (signal?.aborted === true) throw abortedError(signal, 'the transaction');
+    await this.#begin(options);
+    const tx = new OpenTransaction(this.#identity, this.#producer);
+    this.#tx = tx;
+    const stop = (): void => tx.fail(abortedError(signal!, 'the transaction'));
+    signal?.addEventListener('abort', stop, { once: true });
+    try {
+      if (this.#closed !== undefined) throw this.#closed;
+      const value = await body(tx);
+      await tx.settled();
+      tx.end();
+      signal?.removeEventListener('abort', stop);
+      await this.#identity.commit();
+      return { committed: true, value };
+    } catch (error) {
+      tx.end(error);
+      const reported = await this.#abort(error);
+      return { committed: false, error: reported };
+    } finally {
+      this.#tx = undefined;
+      signal?.removeEventListener('abort', stop);
+    }
+  }
+
+  async #begin(options: TransactionOptions): Promise<void> {
+    if (this.#identity.hasFatalError) throw this.#identity.error;
+    const { signal, startTimeout: timeout = DEFAULT_START_TIMEOUT } = options;
+    const cancel = new AbortController();
+    let timedOut = false;
+    const timer = this.#deps.clock.setTimer(timeout, () => {
+      timedOut = true;
+      cancel.abort();
+    });
+    const stop = (): void => cancel.abort(signal?.reason);
+    signal?.addEventListener('abort', stop, { once: true });
+    try {
+      await this.#identity.begin(cancel.signal);
+    } catch (error) {
+      if (!this.#identity.hasFatalError) await this.#identity.abort(async () => {});
+      if (!timedOut) throw error;
+      const { unreachable } = this.#deps;
+      const reason = unreachable === undefined ? '' : `; the last attempt failed with ${unreachable.message}`;
+      throw clientError(
+        'TIMED_OUT',
+        `the transaction coordinator of ${this.#identity.transactionalId} returned no producer id ` +
+          `within ${timeout} ms${reason}`,
+        { retriable: true, cause: unreachable ?? error },
+      );
+    } finally {
+      timer.cancel();
+      signal?.removeEventListener('abort', stop);
+    }
+  }
+
+  /**
+   * Aborts the transaction and returns the error to throw. An application error takes precedence over a
+   * failed abort.
+   */
+  async #abort(error: unknown): Promise<unknown> {
+    // The client closed during the commit, so the outcome is unknown and cannot be changed.
+    if (this.#identity.phase === 'committing') return error;
+    try {
+      await this.#identity.abort(() => {
+        this.#producer.abortUnsent(
+          clientError('ABORTED', 'the transaction was aborted', { abortable: true, cause: error }),
+        );
+        return this.#producer.flush().catch(ignore);
+      });
+      return error;
+    } catch (fatal) {
+      return error instanceof KafkaError ? fatal : error;
+    }
+  }
+}
+
+class OpenTransaction implements Transaction {
+  readonly #identity: TransactionManager;
+  readonly #producer: TransactionSender;
+  readonly #endController = new AbortController();
+  /** Number of pending `send()` and `sendOffsets()` calls. */
+  #pending = 0;
+  #idle: (() => void) | undefined;
+  #failure: { readonly error: unknown } | undefined;
+
+  constructor(identity: TransactionManager, producer: TransactionSender) {
+    this.#identity = identity;
+    this.#producer = producer;
+  }
+
+  get signal(): AbortSignal {
+    return this.#endController.signal;
+  }
+
+  send(topic: AnyTopic | string, record: unknown): Promise<StoredRecord> {
+    return this.#tracked(() => this.#producer.send(topic as never, record as never));
+  }
+
+  sendMany(topic: AnyTopic | string, records: unknown): Promise<unknown> {
+    return this.#tracked(() => this.#producer.sendMany(topic as never, records as never));
+  }
+
+  sendOffsets(
+    consumer: GroupMetadata | { readonly groupMetadata: GroupMetadata | undefined },
+    offsets: readonly OffsetInTransaction[],
+  ): Promise<void> {
+    return this.#tracked(async () => {
+      const group = 'groupMetadata' in consumer ? consumer.groupMetadata : consumer;
+      if (group === undefined)
+        throw clientError(
+          'INVALID_STATE',
+          'cannot commit offsets because the consumer is not currently a member of its group',
+          {
+            abortable: true,
+          },
+        );
+      if (offsets.length === 0) return;
+      await this.#identity.addOffsets(
+        group,
+        offsets.map((entry) => ({ ...entry, leaderEpoch: entry.leaderEpoch ?? -1 })),
+      );
+    });
+  }
+
+  /**
+   * Waits for all pending calls.
+   *
+   * @throws the first failure
+   */
+  async settled(): Promise<void> {
+    while (this.#pending > 0) {
+      await this.#producer.flush().catch(ignore);
+      if (this.#pending > 0) await new Promise<void>((resolve) => (this.#idle = resolve));
+    }
+    if (this.#failure !== undefined) throw this.#failure.error;
+    if (this.#identity.phase !== 'open') throw this.#identity.error;
+  }
+
+  /** Marks the transaction as failed, so that it cannot commit. */
+  fail(error: KafkaError): void {
+    this.#failure ??= { error };
+    this.#endController.abort(error);
+    this.#identity.fail(error);
+  }
+
+  end(error?: unknown): void {
+    this.#endController.abort(error);
+  }
+
+  /** Tracks a call until it settles. Its failure is recorded here, so the caller may ignore the promise. */
+  #tracked<T>(call: () => Promise<T>): Promise<T> {
+    if (this.#endController.signal.aborted)
+      return Promise.reject(
+        this.#failure?.error ??
+          clientError('INVALID_STATE', 'the transaction has ended; send records before its callback returns'),
+      );
+    this.#pending++;
+    const promise = this.#call(call);
+    promise.catch(ignore);
+    return promise;
+  }
+
+  async #call<T>(call: () => Promise<T>): Promise<T> {
+    try {
+      return await call();
+    } catch (error) {
+      this.#failure ??= { error: this.#identity.error ?? error };
+      this.#endController.abort(this.#failure.error);
+      throw error;
+    } finally {
+      this.#pending--;
+      if (this.#pending === 0) {
+        this.#idle?.();
+        this.#idle = undefined;
+      }
+    }
+  }
+}
+
+function ignore(): void {
+  // Each failure already reaches its caller and the transaction.
+}
 
 export interface TransactionalProducerOptions extends ProducerOptions {
   /**

@@ -107,7 +107,9 @@ function valueFields({ value, valueSchema }: SinkRecord, rules: ChangeRules): re
   throw new RecordError('The value must be a struct or a JSON object, because its fields become columns.');
 }
 
-const fieldSchemas = memoizeBySchema(({ fields = [] }) => new Map(fields.map((field) => [field.field, field])));
+const fieldSchemas = memoizeBySchema(
+  ({ fields = [] }) => new Map(fields.map((field) => [field.field, field])),
+);
 
 function structFields(struct: object, schema: DataSchema | undefined, rules: ChangeRules): readonly Field[] {
   if (schema?.type !== 'struct')

@@ -3,21 +3,29 @@
 //
 // Unlike the `postgres` sink, it reads Debezium's change event envelope without a transform.
 
+import {
+  boolean,
+  integer,
+  list,
+  nonEmptyString,
+  oneOf,
+  optional,
+  type ParsedConfig,
+} from '../../config/config-def.ts';
 import { defineSink, RecordError, type SinkRecord } from '../../connector.ts';
 import { getField, isPlainObject } from '../../data/schema.ts';
-import { oneOf, boolean, list, optional, type ParsedConfig, nonEmptyString, integer } from '../../settings/setting.ts';
 import { type Change, type ChangeRules, tableFor, toChange } from './changes.ts';
-import { UTC } from './column-times.ts';
+import { UTC } from './column-values.ts';
 import { parseConnectionUrl } from './connection-url.ts';
 import { PostgresDatabase } from './postgres-database.ts';
 import {
   COMMON_CONFIG_DEF,
+  deleteOffsets,
   openPostgresSink,
   timeZoneConfig,
-  validateUrl,
   urlWarnings,
-} from './postgres-sink.ts';
-import { deleteOffsets } from './postgres-writer.ts';
+  validateUrl,
+} from './postgres-writer.ts';
 
 const DEFAULT_TABLE_NAMING = 'io.debezium.sink.naming.DefaultCollectionNamingStrategy';
 const DEFAULT_COLUMN_NAMING = 'io.debezium.connector.jdbc.naming.DefaultColumnNamingStrategy';
@@ -39,9 +47,12 @@ const CONFIG_DEF = {
   'insert.mode': oneOf('the statement that writes a row', ['insert', 'upsert', 'update'], {
     default: 'insert',
   }),
-  'delete.enabled': boolean('whether delete events and null values delete the row; otherwise they are skipped', {
-    default: false,
-  }),
+  'delete.enabled': boolean(
+    'whether delete events and null values delete the row; otherwise they are skipped',
+    {
+      default: false,
+    },
+  ),
   'truncate.enabled': boolean('whether truncate events delete all rows; otherwise they are skipped', {
     default: false,
   }),
@@ -76,7 +87,9 @@ const CONFIG_DEF = {
   'database.time_zone': timeZoneConfig('the former name of use.time.zone'),
   'batch.size': integer('maximum number of records in one transaction', { default: 500, min: 1 }),
   'flush.max.retries': optional(
-    integer('maximum number of retries after a database failure, before the task fails; unlimited by default'),
+    integer(
+      'maximum number of retries after a database failure, before the task fails; unlimited by default',
+    ),
   ),
   'flush.retry.delay.ms': integer('delay before the first retry', { default: 1000 }),
 };
@@ -203,9 +216,7 @@ function eventToChange(record: SinkRecord, rules: ChangeRules, config: DebeziumC
   const { value, valueSchema } = record;
   // A tombstone has no source. The delete event before it has already named the table.
   if (value === null)
-    return rules.deletes && !tableFormat(config).includes('${source.')
-      ? toChange(record, rules)
-      : undefined;
+    return rules.deletes && !tableFormat(config).includes('${source.') ? toChange(record, rules) : undefined;
   if (valueSchema?.name?.endsWith('SchemaChangeValue') === true)
     throw new RecordError('The record is a schema change event. Exclude its topic from "topics".');
   if (!isEnvelope(record)) return toChange(record, rules);

@@ -11,22 +11,33 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { TopicPartition } from '@moldau/client';
+import { type ConfigKey, nonEmptyString, optional, readablePath, secret } from '../../config/config-def.ts';
 import {
+  type BufferingSinkWriter,
   ConnectorFailure,
   type PartitionWriter,
-  RewindError,
   RecordError,
   type RejectRecord,
   RetriableError,
+  RewindError,
   type SinkRecord,
 } from '../../connector.ts';
 import { DataError } from '../../data/data-error.ts';
-import { bisectBatch } from '../../sink/in-halves.ts';
+import { bisectBatch } from '../../sink/bisect-batch.ts';
+import { errorMessage, probeDestination } from '../../sink/retry.ts';
 import type { Change } from './changes.ts';
-import { notRecordError, type PostgresDatabase, type Query } from './postgres-database.ts';
-import { sqlState } from './postgres-failure.ts';
-import { type Row, type RowOptions, TablePlan } from './rows.ts';
-import { ddlStatement, groupRows, type InsertMode, writeStatement } from './statements.ts';
+import { parseTimeZone, type TimeZone } from './column-values.ts';
+import { parseConnectionUrl } from './connection-url.ts';
+import { notRecordError, type PostgresDatabase, type Query, sqlState } from './postgres-database.ts';
+import {
+  ddlStatement,
+  groupRows,
+  type InsertMode,
+  type Row,
+  type RowOptions,
+  TablePlan,
+  writeStatement,
+} from './rows.ts';
 import { quoteTable, readTable } from './table-definition.ts';
 
 export interface WriterOptions extends RowOptions {
@@ -289,4 +300,68 @@ function definitionChanged(table: string): RetriableError {
 function requireRecordError(error: unknown): Error {
   if (error instanceof RecordError || error instanceof DataError) return error;
   throw error;
+}
+
+// The code that both PostgreSQL sinks share: their common configs, and opening the sink.
+
+export const COMMON_CONFIG_DEF = {
+  'connection.url': readablePath(
+    nonEmptyString('the database, as in jdbc:postgresql://host:5432/shop?currentSchema=sales'),
+    tlsFiles,
+  ),
+  'connection.password': optional(secret(nonEmptyString('the password'))),
+  'offsets.table': nonEmptyString('the table that stores the offsets of written records', {
+    default: 'moldau_offsets',
+  }),
+};
+
+/** Defines a config that names a time zone. */
+export function timeZoneConfig(doc: string): ConfigKey<TimeZone | undefined> {
+  return {
+    ...optional(nonEmptyString(doc)),
+    default: undefined,
+    kind: 'a time zone such as Asia/Seoul or GMT+9',
+    parse: parseTimeZone,
+  };
+}
+
+export function validateUrl(url: string): readonly string[] {
+  try {
+    parseConnectionUrl(url);
+    return [];
+  } catch (error) {
+    return [`"connection.url" is invalid. ${errorMessage(error)}`];
+  }
+}
+
+/** Returns the local files that the URL names. */
+function tlsFiles(url: string): readonly string[] {
+  if (validateUrl(url).length > 0) return [];
+  const { rootCertFile, certFile, keyFile } = parseConnectionUrl(url).ssl;
+  return [rootCertFile, certFile, keyFile].filter((file) => file !== undefined);
+}
+
+/** Returns a warning for each ignored parameter of a valid URL. */
+export function urlWarnings(url: string): readonly string[] {
+  return parseConnectionUrl(url).ignored.map(
+    (name) => `The parameter ${name} of "connection.url" has no effect: it only tunes a Java driver.`,
+  );
+}
+
+/** Opens the sink. The sink takes ownership of `options.database` and closes it. */
+export async function openPostgresSink(
+  options: WriterOptions & { readonly database: PostgresDatabase },
+  log: (message: string) => void,
+): Promise<BufferingSinkWriter> {
+  const { database } = options;
+  try {
+    await probeDestination(() => database.ping(), log);
+  } catch (error) {
+    await database.close();
+    throw error;
+  }
+  return {
+    openPartition: (partition) => new PostgresWriter(options, partition).open(),
+    close: () => database.close(),
+  };
 }

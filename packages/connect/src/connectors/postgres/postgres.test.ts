@@ -1,7 +1,7 @@
 // Tests the PostgreSQL sinks against a real server.
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
-import { testDatabase } from '@moldau/broker/testing/test-database.ts';
+import { testDatabase } from '@moldau/broker/test-support/test-database.ts';
 import { Client } from 'pg';
 import {
   ConnectorFailure,
@@ -12,8 +12,8 @@ import {
 } from '../../connector.ts';
 import { parseJson } from '../../data/json.ts';
 import type { DataSchema } from '../../data/schema.ts';
-import { startDisconnectingProxy } from '../../testing/cutting-proxy.ts';
-import { writeAndFlush, openSink, type TestSink, sinkRecord } from '../../testing/open-sink.ts';
+import { startDisconnectingProxy } from '../../../test-support/disconnecting-proxy.ts';
+import { writeAndFlush, openSink, type TestSink, sinkRecord } from '../../../test-support/open-sink.ts';
 
 const testDb = await testDatabase('sink');
 after(() => testDb.drop());
@@ -112,7 +112,9 @@ describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
   void test('rejects only the records that PostgreSQL rejects', async () => {
     await rows('create table strict (n int check (n <> 3), at timestamptz)');
     const sinkWriter = await sink('strict', {});
-    const records = [1, 'x', 3, 4, 5].map((n, index) => sinkRecord(index, null, { n, index: '2026-12-20T12:00:00Z' }));
+    const records = [1, 'x', 3, 4, 5].map((n, index) =>
+      sinkRecord(index, null, { n, index: '2026-12-20T12:00:00Z' }),
+    );
     const rejected = await writeAndFlush(await open(sinkWriter), [...records, sinkRecord(5, null, 'text')]);
     assert.deepEqual(
       rejected.map((item) => item.slice(0, 24)),

@@ -1,24 +1,32 @@
 // The `postgres` sink: writes each record as a row, exactly once. Its configs and their semantics are those of
 // the Confluent and Aiven JDBC sink connectors.
 
+import {
+  boolean,
+  integer,
+  list,
+  nonEmptyString,
+  oneOf,
+  optional,
+  type ParsedConfig,
+} from '../../config/config-def.ts';
 import { defineSink } from '../../connector.ts';
 import { fromBigInt, isNumeric, toBigInt } from '../../data/exact-number.ts';
 import { getTemporalType } from '../../data/logical-type.ts';
 import { type Data, TIMESTAMP } from '../../data/schema.ts';
-import { oneOf, boolean, list, optional, type ParsedConfig, nonEmptyString, integer } from '../../settings/setting.ts';
-import { RETRY_CONFIG_DEF, retryPolicy } from '../retry-settings.ts';
+import { RETRY_CONFIG_DEF, retryPolicy } from '../retry-config.ts';
 import { type ChangeRules, foldCase, toChange } from './changes.ts';
-import { UTC } from './column-times.ts';
+import { UTC } from './column-values.ts';
 import { parseConnectionUrl } from './connection-url.ts';
 import { PostgresDatabase } from './postgres-database.ts';
 import {
   COMMON_CONFIG_DEF,
+  deleteOffsets,
   openPostgresSink,
   timeZoneConfig,
-  validateUrl,
   urlWarnings,
-} from './postgres-sink.ts';
-import { deleteOffsets } from './postgres-writer.ts';
+  validateUrl,
+} from './postgres-writer.ts';
 
 const CONFIG_DEF = {
   ...COMMON_CONFIG_DEF,
@@ -41,7 +49,9 @@ const CONFIG_DEF = {
     { default: 'none' },
   ),
   'pk.fields': optional(list('the primary key fields; by default all fields of the key or the value')),
-  'table.name.format': nonEmptyString('the table name; ${topic} is replaced by the topic', { default: '${topic}' }),
+  'table.name.format': nonEmptyString('the table name; ${topic} is replaced by the topic', {
+    default: '${topic}',
+  }),
   'table.name.normalize': boolean(
     'whether characters other than letters, digits and _ become _ in table names',
     {
@@ -56,13 +66,17 @@ const CONFIG_DEF = {
       default: 'always',
     },
   ),
-  'sql.quote.identifiers': boolean("false is Aiven's name for quote.sql.identifiers=never", { default: true }),
+  'sql.quote.identifiers': boolean("false is Aiven's name for quote.sql.identifiers=never", {
+    default: true,
+  }),
   'fields.whitelist': optional(list('the fields of the value that are written; by default all')),
   'replace.null.with.default': boolean("whether null is replaced by the default of the field's schema", {
     default: true,
   }),
   'string.output.value.column.name': optional(
-    nonEmptyString('the column for a value that is a string. Default with Confluent\'s class name: record_value'),
+    nonEmptyString(
+      "the column for a value that is a string. Default with Confluent's class name: record_value",
+    ),
   ),
   'db.timezone': timeZoneConfig(
     'the time zone of timestamp columns and of times without a zone; UTC by default',
@@ -123,9 +137,7 @@ export const postgres = defineSink({
     if (config['delete.enabled'] && keyMode !== 'record_key')
       errors.push('"delete.enabled" needs "pk.mode" to be record_key.');
     if (keyMode === 'kafka' && keyNames.length !== 0 && keyNames.length !== 3)
-      errors.push(
-        '"pk.fields" must name three columns if "pk.mode" is kafka: topic, partition and offset.',
-      );
+      errors.push('"pk.fields" must name three columns if "pk.mode" is kafka: topic, partition and offset.');
     if (config['topics.to.tables.mapping']?.some((item) => !/^[^:]+:[^:]+$/.test(item)) === true)
       errors.push('"topics.to.tables.mapping" must be a list of pairs such as clicks:shop_clicks.');
     if (config['date.timezone'] === 'DB_TIMEZONE' && config['db.timezone'] !== undefined)
@@ -189,8 +201,7 @@ function changeRules(config: PostgresConfig): ChangeRules {
   const tables = new Map(
     config['topics.to.tables.mapping']?.map((item) => item.split(':') as [string, string]),
   );
-  const included =
-    config['fields.whitelist'] === undefined ? undefined : new Set(config['fields.whitelist']);
+  const included = config['fields.whitelist'] === undefined ? undefined : new Set(config['fields.whitelist']);
   const timestamps = new Set(config['timestamp.fields.list']);
   return {
     tableName({ topic }) {

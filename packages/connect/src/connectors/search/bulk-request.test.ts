@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ConnectorFailure, RetriableError, type SinkRecord } from '../../connector.ts';
-import { sinkRecord } from '../../testing/open-sink.ts';
+import { sinkRecord } from '../../../test-support/open-sink.ts';
 import { type BulkOptions, formatItem, readResponse, toAction, withTimestamp } from './bulk-request.ts';
 
 const OPTIONS: BulkOptions = {

@@ -18,7 +18,13 @@ import {
 import { checkDepth } from '../../data/limits.ts';
 import { getLogicalType, temporalCount, getTemporalType } from '../../data/logical-type.ts';
 import { READABLE, toPayload } from '../../data/payload.ts';
-import { type DataSchema, isPlainObject, memoizeBySchema, type SchemaType, setField } from '../../data/schema.ts';
+import {
+  type DataSchema,
+  isPlainObject,
+  memoizeBySchema,
+  type SchemaType,
+  setField,
+} from '../../data/schema.ts';
 
 /** A field or an index, as the mapping API describes it. */
 export interface MappingNode {
@@ -73,7 +79,9 @@ const FIELD_TYPES: Readonly<Partial<Record<SchemaType, string>>> = {
   bytes: 'binary',
 };
 
-const fieldSchemas = memoizeBySchema(({ fields = [] }) => new Map(fields.map((field) => [field.field, field])));
+const fieldSchemas = memoizeBySchema(
+  ({ fields = [] }) => new Map(fields.map((field) => [field.field, field])),
+);
 
 /**
  * Encodes a record value as a document.

@@ -7,13 +7,13 @@
 
 import {
   RecordError,
-  type SinkWriter,
   type RejectRecord,
   type SinkRecord,
+  type SinkWriter,
   type WriteContext,
 } from '../../connector.ts';
 import { DataError } from '../../data/data-error.ts';
-import { bisectBatch } from '../../sink/in-halves.ts';
+import { bisectBatch } from '../../sink/bisect-batch.ts';
 import {
   type BulkAction,
   type BulkItem,
@@ -24,7 +24,6 @@ import {
   toAction,
   withTimestamp,
 } from './bulk-request.ts';
-import type { IndexCatalog } from './index-catalog.ts';
 import {
   type DocumentOptions,
   type EncodedDocument,
@@ -32,7 +31,7 @@ import {
   type MappingNode,
   mappingUpdate,
 } from './index-mapping.ts';
-import { requireJson, type SearchEngine } from './search-engine.ts';
+import { type IndexCatalog, requireJson, type SearchEngine } from './search-engine.ts';
 
 /** The reason that a record is not stored. Each reason has its own config. */
 export type Rejection = 'null' | 'invalid' | 'malformed' | 'conflict';
@@ -166,7 +165,8 @@ export class SearchWriter implements SinkWriter {
       const retries = [...overwrites.values()];
       // A second conflict means that another partition has just written the document, so that one is newer.
       for (const [position, result] of (await this.#send(retries, signal)).entries())
-        if (result.outcome === 'rejected') failures.push(['malformed', retries[position]!.record, result.error]);
+        if (result.outcome === 'rejected')
+          failures.push(['malformed', retries[position]!.record, result.error]);
     }
     for (const failure of failures) reject(...failure);
   }

@@ -2,27 +2,25 @@
 // semantics are those of Confluent's Elasticsearch sink and Aiven's OpenSearch sink.
 
 import { readFile } from 'node:fs/promises';
-import { ConnectorFailure, defineSink } from '../../connector.ts';
 import {
-  oneOf,
   boolean,
+  integer,
   list,
+  nonEmptyString,
+  oneOf,
   optional,
+  type ParsedConfig,
   readablePath,
   secret,
-  type ParsedConfig,
-  nonEmptyString,
   urls,
-  integer,
-} from '../../settings/setting.ts';
-import { probeDestination } from '../../sink/first-look.ts';
-import { errorMessage } from '../../sink/patience.ts';
-import type { SinkConfig } from '../../sink/sink-settings.ts';
-import { basicAuthHeader, PROXY_UNSUPPORTED, TLS_UNSUPPORTED } from '../http-request.ts';
-import { RETRY_CONFIG_DEF, retryPolicy } from '../retry-settings.ts';
+} from '../../config/config-def.ts';
+import { ConnectorFailure, defineSink } from '../../connector.ts';
+import { errorMessage, probeDestination } from '../../sink/retry.ts';
+import type { SinkConfig } from '../../sink/sink-config.ts';
+import { basicAuthHeader, PROXY_UNSUPPORTED, TLS_UNSUPPORTED } from '../http-client.ts';
+import { RETRY_CONFIG_DEF, retryPolicy } from '../retry-config.ts';
 import type { BulkOptions } from './bulk-request.ts';
-import { IndexCatalog } from './index-catalog.ts';
-import { SearchEngine } from './search-engine.ts';
+import { IndexCatalog, SearchEngine } from './search-engine.ts';
 import { type Rejection, SearchWriter, type SearchWriterOptions } from './search-writer.ts';
 
 const CONFIG_DEF = {
@@ -40,12 +38,19 @@ const CONFIG_DEF = {
     ['disabled', 'index', 'datastream', 'alias_index', 'alias_datastream'],
     { default: 'disabled' },
   ),
-  'template.file': optional(readablePath(nonEmptyString('a JSON file with an index template, which is stored first'))),
-  'data.stream.type': nonEmptyString('the first part of the data stream name, such as logs; none writes to indexes', {
-    default: 'none',
-  }),
+  'template.file': optional(
+    readablePath(nonEmptyString('a JSON file with an index template, which is stored first')),
+  ),
+  'data.stream.type': nonEmptyString(
+    'the first part of the data stream name, such as logs; none writes to indexes',
+    {
+      default: 'none',
+    },
+  ),
   'data.stream.dataset': optional(nonEmptyString('the second part of the name')),
-  'data.stream.namespace': nonEmptyString('the third part of the name; ${topic} is replaced', { default: '${topic}' }),
+  'data.stream.namespace': nonEmptyString('the third part of the name; ${topic} is replaced', {
+    default: '${topic}',
+  }),
   'data.stream.enabled': boolean('whether each topic is written to a data stream of its name', {
     default: false,
   }),
@@ -70,21 +75,27 @@ const CONFIG_DEF = {
   ),
   'schema.ignore': boolean("whether the record's schema is not used to map new fields", { default: false }),
   'topic.schema.ignore': optional(list('topics for which schema.ignore is true')),
-  'compact.map.entries': boolean('whether a map with string keys is an object instead of an array of entries', {
-    default: true,
-  }),
-  'external.version.header': optional(nonEmptyString("the header with the document's version; by default the offset")),
+  'compact.map.entries': boolean(
+    'whether a map with string keys is an object instead of an array of entries',
+    {
+      default: true,
+    },
+  ),
+  'external.version.header': optional(
+    nonEmptyString("the header with the document's version; by default the offset"),
+  ),
   'write.method': oneOf('upsert keeps the stored fields that the record lacks', ['insert', 'upsert'], {
     default: 'insert',
   }),
   'index.write.method': optional(oneOf("Aiven's name for write.method", ['insert', 'upsert'])),
   'behavior.on.null.values': oneOf(
-    'how to handle a null value. Default with Aiven\'s class names: ignore',
+    "how to handle a null value. Default with Aiven's class names: ignore",
     ['fail', 'ignore', 'delete'],
     { default: 'fail' },
   ),
   'behavior.on.null.keys': oneOf(
-    'how to handle a null key; offset uses the id topic+partition+offset. Default with a Kafka ' + 'Connect class name: fail',
+    'how to handle a null key; offset uses the id topic+partition+offset. Default with a Kafka ' +
+      'Connect class name: fail',
     ['offset', 'fail'],
     { default: 'offset' },
   ),
@@ -95,7 +106,8 @@ const CONFIG_DEF = {
   ),
   'behavior.on.version.conflict': optional(
     oneOf(
-      'how to handle a record whose stored document has a higher version. Default: overwrite, or ' + 'ignore with a version header',
+      'how to handle a record whose stored document has a higher version. Default: overwrite, or ' +
+        'ignore with a version header',
       ['overwrite', 'fail', 'warn', 'ignore', 'report'],
     ),
   ),
@@ -196,8 +208,7 @@ export const search = defineSink({
         compactMaps: config['compact.map.entries'],
         merged: bulk.method === 'upsert',
       }),
-      maxRequestBytes:
-        config['bulk.size.bytes'] < 0 ? Number.MAX_SAFE_INTEGER : config['bulk.size.bytes'],
+      maxRequestBytes: config['bulk.size.bytes'] < 0 ? Number.MAX_SAFE_INTEGER : config['bulk.size.bytes'],
       overwrites: conflictBehavior(config) === 'overwrite',
       reject: rejectionPolicy(config, (message) => log(message, 'warn')),
     });
@@ -229,9 +240,7 @@ function bulkOptions(config: SearchConfig): BulkOptions {
     index,
     indexes: new Map(pairs.map((item) => item.split(':') as [string, string])),
     streams:
-      usesStreamType(config) ||
-      streamPerTopic ||
-      config['external.resource.usage'].endsWith('datastream'),
+      usesStreamType(config) || streamPerTopic || config['external.resource.usage'].endsWith('datastream'),
     timeFields: config['data.stream.timestamp.field'] ?? [],
     ids(topic) {
       if (config['use.autogenerated.ids']) return 'generated';
@@ -246,15 +255,17 @@ function bulkOptions(config: SearchConfig): BulkOptions {
   };
 }
 
-function rejectionPolicy(config: SearchConfig, warn: (message: string) => void): SearchWriterOptions['reject'] {
+function rejectionPolicy(
+  config: SearchConfig,
+  warn: (message: string) => void,
+): SearchWriterOptions['reject'] {
   const behaviors: Readonly<Record<Rejection, string>> = {
     null: 'fail',
     invalid: config['drop.invalid.message'] ? 'warn' : 'fail',
     malformed: config['behavior.on.malformed.documents'],
     conflict: conflictBehavior(config),
   };
-  const hasDeadLetters =
-    (config as Partial<SinkConfig>)['errors.deadletterqueue.topic.name'] !== undefined;
+  const hasDeadLetters = (config as Partial<SinkConfig>)['errors.deadletterqueue.topic.name'] !== undefined;
   return (kind, record, error, reject) => {
     const behavior = behaviors[kind];
     // Confluent's sink also sends skipped records to the dead-letter queue.

@@ -142,7 +142,10 @@ for (const restarted of [false, true]) {
     await fixture.truncate(LOG);
     await fixture.write(LOG, 'three, which makes the new file longer than the old one');
     if (restarted) fixture.restart();
-    assert.deepEqual(await fixture.pollAll(), ['two', 'three, which makes the new file longer than the old one']);
+    assert.deepEqual(await fixture.pollAll(), [
+      'two',
+      'three, which makes the new file longer than the old one',
+    ]);
   });
 
   void test(`sends each line once if the pattern also matches rotated files and they are renumbered ${when}`, async () => {
@@ -185,7 +188,7 @@ void test('logs a message if the old file was deleted before it was fully read',
   assert.match(fixture.logged.join(), /access.log was replaced.*after byte 4 were not read/);
 });
 
-void test('resumes from an offset stored by Kafka Connect\'s file source', async () => {
+void test("resumes from an offset stored by Kafka Connect's file source", async () => {
   const fixture = new LogFixture();
   await fixture.write(LOG, 'one', 'two');
   fixture.stored.set(JSON.stringify({ filename: LOG }), { position: 4 });

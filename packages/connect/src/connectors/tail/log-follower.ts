@@ -7,12 +7,257 @@
 // - An offset is stored after its lines, so a crash loses no line.
 // - A file that cannot be read is logged once and retried. It does not hold up the other files.
 
+import { createHash } from 'node:crypto';
 import type { Clock } from '@moldau/runtime';
 import { ConnectorFailure } from '../../connector.ts';
-import { errorMessage, sleep, asSentence } from '../../sink/patience.ts';
+import { asSentence, errorMessage, sleep } from '../../sink/retry.ts';
 import type { SourceOffsets } from '../../source/source-offsets.ts';
-import { FollowedLog, type LogReader, type LogState } from './followed-log.ts';
-import { findFiles } from './log-files.ts';
+import { findFiles, type LogFile, type LogFiles } from './log-files.ts';
+
+// Follows one log by its path. That covers the file currently at the path, and earlier files that may have
+// unread lines.
+//     path ──> current     the file at the path, read whenever it grows
+//              rotated     files that were at the path. A program may keep writing to one after it is
+//                          renamed.
+// Rotation changes and reuses file names and inode numbers. A file is therefore identified by its mark, a
+// hash of
+// the bytes just before the read position:
+//     access.log      ......................|mark|<── position
+//     access.log.1    same mark: the same file, renamed or copied      another mark, or shorter: a different
+//                                                                      file
+// After a rename, this module still has the file open. After a copy and truncation, it searches for the copy
+// in the same directory.
+//
+// Invariants: a position advances only after its lines are stored. A line is never split into several
+// records.
+
+export interface LogPosition {
+  /** The read position, in bytes. */
+  readonly position: number;
+  /**
+   * The hash that identifies the file. Undefined if Kafka Connect's file source stored the position, which
+   * then applies to whichever file is at the path.
+   */
+  readonly mark?: string | undefined;
+  /** True if the position is inside a line whose remainder must be discarded. */
+  readonly midLine?: true | undefined;
+}
+
+/** The source offset of a log. The top-level position belongs to the file at the path, if there is one. */
+export interface LogState extends Partial<LogPosition> {
+  readonly rotated?: readonly LogPosition[];
+}
+
+export interface LogReader {
+  readonly files: LogFiles;
+  /** Monotonic time, in milliseconds. */
+  readonly now: () => number;
+  /** The read buffer. Its size limits the length of a line. */
+  readonly buffer: Uint8Array;
+  /** Resolves when these complete lines are stored. */
+  readonly store: (path: string, lines: Uint8Array) => Promise<void>;
+  /** Receives the start of a line that does not fit the buffer. If it returns, the line is skipped. */
+  readonly rejectLongLine: (path: string, start: Uint8Array) => void;
+  readonly log: (message: string) => void;
+}
+
+interface TrackedFile extends LogPosition {
+  readonly file: LogFile | undefined;
+  /** The monotonic time at which the file last had new lines. */
+  readonly grewAt: number;
+}
+
+/** How long a program may keep writing to a rotated file. */
+const ROTATED_MS = 30_000;
+const MARK_BYTES = 1024;
+const NEWLINE = 10;
+
+export class FollowedLog {
+  readonly path: string;
+  readonly #reader: LogReader;
+  #skipsExistingLines: boolean;
+  #current: TrackedFile | undefined;
+  #rotated: readonly TrackedFile[];
+
+  /** @param fromEnd skip the file's existing lines, unless `state` shows that it was read before */
+  constructor(path: string, reader: LogReader, state: LogState, fromEnd: boolean) {
+    this.path = path;
+    this.#reader = reader;
+    const { position, mark, midLine, rotated } = state;
+    this.#skipsExistingLines = fromEnd && position === undefined && rotated === undefined;
+    const track = (logPosition: LogPosition): TrackedFile => ({
+      ...logPosition,
+      file: undefined,
+      grewAt: reader.now(),
+    });
+    this.#current = position === undefined ? undefined : track({ position, mark, midLine });
+    this.#rotated = (rotated ?? []).map(track);
+  }
+
+  get state(): LogState {
+    return {
+      ...(this.#current === undefined ? {} : toLogPosition(this.#current)),
+      ...(this.#rotated.length === 0 ? {} : { rotated: this.#rotated.map(toLogPosition) }),
+    };
+  }
+
+  /** True if no file of this log is left. */
+  get isFinished(): boolean {
+    return this.#current === undefined && this.#rotated.length === 0;
+  }
+
+  /** Step 1 of a poll: checks whether the file at the path is still the one that was being read. */
+  async detectRotation(): Promise<void> {
+    const current = this.#current;
+    if (current === undefined) return;
+    const atPath = await this.#openIfSame(this.path, current);
+    if (atPath === undefined) {
+      this.#current = undefined;
+      this.#rotated = [...this.#rotated, { ...current, grewAt: this.#reader.now() }];
+    } else if (current.file === undefined) this.#current = { ...current, file: atPath };
+    else await atPath.close();
+  }
+
+  /** Step 2: opens a file that has appeared at the path. One of `logs` may have read part of it already. */
+  async openNewFile(logs: readonly FollowedLog[]): Promise<void> {
+    if (this.#current !== undefined) return;
+    const file = await this.#reader.files.open(this.path);
+    if (file === undefined) return;
+    try {
+      this.#current = { ...(await this.#startPosition(file, logs)), file, grewAt: this.#reader.now() };
+      this.#skipsExistingLines = false;
+    } catch (error) {
+      await file.close();
+      throw error;
+    }
+  }
+
+  /** Step 3: reads one buffer from each file. Resolves to true if more may be available. */
+  async read(): Promise<boolean> {
+    let hasMore = false;
+    for (const tracked of this.#rotated) {
+      const found = await this.#locate(tracked);
+      this.#replaceRotated(tracked, found);
+      if (found === undefined) continue;
+      const isIdle = this.#reader.now() - found.grewAt >= ROTATED_MS;
+      const { next, full } = await this.#readLines(found, isIdle);
+      hasMore ||= full;
+      const isDone = isIdle && next === found;
+      this.#replaceRotated(found, isDone ? undefined : next);
+      if (isDone) await found.file?.close();
+    }
+    if (this.#current === undefined) return hasMore;
+    const { next, full } = await this.#readLines(this.#current, false);
+    this.#current = next;
+    return hasMore || full;
+  }
+
+  async close(): Promise<void> {
+    for (const tracked of [...this.#rotated, this.#current]) await tracked?.file?.close();
+  }
+
+  async #startPosition(file: LogFile, logs: readonly FollowedLog[]): Promise<LogPosition> {
+    for (const log of logs)
+      for (const tracked of log.#rotated)
+        if (isIdentifiable(tracked) && (await matches(file, tracked))) {
+          log.#replaceRotated(tracked, undefined);
+          await tracked.file?.close();
+          return tracked;
+        }
+    const position = this.#skipsExistingLines ? await file.size() : 0;
+    const last = Uint8Array.of(NEWLINE);
+    if (position > 0) await file.read(last, position - 1);
+    return { position, mark: await markAt(file, position), midLine: last[0] !== NEWLINE || undefined };
+  }
+
+  #replaceRotated(old: TrackedFile, next: TrackedFile | undefined): void {
+    this.#rotated = this.#rotated.flatMap((item) => (item === old ? (next ?? []) : item));
+  }
+
+  /**
+   * Returns a rotated file with an open handle, under whichever name it now has, or undefined if it was
+   * deleted.
+   */
+  async #locate(tracked: TrackedFile): Promise<TrackedFile | undefined> {
+    if (tracked.file !== undefined && (await matches(tracked.file, tracked))) return tracked;
+    const file = isIdentifiable(tracked) ? await this.#findCopy(tracked) : undefined;
+    await tracked.file?.close();
+    if (file !== undefined) return { ...tracked, file };
+    if (tracked.position > 0)
+      this.#reader.log(
+        `${this.path} was replaced, and the old file is not in the same directory. Any lines after ` +
+          `byte ${tracked.position} were not read.`,
+      );
+    return undefined;
+  }
+
+  async #findCopy(logPosition: LogPosition): Promise<LogFile | undefined> {
+    const { files } = this.#reader;
+    const path = await files.realPath(this.path);
+    const slash = path.lastIndexOf('/');
+    const [directory, name] = [path.slice(0, slash) || '/', path.slice(slash + 1)];
+    for (const entry of (await files.exists(directory)) ? await files.list(directory) : []) {
+      if (entry.kind !== 'file' || entry.name === name || !entry.name.startsWith(name)) continue;
+      const file = await this.#openIfSame(`${directory}/${entry.name}`, logPosition);
+      if (file !== undefined) return file;
+    }
+    return undefined;
+  }
+
+  async #openIfSame(path: string, logPosition: LogPosition): Promise<LogFile | undefined> {
+    const file = await this.#reader.files.open(path);
+    let isSame = false;
+    try {
+      isSame = file !== undefined && (await matches(file, logPosition));
+    } finally {
+      if (!isSame) await file?.close();
+    }
+    return isSame ? file : undefined;
+  }
+
+  /**
+   * Reads and stores the complete lines in the next buffer of a file.
+   *
+   * @param isFinal the file will not grow, so its last line needs no newline
+   */
+  async #readLines(tracked: TrackedFile, isFinal: boolean): Promise<{ next: TrackedFile; full: boolean }> {
+    const { buffer, store, rejectLongLine, now } = this.#reader;
+    const file = tracked.file!;
+    const bytes = buffer.subarray(0, await file.read(buffer, tracked.position));
+    const full = bytes.length === buffer.length;
+    const linesEnd = bytes.lastIndexOf(NEWLINE) + 1;
+    const midLine = linesEnd === 0 && (full || tracked.midLine === true);
+    const end = midLine || (linesEnd === 0 && isFinal) ? bytes.length : linesEnd;
+    if (end === 0) return { next: tracked, full: false };
+    const position = tracked.position + end;
+    const mark = await markAt(file, position);
+    if (!midLine) {
+      const start = tracked.midLine === true ? bytes.indexOf(NEWLINE) + 1 : 0;
+      if (start < end) await store(this.path, bytes.subarray(start, end));
+    } else if (tracked.midLine !== true) rejectLongLine(this.path, bytes);
+    return { next: { position, mark, midLine: midLine || undefined, file, grewAt: now() }, full };
+  }
+}
+
+function toLogPosition({ position, mark, midLine }: LogPosition): LogPosition {
+  return { position, mark, midLine };
+}
+
+function isIdentifiable({ position, mark }: LogPosition): boolean {
+  return position > 0 && mark !== undefined;
+}
+
+/** Returns an empty string if the file ends before `position`. */
+async function markAt(file: LogFile, position: number): Promise<string> {
+  const bytes = new Uint8Array(Math.min(position, MARK_BYTES));
+  const length = bytes.length === 0 ? 0 : await file.read(bytes, position - bytes.length);
+  return length < bytes.length ? '' : createHash('sha256').update(bytes).digest('base64url').slice(0, 16);
+}
+
+async function matches(file: LogFile, { position, mark }: LogPosition): Promise<boolean> {
+  const actual = await markAt(file, position);
+  return mark === undefined ? actual !== '' : actual === mark;
+}
 
 export interface FollowerOptions {
   readonly reader: LogReader;

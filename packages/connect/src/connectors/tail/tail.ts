@@ -4,13 +4,12 @@
 
 import { dirname, resolve } from 'node:path';
 import { canonicalPath } from '@moldau/primitives/allowed-paths.ts';
+import { boolean, integer, list, oneOf, readablePath } from '../../config/config-def.ts';
 import { ConnectorFailure, defineSource, type SourceContext, type SourceRecord } from '../../connector.ts';
-import { oneOf, boolean, list, readablePath, integer } from '../../settings/setting.ts';
-import { errorMessage, asSentence } from '../../sink/patience.ts';
-import { classifyRecordError } from '../../source/record-fault.ts';
-import type { LogReader } from './followed-log.ts';
+import { asSentence, errorMessage } from '../../sink/retry.ts';
+import { classifyRecordError } from '../../source/source-record.ts';
 import { nodeLogFiles, patternRoot } from './log-files.ts';
-import { LogFollower } from './log-follower.ts';
+import { LogFollower, type LogReader } from './log-follower.ts';
 import { LOG_FORMATS, readLine } from './log-formats.ts';
 
 const CONFIG_DEF = {

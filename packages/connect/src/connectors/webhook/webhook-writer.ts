@@ -12,20 +12,151 @@
 import type { Clock } from '@moldau/runtime';
 import {
   ConnectorFailure,
-  type SinkContext,
   RecordError,
-  type SinkWriter,
   RetriableError,
+  type SinkContext,
   type SinkRecord,
+  type SinkWriter,
   type WriteContext,
 } from '../../connector.ts';
 import { DataError } from '../../data/data-error.ts';
-import { bisectBatch } from '../../sink/in-halves.ts';
-import { exchange, type HttpResponse, type HttpEndpoint } from '../http-request.ts';
-import type { OAuthClient } from './oauth-client.ts';
-import { signatureHeaders } from './signature.ts';
-import type { Message, WebhookRequests } from './webhook-requests.ts';
-import type { WebhookConfig } from './webhook-settings.ts';
+import { READABLE, stringifyJson, toPayload } from '../../data/payload.ts';
+import { getField, isPlainObject } from '../../data/schema.ts';
+import { bisectBatch } from '../../sink/bisect-batch.ts';
+import { replaceFirst } from '../../transforms/java-pattern.ts';
+import { exchange, type HttpEndpoint, type HttpResponse } from '../http-client.ts';
+import { type OAuthClient, signatureHeaders } from './webhook-auth.ts';
+import { batchSize, replacements, type WebhookConfig } from './webhook-config.ts';
+
+// Converts records to the URLs and bodies of webhook requests.
+//
+// Invariants: a body has every digit and byte of its values. Record data is percent-encoded in a URL, and cannot
+// change the host or leave the configured path.
+
+/** One record's part of a request. */
+export interface Message {
+  readonly record: SinkRecord;
+  readonly method: string;
+  readonly url: string;
+  readonly batchKey: string;
+  /** Undefined for a DELETE request. */
+  readonly body: Uint8Array | undefined;
+}
+
+const PLACEHOLDER = /\$\{([^}]+)\}/g;
+
+export class WebhookRequests {
+  /** The configured URL, which can have placeholders. */
+  readonly url: string;
+  readonly #config: WebhookConfig;
+  readonly #replacements: NonNullable<ReturnType<typeof replacements>>;
+  readonly #framing: readonly [prefix: Buffer, separator: Buffer, suffix: Buffer];
+
+  constructor(config: WebhookConfig) {
+    this.url = (config['http.url'] ?? config['http.api.url'])!;
+    this.#config = config;
+    this.#replacements = replacements(config)!;
+    let framing = ['', '', ''];
+    if (config['request.body.format'] === 'json') {
+      if (config['batch.json.as.array']) framing = ['[', ',', ']'];
+    } else if (config['batching.enabled'])
+      framing = [config['batch.prefix'], config['batch.separator'], config['batch.suffix']];
+    this.#framing = framing.map((text) => Buffer.from(text)) as [Buffer, Buffer, Buffer];
+  }
+
+  /** Whether the URL depends on the record. */
+  get isTemplate(): boolean {
+    return this.url.includes('${');
+  }
+
+  /**
+   * Converts a record to its part of a request.
+   *
+   * @throws RecordError or DataError if the URL or the body cannot be built from the record
+   */
+  toMessage(record: SinkRecord): Message {
+    const deletes = record.value === null && this.#config['behavior.on.null.values'] === 'delete';
+    return {
+      record,
+      method: deletes ? 'DELETE' : this.#config['request.method'],
+      url: this.url.replaceAll(PLACEHOLDER, (_, name: string) => urlPart(name, lookUp(name, record))),
+      batchKey: this.#config['batch.key.pattern'].replaceAll(
+        PLACEHOLDER,
+        (_, name: string) => lookUp(name, record) ?? '',
+      ),
+      body: deletes ? undefined : this.#encode(record),
+    };
+  }
+
+  /** Groups consecutive messages, so that requests keep the order of the records. */
+  toBatches(messages: readonly Message[]): readonly (readonly Message[])[] {
+    const batches: Message[][] = [];
+    for (const message of messages) {
+      const batch = batches.at(-1);
+      const first = batch?.[0];
+      const fits =
+        first?.body !== undefined &&
+        message.body !== undefined &&
+        first.url === message.url &&
+        first.batchKey === message.batchKey &&
+        batch!.length < batchSize(this.#config);
+      if (fits) batch!.push(message);
+      else batches.push([message]);
+    }
+    return batches;
+  }
+
+  /** Returns null for a DELETE request. */
+  body(batch: readonly Message[]): Buffer<ArrayBuffer> | null {
+    if (batch[0]!.body === undefined) return null;
+    const [prefix, separator, suffix] = this.#framing;
+    return Buffer.concat([
+      ...batch.flatMap(({ body }, index) => [index === 0 ? prefix : separator, body!]),
+      suffix,
+    ]);
+  }
+
+  #encode({ value, valueSchema }: SinkRecord): Uint8Array {
+    const raw = this.#config['request.body.format'] === 'string';
+    if (raw && value instanceof Uint8Array) {
+      if (this.#replacements.length > 0)
+        throw new RecordError('"regex.patterns" cannot be applied to bytes.');
+      return value;
+    }
+    let text =
+      raw && typeof value === 'string'
+        ? value
+        : stringifyJson(value, value === null ? undefined : valueSchema);
+    // The patterns are global, so this replaces every match.
+    for (const [pattern, replacement] of this.#replacements) text = replaceFirst(text, pattern, replacement);
+    if (!text.isWellFormed())
+      throw new RecordError('The value has an unpaired surrogate, which UTF-8 cannot encode.');
+    return Buffer.from(text);
+  }
+}
+
+function lookUp(name: string, { topic, key, keySchema, value, valueSchema }: SinkRecord): string | undefined {
+  if (name === 'topic') return topic;
+  const [data, schema] = name === 'key' ? [key, keySchema] : [value, valueSchema];
+  let found = data === null ? null : toPayload(schema, data, READABLE);
+  if (name !== 'key')
+    for (const step of name.split('.')) found = isPlainObject(found) ? getField(found, step) : undefined;
+  if (found === null || found === undefined) return undefined;
+  return typeof found === 'string' ? found : JSON.stringify(found);
+}
+
+/** The limit that common servers have for the entire request line. */
+const MAX_URL_PART_LENGTH = 8000;
+
+function urlPart(name: string, text: string | undefined): string {
+  // URL parsers resolve dot segments even if they are percent-encoded.
+  if (text === undefined || ['', '.', '..'].includes(text) || !text.isWellFormed())
+    throw new RecordError(`The record has no valid value for \${${name}} in the URL.`);
+  const encoded = encodeURIComponent(text);
+  if (encoded.length > MAX_URL_PART_LENGTH)
+    throw new RecordError(`The value for \${${name}} is too long for a URL.`);
+  return encoded;
+}
 
 export interface WebhookWriterOptions extends Pick<SinkContext<never>, 'name' | 'produce' | 'log'> {
   readonly config: WebhookConfig;
@@ -127,8 +258,7 @@ export class WebhookWriter implements SinkWriter {
     const failures = (this.#failures.get(record) ?? 0) + 1;
     this.#failures.set(record, failures);
     const transient = response === undefined || isTransient(response.status);
-    if (failures <= (config['max.retries'] ?? (transient ? Infinity : DEFAULT_RECORD_RETRIES)))
-      throw failure;
+    if (failures <= (config['max.retries'] ?? (transient ? Infinity : DEFAULT_RECORD_RETRIES))) throw failure;
     if (!transient) throw this.#permanentError(response!);
     const message = `${failure.message} The request failed ${failures} times ("max.retries").`;
     if (config['behavior.on.error'] === 'fail') throw new ConnectorFailure(message, { cause: failure });

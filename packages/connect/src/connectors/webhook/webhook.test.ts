@@ -6,9 +6,9 @@ import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import { ConnectorFailure, RetriableError, type SinkRecord } from '../../connector.ts';
 import { parseJson } from '../../data/json.ts';
-import { startDisconnectingProxy } from '../../testing/cutting-proxy.ts';
-import { writeAndFlush, openSink, type TestSink, sinkRecord } from '../../testing/open-sink.ts';
-import { signatureHeaders, signingKey } from './signature.ts';
+import { startDisconnectingProxy } from '../../../test-support/disconnecting-proxy.ts';
+import { writeAndFlush, openSink, type TestSink, sinkRecord } from '../../../test-support/open-sink.ts';
+import { signatureHeaders, signingKey } from './webhook-auth.ts';
 
 interface Received {
   readonly line: string;
@@ -36,10 +36,7 @@ async function receiver(
 
 const SECRET = 'whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw';
 
-async function post(
-  url: string,
-  config: Readonly<Record<string, unknown>> = {},
-): Promise<readonly string[]> {
+async function post(url: string, config: Readonly<Record<string, unknown>> = {}): Promise<readonly string[]> {
   const sink = await openSink({ 'connector.class': 'webhook', 'http.url': url, ...config });
   const writer = await sink.openPartition({ topic: 'clicks', partition: 0 }, new AbortController().signal);
   return writeAndFlush(

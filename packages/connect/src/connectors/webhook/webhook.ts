@@ -1,24 +1,23 @@
 // The `webhook` sink: sends records to an HTTP endpoint, at least once.
 
 import { defineSink } from '../../connector.ts';
-import { probeDestination } from '../../sink/first-look.ts';
-import { exchange, type HttpEndpoint } from '../http-request.ts';
-import { createTransport } from '../http-transport.ts';
-import { HTTP_V2_CLASS, translateHttpV2 } from './http-v2-config.ts';
-import { OAuthClient } from './oauth-client.ts';
-import { WebhookRequests } from './webhook-requests.ts';
+import { probeDestination } from '../../sink/retry.ts';
+import { createTransport, exchange, type HttpEndpoint } from '../http-client.ts';
+import { OAuthClient } from './webhook-auth.ts';
 import {
   authType,
+  HTTP_V2_CLASS,
   requestHeaders,
   tokenUrl,
+  translateHttpV2,
+  validateWebhookConfig,
   WEBHOOK_CONFIG_DEF,
   WEBHOOK_TRANSPORT,
-  webhookDefaults,
-  validateWebhookConfig,
   type WebhookConfig,
+  webhookDefaults,
   webhookWarnings,
-} from './webhook-settings.ts';
-import { WebhookWriter } from './webhook-writer.ts';
+} from './webhook-config.ts';
+import { WebhookRequests, WebhookWriter } from './webhook-writer.ts';
 
 /** Records per call of write() if each has its own request. Offsets are committed between calls. */
 const MIN_RECORDS_PER_WRITE = 100;

@@ -6,8 +6,7 @@ import { DataError } from '../../data/data-error.ts';
 import { ExactNumber } from '../../data/exact-number.ts';
 import { temporalText } from '../../data/logical-type.ts';
 import { stringifyJson } from '../../data/payload.ts';
-import { AvroWriter } from './avro-binary.ts';
-import { avroFormat } from './avro-codec.ts';
+import { avroFormat, AvroWriter } from './avro-codec.ts';
 import type { Codec } from './registry-converter.ts';
 
 const createCodec = (schema: unknown): Codec =>

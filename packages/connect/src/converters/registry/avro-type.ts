@@ -9,16 +9,23 @@
 // Invariants: the parser rejects only what makes decoding impossible. Registries hold schemas with invalid
 // names, defaults and logical types, because older Java versions of Avro did not check them.
 
-import { conform } from '../../data/conform.ts';
+import { conform, getDefault, hasDefault } from '../../data/conform.ts';
 import { DataError, mismatch } from '../../data/data-error.ts';
 import { bigIntFromBytes, checkScale, fromUnscaled, isNumeric } from '../../data/exact-number.ts';
 import { parseJson } from '../../data/json.ts';
 import { checkDepth } from '../../data/limits.ts';
-import { AVRO_PREFIX, isDecimal, LOGICAL_TYPES, getLogicalType, getScale } from '../../data/logical-type.ts';
+import {
+  AVRO_PREFIX,
+  getLogicalType,
+  getScale,
+  isDecimal,
+  JSON_TEXT,
+  LOGICAL_TYPES,
+} from '../../data/logical-type.ts';
 import { toPayload } from '../../data/payload.ts';
 import {
-  DATE,
   type DataSchema,
+  DATE,
   DECIMAL,
   decimalSchema,
   type FieldSchema,
@@ -28,7 +35,7 @@ import {
   TIME,
   TIMESTAMP,
 } from '../../data/schema.ts';
-import { connectAttributes } from './connect-attributes.ts';
+import { connectAttributes, toConnectAttributes } from './connect-attributes.ts';
 import type { RecordNesting } from './record-nesting.ts';
 
 export const UNION_NAME = 'io.confluent.connect.avro.Union';
@@ -230,7 +237,9 @@ function scalar(kind: keyof typeof PRIMITIVES, attributes: Attributes): AvroScal
       Number.isSafeInteger(precision) && (precision as number) > 0 ? (precision as number) : undefined;
     // Confluent's converter writes precision 64 if the Connect schema has none, so its parameters take priority.
     const described = declared.name === DECIMAL && declared.parameters?.['scale'] === String(scale);
-    const schema = described ? declared : decimalSchema(isNumeric(scale) ? Number(scale) : Number.NaN, digits);
+    const schema = described
+      ? declared
+      : decimalSchema(isNumeric(scale) ? Number(scale) : Number.NaN, digits);
     checkScale(getScale(schema));
     return { kind, name: kind, schema, ...(digits === undefined ? {} : { precision: digits }) };
   }
@@ -355,4 +364,129 @@ function scalarDefault({ schema, symbols }: AvroScalar, json: unknown): unknown 
     if (error instanceof DataError) return undefined;
     throw error;
   }
+}
+
+// Generates the Avro schema for a DataSchema, as Confluent's AvroConverter does. avro-type.ts is the inverse.
+
+const TYPES: Readonly<Partial<Record<SchemaType, string>>> = {
+  int8: 'int',
+  int16: 'int',
+  int32: 'int',
+  int64: 'long',
+};
+const DEFAULT_NAME = 'io.confluent.connect.avro.ConnectDefault';
+/** Avro requires a precision. This is Confluent's choice for decimals that declare none. */
+const DEFAULT_PRECISION = 64;
+const NAME = /^[A-Za-z_]\w*$/;
+const RESERVED_NAME = /^(?:null|boolean|int|long|float|double|bytes|string|record|enum|array|map|fixed)$/;
+
+/**
+ * Returns the JSON of an Avro schema.
+ *
+ * @param metadata whether to add the `connect.*` attributes (`connect.meta.data`)
+ * @throws DataError if a field name is not valid in Avro
+ */
+export function avroSchemaFor(schema: DataSchema, metadata = true): unknown {
+  return new AvroSchemaBuilder(metadata).buildType(schema);
+}
+
+class AvroSchemaBuilder {
+  readonly #metadata: boolean;
+  /** The definitions of the records so far, by name. Avro allows each name to be defined once. */
+  readonly #records = new Map<string, string>();
+
+  constructor(metadata: boolean) {
+    this.#metadata = metadata;
+  }
+
+  buildType(schema: DataSchema): unknown {
+    const type = this.#required(schema);
+    if (schema.optional !== true) return type;
+    // Before Avro 1.12, a default must match the first branch.
+    return defaultJson(schema) === undefined ? ['null', type] : [type, 'null'];
+  }
+
+  #required(schema: DataSchema): unknown {
+    const { type, keys, values } = schema;
+    if (type === 'json') return this.#required({ type: 'string', name: JSON_TEXT, version: 1 });
+    const attributes = this.#metadata ? toConnectAttributes(schema) : {};
+    if (type === 'struct') return this.#record(schema, schema.name ?? DEFAULT_NAME, attributes);
+    if (type === 'array') return { type, items: this.buildType(schema.items!), ...attributes };
+    if (type === 'map') {
+      const native = keys!.type === 'string' && keys!.optional !== true && keys!.name === undefined;
+      if (native) return { type, values: this.buildType(values!), ...attributes };
+      const entry: DataSchema = {
+        type: 'struct',
+        fields: [
+          { ...keys!, field: 'key' },
+          { ...values!, field: 'value' },
+        ],
+      };
+      return {
+        type: 'array',
+        items: this.#record(entry, MAP_ENTRY, { 'connect.internal.type': 'MapEntry' }),
+        ...attributes,
+      };
+    }
+    const narrow = type === 'int8' || type === 'int16' ? { 'connect.type': type } : {};
+    const all = { type: TYPES[type] ?? type, ...narrow, ...logicalAttributes(schema), ...attributes };
+    return Object.values(all).filter((item) => item !== undefined).length === 1 ? all.type : all;
+  }
+
+  #record(schema: DataSchema, wanted: string, attributes: Record<string, unknown>): unknown {
+    const definition = JSON.stringify([schema.fields, attributes]);
+    const base = wanted.split('.').map(validName).join('.');
+    let name = base;
+    for (let suffix = 2; this.#records.has(name); suffix++) {
+      if (this.#records.get(name) === definition) return name;
+      name = `${base}${suffix}`;
+    }
+    this.#records.set(name, definition);
+    const dot = name.lastIndexOf('.');
+    return {
+      type: 'record',
+      name: name.slice(dot + 1),
+      // Without the empty namespace, a nested record would inherit that of its parent.
+      namespace: dot < 0 && this.#records.size === 1 ? undefined : name.slice(0, Math.max(0, dot)),
+      doc: schema.doc,
+      fields: schema.fields!.map((field) => this.#field(field)),
+      ...attributes,
+    };
+  }
+
+  #field(field: FieldSchema): unknown {
+    if (!NAME.test(field.field))
+      throw new DataError('Avro does not allow this field name. Rename it with the ReplaceField transform.', {
+        path: [field.field],
+      });
+    const fallback = defaultJson(field) ?? (field.optional === true ? null : undefined);
+    return { name: field.field, type: this.buildType(field), doc: field.doc, default: fallback };
+  }
+}
+
+/** The original name stays in `connect.name`. */
+function validName(part: string): string {
+  const name = part.replaceAll(/\W/g, '_');
+  return NAME.test(name) && !RESERVED_NAME.test(name) ? name : `_${name}`;
+}
+
+function logicalAttributes(schema: DataSchema): Record<string, unknown> {
+  const logical = getLogicalType(schema);
+  if (logical === undefined) return {};
+  if (logical.kind === 'decimal') {
+    const { scale = 0, precision = DEFAULT_PRECISION } = logical;
+    // Avro's decimal has no negative scale, so only the Connect attributes can describe one.
+    if (scale < 0) return toConnectAttributes(schema);
+    return { logicalType: 'decimal', precision: Math.max(precision, scale), scale };
+  }
+  if (schema.name!.startsWith(AVRO_PREFIX)) return { logicalType: schema.name!.slice(AVRO_PREFIX.length) };
+  return { logicalType: CONNECT_LOGICAL_TYPES.entries().find(([, name]) => name === schema.name)?.[0] };
+}
+
+/** Returns a scalar's default in Avro's JSON encoding, or undefined. */
+function defaultJson(schema: DataSchema): unknown {
+  if (!hasDefault(schema) || ['array', 'map', 'struct', 'json'].includes(schema.type)) return undefined;
+  const payload = toPayload(schema, getDefault(schema));
+
+  return schema.type === 'bytes' ? Buffer.from(payload as string, 'base64').toString('latin1') : payload;
 }

@@ -7,7 +7,8 @@ import type { Codec } from './registry-converter.ts';
 
 const createCodec = (schema: object, validateOnRead = false): Codec =>
   jsonSchemaFormat({ validateOnRead }).createCodec({ text: JSON.stringify(schema), references: [] });
-const fieldTypes = ({ schema }: Data): unknown => schema?.fields?.map(({ field, type }) => `${field} ${type}`);
+const fieldTypes = ({ schema }: Data): unknown =>
+  schema?.fields?.map(({ field, type }) => `${field} ${type}`);
 
 const ORDER = {
   type: 'object',

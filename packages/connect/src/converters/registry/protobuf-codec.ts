@@ -18,29 +18,28 @@ import { checkDepth, MAX_DEPTH, ValueBudget } from '../../data/limits.ts';
 import { isTime, temporalCount } from '../../data/logical-type.ts';
 import { READABLE, toPayload } from '../../data/payload.ts';
 import { type Data, type DataSchema, getField, setField } from '../../data/schema.ts';
-import { decodeUtf8, encodeUtf8 } from '../../data/utf8.ts';
-import { protoFor } from './proto-text.ts';
-import { nestedMessages, originalName, parseProto } from './protobuf-imports.ts';
+import { decodeUtf8, encodeUtf8 } from '../../data/value-text.ts';
 import {
-  toDataSchema,
-  isNullable,
+  adaptScalar,
+  fieldSource,
+  partSource,
+  requireFields,
+  toEntries,
+  withDefault,
+} from './adapt-value.ts';
+import { nestedMessages, originalName, parseProto, protoFor } from './protobuf-schema.ts';
+import {
   getLayout,
-  toProtoMessage,
+  isNullable,
   type ProtoField,
   type ProtoMessage,
   type ProtoScalar,
   type ProtoValue,
+  toDataSchema,
+  toProtoMessage,
 } from './protobuf-type.ts';
 import { expandSchema, RecordNesting } from './record-nesting.ts';
 import type { SchemaFormat } from './registry-converter.ts';
-import {
-  adaptScalar,
-  toEntries,
-  fieldSource,
-  partSource,
-  requireFields,
-  withDefault,
-} from './source-value.ts';
 
 const LENGTH_DELIMITED = 2;
 const START_GROUP = 3;
@@ -360,7 +359,10 @@ class Encoder {
           union === undefined
             ? struct
             : requireFields(getField(struct, union) ?? {}, new Set(partOf!.oneof), union);
-        const fieldSchema = fieldSource(union === undefined ? source : fieldSource(source, union), field.name);
+        const fieldSchema = fieldSource(
+          union === undefined ? source : fieldSource(source, union),
+          field.name,
+        );
         const input = withDefault(getField(parent, field.name), fieldSchema, this.#replaceNull);
         if (partOf !== null && input !== null && input !== undefined) {
           if (usedOneofs.has(partOf))

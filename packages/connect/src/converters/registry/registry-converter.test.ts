@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { ExactNumber } from '../../data/exact-number.ts';
 import { type Data, type DataSchema, TIMESTAMP } from '../../data/schema.ts';
 import { type Converter, RegistryUnavailableError } from '../converter.ts';
-import { openConverter } from '../../testing/open-converter.ts';
-import { startTestRegistry, type TestRegistry } from '../../testing/test-registry.ts';
+import { openConverter } from '../../../test-support/open-converter.ts';
+import { startTestRegistry, type TestRegistry } from '../../../test-support/test-registry.ts';
 
 type RegistryName = 'avro' | 'protobuf' | 'json-schema';
 
@@ -62,7 +62,7 @@ for (const name of ['avro', 'protobuf', 'json-schema'] as const)
     assert.equal(registry.requests, requestsBefore);
   });
 
-void test('writes schemaless records with the subject\'s latest schema if use.latest.version is set', async () => {
+void test("writes schemaless records with the subject's latest schema if use.latest.version is set", async () => {
   await using registry = await startTestRegistry();
   const value = { page: '/', n: 1 };
   const data: Data = { schema: undefined, value };
@@ -108,7 +108,8 @@ void test('resolves Protobuf message indexes in a schema with references', async
 void test('retries if the registry is unavailable, and rejects a record with an unknown schema id', async () => {
   await using registry = await startTestRegistry();
   const instance = converter('avro', registry);
-  const read = async (id: number): Promise<unknown> => instance.read(Buffer.from([0, 0, 0, 0, id, 0]), 'clicks');
+  const read = async (id: number): Promise<unknown> =>
+    instance.read(Buffer.from([0, 0, 0, 0, id, 0]), 'clicks');
   await assert.rejects(
     read(9),
     (error: Error) => !(error instanceof RegistryUnavailableError) && /404.*not found/i.test(error.message),

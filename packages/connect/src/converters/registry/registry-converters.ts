@@ -1,22 +1,26 @@
 // The converters that use a schema registry, with the configs and defaults of Confluent's converters. Each
 // format's code is loaded when its first schema is needed.
 
-import { basicAuthHeader } from '../../connectors/http-request.ts';
-import { createTransport, validateTransportConfig, transportConfigDef } from '../../connectors/http-transport.ts';
 import {
-  oneOf,
   boolean,
-  optional,
-  secret,
-  type ParsedConfig,
-  nonEmptyString,
-  urls,
   integer,
-} from '../../settings/setting.ts';
+  nonEmptyString,
+  oneOf,
+  optional,
+  type ParsedConfig,
+  secret,
+  urls,
+} from '../../config/config-def.ts';
+import {
+  basicAuthHeader,
+  createTransport,
+  transportConfigDef,
+  validateTransportConfig,
+} from '../../connectors/http-client.ts';
 import {
   type Converter,
-  type ConverterDefinition,
   type ConverterContext,
+  type ConverterDefinition,
   defineConverter,
   NO_ENVELOPE_CONFIGS,
 } from '../converter.ts';
@@ -70,7 +74,10 @@ export const REGISTRY_CONFIG_DEF = {
   'value.subject.name.strategy': subjectStrategy('value'),
   'subject.name.strategy': subjectStrategy('key or value without one of the two configs above'),
   'schemas.cache.config': integer('the maximum number of cached schemas', { default: 1000, min: 1 }),
-  'request.timeout.ms': integer('the timeout of a request to the registry, in ms', { default: 10_000, min: 1 }),
+  'request.timeout.ms': integer('the timeout of a request to the registry, in ms', {
+    default: 10_000,
+    min: 1,
+  }),
   ...transportConfigDef(TRANSPORT),
 };
 
@@ -152,7 +159,9 @@ const avroConverter = defineConverter({
       "whether the field of a named union branch has the type's full name",
       { default: false },
     ),
-    'connect.meta.data': boolean('whether a registered schema has the connect.* attributes', { default: true }),
+    'connect.meta.data': boolean('whether a registered schema has the connect.* attributes', {
+      default: true,
+    }),
   },
   open: (config, context) =>
     open('AVRO', config, context, async () =>

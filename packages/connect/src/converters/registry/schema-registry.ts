@@ -7,10 +7,10 @@
 // Invariants: a record is never rejected because the registry is unavailable or misconfigured.
 
 import { ConnectorFailure } from '../../connector.ts';
-import { type HttpEndpoint, request } from '../../connectors/http-request.ts';
+import { type HttpEndpoint, request } from '../../connectors/http-client.ts';
 import { DataError } from '../../data/data-error.ts';
 import { isPlainObject } from '../../data/schema.ts';
-import { errorMessage } from '../../sink/patience.ts';
+import { errorMessage } from '../../sink/retry.ts';
 import { RegistryUnavailableError } from '../converter.ts';
 
 export type RegistrySchemaType = 'AVRO' | 'PROTOBUF' | 'JSON';

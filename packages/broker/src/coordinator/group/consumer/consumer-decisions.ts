@@ -1,24 +1,30 @@
 // Turns consumer group requests into decisions on the shard's state. Finds or creates the group, runs the
 // protocol step and checks the memory limits.
-import type { DecisionContext } from '../../coordinator-shard.ts';
+import type { DecisionContext } from '../../runtime/coordinator-runtime.ts';
+import type { JoinGroupResult } from '../classic/classic-group-transition.ts';
+import type { JoinRequest } from '../classic/join-group.ts';
+import type { LeaveGroupResult, LeavingMember, SyncRequest } from '../classic/sync-group.ts';
+import { groupError, type HeartbeatResult, isGroupError, MEMORY_LIMIT_ERROR } from '../group-error.ts';
+import { type GroupDecision, type GroupMetadataManager, toDecision } from '../group-metadata-manager.ts';
 import { groupTombstone } from '../group-records.ts';
-import type { JoinGroupResult } from '../group-answer.ts';
-import { toDecision, type GroupDecision, type GroupMetadataManager } from '../group-state.ts';
-import type { JoinRequest } from '../join-group.ts';
-import type { LeaveGroupResult, LeavingMember } from '../leave-group.ts';
-import { MEMORY_LIMIT_ERROR } from '../member-refusals.ts';
-import type { SyncRequest } from '../sync-group.ts';
-import { classicHeartbeat, classicJoin, classicSync } from './classic-members.ts';
-import { isGroupError, groupError, type HeartbeatResult } from './consumer-answer.ts';
+import { placeholderGroup } from './consumer-group-store.ts';
+import { ConsumerGroupTransition } from './consumer-group-transition.ts';
 import type { ConsumerGroup } from './consumer-group.ts';
-import { placeholderGroup } from './consumer-groups.ts';
-import { consumerHeartbeat, validateStaticMember, RECONCILING_HEARTBEAT_FACTOR, type ConsumerHeartbeat } from './consumer-heartbeat.ts';
-import { leaveTemporarily, findLeavingConsumer, type ConsumerLeave } from './consumer-leave.ts';
+import {
+  consumerHeartbeat,
+  type ConsumerHeartbeat,
+  RECONCILING_HEARTBEAT_FACTOR,
+  validateStaticMember,
+} from './consumer-heartbeat.ts';
+import {
+  type ConsumerLeave,
+  decideRemoval,
+  findLeavingConsumer,
+  leaveTemporarily,
+  toConsumerDecision,
+} from './consumer-leave.ts';
 import { LEAVE_GROUP_STATIC_MEMBER_EPOCH } from './consumer-member.ts';
-import { ConsumerGroupTransition } from './consumer-transition.ts';
-import { downgrade } from './downgrade.ts';
-import { toConsumerDecision, decideRemoval } from './remove-members.ts';
-import { upgrade } from './upgrade.ts';
+import { classicHeartbeat, classicJoin, classicSync, downgrade, upgrade } from './online-migration.ts';
 
 export function decideConsumerHeartbeat(
   state: GroupMetadataManager,
@@ -29,7 +35,11 @@ export function decideConsumerHeartbeat(
   const found = beginTransition(state, context, groupId, request.memberEpoch === 0);
   if (!(found instanceof ConsumerGroupTransition)) return respond(context, found);
   const { version } = state.topics;
-  const result = consumerHeartbeat(found, request, !state.consumerGroups.hasCheckedMetadata(groupId, version));
+  const result = consumerHeartbeat(
+    found,
+    request,
+    !state.consumerGroups.hasCheckedMetadata(groupId, version),
+  );
   if ('error' in result) return respond(context, result);
   if (!state.hasMemoryFor(found.growth())) return respond(context, MEMORY_LIMIT_ERROR);
   found.reply({ ...result, heartbeatIntervalMs: nextHeartbeatIntervalMs(state, context, groupId, result) });
@@ -66,7 +76,8 @@ export function decideConsumerLeave(
   if (isGroupError(member)) return respond(context, member);
   const { memberId, memberEpoch } = request;
   const leaveResult: HeartbeatResult = { memberId, memberEpoch, heartbeatIntervalMs: 0, assigned: undefined };
-  if (memberEpoch !== LEAVE_GROUP_STATIC_MEMBER_EPOCH) return decideRemoval(found, new Set([memberId]), leaveResult);
+  if (memberEpoch !== LEAVE_GROUP_STATIC_MEMBER_EPOCH)
+    return decideRemoval(found, new Set([memberId]), leaveResult);
   leaveTemporarily(found, member);
   found.reply(leaveResult);
   return toConsumerDecision(found);
@@ -81,9 +92,14 @@ export function decideClassicJoin(
 ): GroupDecision {
   const transition = new ConsumerGroupTransition(group, context, state);
   const { version } = state.topics;
-  const joined = classicJoin(transition, request, !state.consumerGroups.hasCheckedMetadata(group.groupId, version));
+  const joined = classicJoin(
+    transition,
+    request,
+    !state.consumerGroups.hasCheckedMetadata(group.groupId, version),
+  );
   if (joined.error !== undefined) return respond(context, joined);
-  if (!state.hasMemoryFor(transition.growth())) return respond(context, { error: MEMORY_LIMIT_ERROR.error, memberId: '' });
+  if (!state.hasMemoryFor(transition.growth()))
+    return respond(context, { error: MEMORY_LIMIT_ERROR.error, memberId: '' });
   // The member may have replaced the last member of the consumer protocol.
   const classic = downgrade(transition, new Set());
   if (classic !== undefined) {
@@ -130,7 +146,11 @@ export function decideClassicLeave(
     const found =
       groupInstanceId === null
         ? transition.member(memberId)
-        : validateStaticMember(holder, groupInstanceId, memberId === '' ? (holder?.memberId ?? '') : memberId);
+        : validateStaticMember(
+            holder,
+            groupInstanceId,
+            memberId === '' ? (holder?.memberId ?? '') : memberId,
+          );
     if (found === undefined) return { memberId, groupInstanceId, error: 'UNKNOWN_MEMBER_ID' };
     if (isGroupError(found)) return { memberId, groupInstanceId, error: found.error };
     removed.add(found.memberId);
@@ -159,8 +179,13 @@ function beginTransition(
   }
   const transition = new ConsumerGroupTransition(placeholderGroup(groupId), context, state);
   if (classic === undefined) {
-    if (state.groupCount < state.config.maxGroupsPerPartition && state.availableStoredBytes > 0) return transition;
-    return groupError('GROUP_MAX_SIZE_REACHED', `Cannot create group '${groupId}': the coordinator has reached ` + 'moldau.group.max.groups.per.partition or its memory limit.');
+    if (state.groupCount < state.config.maxGroupsPerPartition && state.availableStoredBytes > 0)
+      return transition;
+    return groupError(
+      'GROUP_MAX_SIZE_REACHED',
+      `Cannot create group '${groupId}': the coordinator has reached ` +
+        'moldau.group.max.groups.per.partition or its memory limit.',
+    );
   }
   if (classic.members.size > 0) return upgrade(transition, classic) ?? transition;
   // Replace the empty classic group. Its committed offsets are retained.

@@ -15,15 +15,21 @@
 //
 // Invariant: a partition has at most one owner. A member owns its assigned partitions and those whose
 // revocation it has not yet acknowledged.
-import { UndoMap, type UndoLog } from '../../undo-log.ts';
-import { LEAVE_GROUP_STATIC_MEMBER_EPOCH, isReconciledTo, type ConsumerMember } from './consumer-member.ts';
-import { consumerMemberBytes, partitionBytes, patternBytes } from './consumer-memory.ts';
+import { type UndoLog, UndoMap } from '../../runtime/undo-log.ts';
 import {
   eachPartition,
   NO_PARTITIONS,
   type OwnedPartitions,
   type TargetPartitions,
-} from './member-partitions.ts';
+} from '../member-partitions.ts';
+import {
+  type ConsumerMember,
+  consumerMemberBytes,
+  isReconciledTo,
+  LEAVE_GROUP_STATIC_MEMBER_EPOCH,
+  partitionBytes,
+  patternBytes,
+} from './consumer-member.ts';
 
 /** The fields of the group-level records. */
 export interface GroupEpochs {
@@ -157,4 +163,5 @@ export class ConsumerGroup {
 }
 
 /** Whether the member is a static member that has left temporarily. */
-export const hasLeftTemporarily = (member: ConsumerMember): boolean => member.memberEpoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH;
+export const hasLeftTemporarily = (member: ConsumerMember): boolean =>
+  member.memberEpoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH;

@@ -6,23 +6,33 @@
 // - Bump the group epoch if the subscription or the topic metadata has changed.
 // - Compute a new target assignment if the current one is older than the group epoch.
 // - Reconcile the member's assignment one step towards its target.
-import { fencedEpochError, unknownMemberError } from '../member-refusals.ts';
-import { isGroupError, groupError, type HeartbeatResult, type GroupError } from './consumer-answer.ts';
+import {
+  fencedEpochError,
+  groupError,
+  type GroupError,
+  type HeartbeatResult,
+  isGroupError,
+  unknownMemberError,
+} from '../group-error.ts';
+import { eachPartition, hasPartition, sameOwned, type TargetPartitions } from '../member-partitions.ts';
+import type { ConsumerGroupTransition } from './consumer-group-transition.ts';
 import type { ResolvedPattern } from './consumer-group.ts';
 import {
-  LEAVE_GROUP_STATIC_MEMBER_EPOCH,
-  isReconciledTo,
-  newConsumerMember,
-  getPattern,
-  sameTopics,
   type ConsumerMember,
+  getPattern,
+  isReconciledTo,
+  LEAVE_GROUP_STATIC_MEMBER_EPOCH,
+  newConsumerMember,
+  reconcile,
+  sameTopics,
 } from './consumer-member.ts';
-import type { ConsumerGroupTransition } from './consumer-transition.ts';
-import { eachPartition, hasPartition, sameOwned, type TargetPartitions } from './member-partitions.ts';
-import { applyPatterns, removeUnusedPattern } from './patterns.ts';
-import { reconcile } from './reconcile.ts';
-import { computeMetadataHash, subscribedTopicIds } from './subscriptions.ts';
-import { maybeUpdateTargetAssignment } from './target-assignment.ts';
+import {
+  applyPatterns,
+  computeMetadataHash,
+  maybeUpdateTargetAssignment,
+  removeUnusedPattern,
+  subscribedTopicIds,
+} from './target-assignment.ts';
 
 /** The heartbeat interval is divided by this factor while the member is reconciling. */
 export const RECONCILING_HEARTBEAT_FACTOR = 10;
@@ -88,7 +98,10 @@ export function consumerHeartbeat(
       awaitsClassicMember(transition, reconciled)
         ? heartbeatIntervalMs
         : Math.ceil(heartbeatIntervalMs / RECONCILING_HEARTBEAT_FACTOR),
-    assigned: isFullRequest(request) || !sameOwned(member.assigned, reconciled.assigned) ? reconciled.assigned : undefined,
+    assigned:
+      isFullRequest(request) || !sameOwned(member.assigned, reconciled.assigned)
+        ? reconciled.assigned
+        : undefined,
   };
 }
 
@@ -96,7 +109,10 @@ export function consumerHeartbeat(
  * Whether the member waits for a partition of a classic member. The coordinator cannot shorten a classic
  * member's heartbeat interval, so an online migration runs at Kafka's pace.
  */
-function awaitsClassicMember(transition: ConsumerGroupTransition, { memberId, state }: ConsumerMember): boolean {
+function awaitsClassicMember(
+  transition: ConsumerGroupTransition,
+  { memberId, state }: ConsumerMember,
+): boolean {
   if (state !== 'UNRELEASED') return false;
   for (const [topicId, partition] of eachPartition(transition.target(memberId))) {
     const owner = transition.findOwner(topicId, partition);
@@ -112,7 +128,10 @@ const isFullRequest = (request: ConsumerHeartbeat): boolean =>
     (request.subscribedTopics !== undefined || request.subscribedPattern !== undefined) &&
     request.reported !== undefined);
 
-function getOrCreateMember(transition: ConsumerGroupTransition, request: ConsumerHeartbeat): ConsumerMember | GroupError {
+function getOrCreateMember(
+  transition: ConsumerGroupTransition,
+  request: ConsumerHeartbeat,
+): ConsumerMember | GroupError {
   const { memberId, groupInstanceId, memberEpoch } = request;
   const isJoining = memberEpoch === 0;
   if (groupInstanceId === undefined) {
@@ -148,7 +167,8 @@ export function validateStaticMember(
   groupInstanceId: string,
   memberId: string,
 ): ConsumerMember | GroupError {
-  if (holder === undefined) return groupError('UNKNOWN_MEMBER_ID', `Instance id ${groupInstanceId} is unknown.`);
+  if (holder === undefined)
+    return groupError('UNKNOWN_MEMBER_ID', `Instance id ${groupInstanceId} is unknown.`);
   if (holder.memberId === memberId) return holder;
   return groupError(
     'FENCED_INSTANCE_ID',

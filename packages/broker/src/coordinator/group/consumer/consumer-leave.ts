@@ -1,13 +1,17 @@
 // Members leave a consumer group voluntarily or on a timeout. Their partitions are released immediately and
 // reassigned on the group's next heartbeat.
-import { unknownMemberError } from '../member-refusals.ts';
-import type { GroupError } from './consumer-answer.ts';
-import { LEAVE_GROUP_STATIC_MEMBER_EPOCH, getPattern, type ConsumerMember } from './consumer-member.ts';
+import type { DecisionContext } from '../../runtime/coordinator-runtime.ts';
+import type { GroupCoordinatorConfig } from '../group-coordinator-config.ts';
+import { type GroupDecision, toDecision } from '../group-decision.ts';
+import { type GroupError, unknownMemberError } from '../group-error.ts';
+import { NO_PARTITIONS, type OwnedPartitions } from '../member-partitions.ts';
+import type { TopicCatalog } from '../topic-catalog.ts';
+import { type ConsumerGroupStore, placeholderGroup } from './consumer-group-store.ts';
+import { ConsumerGroupTransition } from './consumer-group-transition.ts';
 import { validateStaticMember } from './consumer-heartbeat.ts';
-import type { ConsumerGroupTransition } from './consumer-transition.ts';
-import { NO_PARTITIONS, type OwnedPartitions } from './member-partitions.ts';
-import { removeUnusedPattern } from './patterns.ts';
-import { computeMetadataHash } from './subscriptions.ts';
+import { type ConsumerMember, getPattern, LEAVE_GROUP_STATIC_MEMBER_EPOCH } from './consumer-member.ts';
+import { downgrade } from './online-migration.ts';
+import { computeMetadataHash, removeUnusedPattern } from './target-assignment.ts';
 
 export interface ConsumerLeave {
   readonly memberId: string;
@@ -56,4 +60,65 @@ export function fenceMembers(transition: ConsumerGroupTransition, memberIds: Rea
   transition.bumpEpoch(computeMetadataHash(transition));
   // An empty group has nothing to assign.
   if (transition.size === 0) transition.markTargetCurrent(0);
+}
+
+interface ConsumerState {
+  readonly config: GroupCoordinatorConfig;
+  readonly topics: TopicCatalog;
+  readonly consumerGroups: ConsumerGroupStore;
+}
+
+/** Removes the members. Downgrades the group if only classic members remain. */
+export function decideRemoval(
+  transition: ConsumerGroupTransition,
+  removed: ReadonlySet<string>,
+  response?: unknown,
+): GroupDecision {
+  const classic = removed.size === 0 ? undefined : downgrade(transition, removed);
+  if (classic !== undefined) {
+    if (response !== undefined) classic.reply(response);
+    return toDecision(classic, undefined);
+  }
+  fenceMembers(transition, removed);
+  if (response !== undefined) transition.reply(response);
+  // Without a request, the cause is a timeout, so the expired timers have now been handled.
+  return toConsumerDecision(transition, undefined, response === undefined);
+}
+
+/** Removes the members whose timers have expired. */
+export function expireMembers(
+  state: ConsumerState,
+  context: DecisionContext,
+  groupId: string,
+): GroupDecision {
+  const transition = new ConsumerGroupTransition(
+    state.consumerGroups.get(groupId) ?? placeholderGroup(groupId),
+    context,
+    state,
+  );
+  const removed = new Set<string>();
+  for (const { memberId, kind } of state.consumerGroups.timers.expired(groupId, context.monotonicMs)) {
+    const member = transition.member(memberId);
+    // A rollback may have undone the revocation that started the timer.
+    if (member !== undefined && (kind !== 'revocation' || member.state === 'UNREVOKED'))
+      removed.add(memberId);
+  }
+  return decideRemoval(transition, removed);
+}
+
+/** Converts a finished transition to a decision. */
+export function toConsumerDecision(
+  { groupId, records, replies, timers, context }: ConsumerGroupTransition,
+  checkedMetadata?: { readonly version: object; readonly groupEpoch: number },
+  deadlinesHandled = false,
+): GroupDecision {
+  const change = {
+    kind: 'consumer' as const,
+    groupId,
+    timers,
+    nowMs: context.monotonicMs,
+    deadlinesHandled,
+    ...(checkedMetadata === undefined ? {} : { checkedMetadata }),
+  };
+  return { records, changes: [change], replies };
 }

@@ -2,13 +2,15 @@
 // current members consume the same partition. Once the group converges, every partition is consumed.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
-import { newConsumerGroupHeartbeatRequest } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
-import type { ConsumerGroupHeartbeatRequest } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
+import {
+  type ConsumerGroupHeartbeatRequest,
+  newConsumerGroupHeartbeatRequest,
+} from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
-import { GroupCoordinatorFixture } from '../coordinator-world.ts';
-import { DEFAULT_CONSUMER_COORDINATOR_CONFIG } from './consumer-settings.ts';
+import fc from 'fast-check';
+import { GroupCoordinatorFixture } from '../../../../test-support/coordinator/group/group-coordinator-fixture.ts';
+import { DEFAULT_CONSUMER_COORDINATOR_CONFIG } from '../group-coordinator-config.ts';
 
 const SESSION_MS = 10_000;
 const MEMBERS = ['a', 'b', 'c', 'd'];
@@ -106,7 +108,10 @@ class Group {
     const readers = new Map<string, string>();
     for (const { name, owned } of await this.currentMembers()) {
       for (const partition of owned) {
-        assert(!readers.has(partition), `${partition} is consumed by both ${readers.get(partition)} and ${name}`);
+        assert(
+          !readers.has(partition),
+          `${partition} is consumed by both ${readers.get(partition)} and ${name}`,
+        );
         readers.set(partition, name);
       }
     }
@@ -184,7 +189,9 @@ test('no partition ever has two owners, and each has one after the group converg
         heartbeatIntervalMs: 3_000,
         assignmentIntervalMs: 1_000,
       });
-      const fixture = await GroupCoordinatorFixture.start({ consumer: { ...DEFAULT_CONSUMER_COORDINATOR_CONFIG, forGroup } });
+      const fixture = await GroupCoordinatorFixture.start({
+        consumer: { ...DEFAULT_CONSUMER_COORDINATOR_CONFIG, forGroup },
+      });
       const group = new Group(fixture);
       for (const step of steps) {
         await act(group, step);

@@ -48,11 +48,11 @@ import {
 } from '@moldau/protocol/generated/records/consumer-group-target-assignment-metadata.ts';
 import { Reader } from '@moldau/protocol/reader.ts';
 import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
-import type { CoordinatorRecord } from '../../coordinator-log.ts';
+import type { CoordinatorRecord } from '../../runtime/coordinator-log.ts';
+import type { OwnedPartitions, TargetPartitions } from '../member-partitions.ts';
 import { decodeValue, encode } from '../record-codec.ts';
-import type { GroupEpochs, ResolvedPattern } from './consumer-group.ts';
+import type { ConsumerGroup, GroupEpochs, ResolvedPattern } from './consumer-group.ts';
 import type { ConsumerMember, MemberState } from './consumer-member.ts';
-import type { OwnedPartitions, TargetPartitions } from './member-partitions.ts';
 
 const VERSION = 0;
 const STATES: readonly MemberState[] = ['STABLE', 'UNREVOKED', 'UNRELEASED'];
@@ -346,3 +346,18 @@ const readOwned = (topics: readonly TopicPartitions[], memberEpoch: number): Own
       ),
     ]),
   );
+
+/** Returns the tombstones for all records of a consumer group. */
+export function consumerGroupTombstones({ groupId, members, patterns }: ConsumerGroup): CoordinatorRecord[] {
+  const memberTombstones = (kind: 'assignment' | 'target' | 'identity'): CoordinatorRecord[] =>
+    [...members.keys()].map((memberId) => memberRecordTombstone(kind, groupId, memberId));
+  return [
+    ...memberTombstones('assignment'),
+    ...memberTombstones('target'),
+    groupRecordTombstone('target-epoch', groupId),
+    ...memberTombstones('identity'),
+    ...[...patterns.keys()].map((pattern) => patternTombstone(groupId, pattern)),
+    groupRecordTombstone('topics', groupId),
+    groupRecordTombstone('epoch', groupId),
+  ];
+}

@@ -1,40 +1,39 @@
 // Handles ConsumerGroupHeartbeat and ConsumerGroupDescribe. Validates requests and converts between wire and
 // internal types.
 import {
+  type ConsumerGroupDescribeRequest,
+  type ConsumerGroupDescribeResponse,
+  type DescribedGroup,
+  type Member,
   newConsumerGroupDescribeResponse,
   newDescribedGroup,
   newMember,
-} from '@moldau/protocol/generated/consumer-group-describe.ts';
-import type {
-  ConsumerGroupDescribeRequest,
-  ConsumerGroupDescribeResponse,
-  DescribedGroup,
-  Member,
-  TopicPartitions,
+  type TopicPartitions,
 } from '@moldau/protocol/generated/consumer-group-describe.ts';
 import {
+  type ConsumerGroupHeartbeatRequest,
+  type ConsumerGroupHeartbeatResponse,
   newAssignment,
   newConsumerGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
-import type {
-  ConsumerGroupHeartbeatRequest,
-  ConsumerGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
-import { toKafkaError } from '../../unanswered.ts';
-import type { TopicCatalog } from '../commit-partitions.ts';
-import { describeGroupsByShard } from '../describe-each.ts';
-import type { GroupShards } from '../group-shards.ts';
-import type { GroupMetadataManager } from '../group-state.ts';
-import { newUuid } from '../member-id.ts';
-import type { ClientContext } from '../membership-requests.ts';
-import { isGroupError, groupError, type HeartbeatResult, type GroupError } from './consumer-answer.ts';
+import { toKafkaError } from '../../runtime/coordinator-error.ts';
+import type { ClientContext } from '../classic/classic-requests.ts';
+import { newUuid } from '../classic/join-group.ts';
+import { groupError, type GroupError, type HeartbeatResult, isGroupError } from '../group-error.ts';
+import type { GroupMetadataManager } from '../group-metadata-manager.ts';
+import { describeGroupsByShard, type GroupShards } from '../group-shards.ts';
+import { mergeOwned } from '../member-partitions.ts';
+import type { TopicCatalog } from '../topic-catalog.ts';
 import { decideConsumerHeartbeat, decideConsumerLeave } from './consumer-decisions.ts';
 import type { ConsumerHeartbeat } from './consumer-heartbeat.ts';
-import { LEAVE_GROUP_STATIC_MEMBER_EPOCH, LEAVE_GROUP_MEMBER_EPOCH, type ConsumerMember } from './consumer-member.ts';
-import { mergeOwned } from './member-partitions.ts';
-import type { PatternClient, RegexResolver } from './pattern-matcher.ts';
+import {
+  type ConsumerMember,
+  LEAVE_GROUP_MEMBER_EPOCH,
+  LEAVE_GROUP_STATIC_MEMBER_EPOCH,
+} from './consumer-member.ts';
+import type { PatternClient, RegexResolver } from './regex-resolver.ts';
 import { preferredAssignor } from './target-assignment.ts';
 
 /** From this version on, clients generate their own member IDs. */
@@ -112,7 +111,8 @@ function validateHeartbeatRequest(
 ): GroupError | undefined {
   const { memberEpoch, serverAssignor } = message;
   const invalid = (text: string): GroupError => groupError('INVALID_REQUEST', text);
-  const needsId = apiVersion >= CLIENT_MEMBER_ID_VERSION || memberEpoch > 0 || memberEpoch === LEAVE_GROUP_MEMBER_EPOCH;
+  const needsId =
+    apiVersion >= CLIENT_MEMBER_ID_VERSION || memberEpoch > 0 || memberEpoch === LEAVE_GROUP_MEMBER_EPOCH;
   if (needsId && isBlank(message.memberId)) return invalid("MemberId can't be empty.");
   if (isBlank(message.groupId)) return invalid("GroupId can't be empty.");
   if (isBlank(message.instanceId)) return invalid("InstanceId can't be empty.");

@@ -1,12 +1,15 @@
 // Compares the consumer group scenarios with their golden file.
-import { GroupCoordinatorFixture } from '../coordinator-world.ts';
-import { testGoldenScenarios } from '../../golden-stories.ts';
-import { DEFAULT_CONSUMER_COORDINATOR_CONFIG } from './consumer-settings.ts';
-import { CONSUMER_SCENARIO_CONFIG, CONSUMER_SCENARIOS } from './consumer-scenarios.ts';
-import { ConsumerTranscript } from './consumer-transcript.ts';
+import { GroupCoordinatorFixture } from '../../../../test-support/coordinator/group/group-coordinator-fixture.ts';
+import { testGoldenScenarios } from '../../../../test-support/coordinator/golden-scenarios.ts';
+import { DEFAULT_CONSUMER_COORDINATOR_CONFIG } from '../group-coordinator-config.ts';
+import {
+  CONSUMER_SCENARIO_CONFIG,
+  CONSUMER_SCENARIOS,
+} from '../../../../test-support/coordinator/group/consumer-scenarios.ts';
+import { ConsumerTranscript } from '../../../../test-support/coordinator/group/consumer-transcript.ts';
 
 await testGoldenScenarios(
-  new URL('consumer-scenarios.golden.txt', import.meta.url),
+  new URL('../../../../test-support/coordinator/group/consumer-scenarios.golden.txt', import.meta.url),
   Object.keys(CONSUMER_SCENARIOS),
   async (name) => {
     const fixture = await GroupCoordinatorFixture.start({

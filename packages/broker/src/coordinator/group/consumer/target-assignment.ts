@@ -1,7 +1,80 @@
-import { ASSIGNORS, type AssignorName } from './assignor.ts';
-import type { ConsumerGroupTransition } from './consumer-transition.ts';
-import { NO_PARTITIONS } from './member-partitions.ts';
-import { subscribedTopicIds } from './subscriptions.ts';
+// Computes the subscribed topics and the target assignment of a consumer group. Members subscribe by topic
+// name or by regular expression.
+import { NO_PARTITIONS } from '../member-partitions.ts';
+import { groupHash } from '../topic-hash.ts';
+import { type AssignorName, ASSIGNORS } from './assignors.ts';
+import type { ConsumerGroupTransition } from './consumer-group-transition.ts';
+import type { ResolvedPattern } from './consumer-group.ts';
+import { type ConsumerMember, getPattern, sameTopics } from './consumer-member.ts';
+
+/** Returns the IDs of the existing topics that the member subscribes to. */
+export function subscribedTopicIds(
+  transition: ConsumerGroupTransition,
+  member: ConsumerMember,
+): ReadonlySet<string> {
+  const ids = new Set<string>();
+  for (const name of subscribedTopicNames(transition, member)) {
+    const topic = transition.topics.topic(name);
+    if (topic !== undefined) ids.add(topic.id);
+  }
+  return ids;
+}
+
+/** Hashes the current metadata of all subscribed topics. */
+export function computeMetadataHash(transition: ConsumerGroupTransition): bigint {
+  const hashes = new Map<string, bigint>();
+  for (const member of transition.members()) {
+    for (const name of subscribedTopicNames(transition, member)) {
+      if (hashes.has(name)) continue;
+      const hash = transition.topics.hash(name);
+      if (hash !== undefined) hashes.set(name, hash);
+    }
+  }
+  return groupHash(hashes);
+}
+
+function subscribedTopicNames(transition: ConsumerGroupTransition, member: ConsumerMember): Iterable<string> {
+  const pattern = getPattern(member);
+  const matched = pattern === undefined ? [] : (transition.pattern(pattern)?.topics ?? []);
+  return matched.length === 0 ? member.subscribedTopics : [...member.subscribedTopics, ...matched];
+}
+
+/** Counts the members that subscribe with the regular expression. */
+export function countPatternSubscribers(transition: ConsumerGroupTransition, pattern: string): number {
+  let count = 0;
+  for (const member of transition.members()) if (getPattern(member) === pattern) count++;
+  return count;
+}
+
+/**
+ * Stores resolved expressions that still have subscribers. Returns true if any set of matching topics
+ * changed.
+ */
+export function applyPatterns(
+  transition: ConsumerGroupTransition,
+  matched: ReadonlyMap<string, ResolvedPattern>,
+): boolean {
+  let changed = false;
+  for (const [pattern, resolved] of matched) {
+    const before = transition.pattern(pattern);
+    // Another request has stored a newer result in the meantime.
+    if (before !== undefined && before.resolvedAtMs > resolved.resolvedAtMs) continue;
+    if (countPatternSubscribers(transition, pattern) === 0) continue;
+    if (!sameTopics(before?.topics ?? [], resolved.topics)) changed = true;
+    transition.putPattern(pattern, resolved);
+  }
+  return changed;
+}
+
+/** Deletes a resolved expression if it has no subscribers left. */
+export function removeUnusedPattern(transition: ConsumerGroupTransition, pattern: string | undefined): void {
+  if (
+    pattern !== undefined &&
+    transition.pattern(pattern) !== undefined &&
+    countPatternSubscribers(transition, pattern) === 0
+  )
+    transition.removePattern(pattern);
+}
 
 /**
  * Computes a new target assignment if the group epoch has advanced, at most once per

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { countPartitions, type TargetPartitions } from '../consumer/member-partitions.ts';
-import { assignShares, type ShareSubscriber } from './share-assignor.ts';
+import { countPartitions, type TargetPartitions } from '../member-partitions.ts';
+import { assignShares, type ShareSubscriber } from './share-membership.ts';
 
 const members = (count: number, before?: ReadonlyMap<string, TargetPartitions>): ShareSubscriber[] =>
   Array.from({ length: count }, (_, at) => ({

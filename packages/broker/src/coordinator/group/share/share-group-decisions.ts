@@ -1,20 +1,30 @@
 // Turns share group requests and timeouts into decisions on the shard's state.
-import type { DecisionContext } from '../../coordinator-shard.ts';
-import { isGroupError, groupError, type GroupError } from '../consumer/consumer-answer.ts';
-import type { TimerStart } from '../consumer/member-timers.ts';
+import type { DecisionContext } from '../../runtime/coordinator-runtime.ts';
 import type { GroupChange, GroupDecision } from '../group-decision.ts';
-import type { GroupMetadataManager } from '../group-state.ts';
-import { MEMORY_LIMIT_ERROR, unknownMemberError } from '../member-refusals.ts';
+import {
+  groupError,
+  type GroupError,
+  isGroupError,
+  MEMORY_LIMIT_ERROR,
+  unknownMemberError,
+} from '../group-error.ts';
+import type { GroupMetadataManager } from '../group-metadata-manager.ts';
+import type { TargetPartitions } from '../member-partitions.ts';
+import type { TimerStart } from '../member-timers.ts';
 import {
   newShareGroup,
-  withoutTopics,
-  withTopics,
+  SHARE_GROUP_SERDE,
   type ShareGroup,
   type ShareTopics,
+  withoutTopics,
+  withTopics,
 } from './share-group.ts';
-import { SHARE_GROUP_SERDE } from './share-group-records.ts';
-import { shareHeartbeat, removeShareMembers, type ShareHeartbeat, type ShareGroupContext } from './share-membership.ts';
-import type { TargetPartitions } from '../consumer/member-partitions.ts';
+import {
+  removeShareMembers,
+  type ShareGroupContext,
+  shareHeartbeat,
+  type ShareHeartbeat,
+} from './share-membership.ts';
 
 export interface ShareHeartbeatResult {
   readonly memberId: string;
@@ -72,7 +82,11 @@ export function decideShareHeartbeat(
     const error = validateMissingGroup(state, groupId, request.memberEpoch === 0);
     if (error !== undefined) return respond(context, error);
   }
-  const update = shareHeartbeat(before ?? newShareGroup(groupId), request, createShareContext(state, context, groupId));
+  const update = shareHeartbeat(
+    before ?? newShareGroup(groupId),
+    request,
+    createShareContext(state, context, groupId),
+  );
   if (isGroupError(update)) return respond(context, update);
   const { member, assigned, uninitialized } = update;
   // Persist the partitions before initializing them, so that deleting the group also deletes their state.
@@ -96,12 +110,21 @@ export function decideShareHeartbeat(
   ]);
 }
 
-function validateMissingGroup(state: GroupMetadataManager, groupId: string, isJoining: boolean): GroupError | undefined {
-  if (isOtherGroupType(state, groupId)) return groupError('GROUP_ID_NOT_FOUND', `Group ${groupId} is not a share group.`);
+function validateMissingGroup(
+  state: GroupMetadataManager,
+  groupId: string,
+  isJoining: boolean,
+): GroupError | undefined {
+  if (isOtherGroupType(state, groupId))
+    return groupError('GROUP_ID_NOT_FOUND', `Group ${groupId} is not a share group.`);
   if (!isJoining) return groupError('GROUP_ID_NOT_FOUND', `Share group ${groupId} not found.`);
   return state.groupCount < state.config.maxGroupsPerPartition && state.availableStoredBytes > 0
     ? undefined
-    : groupError('GROUP_MAX_SIZE_REACHED', `Cannot create group '${groupId}': the coordinator has reached ` + 'moldau.group.max.groups.per.partition or its memory limit.');
+    : groupError(
+        'GROUP_MAX_SIZE_REACHED',
+        `Cannot create group '${groupId}': the coordinator has reached ` +
+          'moldau.group.max.groups.per.partition or its memory limit.',
+      );
 }
 
 /** Whether the ID belongs to another group type. Call it only for IDs that are not share groups. */
@@ -175,11 +198,15 @@ export function decideDeleteStateStart(
 ): GroupDecision {
   const before = state.shareGroups.get(groupId);
   if (before === undefined) return respond(context, validateMissingGroup(state, groupId, false));
-  if (before.members.size > 0) return respond(context, groupError('NON_EMPTY_GROUP', 'The group is not empty.'));
+  if (before.members.size > 0)
+    return respond(context, groupError('NON_EMPTY_GROUP', 'The group is not empty.'));
   const known = withTopics(before.initialized, before.initializing);
   const removed = topicIds === undefined ? known : new Map([...known].filter(([id]) => topicIds.has(id)));
   if (removed.size === 0) return respond(context, removed);
-  const deleting = new Map([...before.deleting, ...[...removed].map(([id, { name }]) => [id, name] as const)]);
+  const deleting = new Map([
+    ...before.deleting,
+    ...[...removed].map(([id, { name }]) => [id, name] as const),
+  ]);
   const after = {
     ...before,
     initializing: withoutTopics(before.initializing, removed),
@@ -207,12 +234,17 @@ export function decideDeleteStateEnd(
  * Prepares to reset the start offsets of an empty or new group. Responds with the new state epoch or an
  * error.
  */
-export function decideOffsetReset(state: GroupMetadataManager, context: DecisionContext, groupId: string): GroupDecision {
+export function decideOffsetReset(
+  state: GroupMetadataManager,
+  context: DecisionContext,
+  groupId: string,
+): GroupDecision {
   const before = state.shareGroups.get(groupId);
   const error = before === undefined ? validateMissingGroup(state, groupId, true) : undefined;
   if (error !== undefined) return respond(context, error);
   const group = before ?? newShareGroup(groupId);
-  if (group.members.size > 0) return respond(context, groupError('NON_EMPTY_GROUP', 'The group is not empty.'));
+  if (group.members.size > 0)
+    return respond(context, groupError('NON_EMPTY_GROUP', 'The group is not empty.'));
   const after = { ...group, groupEpoch: group.groupEpoch + 1 };
   return toShareDecision(context, { groupId, before, after }, { stateEpoch: after.groupEpoch });
 }

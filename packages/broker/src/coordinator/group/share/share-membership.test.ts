@@ -2,9 +2,9 @@
 // changes.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { TopicCatalog } from '../commit-partitions.ts';
-import { isGroupError } from '../consumer/consumer-answer.ts';
-import { countPartitions } from '../consumer/member-partitions.ts';
+import type { TopicCatalog } from '../topic-catalog.ts';
+import { isGroupError } from '../group-error.ts';
+import { countPartitions } from '../member-partitions.ts';
 import { newShareGroup, type ShareGroup } from './share-group.ts';
 import { shareHeartbeat, type ShareGroupUpdate } from './share-membership.ts';
 

@@ -1,18 +1,84 @@
 // Pure functions that compute a share group's next state after a heartbeat, a leave or a session expiry.
-import { groupHash } from '../consumer/topic-hash.ts';
-import { groupError, type GroupError } from '../consumer/consumer-answer.ts';
+import { DeadlineQueue } from '../../runtime/deadline-queue.ts';
 import { sameTopics } from '../consumer/consumer-member.ts';
-import {
-  eachPartition,
-  hasPartition,
-  samePartitions,
-  type TargetPartitions,
-} from '../consumer/member-partitions.ts';
-import type { TopicCatalog } from '../commit-partitions.ts';
-import { withoutMembers } from '../member-group.ts';
-import { fencedEpochError, unknownMemberError } from '../member-refusals.ts';
-import { assignShares } from './share-assignor.ts';
-import type { ShareGroup, ShareTopics, ShareMember } from './share-group.ts';
+import { fencedEpochError, groupError, type GroupError, unknownMemberError } from '../group-error.ts';
+import { eachPartition, hasPartition, samePartitions, type TargetPartitions } from '../member-partitions.ts';
+import { withoutMembers } from '../modern-group.ts';
+import type { TopicCatalog } from '../topic-catalog.ts';
+import { groupHash } from '../topic-hash.ts';
+import type { ShareGroup, ShareMember, ShareTopics } from './share-group.ts';
+
+// The `simple` assignor for share groups, as in Kafka.
+//
+// Every partition gets the same number of members, which is more than one if there are more members than
+// partitions. Members get equal numbers of partitions and keep existing assignments where possible.
+
+export interface ShareSubscriber {
+  readonly memberId: string;
+  readonly topicIds: ReadonlySet<string>;
+  readonly current: TargetPartitions;
+}
+
+interface PartitionLoad {
+  readonly topicId: string;
+  readonly partition: number;
+  memberCount: number;
+}
+
+export function assignShares(
+  members: readonly ShareSubscriber[],
+  partitions: ReadonlyMap<string, Iterable<number>>,
+): ReadonlyMap<string, TargetPartitions> {
+  const loads: PartitionLoad[] = [];
+  for (const [topicId, numbers] of partitions)
+    for (const partition of numbers) loads.push({ topicId, partition, memberCount: 0 });
+  const membersPerPartition = Math.ceil(members.length / Math.max(1, loads.length));
+  const partitionsPerMember = Math.ceil((loads.length * membersPerPartition) / Math.max(1, members.length));
+  const assigned = new Map(members.map(({ memberId }) => [memberId, new Map<string, Set<number>>()]));
+  /** A min-heap of members by their number of partitions. */
+  const sizes = new DeadlineQueue<ShareSubscriber>();
+  for (const member of members) sizes.set(member, 0);
+  const assignedCount = (member: ShareSubscriber): number => sizes.get(member) ?? 0;
+  const assign = (member: ShareSubscriber, load: PartitionLoad): void => {
+    const byTopic = assigned.get(member.memberId) as Map<string, Set<number>>;
+    byTopic.set(load.topicId, (byTopic.get(load.topicId) ?? new Set()).add(load.partition));
+    sizes.set(member, assignedCount(member) + 1);
+    load.memberCount++;
+  };
+  const canAssign = (
+    { memberId, topicIds }: ShareSubscriber,
+    { topicId, partition }: PartitionLoad,
+  ): boolean => topicIds.has(topicId) && assigned.get(memberId)?.get(topicId)?.has(partition) !== true;
+  for (const member of members)
+    for (const load of loads) {
+      if (member.current.get(load.topicId)?.has(load.partition) !== true) continue;
+      const isWithinQuota =
+        assignedCount(member) < partitionsPerMember && load.memberCount < membersPerPartition;
+      if (isWithinQuota && canAssign(member, load)) assign(member, load);
+    }
+  const assignToLeastLoaded = (load: PartitionLoad): boolean => {
+    const skipped = new Map<ShareSubscriber, number>();
+    let leastLoaded = sizes.earliest()?.key;
+    while (leastLoaded !== undefined && !canAssign(leastLoaded, load)) {
+      skipped.set(leastLoaded, assignedCount(leastLoaded));
+      sizes.delete(leastLoaded);
+      leastLoaded = sizes.earliest()?.key;
+    }
+    for (const [member, size] of skipped) sizes.set(member, size);
+    if (leastLoaded !== undefined) assign(leastLoaded, load);
+    return leastLoaded !== undefined;
+  };
+  for (const load of loads) while (load.memberCount < membersPerPartition && assignToLeastLoaded(load));
+  // A member can still be empty, because the others kept all partitions or subscriptions differ.
+  for (const member of members.filter((candidate) => assignedCount(candidate) === 0)) {
+    let leastLoaded: PartitionLoad | undefined;
+    for (const load of loads)
+      if (canAssign(member, load) && load.memberCount < (leastLoaded?.memberCount ?? Infinity))
+        leastLoaded = load;
+    if (leastLoaded !== undefined) assign(member, leastLoaded);
+  }
+  return assigned;
+}
 
 export interface ShareHeartbeat {
   readonly memberId: string;
@@ -49,7 +115,11 @@ export interface ShareGroupUpdate {
  */
 const UP_TO_DATE_GROUPS = new WeakMap<ShareGroup, object>();
 
-export function shareHeartbeat(group: ShareGroup, request: ShareHeartbeat, groupContext: ShareGroupContext): ShareGroupUpdate | GroupError {
+export function shareHeartbeat(
+  group: ShareGroup,
+  request: ShareHeartbeat,
+  groupContext: ShareGroupContext,
+): ShareGroupUpdate | GroupError {
   const { memberId, memberEpoch: receivedEpoch } = request;
   const existingMember = group.members.get(memberId);
   const error = validateMember(group, existingMember, request, groupContext);
@@ -71,7 +141,9 @@ export function shareHeartbeat(group: ShareGroup, request: ShareHeartbeat, group
     ...existing,
     members: new Map(group.members).set(memberId, subscribing),
   };
-  const isChanged = existingMember === undefined || !sameTopics(existingMember.subscribedTopics, subscribing.subscribedTopics);
+  const isChanged =
+    existingMember === undefined ||
+    !sameTopics(existingMember.subscribedTopics, subscribing.subscribedTopics);
   const current = maybeReassign(maybeBumpEpoch(subscribed, isChanged, groupContext), groupContext);
   const target = current.targets.get(memberId) ?? NO_ASSIGNMENT;
   const { assignmentEpoch } = current;
@@ -134,12 +206,17 @@ function validateMember(
         );
   }
   const { memberEpoch, previousMemberEpoch } = existingMember;
-  if (receivedEpoch === 0 || receivedEpoch === memberEpoch || receivedEpoch === previousMemberEpoch) return undefined;
+  if (receivedEpoch === 0 || receivedEpoch === memberEpoch || receivedEpoch === previousMemberEpoch)
+    return undefined;
   return fencedEpochError('share', receivedEpoch, memberEpoch, previousMemberEpoch);
 }
 
 /** Removes members, so that their partitions are reassigned. */
-export function removeShareMembers(group: ShareGroup, memberIds: readonly string[], { topics }: ShareGroupContext): ShareGroup {
+export function removeShareMembers(
+  group: ShareGroup,
+  memberIds: readonly string[],
+  { topics }: ShareGroupContext,
+): ShareGroup {
   const remaining = withoutMembers(group, memberIds);
   return { ...remaining, metadataHash: computeMetadataHash(remaining, topics) };
 }
@@ -160,7 +237,11 @@ function computeMetadataHash(group: ShareGroup, topics: TopicCatalog): bigint {
 }
 
 /** Bumps the group epoch if a subscription or topic changed, or if an initialized partition is unassigned. */
-function maybeBumpEpoch(group: ShareGroup, subscriptionChanged: boolean, { topics }: ShareGroupContext): ShareGroup {
+function maybeBumpEpoch(
+  group: ShareGroup,
+  subscriptionChanged: boolean,
+  { topics }: ShareGroupContext,
+): ShareGroup {
   const metadataHash = computeMetadataHash(group, topics);
   const isCurrent = group.groupEpoch === group.assignmentEpoch;
   const hasChanged =
@@ -194,7 +275,10 @@ function isAllAssigned(group: ShareGroup, topics: TopicCatalog): boolean {
  * Computes a new assignment if the group epoch has advanced. Respects the assignment interval unless a
  * partition is unassigned.
  */
-function maybeReassign(group: ShareGroup, { nowMs, topics, assignmentIntervalMs }: ShareGroupContext): ShareGroup {
+function maybeReassign(
+  group: ShareGroup,
+  { nowMs, topics, assignmentIntervalMs }: ShareGroupContext,
+): ShareGroup {
   if (group.assignmentEpoch === group.groupEpoch) return group;
   const isTooSoon = group.assignedAtMs !== 0 && nowMs < group.assignedAtMs + assignmentIntervalMs;
   if (isTooSoon && isAllAssigned(group, topics)) return group;

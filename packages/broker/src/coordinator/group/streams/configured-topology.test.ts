@@ -7,7 +7,7 @@ import {
   newTopicInfo,
   type Subtopology,
 } from '@moldau/protocol/generated/records/streams-group-topology.ts';
-import type { TopicCatalog } from '../commit-partitions.ts';
+import type { TopicCatalog } from '../topic-catalog.ts';
 import { configureTopology } from './configured-topology.ts';
 
 const subtopology = (subtopologyId: string, fields: Partial<Subtopology>): Subtopology =>
@@ -29,12 +29,17 @@ function describeResult(subtopologies: Subtopology[], topics: Readonly<Record<st
   if ('error' in configured) return `${configured.error}: ${configured.message}`;
   const { missing, notReadyStatus } = configured;
   if (notReadyStatus !== undefined && missing.length === 0) return notReadyStatus.statusDetail;
-  const tasks = [...(configured.subtopologies ?? [])].map(([id, configuredSubtopology]) => `${id}: ${configuredSubtopology.tasks}`);
+  const tasks = [...(configured.subtopologies ?? [])].map(
+    ([id, configuredSubtopology]) => `${id}: ${configuredSubtopology.tasks}`,
+  );
   return [...tasks, ...missing.map(({ name, partitions }) => `${name}(${partitions})`)].join(' ');
 }
 
 test('the task count and changelog partitions follow the largest source topic', () => {
-  const counting = subtopology('0', { sourceTopics: ['small', 'large'], stateChangelogTopics: [topic('counts')] });
+  const counting = subtopology('0', {
+    sourceTopics: ['small', 'large'],
+    stateChangelogTopics: [topic('counts')],
+  });
   assert.equal(describeResult([counting], { small: 2, large: 5 }), '0: 5 counts(5)');
   assert.equal(describeResult([counting], { small: 2, large: 5, counts: 5 }), '0: 5');
   assert.equal(
@@ -55,7 +60,10 @@ test('repartition topics get the partition count of the upstream subtopology, in
     describeResult(chain.slice(0, 2), { orders: 3 }),
     /^STREAMS_INVALID_TOPOLOGY: .*loops in the topology/,
   );
-  assert.match(describeResult(chain.slice(0, 1), {}), /^STREAMS_INVALID_TOPOLOGY: .*never used as a sink topic/);
+  assert.match(
+    describeResult(chain.slice(0, 1), {}),
+    /^STREAMS_INVALID_TOPOLOGY: .*never used as a sink topic/,
+  );
 });
 
 test('co-partitioned topics must have equal partition counts, and repartition topics adapt', () => {
@@ -73,10 +81,13 @@ test('co-partitioned topics must have equal partition counts, and repartition to
     "Number of partitions [3] of repartition topic [regrouped] doesn't match number of partitions [2] of the source topic.",
   );
   assert.equal(
-    describeResult([subtopology('0', { sourceTopics: ['wide', 'narrow'], copartitionGroups: copartitioned([0, 1], []) })], {
-      wide: 9,
-      narrow: 2,
-    }),
+    describeResult(
+      [subtopology('0', { sourceTopics: ['wide', 'narrow'], copartitionGroups: copartitioned([0, 1], []) })],
+      {
+        wide: 9,
+        narrow: 2,
+      },
+    ),
     'Following topics do not have the same number of partitions: [{narrow=2, wide=9}]',
   );
 });
@@ -97,6 +108,8 @@ test('resolves a long chain in reverse order in linear time', () => {
 });
 
 test('rejects a topology that exceeds the task limit', () => {
-  const oversized = Array.from({ length: 21 }, (_, at) => subtopology(String(at), { sourceTopics: ['wide'] }));
+  const oversized = Array.from({ length: 21 }, (_, at) =>
+    subtopology(String(at), { sourceTopics: ['wide'] }),
+  );
   assert.match(describeResult(oversized, { wide: 1000 }), /has 21000 tasks .* limit of 20000/);
 });

@@ -1,26 +1,83 @@
 // Turns streams group requests and timeouts into decisions on the shard's state.
-import type { DecisionContext } from '../../coordinator-shard.ts';
-import { isGroupError, groupError, type GroupError } from '../consumer/consumer-answer.ts';
+import type { DecisionContext } from '../../runtime/coordinator-runtime.ts';
 import { LEAVE_GROUP_STATIC_MEMBER_EPOCH } from '../consumer/consumer-member.ts';
-import type { TimerStart } from '../consumer/member-timers.ts';
-import { respondWith, type GroupChange, type GroupDecision } from '../group-decision.ts';
-import { groupTombstone } from '../group-records.ts';
-import type { GroupMetadataManager } from '../group-state.ts';
-import { MEMORY_LIMIT_ERROR, unknownMemberError } from '../member-refusals.ts';
-import { configureTopology, type InternalTopic } from './configured-topology.ts';
-import { validateStaticMember, withAbsentMember } from './static-members.ts';
-import { listEndpointTasks, type EndpointTasks } from './streams-endpoints.ts';
-import { newStreamsGroup, type StreamsGroup, type StreamsMember } from './streams-group.ts';
-import { STREAMS_GROUP_SERDE } from './streams-group-records.ts';
+import { type GroupChange, type GroupDecision, respondWith } from '../group-decision.ts';
 import {
-  streamsHeartbeat,
-  removeStreamsMembers,
+  groupError,
+  type GroupError,
+  isGroupError,
+  MEMORY_LIMIT_ERROR,
+  unknownMemberError,
+} from '../group-error.ts';
+import type { GroupMetadataManager } from '../group-metadata-manager.ts';
+import { groupTombstone } from '../group-records.ts';
+import type { TimerStart } from '../member-timers.ts';
+import { type ConfiguredTopology, configureTopology, type InternalTopic } from './configured-topology.ts';
+import { STREAMS_GROUP_SERDE } from './streams-group-store.ts';
+import {
+  type Endpoint,
+  newStreamsGroup,
+  readTaskKey,
+  type Status,
+  type StreamsGroup,
+  type StreamsMember,
+  type TaskRole,
+} from './streams-group.ts';
+import {
   maybeReassign,
-  type StreamsHeartbeat,
+  removeStreamsMembers,
   type StreamsGroupContext,
+  streamsHeartbeat,
+  type StreamsHeartbeat,
+  validateStaticMember,
+  withAbsentMember,
 } from './streams-membership.ts';
-import type { Status } from './streams-status.ts';
 import { isDescriptionDue } from './topology-description.ts';
+
+// Maps members' endpoints to the partitions that they host, for interactive queries. Heartbeat responses
+// distribute this mapping to all members.
+
+export interface EndpointTasks {
+  readonly userEndpoint: Endpoint;
+  readonly activePartitions: { topic: string; partitions: number[] }[];
+  readonly standbyPartitions: { topic: string; partitions: number[] }[];
+}
+
+export function listEndpointTasks(group: StreamsGroup, configured: ConfiguredTopology): EndpointTasks[] {
+  const members = [...group.members.values()].filter(({ userEndpoint }) => userEndpoint !== null);
+  if (members.length === 0) return [];
+  const topicsRead = new Map(
+    group.topology?.subtopologies.map(({ subtopologyId, sourceTopics, repartitionSourceTopics }) => [
+      subtopologyId,
+      [...new Set([...sourceTopics, ...repartitionSourceTopics.map(({ name }) => name)])],
+    ]),
+  );
+  return members.map((member) => ({
+    userEndpoint: member.userEndpoint as Endpoint,
+    activePartitions: hostedPartitions(topicsRead, configured, member, 'active'),
+    standbyPartitions: hostedPartitions(topicsRead, configured, member, 'standby'),
+  }));
+}
+
+/** @param topicsRead the input topics, by subtopology ID */
+function hostedPartitions(
+  topicsRead: ReadonlyMap<string, readonly string[]>,
+  { partitions }: ConfiguredTopology,
+  { assigned }: StreamsMember,
+  taskRole: TaskRole,
+): { topic: string; partitions: number[] }[] {
+  return [...assigned].flatMap(([key, tasks]) => {
+    const { role, subtopologyId } = readTaskKey(key);
+    if (role !== taskRole) return [];
+    const sorted = [...tasks.keys()].toSorted((a, b) => a - b);
+    return (topicsRead.get(subtopologyId) ?? []).map((topic) => {
+      // A topic with fewer partitions has none for the highest tasks.
+      const count = partitions.get(topic) ?? 0;
+      const end = sorted.findIndex((task) => task >= count);
+      return { topic, partitions: sorted.slice(0, end < 0 ? undefined : end) };
+    });
+  });
+}
 
 export interface StreamsHeartbeatResult {
   readonly memberId: string;
@@ -110,10 +167,12 @@ export function decideStreamsHeartbeat(
   const group = requestsDescription
     ? { ...update.group, descriptionRequestedAtMs: context.monotonicMs }
     : update.group;
-  if (!state.hasMemoryFor(state.streamsGroups.growthTo(group))) return respondWith(context, MEMORY_LIMIT_ERROR);
+  if (!state.hasMemoryFor(state.streamsGroups.growthTo(group)))
+    return respondWith(context, MEMORY_LIMIT_ERROR);
   const { memberId, memberEpoch, assigned } = member;
   const timers: TimerStart[] = [{ memberId, kind: 'session', timeoutMs: config.sessionTimeoutMs }];
-  if (isFirst) timers.push({ memberId: GROUP_TIMER_ID, kind: 'delay', timeoutMs: delayMs, unlessRunning: true });
+  if (isFirst)
+    timers.push({ memberId: GROUP_TIMER_ID, kind: 'delay', timeoutMs: delayMs, unlessRunning: true });
   if (before?.members.get(memberId)?.state !== member.state)
     timers.push({
       memberId,
@@ -137,18 +196,30 @@ export function decideStreamsHeartbeat(
   const decision = toStreamsDecision(context, before, group, timers);
   // Replace the empty classic group. Its committed offsets are retained.
   const records =
-    state.classicGroup(groupId) === undefined ? decision.records : [groupTombstone(groupId), ...decision.records];
+    state.classicGroup(groupId) === undefined
+      ? decision.records
+      : [groupTombstone(groupId), ...decision.records];
   return { ...decision, records, replies: [{ to: context.reply, response: result }] };
 }
 
-function validateMissingGroup(state: GroupMetadataManager, groupId: string, isJoining: boolean): GroupError | undefined {
+function validateMissingGroup(
+  state: GroupMetadataManager,
+  groupId: string,
+  isJoining: boolean,
+): GroupError | undefined {
   const classic = state.classicGroup(groupId);
-  const isOtherType = classic !== undefined ? !isJoining || classic.state !== 'Empty' : state.isModernGroup(groupId);
+  const isOtherType =
+    classic !== undefined ? !isJoining || classic.state !== 'Empty' : state.isModernGroup(groupId);
   if (isOtherType) return groupError('GROUP_ID_NOT_FOUND', `Group ${groupId} is not a streams group.`);
   if (!isJoining) return groupError('GROUP_ID_NOT_FOUND', `Streams group ${groupId} not found.`);
-  return classic !== undefined || (state.groupCount < state.config.maxGroupsPerPartition && state.availableStoredBytes > 0)
+  return classic !== undefined ||
+    (state.groupCount < state.config.maxGroupsPerPartition && state.availableStoredBytes > 0)
     ? undefined
-    : groupError('GROUP_MAX_SIZE_REACHED', `Cannot create group '${groupId}': the coordinator has reached ` + 'moldau.group.max.groups.per.partition or its memory limit.');
+    : groupError(
+        'GROUP_MAX_SIZE_REACHED',
+        `Cannot create group '${groupId}': the coordinator has reached ` +
+          'moldau.group.max.groups.per.partition or its memory limit.',
+      );
 }
 
 export function decideStreamsLeave(
@@ -171,8 +242,14 @@ export function decideStreamsLeave(
   if (isGroupError(member)) return respondWith(context, member);
   const shutdownRequestedBy = before.shutdownRequestedBy ?? (shutdownApplication ? memberId : undefined);
   const group = { ...before, shutdownRequestedBy };
-  const after = memberEpoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH ? withAbsentMember(group, member) : removeStreamsMembers(group, [memberId]);
-  return { ...toStreamsDecision(context, before, after), replies: [{ to: context.reply, response: undefined }] };
+  const after =
+    memberEpoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH
+      ? withAbsentMember(group, member)
+      : removeStreamsMembers(group, [memberId]);
+  return {
+    ...toStreamsDecision(context, before, after),
+    replies: [{ to: context.reply, response: undefined }],
+  };
 }
 
 /**
@@ -193,7 +270,8 @@ export function expireStreamsTimers(
   const removed = expired.flatMap(({ memberId, kind }) => {
     const member = before.members.get(memberId);
     // An absent static member has released the tasks that it was revoking.
-    const isRevoking = member?.state === 'UNREVOKED' && member.memberEpoch !== LEAVE_GROUP_STATIC_MEMBER_EPOCH;
+    const isRevoking =
+      member?.state === 'UNREVOKED' && member.memberEpoch !== LEAVE_GROUP_STATIC_MEMBER_EPOCH;
     return member !== undefined && (kind === 'session' || isRevoking) ? [memberId] : [];
   });
   let after = removed.length === 0 ? before : removeStreamsMembers(before, [...new Set(removed)]);

@@ -16,10 +16,70 @@
 // - No process has the same task in two roles.
 import type { StreamsGroupTopologyValue } from '@moldau/protocol/generated/records/streams-group-topology.ts';
 import type { TopologyDescription } from '@moldau/protocol/generated/streams-group-describe.ts';
-import { isReconciledTo, type CurrentAssignment } from '../consumer/consumer-member.ts';
-import { NO_PARTITIONS } from '../consumer/member-partitions.ts';
-import { NEW_MODERN_GROUP, type ModernGroup } from '../member-group.ts';
-import type { TaskOffset } from './tasks.ts';
+import { type CurrentAssignment, isReconciledTo } from '../consumer/consumer-member.ts';
+import { NO_PARTITIONS, type OwnedPartitions, type TargetPartitions } from '../member-partitions.ts';
+import { type ModernGroup, NEW_MODERN_GROUP } from '../modern-group.ts';
+
+// Kafka Streams tasks. A task is one partition of a subtopology, and a member holds it in one of three roles:
+//
+//   active    processes records
+//   standby   replicates the state of an active task, for failover
+//   warmup    catches up before a planned move; defined in Kafka 4.4's protocol but never assigned
+//
+// A member's tasks use the same map type as a consumer's partitions, with the key `role subtopology` in place
+// of the topic ID. This lets streams groups reuse the ownership and reconciliation code of consumer groups.
+
+export type TaskRole = 'active' | 'standby' | 'warmup';
+
+export const taskKey = (role: TaskRole, subtopologyId: string): string => `${role} ${subtopologyId}`;
+
+/** The inverse of `taskKey`. */
+export function readTaskKey(key: string): { readonly role: TaskRole; readonly subtopologyId: string } {
+  const end = key.indexOf(' ');
+  return { role: key.slice(0, end) as TaskRole, subtopologyId: key.slice(end + 1) };
+}
+
+export interface TaskIds {
+  subtopologyId: string;
+  partitions: number[];
+}
+
+/** Tasks in the form that requests, responses and records use. */
+export interface TaskLists {
+  activeTasks: TaskIds[];
+  standbyTasks: TaskIds[];
+  warmupTasks: TaskIds[];
+}
+
+/** Converts tasks to lists sorted by subtopology ID and partition. */
+export function listTasks(tasks: TargetPartitions | OwnedPartitions): TaskLists {
+  const forRole = (taskRole: TaskRole): TaskIds[] =>
+    [...tasks]
+      .flatMap(([key, partitions]) => {
+        const { role, subtopologyId } = readTaskKey(key);
+        return role === taskRole
+          ? [{ subtopologyId, partitions: [...partitions.keys()].toSorted((a, b) => a - b) }]
+          : [];
+      })
+      .toSorted((left, right) => (left.subtopologyId < right.subtopologyId ? -1 : 1));
+  return { activeTasks: forRole('active'), standbyTasks: forRole('standby'), warmupTasks: forRole('warmup') };
+}
+
+export function readTasks({ activeTasks, standbyTasks, warmupTasks }: TaskLists): TargetPartitions {
+  const tasks = new Map<string, ReadonlySet<number>>();
+  const roles = { active: activeTasks, standby: standbyTasks, warmup: warmupTasks };
+  for (const role of ['active', 'standby', 'warmup'] as const)
+    for (const { subtopologyId, partitions } of roles[role])
+      if (partitions.length > 0) tasks.set(taskKey(role, subtopologyId), new Set(partitions));
+  return tasks;
+}
+
+/** The sum of a task's changelog offsets, as a member reports it. */
+export interface TaskOffset {
+  readonly subtopologyId: string;
+  readonly partition: number;
+  readonly offset: number;
+}
 
 /** The application's subtopologies with their source, changelog and repartition topics. Never mutated. */
 export type Topology = Pick<StreamsGroupTopologyValue, 'epoch' | 'subtopologies'>;
@@ -142,3 +202,28 @@ export function findSubtopologyForTopic({ topology }: StreamsGroup, topic: strin
   }
   return byTopic.get(topic);
 }
+
+// Statuses in a heartbeat response explain why a member has no tasks, or ask it to act. They are not errors,
+// and the member remains in the group.
+const STATUS_CODES = {
+  STALE_TOPOLOGY: 0,
+  MISSING_SOURCE_TOPICS: 1,
+  INCORRECTLY_PARTITIONED_TOPICS: 2,
+  MISSING_INTERNAL_TOPICS: 3,
+  SHUTDOWN_APPLICATION: 4,
+  ASSIGNMENT_DELAYED: 5,
+  MISSING_CLIENT_TAGS: 6,
+} as const;
+
+export interface Status {
+  readonly statusCode: number;
+  readonly statusDetail: string;
+}
+
+export const status = (name: keyof typeof STATUS_CODES, statusDetail: string): Status => ({
+  statusCode: STATUS_CODES[name],
+  statusDetail,
+});
+
+export const isMissingInternalTopics = ({ statusCode }: Status): boolean =>
+  statusCode === STATUS_CODES.MISSING_INTERNAL_TOPICS;

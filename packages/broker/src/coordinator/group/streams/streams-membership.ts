@@ -6,30 +6,194 @@
 // - Compute a new target assignment if the current one is older than the group epoch.
 // - Reconcile the member's tasks one step towards its target.
 import { isDeepStrictEqual } from 'node:util';
-import { isGroupError, groupError, type GroupError } from '../consumer/consumer-answer.ts';
+import { resetAssignmentEpochs } from '../consumer/consumer-leave.ts';
+import { isReconciledTo, LEAVE_GROUP_STATIC_MEMBER_EPOCH, reconcile } from '../consumer/consumer-member.ts';
+import {
+  fencedEpochError,
+  groupError,
+  type GroupError,
+  isGroupError,
+  unknownMemberError,
+} from '../group-error.ts';
 import {
   eachPartition,
+  filterOwned,
   hasPartition,
+  mergeOwned,
   NO_PARTITIONS,
+  type OwnedPartitions,
   sameOwned,
   type TargetPartitions,
-} from '../consumer/member-partitions.ts';
-import type { TopicCatalog } from '../commit-partitions.ts';
-import { withoutMembers } from '../member-group.ts';
-import { fencedEpochError, unknownMemberError } from '../member-refusals.ts';
-import { configureTopology, type ConfiguredTopology } from './configured-topology.ts';
+} from '../member-partitions.ts';
+import { withoutMembers } from '../modern-group.ts';
+import type { TopicCatalog } from '../topic-catalog.ts';
+import { type ConfiguredTopology, configureTopology } from './configured-topology.ts';
 import {
-  newStreamsMember,
   type Endpoint,
+  newStreamsMember,
+  readTaskKey,
+  status,
+  type Status,
   type StreamsGroup,
   type StreamsMember,
+  taskKey,
+  type TaskOffset,
+  type TaskRole,
   type Topology,
 } from './streams-group.ts';
-import { validateStaticMember, withRejoinedInstance } from './static-members.ts';
-import { status, type Status } from './streams-status.ts';
 import { assignTasks } from './task-assignor.ts';
-import { reconcileTasks } from './task-reconciliation.ts';
-import { readTaskKey, type TaskOffset } from './tasks.ts';
+
+// Static membership in streams groups (Kafka 4.4): an instance that restarts within its session timeout gets its
+// tasks back without a rebalance.
+//
+//   heartbeat with epoch -2            the member stays in the group and keeps its tasks
+//   join with the same instance id     a new member id replaces it and inherits its tasks and its target
+//
+// Invariants: an instance id belongs to at most one member. Error messages are Kafka's.
+
+function findInstance({ members }: StreamsGroup, instanceId: string): StreamsMember | undefined {
+  for (const member of members.values()) if (member.instanceId === instanceId) return member;
+  return undefined;
+}
+
+/** Returns the member that owns the instance id, provided that it is `memberId`. */
+export function validateStaticMember(
+  group: StreamsGroup,
+  memberId: string,
+  instanceId: string,
+): StreamsMember | GroupError {
+  const owner = findInstance(group, instanceId);
+  if (owner === undefined) return groupError('UNKNOWN_MEMBER_ID', `Instance id ${instanceId} is unknown.`);
+  return owner.memberId === memberId
+    ? owner
+    : groupError(
+        'FENCED_INSTANCE_ID',
+        `Static member ${memberId} with instance id ${instanceId} was fenced by member ${owner.memberId}.`,
+      );
+}
+
+/** Transfers the tasks of the instance's previous member, if any, to the joining member. */
+export function withRejoinedInstance(
+  group: StreamsGroup,
+  memberId: string,
+  instanceId: string,
+): StreamsGroup | GroupError {
+  const previous = findInstance(group, instanceId);
+  if (previous === undefined) return group;
+  if (previous.memberEpoch !== LEAVE_GROUP_STATIC_MEMBER_EPOCH)
+    return groupError(
+      'UNRELEASED_INSTANCE_ID',
+      `Static member ${memberId} with instance id ${instanceId} cannot join the group because the instance id is owned by ${previous.memberId} member.`,
+    );
+  const members = new Map(group.members);
+  const targets = new Map(group.targets);
+  const reportedOffsets = new Map(group.reportedOffsets);
+  for (const byMember of [members, targets, reportedOffsets]) byMember.delete(previous.memberId);
+  members.set(memberId, { ...previous, memberId, memberEpoch: 0, previousMemberEpoch: 0 });
+  targets.set(memberId, group.targets.get(previous.memberId) ?? NO_PARTITIONS);
+  return { ...group, members, targets, reportedOffsets };
+}
+
+/** Marks a member as temporarily absent. The tasks that it was revoking are released. */
+export function withAbsentMember(group: StreamsGroup, member: StreamsMember): StreamsGroup {
+  // The successor starts at epoch 0 and must be able to commit offsets for these tasks.
+  const assigned = resetAssignmentEpochs(member.assigned);
+  const absent = {
+    ...member,
+    memberEpoch: LEAVE_GROUP_STATIC_MEMBER_EPOCH,
+    assigned,
+    revoking: NO_PARTITIONS,
+  };
+  return { ...group, members: new Map(group.members).set(member.memberId, absent) };
+}
+
+// Moves one member of a streams group a step towards its target assignment.
+//
+// The steps are those of a consumer group (consumer/consumer-member.ts). In addition, as in Kafka 4.4, a task changes
+// its role in place, so that the member does not close and reopen the state store:
+//
+//   active -> standby    the member gets the standby task while it revokes the active one
+//   standby -> active    the member keeps the standby task until it gets the active one
+//
+// Invariants: a task is active in at most one member. No two members of a process hold the same task.
+
+const inRole = (role: TaskRole, key: string): string => taskKey(role, readTaskKey(key).subtopologyId);
+
+/**
+ * @param stored the group before this heartbeat, which shows the tasks that members hold
+ * @param reported the tasks that the member reports as owned, if the request includes them
+ * @param isDelayed true during the initial rebalance delay, when no tasks are assigned
+ */
+export function reconcileTasks(
+  stored: StreamsGroup,
+  { assignmentEpoch, targets }: StreamsGroup,
+  member: StreamsMember,
+  reported: TargetPartitions | undefined,
+  isDelayed: boolean,
+): StreamsMember {
+  if (isReconciledTo(member, assignmentEpoch)) return member;
+  const target = isDelayed ? NO_PARTITIONS : (targets.get(member.memberId) ?? NO_PARTITIONS);
+  const isTaken = takenTasks(stored, member);
+  const changesRole = (from: TaskRole, to: TaskRole) => (key: string, partition: number) =>
+    readTaskKey(key).role === from && hasPartition(target, inRole(to, key), partition);
+  const isPromoted = changesRole('standby', 'active');
+  const isDemoted = changesRole('active', 'standby');
+
+  const current = {
+    ...member,
+    assigned: filterOwned(member.assigned, (key, partitionId) => !isPromoted(key, partitionId)),
+  };
+  const next = reconcile(current, {
+    assignmentEpoch,
+    target,
+    subscribes: () => true,
+    subscriptionChanged: false,
+    isTaken,
+    reported,
+    ...(member.state === 'UNREVOKED' ? { revokingEpoch: member.memberEpoch + 1 } : {}),
+  });
+  if (next === current) return member;
+
+  const awaitingPromotion = filterOwned(
+    member.assigned,
+    (key, partitionId) =>
+      isPromoted(key, partitionId) && !hasPartition(next.assigned, inRole('active', key), partitionId),
+  );
+  const demoted: OwnedPartitions = new Map(
+    [
+      ...filterOwned(
+        next.revoking,
+        (key, partitionId) => isDemoted(key, partitionId) && !isTaken(inRole('standby', key), partitionId),
+      ),
+    ].map(([key, partitions]) => [inRole('standby', key), partitions]),
+  );
+  return { ...next, assigned: mergeOwned(mergeOwned(next.assigned, awaitingPromotion), demoted) };
+}
+
+/**
+ * Returns whether the member must wait for a task: the task is active anywhere, or the member's process holds it
+ * in any role. The member's own assigned tasks do not block their other roles.
+ */
+function takenTasks(
+  { members }: StreamsGroup,
+  self: StreamsMember,
+): (key: string, partition: number) => boolean {
+  const taken = new Map<string, Set<number>>();
+  const markTaken = (key: string, partitions: Iterable<number>): void => {
+    const all = taken.get(key) ?? new Set();
+    for (const partition of partitions) all.add(partition);
+    taken.set(key, all);
+  };
+  for (const { memberId, processId, assigned, revoking } of members.values())
+    for (const owned of memberId === self.memberId ? [revoking] : [assigned, revoking])
+      for (const [key, partitions] of owned) {
+        if (processId === self.processId)
+          for (const role of ['active', 'standby', 'warmup'] as const)
+            markTaken(inRole(role, key), partitions.keys());
+        else if (readTaskKey(key).role === 'active') markTaken(key, partitions.keys());
+      }
+  return (key, partition) => hasPartition(taken, key, partition);
+}
 
 /** A heartbeat that is not a leave. An undefined field is unchanged. */
 export interface StreamsHeartbeat {
@@ -117,7 +281,8 @@ export function streamsHeartbeat(
   const member = reconcileTasks(group, assigned, updated, request.reported, groupContext.isDelayed);
   if (configured.notReadyStatus !== undefined) statuses.push(configured.notReadyStatus);
   const hasNewTasks = !sameOwned(before.assigned, member.assigned);
-  const shutdownRequestedBy = group.shutdownRequestedBy ?? (request.shutdownApplication ? member.memberId : undefined);
+  const shutdownRequestedBy =
+    group.shutdownRequestedBy ?? (request.shutdownApplication ? member.memberId : undefined);
   if (shutdownRequestedBy !== undefined)
     statuses.push(
       status(
@@ -131,7 +296,10 @@ export function streamsHeartbeat(
     !isDeepStrictEqual(before.userEndpoint, member.userEndpoint);
   return {
     group:
-      assigned === group && member === before && !endpointsChanged && shutdownRequestedBy === group.shutdownRequestedBy
+      assigned === group &&
+      member === before &&
+      !endpointsChanged &&
+      shutdownRequestedBy === group.shutdownRequestedBy
         ? group
         : {
             ...assigned,
@@ -198,7 +366,8 @@ function getOrCreateMember(
           'GROUP_MAX_SIZE_REACHED',
           `The streams group has reached its maximum capacity of ${maxSize} members.`,
         );
-  const member = instanceId === undefined ? members.get(memberId) : validateStaticMember(group, memberId, instanceId);
+  const member =
+    instanceId === undefined ? members.get(memberId) : validateStaticMember(group, memberId, instanceId);
   if (member === undefined) return unknownMemberError(groupId, memberId);
   if (isGroupError(member)) return member;
   const { memberEpoch, previousMemberEpoch, assigned } = member;
@@ -215,10 +384,17 @@ function getOrCreateMember(
  * Returns the group's topology, which the first member supplies. A member with an older topology remains in
  * the group and gets the STALE_TOPOLOGY status.
  */
-function resolveTopology({ topology }: StreamsGroup, { topology: received }: StreamsHeartbeat): Topology | GroupError {
+function resolveTopology(
+  { topology }: StreamsGroup,
+  { topology: received }: StreamsHeartbeat,
+): Topology | GroupError {
   if (received === undefined)
     return (
-      topology ?? groupError('UNKNOWN_SERVER_ERROR', 'The group has no topology and the request does not include one. Rejoin with a topology.')
+      topology ??
+      groupError(
+        'UNKNOWN_SERVER_ERROR',
+        'The group has no topology and the request does not include one. Rejoin with a topology.',
+      )
     );
   if (topology === undefined) return received;
   if (topology.epoch > received.epoch || isSameTopology(topology, received)) return topology;
@@ -227,7 +403,8 @@ function resolveTopology({ topology }: StreamsGroup, { topology: received }: Str
 
 /** Ignores the order of subtopologies. */
 const isSameTopology = (left: Topology, right: Topology): boolean => {
-  const byId = ({ subtopologies }: Topology) => new Map(subtopologies.map((subtopology) => [subtopology.subtopologyId, subtopology]));
+  const byId = ({ subtopologies }: Topology) =>
+    new Map(subtopologies.map((subtopology) => [subtopology.subtopologyId, subtopology]));
   return left.epoch === right.epoch && isDeepStrictEqual(byId(left), byId(right));
 };
 

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { countPartitions, eachPartition, type TargetPartitions } from '../consumer/member-partitions.ts';
+import { countPartitions, eachPartition, type TargetPartitions } from '../member-partitions.ts';
 import type { Subtopology } from './configured-topology.ts';
 import { assignTasks, type AssignableMember } from './task-assignor.ts';
-import { readTaskKey, taskKey, type TaskRole } from './tasks.ts';
+import { readTaskKey, taskKey, type TaskRole } from './streams-group.ts';
 
 const NO_TASKS: TargetPartitions = new Map();
 
@@ -52,7 +52,10 @@ test('every task is active once, has as many standbys as the processes allow, an
         const members = createMembers(round, targets);
         targets = assignTasks(members, parts, replicas);
         assert.deepEqual([...targets.keys()].toSorted(), members.map(({ memberId }) => memberId).toSorted());
-        assert.deepEqual(listTaskNames(targets.values(), 'active').toSorted(), allTaskNames(parts).toSorted());
+        assert.deepEqual(
+          listTaskNames(targets.values(), 'active').toSorted(),
+          allTaskNames(parts).toSorted(),
+        );
         const processes = Map.groupBy(members, ({ processId }) => processId);
         const standbys = Math.min(replicas, processes.size - 1);
         const stateful = allTaskNames([...parts].filter(([, { isStateful }]) => isStateful));
@@ -62,7 +65,10 @@ test('every task is active once, has as many standbys as the processes allow, an
         );
         for (const processMembers of processes.values()) {
           const processTargets = processMembers.map(({ memberId }) => targets.get(memberId) ?? NO_TASKS);
-          const tasks = [...listTaskNames(processTargets, 'active'), ...listTaskNames(processTargets, 'standby')];
+          const tasks = [
+            ...listTaskNames(processTargets, 'active'),
+            ...listTaskNames(processTargets, 'standby'),
+          ];
           assert.equal(new Set(tasks).size, tasks.length, tasks.join(' '));
         }
       }

@@ -18,13 +18,12 @@ import {
   type StreamsGroupTopologyDescriptionUpdateRequest as UpdateRequest,
   type StreamsGroupTopologyDescriptionUpdateResponse as UpdateResponse,
 } from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
-import type { DecisionContext } from '../../coordinator-shard.ts';
-import { toKafkaError } from '../../unanswered.ts';
-import { isGroupError, groupError, type GroupError } from '../consumer/consumer-answer.ts';
-import { respondWith, type GroupDecision } from '../group-decision.ts';
+import { toKafkaError } from '../../runtime/coordinator-error.ts';
+import type { DecisionContext } from '../../runtime/coordinator-runtime.ts';
+import { type GroupDecision, respondWith } from '../group-decision.ts';
+import { groupError, type GroupError, isGroupError, unknownMemberError } from '../group-error.ts';
+import type { GroupMetadataManager } from '../group-metadata-manager.ts';
 import type { GroupShards } from '../group-shards.ts';
-import type { GroupMetadataManager } from '../group-state.ts';
-import { unknownMemberError } from '../member-refusals.ts';
 import type { StoredDescription, StreamsGroup, StreamsMember } from './streams-group.ts';
 
 const NodeType = { SOURCE: 1, PROCESSOR: 2, SINK: 3 } as const;
@@ -82,9 +81,14 @@ export async function handleTopologyDescriptionUpdate(
   );
 }
 
-function decideUpdate(state: GroupMetadataManager, context: DecisionContext, request: UpdateRequest): GroupDecision {
+function decideUpdate(
+  state: GroupMetadataManager,
+  context: DecisionContext,
+  request: UpdateRequest,
+): GroupDecision {
   const { groupId, memberId, topologyEpoch } = request;
-  const reject = (error: GroupError['error'], message: string) => respondWith(context, groupError(error, message));
+  const reject = (error: GroupError['error'], message: string) =>
+    respondWith(context, groupError(error, message));
   const group = state.streamsGroups.get(groupId);
   if (group === undefined) {
     const isOtherType = state.classicGroup(groupId) !== undefined || state.isModernGroup(groupId);

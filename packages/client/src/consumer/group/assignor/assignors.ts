@@ -3,7 +3,7 @@
 import { clientError } from '../../../errors/kafka-error.ts';
 import type { Assignor, AsyncAssignor } from './assignor.ts';
 import { cooperativeStickyAssignor } from './cooperative-sticky-assignor.ts';
-import { adaptCustomAssignor, type CustomAssignor } from './own-assignor.ts';
+import { adaptCustomAssignor, type CustomAssignor } from './custom-assignor.ts';
 import { rangeAssignor } from './range-assignor.ts';
 import { roundRobinAssignor } from './round-robin-assignor.ts';
 
@@ -31,6 +31,8 @@ export function resolveAssignor(chosen: AssignorName | CustomAssignor): Assignor
   if (typeof custom?.name === 'string' && custom.name !== '' && typeof custom.assign === 'function')
     return adaptCustomAssignor(chosen as CustomAssignor);
   throw clientError('INVALID_ARGUMENT', `invalid assignor ${JSON.stringify(chosen)}`, {
-    hint: `Use one of ${Object.keys(ASSIGNORS).join(', ')}, or an object with a \`name\` and an ` + '`assign` function.',
+    hint:
+      `Use one of ${Object.keys(ASSIGNORS).join(', ')}, or an object with a \`name\` and an ` +
+      '`assign` function.',
   });
 }

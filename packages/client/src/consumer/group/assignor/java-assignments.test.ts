@@ -70,7 +70,10 @@ for (const name of ['range', 'roundrobin', 'cooperative-sticky'] as const) {
       const expected = golden.members.map((member) => member[6]);
       const sameSubscriptions = new Set(golden.members.map((member) => member[3])).size === 1;
       if (name === 'cooperative-sticky' && !sameSubscriptions) {
-        assert.ok(sumOfSquares(actual) <= sumOfSquares(expected), `${actual.join(' | ')} is as balanced as ${expected.join(' | ')}`);
+        assert.ok(
+          sumOfSquares(actual) <= sumOfSquares(expected),
+          `${actual.join(' | ')} is as balanced as ${expected.join(' | ')}`,
+        );
       } else {
         assert.deepEqual(actual, expected, JSON.stringify(golden));
       }

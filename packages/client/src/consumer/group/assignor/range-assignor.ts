@@ -30,13 +30,16 @@ function assignRanges(topics: GroupTopics, members: readonly MemberSubscription[
   const states: TopicAssignmentState[] = [];
   for (const [topic, racks] of topics) {
     const subscribers = sorted.filter((member) => member.topics.includes(topic));
-    if (racks.length > 0 && subscribers.length > 0) states.push(new TopicAssignmentState(topic, racks, subscribers));
+    if (racks.length > 0 && subscribers.length > 0)
+      states.push(new TopicAssignmentState(topic, racks, subscribers));
   }
   if (states.some((state) => state.rackAware)) {
     for (const copartitioned of groupCopartitioned(states)) {
       if (copartitioned.length > 1) assignCopartitioned(copartitioned);
       else if (copartitioned[0]!.rackAware)
-        copartitioned[0]!.assignRanges((subscriber, partition) => copartitioned[0]!.isRackLocal(subscriber, partition));
+        copartitioned[0]!.assignRanges((subscriber, partition) =>
+          copartitioned[0]!.isRackLocal(subscriber, partition),
+        );
     }
   }
   for (const state of states) {
@@ -67,7 +70,11 @@ class TopicAssignmentState {
   /** Number of subscribers that get one partition more than `#minQuota`. */
   #extraCount: number;
 
-  constructor(topic: string, racks: readonly (readonly string[])[], subscribers: readonly MemberSubscription[]) {
+  constructor(
+    topic: string,
+    racks: readonly (readonly string[])[],
+    subscribers: readonly MemberSubscription[],
+  ) {
     this.topic = topic;
     this.subscribers = subscribers;
     this.owners = Array.from({ length: racks.length });

@@ -2,21 +2,23 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-
 import { ErrorCode } from '@moldau/protocol';
 import {
+  type JoinGroupResponse,
   newJoinGroupResponse,
   newJoinGroupResponseMember,
-  type JoinGroupResponse,
 } from '@moldau/protocol/generated/join-group.ts';
 import { newSyncGroupResponse } from '@moldau/protocol/generated/sync-group.ts';
-
 import { clientError } from '../../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../../record.ts';
 import type { GroupOptions } from '../../membership.ts';
-import { encodeAssignment, decodeAssignment, encodeSubscription, decodeSubscription } from '../subscription-bytes.ts';
-import type { ClassicEffect, ClassicInput } from './classic-events.ts';
-import { ClassicMember } from './classic-member.ts';
+import { type ClassicEffect, type ClassicInput, ClassicMember } from './classic-member.ts';
+import {
+  decodeAssignment,
+  decodeSubscription,
+  encodeAssignment,
+  encodeSubscription,
+} from './subscription-codec.ts';
 
 const OPTIONS: GroupOptions = {
   groupId: 'g',
@@ -153,8 +155,8 @@ test('rejoins with the assigned member id and applies the assignment after the s
   driver.joined({ errorCode: ErrorCode.MEMBER_ID_REQUIRED, memberId: 'm' });
   driver.joined({ generationId: 1 }).synced(at(0, 1)).tick().heartbeatResponse();
   assert.deepEqual(driver.drainLines(), [
-    '1000 -> Join \'\' has [] of -1: the consumer is starting',
-    '1000 -> Join \'m\' has [] of -1: the coordinator assigned a member id',
+    "1000 -> Join '' has [] of -1: the consumer is starting",
+    "1000 -> Join 'm' has [] of -1: the coordinator assigned a member id",
     '1000 -> Sync 1',
     '1000 -> Heartbeat 1',
     '1000 assigned apples-0 apples-1',
@@ -166,7 +168,13 @@ test('ignores unsubscribed partitions from a KafkaJS leader, and otherwise rejoi
   const assigned = [...at(0), { topic: 'pears', partition: 0 }];
   const lastOutcome = (assignor: 'range' | 'RoundRobinAssigner'): string | undefined => {
     const driver = new MemberDriver({ assignors: [assignor] }).feed({ type: 'start', topics: ['apples'] });
-    const lines = driver.joined({ generationId: 1 }).synced(assigned).tick().heartbeatResponse().tick().drainLines();
+    const lines = driver
+      .joined({ generationId: 1 })
+      .synced(assigned)
+      .tick()
+      .heartbeatResponse()
+      .tick()
+      .drainLines();
     return lines.findLast((line) => / assigned | Join /.test(line));
   };
   assert.equal(lastOutcome('RoundRobinAssigner'), '1000 assigned apples-0');
@@ -191,13 +199,17 @@ test('cooperative: keeps its partitions while joining, then revokes the moved on
   ]);
   driver.now = 5000;
   assert.deepEqual(driver.feed({ type: 'revoked', revocation: 4 }).drainLines(), [
-    '5000 -> Join \'m\' has [apples-1 apples-5] of 2: partitions were revoked',
+    "5000 -> Join 'm' has [apples-1 apples-5] of 2: partitions were revoked",
   ]);
 });
 
 test('eager: revokes everything before joining and keeps sending heartbeats', () => {
   const driver = runningMember({ assignors: ['range'] });
-  driver.tick().heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS).tick().heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS);
+  driver
+    .tick()
+    .heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS)
+    .tick()
+    .heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS);
   driver.feed({ type: 'revoked', revocation: 3 });
   assert.deepEqual(driver.drainLines(), [
     '4000 -> Heartbeat 1',
@@ -214,7 +226,11 @@ test('leaves the group and fails when its custom assignor throws', () => {
   driver.feed({ type: 'start', topics: ['apples'] });
   const member = newJoinGroupResponseMember({ memberId: 'm', metadata: APPLES });
   driver.joined({ generationId: 1, leader: 'm', members: [member] }).drainLines();
-  driver.feed({ type: 'failed', attempt: driver.attempt, error: clientError('INVALID_ARGUMENT', 'no weights') });
+  driver.feed({
+    type: 'failed',
+    attempt: driver.attempt,
+    error: clientError('INVALID_ARGUMENT', 'no weights'),
+  });
   assert.deepEqual(driver.drainLines(), [
     '1000 -> Leave m: the consumer is being closed',
     '1000 is failed INVALID_ARGUMENT',
@@ -243,11 +259,16 @@ test('waits one second for the JoinGroup response after ILLEGAL_GENERATION, then
   driver.heartbeatResponse(ErrorCode.ILLEGAL_GENERATION).tick();
   assert.deepEqual(driver.drainLines(), [
     '5000 lost apples-0 apples-1',
-    '5000 -> Join \'m\' has [] of -1: the JoinGroup response was lost',
+    "5000 -> Join 'm' has [] of -1: the JoinGroup response was lost",
   ]);
   const onTime = runningMember();
   onTime.tick().heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS).drainLines();
-  onTime.heartbeatResponse(ErrorCode.ILLEGAL_GENERATION).joined({ generationId: 2 }).tick().heartbeatResponse().synced(at(0, 1));
+  onTime
+    .heartbeatResponse(ErrorCode.ILLEGAL_GENERATION)
+    .joined({ generationId: 2 })
+    .tick()
+    .heartbeatResponse()
+    .synced(at(0, 1));
   assert.deepEqual(onTime.drainLines(), ['4000 -> Sync 2', '4000 -> Heartbeat 2', '4000 is running']);
 });
 
@@ -272,7 +293,13 @@ test('loses its partitions if JoinGroup exceeds the rebalance timeout, despite h
 
 test('resends SyncGroup after a disconnect or a missing response', () => {
   const driver = runningMember();
-  driver.tick().heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS).joined({ generationId: 2 }).tick().heartbeatResponse().drainLines();
+  driver
+    .tick()
+    .heartbeatResponse(ErrorCode.REBALANCE_IN_PROGRESS)
+    .joined({ generationId: 2 })
+    .tick()
+    .heartbeatResponse()
+    .drainLines();
   const error = clientError('CONNECTION_FAILED', 'cut', { retriable: true });
   driver.feed({ type: 'failed', attempt: driver.attempt, error }).tick().drainLines();
   driver.tick().heartbeatResponse().tick().synced(at(0, 1));
@@ -287,7 +314,7 @@ test('loses its partitions and rejoins after the session timeout', () => {
     driver.drainLines().filter((line) => !line.endsWith('Heartbeat 1')),
     [
       '11000 lost apples-0 apples-1',
-      '11000 -> Join \'m\' has [] of -1: the session timed out',
+      "11000 -> Join 'm' has [] of -1: the session timed out",
       '11000 is rebalancing',
     ],
   );
@@ -356,7 +383,11 @@ test('fails permanently on FENCED_INSTANCE_ID', () => {
 test('rediscovers the coordinator after NOT_COORDINATOR', () => {
   const driver = runningMember();
   driver.tick().heartbeatResponse(ErrorCode.NOT_COORDINATOR).tick().heartbeatResponse();
-  assert.deepEqual(driver.drainLines(), ['4000 -> Heartbeat 1', '4000 coordinator moved', '4100 -> Heartbeat 1']);
+  assert.deepEqual(driver.drainLines(), [
+    '4000 -> Heartbeat 1',
+    '4000 coordinator moved',
+    '4100 -> Heartbeat 1',
+  ]);
 });
 
 test('as the leader, assigns partitions and rejoins when the topics change', () => {
@@ -372,7 +403,12 @@ test('as the leader, assigns partitions and rejoins when the topics change', () 
     attempt: driver.attempt,
     topics: new Map([['apples', Array.from({ length: count }, () => [])]]),
   });
-  driver.joined({ generationId: 1, leader: 'm', members }).feed(topics(3)).tick().heartbeatResponse().synced(at(0, 2));
+  driver
+    .joined({ generationId: 1, leader: 'm', members })
+    .feed(topics(3))
+    .tick()
+    .heartbeatResponse()
+    .synced(at(0, 2));
   driver.feed(topics(3)).feed(topics(4));
   assert.deepEqual(driver.drainLines().slice(1), [
     '1000 find apples',
@@ -404,8 +440,9 @@ test('sends LeaveGroup with a reason unless it is static or notify is false', ()
     '1000 -> Leave m: the consumer is being closed',
     '1000 is left',
   ]);
-  assert.deepEqual(runningMember({ groupInstanceId: 'i' }).feed({ type: 'leave', notify: true }).drainLines(), [
-    '1000 is left',
-  ]);
+  assert.deepEqual(
+    runningMember({ groupInstanceId: 'i' }).feed({ type: 'leave', notify: true }).drainLines(),
+    ['1000 is left'],
+  );
   assert.deepEqual(runningMember().feed({ type: 'leave', notify: false }).drainLines(), ['1000 is left']);
 });

@@ -30,25 +30,131 @@
 // - `failed` and `left` are final.
 
 import { ErrorCode } from '@moldau/protocol';
-import type { JoinGroupResponse } from '@moldau/protocol/generated/join-group.ts';
+import type { HeartbeatRequest } from '@moldau/protocol/generated/heartbeat.ts';
+import type { JoinGroupRequest, JoinGroupResponse } from '@moldau/protocol/generated/join-group.ts';
 import type { SyncGroupRequest, SyncGroupResponse } from '@moldau/protocol/generated/sync-group.ts';
-
 import type { KafkaError } from '../../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../../record.ts';
 import type { GroupMetadata, GroupOptions, MembershipState } from '../../membership.ts';
-import type { Assignor, GroupAssignment, GroupTopics, AsyncAssignor } from '../assignor/assignor.ts';
+import type { Assignor, AsyncAssignor, GroupAssignment, GroupTopics } from '../assignor/assignor.ts';
 import { resolveAssignor } from '../assignor/assignors.ts';
-import { isCoordinatorMoved, groupError, isRetriableGroupError } from '../group-errors.ts';
-import { Ownership } from '../ownership.ts';
+import { groupError, isCoordinatorMoved, isRetriableGroupError } from '../group-requests.ts';
+import { ReportedState } from '../member.ts';
+import { Ownership, type OwnershipEffect } from '../ownership.ts';
 import { PartitionSet } from '../partition-set.ts';
-import { ReportedState } from '../told-state.ts';
-import type { ClassicEffect, ClassicInput } from './classic-events.ts';
-import { parseAssignment, buildHeartbeatRequest, buildJoinGroupRequest, buildSyncGroupRequest } from './classic-requests.ts';
+import {
+  buildHeartbeatRequest,
+  buildJoinGroupRequest,
+  buildSyncGroupRequest,
+  parseAssignment,
+} from './classic-requests.ts';
 import { ClassicSession } from './classic-session.ts';
-import { JoinRetry } from './entry.ts';
-import { classifyJoinError } from './entry-refusal.ts';
-import { GroupLeader } from './leadership.ts';
-import { JoinedSubscription } from './told-topics.ts';
+import { GroupLeader } from './group-leader.ts';
+import { classifyJoinError, JoinRetry } from './join-retry.ts';
+
+// The inputs and effects of the ClassicMember state machine.
+
+/**
+ * An input. `attempt` and `sentAt` come from the request's effect. Responses to earlier attempts are ignored.
+ */
+export type ClassicInput =
+  | { readonly type: 'start'; readonly topics: readonly string[] }
+  | { readonly type: 'subscribe'; readonly topics: readonly string[] }
+  /** The `due` time has been reached. */
+  | { readonly type: 'tick' }
+  | {
+      readonly type: 'joined';
+      readonly attempt: number;
+      readonly sentAt: number;
+      readonly response: JoinGroupResponse;
+    }
+  | {
+      readonly type: 'synced';
+      readonly attempt: number;
+      readonly sentAt: number;
+      readonly response: SyncGroupResponse;
+    }
+  | {
+      readonly type: 'heartbeat response';
+      readonly request: HeartbeatRequest;
+      readonly sentAt: number;
+      readonly errorCode: number;
+    }
+  /** A request or the topic lookup failed. */
+  | { readonly type: 'failed'; readonly attempt: number; readonly error: KafkaError }
+  | { readonly type: 'heartbeat failed'; readonly error: KafkaError }
+  /** The result of `find topics`. Topics that do not exist are omitted. */
+  | {
+      readonly type: 'topics';
+      readonly attempt: number;
+      readonly topics: GroupTopics;
+      /** The result of `assignAsync`. */
+      readonly customAssignment?: GroupAssignment | undefined;
+    }
+  /** The consumer has completed this revocation. */
+  | { readonly type: 'revoked'; readonly revocation: number }
+  /** A commit by this member was rejected with a membership error. */
+  | {
+      readonly type: 'commit rejected';
+      readonly errorCode: number;
+      readonly memberId: string;
+      readonly generation: number;
+    }
+  /** `notify` says whether to send LeaveGroup. */
+  | { readonly type: 'leave'; readonly notify: boolean };
+
+export type ClassicEffect =
+  | OwnershipEffect
+  | { readonly type: 'join'; readonly attempt: number; readonly request: JoinGroupRequest }
+  | { readonly type: 'sync'; readonly attempt: number; readonly request: SyncGroupRequest }
+  | { readonly type: 'heartbeat'; readonly request: HeartbeatRequest }
+  | { readonly type: 'leave'; readonly memberId: string; readonly reason: string }
+  | {
+      readonly type: 'find topics';
+      readonly attempt: number;
+      readonly topics: readonly string[];
+      /** Runs a custom assignor, which may be asynchronous, on the topics that were found. */
+      readonly assignAsync: (topics: GroupTopics) => Promise<GroupAssignment | undefined>;
+    }
+  /** As the leader, watch `topics` for partition changes. An empty list stops watching. */
+  | { readonly type: 'watch topics'; readonly attempt: number; readonly topics: readonly string[] }
+  | { readonly type: 'coordinator moved' }
+  | { readonly type: 'state'; readonly state: MembershipState };
+
+// The member's current subscription and the one in its last JoinGroup. The member must rejoin if they differ.
+
+export class JoinedSubscription {
+  #current: ReadonlySet<string> = new Set();
+  #sent: ReadonlySet<string> = new Set();
+
+  get current(): readonly string[] {
+    return [...this.#current];
+  }
+
+  /** Sets the subscription. Returns whether it changed. */
+  set(topics: readonly string[]): boolean {
+    const before = this.#current;
+    this.#current = new Set(topics);
+    return !isSame(before, this.#current);
+  }
+
+  /** Records that a JoinGroup carries the current subscription. */
+  markSent(): void {
+    this.#sent = this.#current;
+  }
+
+  get changed(): boolean {
+    return !isSame(this.#current, this.#sent);
+  }
+
+  has({ topic }: TopicPartition): boolean {
+    return this.#current.has(topic);
+  }
+}
+
+function isSame(a: ReadonlySet<string>, b: ReadonlySet<string>): boolean {
+  return a.size === b.size && a.isSubsetOf(b);
+}
 
 type Phase =
   | 'idle'
@@ -158,7 +264,8 @@ export class ClassicMember {
         }
         break;
       case 'topics':
-        if (input.attempt === this.#joinRetry.attempt) this.#handleTopics(input.topics, input.customAssignment);
+        if (input.attempt === this.#joinRetry.attempt)
+          this.#handleTopics(input.topics, input.customAssignment);
         break;
       case 'synced':
         if (this.#phase === 'syncing' && this.#joinRetry.complete(input.attempt)) {
@@ -340,7 +447,8 @@ export class ClassicMember {
     // Rejoining would yield the same assignment forever. Ignore unsubscribed partitions, as KafkaJS does.
     const partitions =
       this.#assignor.ignoresSubscriptions === true
-        ? received.filter((partition) => this.#topics.has(partition)) : received;
+        ? received.filter((partition) => this.#topics.has(partition))
+        : received;
     if (!partitions.every((partition) => this.#topics.has(partition))) {
       // The assignment was computed for an earlier subscription.
       this.#reason = 'the assignment does not match the subscription';
@@ -410,7 +518,8 @@ export class ClassicMember {
         if (wasStable) this.#rejoin('the group is rebalancing');
         // The coordinator completes pending SyncGroup requests when a new rebalance starts, so a response is
         // overdue.
-        else if (this.#phase === 'syncing' && this.#synced === undefined) this.#joinRetry.markOverdue(this.#now);
+        else if (this.#phase === 'syncing' && this.#synced === undefined)
+          this.#joinRetry.markOverdue(this.#now);
         break;
       }
       case ErrorCode.ILLEGAL_GENERATION:
@@ -482,7 +591,9 @@ export class ClassicMember {
     else if (this.#joinRetry.failures.count >= STALL_THRESHOLD) {
       this.#setState({
         state: 'stalled',
-        reason: `could not join group ${this.#options.groupId} after ${STALL_THRESHOLD} attempts: ` + `${this.#joinRetry.failures.reason}`,
+        reason:
+          `could not join group ${this.#options.groupId} after ${STALL_THRESHOLD} attempts: ` +
+          `${this.#joinRetry.failures.reason}`,
       });
     } else this.#setState({ state: this.#everStable ? 'rebalancing' : 'joining' });
   }

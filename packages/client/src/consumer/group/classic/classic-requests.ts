@@ -16,7 +16,7 @@ import {
 import type { TopicPartition } from '../../../record.ts';
 import type { GroupMetadata, GroupOptions } from '../../membership.ts';
 import type { Assignor, AsyncAssignor } from '../assignor/assignor.ts';
-import { encodeAssignment, decodeAssignment, encodeSubscription } from '../subscription-bytes.ts';
+import { encodeAssignment, decodeAssignment, encodeSubscription } from './subscription-codec.ts';
 
 const PROTOCOL_TYPE = 'consumer';
 

@@ -27,8 +27,8 @@ import {
   syncGroupResponse,
 } from '@moldau/protocol/generated/sync-group.ts';
 
-import { forEachSeed } from '../../../testing/scripted-broker.ts';
-import { ScriptedCluster } from '../../../testing/scripted-cluster.ts';
+import { forEachSeed } from '../../../../test-support/scripted/scripted-broker.ts';
+import { ScriptedCluster } from '../../../../test-support/scripted/scripted-cluster.ts';
 import { createConsumer } from '../../consumer.ts';
 import type { GroupOptions } from '../../membership.ts';
 import { RunningClassicMember } from './running-classic-member.ts';
@@ -131,7 +131,10 @@ test('the leader polls for a missing topic at a low rate and assigns it once it 
     );
     await simulation.sleep(20_000);
     assert.deepEqual(owned, ['t']);
-    assert.ok(cluster.requests('Metadata').length < 10, `${cluster.requests('Metadata').length} times in 20 s`);
+    assert.ok(
+      cluster.requests('Metadata').length < 10,
+      `${cluster.requests('Metadata').length} times in 20 s`,
+    );
     cluster.topic('later', [{ leader: 1, epoch: 0 }]);
     await simulation.sleep(40_000);
     assert.deepEqual(owned, ['t', 'later']);

@@ -11,18 +11,15 @@ import {
 } from '@moldau/protocol/generated/leave-group.ts';
 import { syncGroupRequest, syncGroupResponse } from '@moldau/protocol/generated/sync-group.ts';
 import type { Timer } from '@moldau/runtime';
-
 import type { Cluster, RequestOptions, TopicInfo } from '../../../cluster/cluster.ts';
-import { acquireConnectionKey, type ConnectionKeyLease } from '../../../cluster/numbered-lanes.ts';
+import { acquireConnectionKey, type ConnectionKeyLease } from '../../../cluster/connection-keys.ts';
 import { backoff } from '../../../connection/backoff.ts';
 import type { GroupMetadata, GroupOptions, MembershipHandler, MembershipState } from '../../membership.ts';
 import type { GroupTopics } from '../assignor/assignor.ts';
 import { asKafkaError, GroupRequests, heartbeatRequestOptions } from '../group-requests.ts';
-import { MemberRunner } from '../member-runner.ts';
-import { applyOwnershipEffect, type Member } from '../member.ts';
+import { applyOwnershipEffect, type Member, MemberRunner } from '../member.ts';
 import type { Ownership } from '../ownership.ts';
-import type { ClassicEffect, ClassicInput } from './classic-events.ts';
-import { ClassicMember } from './classic-member.ts';
+import { type ClassicEffect, type ClassicInput, ClassicMember } from './classic-member.ts';
 
 /**
  * How often the leader requests the group's topics. This keeps them cached and detects missing ones that were
@@ -152,7 +149,10 @@ export class RunningClassicMember implements Member {
       this.#runner.dispatch({ type: 'failed', attempt, error: asKafkaError(error) });
     if (effect.type === 'join') {
       const needsMemberId = effect.request.memberId === '' && this.#options.groupInstanceId === undefined;
-      const send = (requestOptions: RequestOptions & { readonly maxWaitMs?: number }, onError = failed): void =>
+      const send = (
+        requestOptions: RequestOptions & { readonly maxWaitMs?: number },
+        onError = failed,
+      ): void =>
         void this.#requests.send(
           { request: joinGroupRequest, response: joinGroupResponse },
           effect.request,
@@ -163,10 +163,13 @@ export class RunningClassicMember implements Member {
       if (!needsMemberId) send({ ...options, ...this.#minVersion(STATIC_JOIN_VERSION) });
       else {
         const { maxWaitMs: _, ...immediate } = options;
-        send({ ...immediate, minVersion: MEMBER_ID_REQUIRED_VERSION, timeout: MEMBER_ID_TIMEOUT_MS }, (error) => {
-          if (asKafkaError(error).code === 'UNSUPPORTED_BY_BROKER') send(options);
-          else failed(error);
-        });
+        send(
+          { ...immediate, minVersion: MEMBER_ID_REQUIRED_VERSION, timeout: MEMBER_ID_TIMEOUT_MS },
+          (error) => {
+            if (asKafkaError(error).code === 'UNSUPPORTED_BY_BROKER') send(options);
+            else failed(error);
+          },
+        );
       }
     } else {
       void this.#requests.send(
@@ -203,7 +206,11 @@ export class RunningClassicMember implements Member {
     return this.#options.groupInstanceId === undefined ? {} : { minVersion: version };
   }
 
-  #findTopics({ attempt, topics: names, assignAsync }: Extract<ClassicEffect, { type: 'find topics' }>): void {
+  #findTopics({
+    attempt,
+    topics: names,
+    assignAsync,
+  }: Extract<ClassicEffect, { type: 'find topics' }>): void {
     const lookUp = async (): Promise<ClassicInput> => {
       const topics = await this.#groupTopics(names);
       return { type: 'topics', attempt, topics, customAssignment: await assignAsync(topics) };

@@ -1,0 +1,133 @@
+// Apache Kafka as a system under test, in three configurations: with default configs (an acknowledged record
+// may be only in the page cache), with `log.flush.interval.messages=1` (Moldau's default guarantee), and as a
+// cluster.
+import { existsSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { startChild } from '../child.ts';
+import { freePort, startServer, type System, type SystemName } from './system.ts';
+
+// Locates Apache Kafka: the script that starts a broker, and the jars, which include the load generators.
+//
+// The script is in `shared/services` beside this repository (or under MOLDAU_SHARED). Its first run downloads
+// the jars into KAFKA_DIST.
+
+export const KAFKA_VERSION = '4.4.0';
+/** The first start downloads about 120 jars with Maven. */
+const INSTALL_TIMEOUT_MS = 600_000;
+
+export interface KafkaHome {
+  readonly services: string;
+  /** Contains lib/*.jar. */
+  readonly dist: string;
+}
+
+/** Something that the benchmark needs is missing. The message says where it was expected. */
+export class NotFound extends Error {
+  override readonly name = 'NotFound';
+  readonly code = 'NOT_FOUND';
+}
+
+/** Locates Kafka, downloading its jars if necessary. */
+export async function findKafka(root: string, scratch: string): Promise<KafkaHome> {
+  const shared = resolve(root, process.env['MOLDAU_SHARED'] ?? join('..', 'shared'));
+  const services = join(shared, 'services');
+  const script = join(services, 'kafka-foreground');
+  if (!existsSync(script)) {
+    throw new NotFound(
+      `cannot find the script that starts Apache Kafka at ${script}. The benchmark needs Kafka for ` +
+        'the comparison and for its load generators. Put the shared directory beside the repository, ' +
+        'or set MOLDAU_SHARED.',
+    );
+  }
+  const dist = process.env['KAFKA_DIST'] ?? join(tmpdir(), `kafka-dist-${KAFKA_VERSION}`);
+  if (!existsSync(join(dist, 'ok'))) await install(script, dist, scratch);
+  return { services, dist };
+}
+
+/** The script downloads the jars before it starts a broker, so start one and stop it once it is ready. */
+async function install(script: string, dist: string, scratch: string): Promise<void> {
+  process.stderr.write(`bench: fetching Kafka ${KAFKA_VERSION}'s jars, once ...\n`);
+  const port = await freePort();
+  await new Promise<void>((ready, failed) => {
+    const child = startChild([script, '--port', String(port), '--dir', scratch], {
+      env: { ...process.env, KAFKA_DIST: dist, KAFKA_VERSION },
+      onStdout(text) {
+        if (text.includes('READY')) child.stop().then(ready, failed);
+      },
+    });
+    const timer = setTimeout(() => void child.stop(0), INSTALL_TIMEOUT_MS);
+    child.exited.then(() => {
+      clearTimeout(timer);
+      if (!existsSync(join(dist, 'ok')))
+        failed(new NotFound(`Kafka's jars were not fetched:\n${child.tail()}`));
+    }, failed);
+  });
+}
+
+const START_TIMEOUT_MS = 60_000;
+const POLL_MS = 200;
+
+function createKafkaSystem(
+  home: KafkaHome,
+  name: SystemName,
+  title: string,
+  configs: readonly string[],
+  brokers = 1,
+): System {
+  const script = join(home.services, 'kafka-foreground');
+  return {
+    name,
+    title,
+    start: (dir, extraConfigs = () => []) =>
+      startServer(title, {
+        command: (port) => [
+          script,
+          '--port',
+          String(port),
+          '--dir',
+          dir,
+          '--brokers',
+          String(brokers),
+          ...[...configs, ...extraConfigs(port)].flatMap((config) => ['--set', config]),
+        ],
+        env: { ...process.env, KAFKA_DIST: home.dist, KAFKA_VERSION },
+        timeoutMs: START_TIMEOUT_MS,
+        // Exclude the script's shell, which only waits for the JVM.
+        process: (processName) => processName === 'java',
+      }),
+  };
+}
+
+export function kafka(home: KafkaHome): System {
+  return createKafkaSystem(home, 'kafka', 'Kafka with default configs (no fsync)', []);
+}
+
+export function kafkaFsync(home: KafkaHome): System {
+  return createKafkaSystem(home, 'kafka-fsync', 'Kafka with log.flush.interval.messages=1', [
+    'log.flush.interval.messages=1',
+  ]);
+}
+
+/** Three brokers on one core. A record is acknowledged when at least two have it on disk. */
+export function kafkaCluster(home: KafkaHome): System {
+  const configs = [
+    'log.flush.interval.messages=1',
+    'default.replication.factor=3',
+    'min.insync.replicas=2',
+    'offsets.topic.replication.factor=3',
+  ];
+  const title = 'Kafka, three brokers with log.flush.interval.messages=1';
+  const cluster = createKafkaSystem(home, 'kafka-cluster', title, configs, 3);
+  return {
+    ...cluster,
+    async start(dir) {
+      const server = await cluster.start(dir);
+      // The first broker responds before the others are up. The script prints READY when all are.
+      for (let waited = 0; !server.tail().includes('READY') && waited < START_TIMEOUT_MS; waited += POLL_MS)
+        await delay(POLL_MS);
+      return server;
+    },
+  };
+}

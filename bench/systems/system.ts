@@ -1,0 +1,178 @@
+// A system under test: a server that speaks the Kafka protocol on one port and can be started and stopped.
+//
+// Invariants (for a fair comparison):
+// - Every system runs on the same single core with the same limits.
+// - Its data is on the same disk, in a directory that was empty when the scenario started.
+// - Measurements cover all of the server's processes and exclude its start script.
+import { connect } from 'node:net';
+import { isFree } from '../../test/harness/free-ports.ts';
+import { startChild } from '../child.ts';
+import { processTree } from '../process-tree.ts';
+
+// Detects when a broker starts serving by sending ApiVersions. An open port is not enough, because a broker
+// may accept connections long before it serves them.
+//
+// The request uses header v1 and body v0. It is hard-coded, so that the probe is cheap and independent of the
+// code being measured:
+//
+//   size int32 | api key int16 = 18 | api version int16 = 0 | correlation id int32 | client id length int16 =
+//   -1
+
+const API_VERSIONS_REQUEST = Buffer.from('0000000a0012000000000001ffff', 'hex');
+const RETRY_MS = 2;
+const RESPONSE_TIMEOUT_MS = 1_000;
+
+/** Returns true if the broker responded to ApiVersions without an error. */
+function probeOnce(host: string, port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect({ host, port, noDelay: true });
+    const end = (responded: boolean) => {
+      clearTimeout(timer);
+      socket.destroy();
+      resolve(responded);
+    };
+    const timer = setTimeout(() => end(false), RESPONSE_TIMEOUT_MS);
+    let received = Buffer.alloc(0);
+    socket.on('connect', () => socket.write(API_VERSIONS_REQUEST));
+    socket.on('data', (chunk: Buffer) => {
+      received = Buffer.concat([received, chunk]);
+      // size int32 | correlation id int32 | error code int16
+      if (received.length >= 10) end(received.readInt32BE(4) === 1 && received.readInt16BE(8) === 0);
+    });
+    socket.on('error', () => end(false));
+    socket.on('close', () => end(false));
+  });
+}
+
+/**
+ * Resolves to the `performance.now()` time of the first response, or to undefined if there is none before the
+ * deadline.
+ */
+export async function firstResponse(
+  host: string,
+  port: number,
+  deadline: number,
+  stopped: () => boolean,
+): Promise<number | undefined> {
+  while (performance.now() < deadline && !stopped()) {
+    if (await probeOnce(host, port)) return performance.now();
+    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+  }
+  return undefined;
+}
+
+// Finds a port for a benchmark server. The range is below the ephemeral ports, so that no outgoing connection
+// takes the port before the server starts. Kafka's controller listens 1,000 ports above its broker, so both
+// must be free.
+
+const MIN_PORT = 21_000;
+const MAX_PORT = 31_000;
+const CONTROLLER_OFFSET = 1_000;
+const MAX_PORT_ATTEMPTS = 50;
+
+export async function freePort(): Promise<number> {
+  for (let attempt = 0; attempt < MAX_PORT_ATTEMPTS; attempt++) {
+    const port = MIN_PORT + Math.floor(Math.random() * (MAX_PORT - MIN_PORT));
+    if ((await isFree(port)) && (await isFree(port + CONTROLLER_OFFSET))) return port;
+  }
+  throw new Error(
+    `no free port between ${MIN_PORT} and ${MAX_PORT} on 127.0.0.1 after ${MAX_PORT_ATTEMPTS} attempts`,
+  );
+}
+
+/** The cores that the server and the load generator are pinned to. */
+export const SERVER_CORE = '0';
+export const LOAD_CORE = '1';
+
+const HOST = '127.0.0.1';
+
+export type SystemName =
+  | 'moldau'
+  | 'moldau-before'
+  | 'kafka'
+  | 'kafka-fsync'
+  | 'moldau-cluster'
+  | 'moldau-before-cluster'
+  | 'kafka-cluster';
+
+export interface Server {
+  /** host:port */
+  readonly address: string;
+  /** Time from spawn to the first ApiVersions response. */
+  readonly startMs: number;
+  /** Returns the processes whose CPU time and memory are measured. */
+  pids(): number[];
+  /** Throws if the server has exited. The error includes the end of its output. */
+  check(): void;
+  /** Returns the end of the server's output. */
+  tail(): string;
+  stop(): Promise<void>;
+  /** Returns the usage of PostgreSQL and object storage. Only the cluster engine implements it. */
+  storageUsage?(): Promise<StorageUsage>;
+}
+
+export interface StorageUsage {
+  readonly rows: number;
+  /** Total since the cluster was created. */
+  readonly objectsWritten: number;
+  /** Total bytes that PostgreSQL has written to its WAL and sent to its standby. */
+  readonly walBytes: number;
+  /** Size of the unreferenced objects that are retained for the deletion grace period. */
+  readonly unreferencedBytes: number;
+}
+
+export interface System {
+  readonly name: SystemName;
+  /** The system's name in reports. */
+  readonly title: string;
+  /**
+   * Starts the server on a free port. `dir` may contain the data of an earlier run.
+   * @param configs `key=value` configs that override the system's own
+   */
+  start(dir: string, configs?: ConfigsForPort): Promise<Server>;
+}
+
+/** Returns configs that depend on the server's port. */
+export type ConfigsForPort = (port: number) => readonly string[];
+
+export interface ServerCommand {
+  readonly command: (port: number) => readonly string[];
+  readonly env?: NodeJS.ProcessEnv;
+  readonly cwd?: string;
+  readonly timeoutMs: number;
+  /** Selects the server's processes from the tree by name. Default: all. */
+  readonly process?: (name: string) => boolean;
+}
+
+/** Starts a server pinned to its core and waits until it responds. */
+export async function startServer(title: string, spec: ServerCommand): Promise<Server> {
+  const port = await freePort();
+  const child = startChild(['taskset', '-c', SERVER_CORE, ...spec.command(port)], spec);
+  let ended: string | undefined;
+  child.exited.then(
+    ({ code, signal }) => (ended = `ended with ${signal ?? `exit code ${code}`}`),
+    (error: Error) => (ended = error.message),
+  );
+  const respondedAt = await firstResponse(
+    HOST,
+    port,
+    child.spawnedAt + spec.timeoutMs,
+    () => ended !== undefined,
+  );
+  const fail = (problem: string) => new Error(`${title} ${problem}. The end of its output:\n${child.tail()}`);
+  if (respondedAt === undefined) {
+    const reason = fail(ended ?? `did not respond on port ${port} within ${spec.timeoutMs / 1000} s`);
+    await child.stop(0);
+    throw reason;
+  }
+  return {
+    address: `${HOST}:${port}`,
+    startMs: respondedAt - child.spawnedAt,
+    pids: () => processTree(child.pid, spec.process),
+    check() {
+      if (ended !== undefined) throw fail(`${ended} in the middle of the run`);
+    },
+    tail: () => child.tail(),
+    stop: () => child.stop(),
+  };
+}

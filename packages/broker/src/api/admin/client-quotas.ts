@@ -1,0 +1,79 @@
+// AlterClientQuotas and DescribeClientQuotas: quotas for users, client IDs and IP addresses.
+import {
+  alterClientQuotasRequest,
+  type AlterClientQuotasRequest,
+  alterClientQuotasResponse,
+  type AlterClientQuotasResponse,
+  newAlterClientQuotasResponse,
+  newAlterClientQuotasResponseEntityData,
+  newAlterClientQuotasResponseEntryData,
+} from '@moldau/protocol/generated/alter-client-quotas.ts';
+import {
+  describeClientQuotasRequest,
+  type DescribeClientQuotasRequest,
+  describeClientQuotasResponse,
+  type DescribeClientQuotasResponse,
+  newDescribeClientQuotasResponse,
+  newEntityData,
+  newEntryData,
+  newValueData,
+} from '@moldau/protocol/generated/describe-client-quotas.ts';
+import { alterClientQuotas as decideAlterClientQuotas } from '../../security/quotas/alter-client-quotas.ts';
+import { describeClientQuotas as findClientQuotas } from '../../security/quotas/describe-client-quotas.ts';
+import { propose } from '../propose.ts';
+import { defineApi } from '../services.ts';
+import { alterClientQuotasGuard, describeClientQuotasGuard } from './cluster-guards.ts';
+
+export const alterClientQuotas = defineApi<AlterClientQuotasRequest, AlterClientQuotasResponse>({
+  request: alterClientQuotasRequest,
+  response: alterClientQuotasResponse,
+  guard: alterClientQuotasGuard,
+  chunking: {
+    levels: [{ requestField: 'entries', responseField: 'entries', keyFields: ['entity'] }],
+    size: 50,
+    rejectsDuplicates: true,
+  },
+  async handle(services, _context, request) {
+    const { entries, validateOnly } = request;
+    const { result, failure } = await propose(services, (image) =>
+      decideAlterClientQuotas(image, entries, { validateOnly }),
+    );
+    const results = result ?? entries.map(({ entity }) => ({ entity, ...failure }));
+    return newAlterClientQuotasResponse({
+      entries: results.map(({ entity, errorCode, errorMessage }) =>
+        newAlterClientQuotasResponseEntryData({
+          errorCode,
+          errorMessage,
+          entity: entity.map((component) => newAlterClientQuotasResponseEntityData(component)),
+        }),
+      ),
+    });
+  },
+});
+
+export const describeClientQuotas = defineApi<DescribeClientQuotasRequest, DescribeClientQuotasResponse>({
+  request: describeClientQuotasRequest,
+  response: describeClientQuotasResponse,
+  onArrayTooLong: newDescribeClientQuotasResponse,
+  guard: describeClientQuotasGuard,
+  handle(services, _context, request) {
+    const found = findClientQuotas(services.metadata.image, request.components, request.strict);
+    if ('errorCode' in found)
+      return newDescribeClientQuotasResponse({
+        errorCode: found.errorCode,
+        errorMessage: found.errorMessage,
+        entries: null,
+      });
+    return newDescribeClientQuotasResponse({
+      errorMessage: '',
+      entries: found.map(({ entity, values }) =>
+        newEntryData({
+          entity: Object.entries(entity).map(([entityType, entityName]) =>
+            newEntityData({ entityType, entityName }),
+          ),
+          values: [...values].map(([key, value]) => newValueData({ key, value })),
+        }),
+      ),
+    });
+  },
+});

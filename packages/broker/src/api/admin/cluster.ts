@@ -1,0 +1,239 @@
+// Cluster-wide administration: DescribeCluster, DescribeQuorum, UpdateFeatures, UnregisterBroker and
+// UnregisterController.
+import {
+  describeClusterRequest,
+  type DescribeClusterRequest,
+  describeClusterResponse,
+  type DescribeClusterResponse,
+  newDescribeClusterBroker,
+  newDescribeClusterResponse,
+} from '@moldau/protocol/generated/describe-cluster.ts';
+import {
+  describeQuorumRequest,
+  type DescribeQuorumRequest,
+  describeQuorumResponse,
+  type DescribeQuorumResponse,
+  type DescribeQuorumResponseTopicData,
+  newDescribeQuorumResponse,
+  newDescribeQuorumResponsePartitionData,
+  newDescribeQuorumResponseTopicData,
+  newListener,
+  newNode,
+  newReplicaState,
+} from '@moldau/protocol/generated/describe-quorum.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  newUnregisterBrokerResponse,
+  unregisterBrokerRequest,
+  type UnregisterBrokerRequest,
+  unregisterBrokerResponse,
+  type UnregisterBrokerResponse,
+} from '@moldau/protocol/generated/unregister-broker.ts';
+import {
+  newUnregisterControllerResponse,
+  unregisterControllerRequest,
+  type UnregisterControllerRequest,
+  unregisterControllerResponse,
+  type UnregisterControllerResponse,
+} from '@moldau/protocol/generated/unregister-controller.ts';
+import {
+  type FeatureUpdateKey,
+  newUpdatableFeatureResult,
+  newUpdateFeaturesResponse,
+  updateFeaturesRequest,
+  type UpdateFeaturesRequest,
+  updateFeaturesResponse,
+  type UpdateFeaturesResponse,
+} from '@moldau/protocol/generated/update-features.ts';
+import { METADATA_TOPIC } from '../../config/internal-topics.ts';
+import { unregisterBroker as decideUnregisterBroker } from '../../metadata/controller/broker-removal.ts';
+import {
+  updateFeatures as decideUpdateFeatures,
+  UpgradeType,
+} from '../../metadata/controller/update-features.ts';
+import { listBrokerNodes, type MetadataImage } from '../../metadata/image/image.ts';
+import { CLUSTER_OPERATIONS } from '../guard.ts';
+import { getControllerId } from '../metadata.ts';
+import { propose } from '../propose.ts';
+import { defineApi, type Services } from '../services.ts';
+import {
+  describeClusterGuard,
+  describeQuorumGuard,
+  unregisterBrokerGuard,
+  unregisterControllerGuard,
+  updateFeaturesGuard,
+} from './cluster-guards.ts';
+
+const BROKER_ENDPOINTS = 1;
+const CONTROLLER_ENDPOINTS = 2;
+
+export const describeCluster = defineApi<DescribeClusterRequest, DescribeClusterResponse>({
+  request: describeClusterRequest,
+  response: describeClusterResponse,
+  guard: describeClusterGuard,
+  handle(services, context, request) {
+    if (request.endpointType !== BROKER_ENDPOINTS) {
+      const known = request.endpointType === CONTROLLER_ENDPOINTS;
+      return newDescribeClusterResponse({
+        errorCode: known ? ErrorCode.MISMATCHED_ENDPOINT_TYPE : ErrorCode.UNSUPPORTED_ENDPOINT_TYPE,
+        errorMessage: known
+          ? 'The request was sent to a broker, but asks for the endpoints of controllers.'
+          : `There is no endpoint type ${request.endpointType}.`,
+      });
+    }
+    const image = services.metadata.image;
+    return newDescribeClusterResponse({
+      clusterId: image.clusterId,
+      controllerId: getControllerId(image),
+      brokers: listBrokerNodes(image.brokers, context.connection.listener).map(({ id, host, port, rack }) =>
+        newDescribeClusterBroker({ brokerId: id, host, port, rack }),
+      ),
+      ...(request.includeClusterAuthorizedOperations
+        ? { clusterAuthorizedOperations: CLUSTER_OPERATIONS }
+        : {}),
+    });
+  },
+});
+
+// DescribeQuorum (KIP-595). Moldau has no quorum, so the first broker is reported as the leader and only
+// voter, and the others as observers. They share one metadata image and are always caught up.
+
+const METADATA_PARTITION = 0;
+const FETCH_TIMESTAMPS_VERSION = 1;
+const QUORUM_NODES_VERSION = 2;
+const NOT_HOSTED = 'This server does not host this topic-partition.';
+
+export const describeQuorum = defineApi<DescribeQuorumRequest, DescribeQuorumResponse>({
+  request: describeQuorumRequest,
+  response: describeQuorumResponse,
+  guard: describeQuorumGuard,
+  async handle(services, { apiVersion, connection }, { topics: requested }) {
+    const message = apiVersion >= QUORUM_NODES_VERSION ? { errorMessage: '' } : {};
+    // As in Kafka, a request for anything but the metadata partition fails for all partitions.
+    const [only] = requested;
+    const metadataOnly =
+      requested.length === 1 &&
+      only?.topicName === METADATA_TOPIC &&
+      only.partitions.length === 1 &&
+      only.partitions[0]?.partitionIndex === METADATA_PARTITION;
+    const topics: DescribeQuorumResponseTopicData[] = [];
+    const partitionResponse = (partitionIndex: number) =>
+      metadataOnly
+        ? newDescribeQuorumResponsePartitionData({ ...message, ...describeQuorumState(services, apiVersion) })
+        : newDescribeQuorumResponsePartitionData({
+            ...(apiVersion >= QUORUM_NODES_VERSION ? { errorMessage: NOT_HOSTED } : {}),
+            partitionIndex,
+            errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+          });
+    for (const { topicName, partitions } of requested) {
+      const topic = newDescribeQuorumResponseTopicData({ topicName, partitions: [] });
+      topics.push(topic);
+      await services.scheduler.yieldIfNeeded(connection);
+      await services.scheduler.forEach(connection, partitions, ({ partitionIndex }) =>
+        topic.partitions.push(partitionResponse(partitionIndex)),
+      );
+    }
+    return newDescribeQuorumResponse({
+      ...message,
+      topics,
+      nodes: metadataOnly && apiVersion >= QUORUM_NODES_VERSION ? getVoterNodes(services.metadata.image) : [],
+    });
+  },
+});
+
+function describeQuorumState({ metadata: { image }, clock }: Services, apiVersion: number) {
+  const now = clock.now();
+  const times =
+    apiVersion >= FETCH_TIMESTAMPS_VERSION ? { lastFetchTimestamp: now, lastCaughtUpTimestamp: now } : {};
+  const toReplicaState = (replicaId: number) =>
+    newReplicaState({ replicaId, logEndOffset: image.version, ...times });
+  const leaderId = getControllerId(image);
+  return {
+    partitionIndex: METADATA_PARTITION,
+    leaderId,
+    leaderEpoch: image.runs,
+    highWatermark: image.version,
+    currentVoters: [toReplicaState(leaderId)],
+    observers: [...image.brokers.keys()].filter((id) => id !== leaderId).map(toReplicaState),
+  };
+}
+
+/** Returns the voter with its broker address, because there is no controller listener. */
+function getVoterNodes(image: MetadataImage) {
+  const leader = image.brokers.get(getControllerId(image));
+  if (leader === undefined) return [];
+  const { id, host, port } = leader;
+  return [newNode({ nodeId: id, listeners: [newListener({ name: 'PLAINTEXT', host, port })] })];
+}
+
+// UpdateFeatures (KIP-584).
+
+const UPGRADE_TYPE_VERSION = 1;
+/** From this version, a successful response has no per-feature results. */
+const NO_FEATURE_RESULTS_VERSION = 2;
+
+export const updateFeatures = defineApi<UpdateFeaturesRequest, UpdateFeaturesResponse>({
+  request: updateFeaturesRequest,
+  response: updateFeaturesResponse,
+  onArrayTooLong: newUpdateFeaturesResponse,
+  guard: updateFeaturesGuard,
+  async handle(services, { apiVersion }, { featureUpdates, validateOnly }) {
+    const updates = featureUpdates.map((update) => ({
+      feature: update.feature,
+      maxVersionLevel: update.maxVersionLevel,
+      upgradeType: getUpgradeType(update, apiVersion),
+    }));
+    const { brokerId } = services;
+    const { result, failure } = await propose(services, (image) =>
+      decideUpdateFeatures(image, updates, { brokerId, validateOnly }),
+    );
+    const { errorCode, errorMessage } = result ?? failure;
+    const listsResults = errorCode === ErrorCode.NONE && apiVersion < NO_FEATURE_RESULTS_VERSION;
+    return newUpdateFeaturesResponse({
+      errorCode,
+      errorMessage,
+      results: listsResults
+        ? updates.map(({ feature }) => newUpdatableFeatureResult({ feature, errorMessage: 'NONE' }))
+        : [],
+    });
+  },
+});
+
+function getUpgradeType({ allowDowngrade, upgradeType }: FeatureUpdateKey, apiVersion: number): number {
+  if (apiVersion >= UPGRADE_TYPE_VERSION) return upgradeType;
+  return allowDowngrade ? UpgradeType.SAFE_DOWNGRADE : UpgradeType.UPGRADE;
+}
+
+export const unregisterBroker = defineApi<UnregisterBrokerRequest, UnregisterBrokerResponse>({
+  request: unregisterBrokerRequest,
+  response: unregisterBrokerResponse,
+  guard: unregisterBrokerGuard,
+  async handle(services, _context, { brokerId }) {
+    const { result, failure } = await propose(services, (image) => decideUnregisterBroker(image, brokerId));
+    return newUnregisterBrokerResponse(result ?? failure);
+  },
+});
+
+// UnregisterController (Kafka 4.4) removes the registration of a decommissioned KRaft controller.
+//
+// Moldau has no controller registrations. DescribeQuorum reports one broker as the only voter, so the
+// responses
+// are those of a Kafka cluster with one controller. No request succeeds, so there is no change to audit.
+
+export const unregisterController = defineApi<UnregisterControllerRequest, UnregisterControllerResponse>({
+  request: unregisterControllerRequest,
+  response: unregisterControllerResponse,
+  guard: unregisterControllerGuard,
+  handle: ({ metadata }, _context, { controllerId }) =>
+    newUnregisterControllerResponse(
+      controllerId === getControllerId(metadata.image)
+        ? {
+            errorCode: ErrorCode.INVALID_REQUEST,
+            errorMessage: 'Controller cannot unregister itself while it is active.',
+          }
+        : {
+            errorCode: ErrorCode.CONTROLLER_ID_NOT_REGISTERED,
+            errorMessage: `Controller ID ${controllerId} is not currently registered.`,
+          },
+    ),
+});

@@ -1,0 +1,296 @@
+// DescribeConfigs (KIP-133, KIP-226), AlterConfigs, IncrementalAlterConfigs and ListConfigResources.
+import {
+  alterConfigsRequest,
+  type AlterConfigsRequest,
+  alterConfigsResponse,
+  type AlterConfigsResponse,
+  newAlterConfigsResourceResponse,
+  newAlterConfigsResponse,
+} from '@moldau/protocol/generated/alter-configs.ts';
+import {
+  describeConfigsRequest,
+  type DescribeConfigsRequest,
+  type DescribeConfigsResourceResult,
+  describeConfigsResponse,
+  type DescribeConfigsResponse,
+  type DescribeConfigsResult,
+  newDescribeConfigsResourceResult,
+  newDescribeConfigsResponse,
+  newDescribeConfigsResult,
+  newDescribeConfigsSynonym,
+} from '@moldau/protocol/generated/describe-configs.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  type AlterConfigsResource,
+  incrementalAlterConfigsRequest,
+  type IncrementalAlterConfigsRequest,
+  incrementalAlterConfigsResponse,
+  type IncrementalAlterConfigsResponse,
+  newAlterConfigsResourceResponse as newIncrementalResourceResponse,
+  newIncrementalAlterConfigsResponse,
+} from '@moldau/protocol/generated/incremental-alter-configs.ts';
+import {
+  listConfigResourcesRequest,
+  type ListConfigResourcesRequest,
+  listConfigResourcesResponse,
+  type ListConfigResourcesResponse,
+  newConfigResource,
+  newListConfigResourcesResponse,
+} from '@moldau/protocol/generated/list-config-resources.ts';
+import { alterConfigs as decideAlterConfigs } from '../../config/alter-configs.ts';
+import { alterBrokerLogger } from '../../config/broker-logger-config.ts';
+import { ConfigResourceType } from '../../config/config-resource.ts';
+import {
+  describeConfigs as describeResourceConfigs,
+  type DescribedConfig,
+  type DescribedResource,
+} from '../../config/describe-configs.ts';
+import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
+import type { MetadataImage } from '../../metadata/image/image.ts';
+import { propose } from '../propose.ts';
+import { checkArrayLengths, defineApi, type Services } from '../services.ts';
+import { listConfigResourcesGuard } from './cluster-guards.ts';
+import {
+  alterConfigsGuard,
+  createDeadLetterAuthorizer,
+  describeConfigsGuard,
+  incrementalAlterConfigsGuard,
+} from './config-guards.ts';
+
+/** The encoded size of a config or synonym, excluding its strings. */
+const FIXED_CONFIG_SIZE = 10;
+
+export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigsResponse>({
+  request: describeConfigsRequest,
+  response: describeConfigsResponse,
+  guard: describeConfigsGuard,
+  async handle(services, { connection }, request) {
+    const { config, brokerId, scheduler } = services;
+    const context = {
+      config,
+      brokerId,
+      logLevel: services.logger.level,
+      derivedConfigs: getDerivedConfigs(services),
+    };
+    const results = new Map<string, DescribeConfigsResult>();
+    // A few request bytes, such as a group name, produce kilobytes of response, so the total is limited.
+    let remainingBytes = config.maxDescribedConfigBytes;
+    for (const { resourceType, resourceName, configurationKeys } of request.resources) {
+      await scheduler.yieldIfNeeded(connection);
+      const key = `${resourceType}/${resourceName}`;
+      if (results.has(key)) continue;
+      const requested = { resourceType, resourceName, names: configurationKeys };
+      const rejected = remainingBytes > 0 ? checkArrayLengths({ configurationKeys }) : RESPONSE_TOO_LARGE;
+      const described: DescribedResource =
+        rejected === undefined
+          ? describeResourceConfigs(services.metadata.image, requested, context)
+          : { ...rejected, configs: [] };
+      const configs = described.configs.map((config) => toConfigResult(config, request));
+      const { errorCode, errorMessage } = described;
+      results.set(
+        key,
+        newDescribeConfigsResult({ errorCode, errorMessage, resourceType, resourceName, configs }),
+      );
+      for (const config of configs) remainingBytes -= estimateConfigSize(config);
+    }
+    return newDescribeConfigsResponse({ results: [...results.values()] });
+  },
+});
+
+const RESPONSE_TOO_LARGE = errorOutcome(
+  ErrorCode.POLICY_VIOLATION,
+  'The response has reached moldau.max.described.config.bytes. Request fewer resources at a ' +
+    'time, or omit the documentation.',
+);
+
+/** Returns the approximate size of the config in the response. */
+function estimateConfigSize({ name, value, synonyms, documentation }: DescribeConfigsResourceResult): number {
+  let size = FIXED_CONFIG_SIZE + name.length + (value?.length ?? 0) + (documentation?.length ?? 0);
+  for (const synonym of synonyms)
+    size += FIXED_CONFIG_SIZE + synonym.name.length + (synonym.value?.length ?? 0);
+  return size;
+}
+
+function toConfigResult(
+  config: DescribedConfig,
+  request: DescribeConfigsRequest,
+): DescribeConfigsResourceResult {
+  return newDescribeConfigsResourceResult({
+    name: config.name,
+    value: config.value,
+    readOnly: config.readOnly,
+    configSource: config.configSource,
+    isSensitive: config.isSensitive,
+    synonyms: request.includeSynonyms
+      ? config.synonyms.map((synonym) => newDescribeConfigsSynonym(synonym))
+      : [],
+    configType: config.configType,
+    documentation: request.includeDocumentation ? config.documentation : null,
+  });
+}
+
+/** Returns the config values that are derived from command-line flags and bound ports. */
+function getDerivedConfigs(services: Services): ReadonlyMap<string, string> {
+  const broker = services.metadata.image.brokers.get(services.brokerId);
+  const derived = new Map([
+    ['node.id', String(services.brokerId)],
+    ['broker.id', String(services.brokerId)],
+    ['log.dirs', services.dataDirectory],
+  ]);
+  if (broker !== undefined) {
+    const address = `PLAINTEXT://${broker.host}:${broker.port}`;
+    derived.set('advertised.listeners', address);
+    derived.set('listeners', address);
+  }
+  return derived;
+}
+
+/** Replaces all configs of a resource. Deprecated in favour of IncrementalAlterConfigs, but still in use. */
+export const alterConfigs = defineApi<AlterConfigsRequest, AlterConfigsResponse>({
+  request: alterConfigsRequest,
+  response: alterConfigsResponse,
+  guard: alterConfigsGuard,
+  chunking: {
+    levels: [
+      { requestField: 'resources', responseField: 'responses', keyFields: ['resourceType', 'resourceName'] },
+    ],
+    size: 50,
+    innerField: 'configs',
+    rejectsDuplicates: true,
+  },
+  async handle(services, context, request) {
+    const { config, brokerId } = services;
+    const authorizeDeadLetters = createDeadLetterAuthorizer(services, context);
+    const { resources, validateOnly } = request;
+    const { result, failure } = await propose(services, (image) =>
+      decideAlterConfigs(image, resources, {
+        config,
+        brokerId,
+        mode: 'replace',
+        validateOnly,
+        authorizeDeadLetters,
+      }),
+    );
+    const outcomes =
+      result ??
+      resources.map(({ resourceType, resourceName }) => ({ resourceType, resourceName, ...failure }));
+    return newAlterConfigsResponse({
+      responses: outcomes.map((outcome) => newAlterConfigsResourceResponse(outcome)),
+    });
+  },
+});
+
+export const incrementalAlterConfigs = defineApi<
+  IncrementalAlterConfigsRequest,
+  IncrementalAlterConfigsResponse
+>({
+  request: incrementalAlterConfigsRequest,
+  response: incrementalAlterConfigsResponse,
+  guard: incrementalAlterConfigsGuard,
+  chunking: {
+    levels: [
+      { requestField: 'resources', responseField: 'responses', keyFields: ['resourceType', 'resourceName'] },
+    ],
+    size: 50,
+    innerField: 'configs',
+    rejectsDuplicates: true,
+  },
+  async handle(services, context, request) {
+    const { config, brokerId } = services;
+    const authorizeDeadLetters = createDeadLetterAuthorizer(services, context);
+    const { resources, validateOnly } = request;
+    const stored = resources.filter(({ resourceType }) => resourceType !== ConfigResourceType.BROKER_LOGGER);
+    const { result, failure } = await propose(services, (image) =>
+      decideAlterConfigs(image, stored, {
+        config,
+        brokerId,
+        mode: 'incremental',
+        validateOnly,
+        authorizeDeadLetters,
+      }),
+    );
+    const outcomes = resources.map((resource) => {
+      const { resourceType, resourceName } = resource;
+      const outcome =
+        resourceType === ConfigResourceType.BROKER_LOGGER
+          ? alterLogger(services, resource, resources, validateOnly)
+          : (result?.[stored.indexOf(resource)] ?? failure);
+      return { resourceType, resourceName, ...outcome };
+    });
+    return newIncrementalAlterConfigsResponse({
+      responses: outcomes.map((outcome) => newIncrementalResourceResponse(outcome)),
+    });
+  },
+});
+
+/**
+ * The log level is not stored in the metadata. A change applies immediately, to this process only, until it
+ * exits.
+ */
+function alterLogger(
+  { brokerId, logger }: Services,
+  resource: AlterConfigsResource,
+  all: readonly AlterConfigsResource[],
+  validateOnly: boolean,
+): Outcome {
+  const same = all.filter(
+    ({ resourceType, resourceName }) =>
+      resourceType === resource.resourceType && resourceName === resource.resourceName,
+  );
+  if (same.length > 1)
+    return errorOutcome(ErrorCode.INVALID_REQUEST, 'Each resource must appear at most once.');
+  const change = alterBrokerLogger(resource, brokerId);
+  if ('errorCode' in change) return change;
+  if (!validateOnly && change.level !== undefined) logger.level = change.level;
+  return SUCCESS;
+}
+
+const RESOURCE_TYPES_VERSION = 1;
+const LISTABLE_RESOURCE_TYPES: ReadonlySet<number> = new Set([
+  ConfigResourceType.TOPIC,
+  ConfigResourceType.BROKER,
+  ConfigResourceType.BROKER_LOGGER,
+  ConfigResourceType.CLIENT_METRICS,
+  ConfigResourceType.GROUP,
+]);
+
+/**
+ * Lists the resources that can have configs (KIP-1142). Version 0 lists only client metrics subscriptions.
+ */
+export const listConfigResources = defineApi<ListConfigResourcesRequest, ListConfigResourcesResponse>({
+  request: listConfigResourcesRequest,
+  response: listConfigResourcesResponse,
+  guard: listConfigResourcesGuard,
+  handle(services, context, request) {
+    const types =
+      context.apiVersion < RESOURCE_TYPES_VERSION
+        ? new Set<number>([ConfigResourceType.CLIENT_METRICS])
+        : new Set(request.resourceTypes);
+    if ([...types].some((type) => !LISTABLE_RESOURCE_TYPES.has(type)))
+      return newListConfigResourcesResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
+    const image = services.metadata.image;
+    const configResources = [...(types.size === 0 ? LISTABLE_RESOURCE_TYPES : types)].flatMap(
+      (resourceType) =>
+        listResourceNames(image, resourceType).map((resourceName) =>
+          newConfigResource({ resourceName, resourceType }),
+        ),
+    );
+    return newListConfigResourcesResponse({ configResources });
+  },
+});
+
+function listResourceNames(image: MetadataImage, type: number): string[] {
+  switch (type) {
+    case ConfigResourceType.TOPIC:
+      return [...image.topics.keys()];
+    case ConfigResourceType.BROKER:
+    case ConfigResourceType.BROKER_LOGGER:
+      return [...image.brokers.keys()].map(String);
+    case ConfigResourceType.CLIENT_METRICS:
+      return [...image.clientMetricsConfigs.keys()];
+    case ConfigResourceType.GROUP:
+      return [...image.groupConfigs.keys()];
+    default:
+      return [];
+  }
+}

@@ -1,0 +1,71 @@
+// DeleteRecords (KIP-107): advances the log start offset of partitions.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  deleteRecordsRequest,
+  deleteRecordsResponse,
+  newDeleteRecordsPartitionResult,
+  newDeleteRecordsResponse,
+  newDeleteRecordsTopicResult,
+  type DeleteRecordsPartitionResult,
+  type DeleteRecordsRequest,
+  type DeleteRecordsResponse,
+} from '@moldau/protocol/generated/delete-records.ts';
+import { LogError } from '../../storage/partition-log.ts';
+import { deleteRecordsGuard } from './topic-guards.ts';
+import { findLeaderPartition } from '../leader-partition.ts';
+import { defineApi, type Services } from '../services.ts';
+
+/** The offset that means "up to the high watermark". */
+const HIGH_WATERMARK = -1;
+
+export const deleteRecords = defineApi<DeleteRecordsRequest, DeleteRecordsResponse>({
+  request: deleteRecordsRequest,
+  response: deleteRecordsResponse,
+  guard: deleteRecordsGuard,
+  chunking: {
+    levels: [
+      { requestField: 'topics', responseField: 'topics', keyFields: ['name'] },
+      { requestField: 'partitions', responseField: 'partitions', keyFields: ['partitionIndex'] },
+    ],
+    size: 100,
+  },
+  async handle(services, _context, request) {
+    const response = newDeleteRecordsResponse();
+    for (const topic of request.topics) {
+      const partitions = await Promise.all(
+        topic.partitions.map((requested) =>
+          deleteBefore(services, topic.name, requested.partitionIndex, requested.offset),
+        ),
+      );
+      response.topics.push(newDeleteRecordsTopicResult({ name: topic.name, partitions }));
+    }
+    return response;
+  },
+});
+
+async function deleteBefore(
+  services: Services,
+  topic: string,
+  partitionIndex: number,
+  offset: number,
+): Promise<DeleteRecordsPartitionResult> {
+  const failed = (errorCode: ErrorCode) =>
+    newDeleteRecordsPartitionResult({ partitionIndex, errorCode, lowWatermark: -1 });
+  const resolved = findLeaderPartition(services, topic, partitionIndex);
+  if (resolved.partition === undefined) return failed(resolved.error);
+  const { partition } = resolved;
+  if (resolved.topic.internal || !partition.config.log.deletes) return failed(ErrorCode.POLICY_VIOLATION);
+  const target = offset === HIGH_WATERMARK ? partition.highWatermark : offset;
+  if (target < 0 || target > partition.highWatermark) return failed(ErrorCode.OFFSET_OUT_OF_RANGE);
+  try {
+    if (target > partition.logStartOffset) await partition.log.deleteBefore(target);
+    return newDeleteRecordsPartitionResult({ partitionIndex, lowWatermark: partition.logStartOffset });
+  } catch (error) {
+    if (!(error instanceof LogError)) throw error;
+    services.logger.error(
+      { event: 'partition.delete_records_failed', topic, partition: partitionIndex, err: error },
+      'failed to delete records',
+    );
+    return failed(ErrorCode.KAFKA_STORAGE_ERROR);
+  }
+}

@@ -1,0 +1,103 @@
+// DescribeProducers (KIP-664): the active producers of a partition.
+//
+// Every replica responds, because `kafka-transactions.sh find-hanging --broker-id N` queries a broker for all
+// partitions that it replicates. On the cluster engine only the leader has the producer state, so a follower
+// forwards the request.
+//
+// Invariants: a request from another broker is never forwarded, so stale metadata cannot cause a loop.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  describeProducersRequest,
+  describeProducersResponse,
+  newDescribeProducersResponse,
+  newPartitionResponse,
+  newProducerState,
+  newTopicResponse,
+  type DescribeProducersRequest,
+  type DescribeProducersResponse,
+  type PartitionResponse,
+  type TopicResponse,
+} from '@moldau/protocol/generated/describe-producers.ts';
+import { PeerError } from '../../peers/peers.ts';
+import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
+import { describeProducersGuard } from './topic-guards.ts';
+import { defineApi, type Services } from '../services.ts';
+
+const API = { request: describeProducersRequest, response: describeProducersResponse };
+const NO_LEADER = -1;
+
+export const describeProducers = defineApi<DescribeProducersRequest, DescribeProducersResponse>({
+  ...API,
+  guard: describeProducersGuard,
+  chunking: {
+    levels: [
+      { requestField: 'topics', responseField: 'topics', keyFields: ['name'] },
+      { requestField: 'partitionIndexes', responseField: 'partitions', keyFields: [] },
+    ],
+    size: 100,
+  },
+  async handle(services, { principal }, request) {
+    const topics: TopicResponse[] = [];
+    for (const { name, partitionIndexes } of request.topics) {
+      const partitions = partitionIndexes.map((index) => describePartitionProducers(services, name, index));
+      if (principal !== BROKER_PRINCIPAL) await completeFromLeaders(services, name, partitions);
+      topics.push(newTopicResponse({ name, partitions }));
+    }
+    return newDescribeProducersResponse({ topics });
+  },
+});
+
+/** Replaces the errors of partitions that this broker follows with their leaders' responses. */
+async function completeFromLeaders(
+  { brokerId, metadata, peers }: Services,
+  name: string,
+  partitions: readonly PartitionResponse[],
+): Promise<void> {
+  const images = metadata.image.topics.get(name)?.partitions;
+  const byLeader = Map.groupBy(partitions, ({ partitionIndex, errorCode }) => {
+    const image = images?.[partitionIndex];
+    const isFollowed =
+      errorCode === ErrorCode.NOT_LEADER_OR_FOLLOWER && image?.replicas.includes(brokerId) === true;
+    return isFollowed ? image.leader : NO_LEADER;
+  });
+  const forwards = [...byLeader].map(async ([leader, followed]) => {
+    if (leader === NO_LEADER || leader === brokerId) return;
+    const partitionIndexes = followed.map(({ partitionIndex }) => partitionIndex);
+    try {
+      const { topics } = await peers.send(leader, API, { topics: [{ name, partitionIndexes }] });
+      const described = new Map(
+        topics[0]?.partitions.map((partition) => [partition.partitionIndex, partition]),
+      );
+      for (const partition of followed) Object.assign(partition, described.get(partition.partitionIndex));
+    } catch (error) {
+      // The partitions keep NOT_LEADER_OR_FOLLOWER, which is retriable.
+      if (!(error instanceof PeerError)) throw error;
+    }
+  });
+  await Promise.all(forwards);
+}
+
+function describePartitionProducers(
+  services: Services,
+  name: string,
+  partitionIndex: number,
+): PartitionResponse {
+  const topic = services.metadata.image.topics.get(name);
+  const image = topic?.partitions[partitionIndex];
+  if (topic === undefined || image === undefined)
+    return newPartitionResponse({ partitionIndex, errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION });
+  const partition = services.partitions.get(topic.id, partitionIndex);
+  if (!image.replicas.includes(services.brokerId) || partition === undefined)
+    return newPartitionResponse({ partitionIndex, errorCode: ErrorCode.NOT_LEADER_OR_FOLLOWER });
+  const activeProducers = [...partition.producers.entries()].map(([producerId, entry]) =>
+    newProducerState({
+      producerId,
+      producerEpoch: entry.epoch,
+      lastSequence: entry.batches.at(-1)?.lastSequence ?? -1,
+      lastTimestamp: entry.lastTimestamp,
+      coordinatorEpoch: entry.coordinatorEpoch,
+      currentTxnStartOffset: entry.transactionFirstOffset,
+    }),
+  );
+  return newPartitionResponse({ partitionIndex, activeProducers });
+}

@@ -1,0 +1,119 @@
+// DescribeTopicPartitions (KIP-966): describes topics in name order, one page of partitions at a time.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  describeTopicPartitionsRequest,
+  describeTopicPartitionsResponse,
+  newDescribeTopicPartitionsResponseCursor,
+  newDescribeTopicPartitionsResponse,
+  newDescribeTopicPartitionsResponsePartition,
+  newDescribeTopicPartitionsResponseTopic,
+  type DescribeTopicPartitionsRequest,
+  type DescribeTopicPartitionsResponse,
+} from '@moldau/protocol/generated/describe-topic-partitions.ts';
+import { uuidFromString } from '@moldau/protocol';
+import type { TopicImage } from '../../metadata/image/image.ts';
+import { validateTopicName } from '../../metadata/image/topic-name.ts';
+import { describeTopicPartitionsGuard } from './topic-guards.ts';
+import { TOPIC_OPERATIONS } from '../guard.ts';
+import { offlineReplicas } from '../metadata.ts';
+import { defineApi, type Services } from '../services.ts';
+
+export const describeTopicPartitions = defineApi<
+  DescribeTopicPartitionsRequest,
+  DescribeTopicPartitionsResponse
+>({
+  request: describeTopicPartitionsRequest,
+  response: describeTopicPartitionsResponse,
+  guard: describeTopicPartitionsGuard,
+  async handle(services, { connection }, request) {
+    const { topics } = services.metadata.image;
+    const cursor = request.cursor;
+    const response = newDescribeTopicPartitionsResponse();
+    // As in Kafka, unknown topics do not count towards the request's limit. They count towards the broker's.
+    let capacity = services.config.maxRequestPartitionSizeLimit;
+    let remaining = Math.max(
+      1,
+      Math.min(request.responsePartitionLimit, services.config.maxRequestPartitionSizeLimit),
+    );
+    const names = await firstNames(
+      request.topics.length === 0 ? topics.keys() : request.topics.values().map(({ name }) => name),
+      cursor?.topicName ?? '',
+      Math.min(remaining + request.topics.length, capacity) + 1,
+      () => services.scheduler.yieldIfNeeded(connection),
+    );
+    for (const name of names) {
+      if (remaining === 0) {
+        response.nextCursor = newDescribeTopicPartitionsResponseCursor({
+          topicName: name,
+          partitionIndex: 0,
+        });
+        break;
+      }
+      const topic = topics.get(name);
+      if (topic === undefined) {
+        const errorCode =
+          validateTopicName(name) === undefined
+            ? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+            : ErrorCode.INVALID_TOPIC_EXCEPTION;
+        response.topics.push(newDescribeTopicPartitionsResponseTopic({ name, errorCode }));
+        capacity -= 1;
+        remaining = Math.min(remaining, capacity);
+        continue;
+      }
+      const first = cursor !== null && cursor.topicName === name ? Math.max(0, cursor.partitionIndex) : 0;
+      const end = Math.min(topic.partitions.length, first + remaining);
+      response.topics.push(describeTopicPage(services, topic, first, end));
+      remaining -= Math.max(0, end - first);
+      capacity -= Math.max(0, end - first);
+      if (end < topic.partitions.length) {
+        response.nextCursor = newDescribeTopicPartitionsResponseCursor({
+          topicName: name,
+          partitionIndex: end,
+        });
+        break;
+      }
+    }
+    return response;
+  },
+});
+
+/** Returns the `limit` smallest distinct names that are not less than `from`, sorted. */
+async function firstNames(
+  names: Iterable<string>,
+  from: string,
+  limit: number,
+  yieldIfNeeded: () => Promise<void> | undefined,
+): Promise<string[]> {
+  let first = new Set<string>();
+  const takeSmallest = (): string[] => [...first].sort().slice(0, limit);
+  for (const name of names) {
+    if (name < from) continue;
+    first.add(name);
+    if (first.size < 2 * limit) continue;
+    first = new Set(takeSmallest());
+    await yieldIfNeeded();
+  }
+  return takeSmallest();
+}
+
+function describeTopicPage(services: Services, topic: TopicImage, first: number, end: number) {
+  return newDescribeTopicPartitionsResponseTopic({
+    name: topic.name,
+    topicId: uuidFromString(topic.id),
+    isInternal: topic.internal,
+    partitions: topic.partitions.slice(first, end).map((partition, i) =>
+      newDescribeTopicPartitionsResponsePartition({
+        partitionIndex: first + i,
+        errorCode: partition.leader < 0 ? ErrorCode.LEADER_NOT_AVAILABLE : ErrorCode.NONE,
+        leaderId: partition.leader,
+        leaderEpoch: partition.leaderEpoch,
+        replicaNodes: [...partition.replicas],
+        isrNodes: [...partition.isr],
+        offlineReplicas: offlineReplicas(services, topic, first + i),
+        eligibleLeaderReplicas: [],
+        lastKnownElr: [],
+      }),
+    ),
+    topicAuthorizedOperations: TOPIC_OPERATIONS,
+  });
+}

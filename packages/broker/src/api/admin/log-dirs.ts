@@ -1,0 +1,151 @@
+// AlterReplicaLogDirs and DescribeLogDirs (KIP-113). A process has a single log directory, so a replica can
+// only be "moved" to where it already is.
+import {
+  alterReplicaLogDirsRequest,
+  type AlterReplicaLogDirsRequest,
+  alterReplicaLogDirsResponse,
+  type AlterReplicaLogDirsResponse,
+  newAlterReplicaLogDirPartitionResult,
+  newAlterReplicaLogDirsResponse,
+  newAlterReplicaLogDirTopicResult,
+} from '@moldau/protocol/generated/alter-replica-log-dirs.ts';
+import {
+  describeLogDirsRequest,
+  type DescribeLogDirsRequest,
+  describeLogDirsResponse,
+  type DescribeLogDirsResponse,
+  newDescribeLogDirsPartition,
+  newDescribeLogDirsResponse,
+  newDescribeLogDirsResult,
+  newDescribeLogDirsTopic,
+} from '@moldau/protocol/generated/describe-log-dirs.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { DiskError } from '@moldau/runtime';
+import { defineApi, type Services } from '../services.ts';
+import { alterReplicaLogDirsGuard, describeLogDirsGuard } from './cluster-guards.ts';
+
+export const alterReplicaLogDirs = defineApi<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>({
+  request: alterReplicaLogDirsRequest,
+  response: alterReplicaLogDirsResponse,
+  guard: alterReplicaLogDirsGuard,
+  async handle(services, { connection }, { dirs }) {
+    const work = buildAlterLogDirsResponse(services, dirs);
+    for (;;) {
+      const { done, value } = work.next();
+      if (done === true) return value;
+      await services.scheduler.yieldIfNeeded(connection);
+    }
+  },
+});
+
+/** The number of topics and partitions processed between yields. */
+const ELEMENTS_PER_STEP = 500;
+
+/** Builds the response incrementally. */
+function* buildAlterLogDirsResponse(
+  services: Services,
+  dirs: AlterReplicaLogDirsRequest['dirs'],
+): Generator<undefined, AlterReplicaLogDirsResponse> {
+  // Keyed by topic and partition. If a partition is listed under two directories, the last one wins, as in
+  // Kafka.
+  const outcomes = new Map<string, Map<number, ErrorCode>>();
+  let processed = 0;
+  for (const { path, topics } of dirs) {
+    for (const { name, partitions } of topics) {
+      if (++processed % ELEMENTS_PER_STEP === 0) yield;
+      const byPartition = outcomes.get(name) ?? new Map<number, ErrorCode>();
+      outcomes.set(name, byPartition);
+      for (const partition of partitions) {
+        if (++processed % ELEMENTS_PER_STEP === 0) yield;
+        byPartition.set(partition, checkReplicaMove(services, path, name, partition));
+      }
+    }
+  }
+  const response = newAlterReplicaLogDirsResponse();
+  for (const [topicName, byPartition] of outcomes) {
+    const result = newAlterReplicaLogDirTopicResult({ topicName });
+    response.results.push(result);
+    if (++processed % ELEMENTS_PER_STEP === 0) yield;
+    for (const [partitionIndex, errorCode] of byPartition) {
+      if (++processed % ELEMENTS_PER_STEP === 0) yield;
+      result.partitions.push(newAlterReplicaLogDirPartitionResult({ partitionIndex, errorCode }));
+    }
+  }
+  return response;
+}
+
+function checkReplicaMove(services: Services, path: string, topic: string, partition: number): ErrorCode {
+  if (path !== services.dataDirectory) return ErrorCode.LOG_DIR_NOT_FOUND;
+  const image = services.metadata.image.topics.get(topic)?.partitions[partition];
+  if (image === undefined) return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
+  return image.replicas.includes(services.brokerId) ? ErrorCode.NONE : ErrorCode.REPLICA_NOT_AVAILABLE;
+}
+
+export const describeLogDirs = defineApi<DescribeLogDirsRequest, DescribeLogDirsResponse>({
+  request: describeLogDirsRequest,
+  response: describeLogDirsResponse,
+  guard: describeLogDirsGuard,
+  async handle(services, { connection }, { topics }) {
+    const requested = topics === null ? undefined : new Map<string, ReadonlySet<number>>();
+    for (const { topic, partitions } of topics ?? []) {
+      const indexes = new Set<number>();
+      requested?.set(topic, indexes);
+      await services.scheduler.yieldIfNeeded(connection);
+      await services.scheduler.forEach(connection, partitions, (index) => indexes.add(index));
+    }
+    const space = await getDiskSpace(services);
+    const logDir = services.dataDirectory;
+    const result =
+      space === undefined
+        ? newDescribeLogDirsResult({ logDir, errorCode: ErrorCode.KAFKA_STORAGE_ERROR })
+        : newDescribeLogDirsResult({
+            logDir,
+            topics: describeTopics(services, requested),
+            totalBytes: space.total,
+            usableBytes: space.free,
+          });
+    // An offline log directory is how Kafka reports failed storage, so existing tools show these.
+    const failed = ((await services.logs.checkHealth?.()) ?? []).map(({ location }) =>
+      newDescribeLogDirsResult({ logDir: location, errorCode: ErrorCode.KAFKA_STORAGE_ERROR }),
+    );
+    return newDescribeLogDirsResponse({ results: [result, ...failed] });
+  },
+});
+
+/** Returns undefined if the directory is missing or unreadable. */
+async function getDiskSpace({
+  logs,
+  logger,
+}: Services): Promise<{ free: number; total: number } | undefined> {
+  try {
+    return await logs.space();
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    logger.error(
+      { event: 'storage.disk_space_unavailable', err: error },
+      'failed to read the disk space of the log directory',
+    );
+    return undefined;
+  }
+}
+
+function describeTopics(services: Services, requested: ReadonlyMap<string, ReadonlySet<number>> | undefined) {
+  const topics = [];
+  for (const topic of services.metadata.image.topics.values()) {
+    const indexes = requested?.get(topic.name);
+    if (requested !== undefined && indexes === undefined) continue;
+    const partitions = [];
+    for (const [index, image] of topic.partitions.entries()) {
+      const isReplica =
+        image.replicas.includes(services.brokerId) && (indexes === undefined || indexes.has(index));
+      const partition = isReplica ? services.partitions.get(topic.id, index) : undefined;
+      if (partition !== undefined) {
+        partitions.push(
+          newDescribeLogDirsPartition({ partitionIndex: index, partitionSize: partition.log.sizeInBytes }),
+        );
+      }
+    }
+    if (partitions.length > 0) topics.push(newDescribeLogDirsTopic({ name: topic.name, partitions }));
+  }
+  return topics;
+}

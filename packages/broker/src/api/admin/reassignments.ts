@@ -1,0 +1,134 @@
+// AlterPartitionReassignments and ListPartitionReassignments (KIP-455), and ElectLeaders (KIP-183). See
+// controller/partitions.ts for how reassignment works in Moldau.
+import {
+  alterPartitionReassignmentsRequest,
+  type AlterPartitionReassignmentsRequest,
+  alterPartitionReassignmentsResponse,
+  type AlterPartitionReassignmentsResponse,
+  newAlterPartitionReassignmentsResponse,
+  newReassignablePartitionResponse,
+  newReassignableTopicResponse,
+} from '@moldau/protocol/generated/alter-partition-reassignments.ts';
+import {
+  electLeadersRequest,
+  type ElectLeadersRequest,
+  electLeadersResponse,
+  type ElectLeadersResponse,
+  newElectLeadersResponse,
+  newPartitionResult,
+  newReplicaElectionResult,
+} from '@moldau/protocol/generated/elect-leaders.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  listPartitionReassignmentsRequest,
+  type ListPartitionReassignmentsRequest,
+  listPartitionReassignmentsResponse,
+  type ListPartitionReassignmentsResponse,
+  newListPartitionReassignmentsResponse,
+} from '@moldau/protocol/generated/list-partition-reassignments.ts';
+import { errorOutcome, type Outcome } from '../../config/outcome.ts';
+import {
+  ElectionType,
+  electLeaders as decideElectLeaders,
+  reassignPartitions,
+} from '../../metadata/controller/partitions.ts';
+import { propose } from '../propose.ts';
+import { defineApi } from '../services.ts';
+import {
+  alterPartitionReassignmentsGuard,
+  electLeadersGuard,
+  listPartitionReassignmentsGuard,
+} from './cluster-guards.ts';
+
+const REPLICATION_FACTOR_CHANGE_VERSION = 1;
+
+export const alterPartitionReassignments = defineApi<
+  AlterPartitionReassignmentsRequest,
+  AlterPartitionReassignmentsResponse
+>({
+  request: alterPartitionReassignmentsRequest,
+  response: alterPartitionReassignmentsResponse,
+  guard: alterPartitionReassignmentsGuard,
+  chunking: {
+    levels: [
+      { requestField: 'topics', responseField: 'responses', keyFields: ['name'] },
+      { requestField: 'partitions', responseField: 'partitions', keyFields: ['partitionIndex'] },
+    ],
+    size: 500,
+  },
+  async handle(services, context, { topics, allowReplicationFactorChange }) {
+    const allowed =
+      context.apiVersion >= REPLICATION_FACTOR_CHANGE_VERSION ? { allowReplicationFactorChange } : {};
+    const { result, failure } = await propose(services, (image) =>
+      reassignPartitions(image, { topics, allowReplicationFactorChange }),
+    );
+    if (failure !== undefined) return newAlterPartitionReassignmentsResponse({ ...failure, ...allowed });
+    return newAlterPartitionReassignmentsResponse({
+      ...allowed,
+      errorMessage: null,
+      responses: result.map(({ name, partitions }) =>
+        newReassignableTopicResponse({
+          name,
+          partitions: partitions.map((outcome) => newReassignablePartitionResponse(outcome)),
+        }),
+      ),
+    });
+  },
+});
+
+/** Always empty. Brokers share their storage, so a reassignment is complete as soon as it is committed. */
+export const listPartitionReassignments = defineApi<
+  ListPartitionReassignmentsRequest,
+  ListPartitionReassignmentsResponse
+>({
+  request: listPartitionReassignmentsRequest,
+  response: listPartitionReassignmentsResponse,
+  guard: listPartitionReassignmentsGuard,
+  handle() {
+    return newListPartitionReassignmentsResponse({ errorMessage: null });
+  },
+});
+
+const TOP_LEVEL_ERROR_VERSION = 1;
+
+/** Elects the preferred replica (KIP-183), or any replica if the partition has no leader (KIP-460). */
+export const electLeaders = defineApi<ElectLeadersRequest, ElectLeadersResponse>({
+  request: electLeadersRequest,
+  response: electLeadersResponse,
+  guard: electLeadersGuard,
+  chunking: {
+    levels: [
+      { requestField: 'topicPartitions', responseField: 'replicaElectionResults', keyFields: ['topic'] },
+      { requestField: 'partitions', responseField: 'partitionResult', keyFields: [] },
+    ],
+    size: 500,
+  },
+  async handle(services, context, request) {
+    const { electionType } = request;
+    const respondToAllWith = (outcome: Outcome) =>
+      newElectLeadersResponse({
+        ...(context.apiVersion >= TOP_LEVEL_ERROR_VERSION ? { errorCode: outcome.errorCode } : {}),
+        replicaElectionResults: (request.topicPartitions ?? []).map(({ topic, partitions }) =>
+          newReplicaElectionResult({
+            topic,
+            partitionResult: partitions.map((partitionId) => newPartitionResult({ partitionId, ...outcome })),
+          }),
+        ),
+      });
+    if (electionType !== ElectionType.PREFERRED && electionType !== ElectionType.UNCLEAN) {
+      return respondToAllWith(
+        errorOutcome(ErrorCode.INVALID_REQUEST, `Unknown election type ${electionType}`),
+      );
+    }
+    const { result, failure } = await propose(services, (image) => decideElectLeaders(image, request));
+    if (failure !== undefined) return respondToAllWith(failure);
+    return newElectLeadersResponse({
+      replicaElectionResults: result.map(({ topic, partitionResult }) =>
+        newReplicaElectionResult({
+          topic,
+          partitionResult: partitionResult.map((result) => newPartitionResult(result)),
+        }),
+      ),
+    });
+  },
+});

@@ -1,0 +1,193 @@
+// CreateTopics, CreatePartitions and DeleteTopics.
+import { isZeroUuid, uuidFromString, uuidToString } from '@moldau/protocol';
+import {
+  createPartitionsRequest,
+  type CreatePartitionsRequest,
+  createPartitionsResponse,
+  type CreatePartitionsResponse,
+  newCreatePartitionsResponse,
+  newCreatePartitionsTopicResult,
+} from '@moldau/protocol/generated/create-partitions.ts';
+import {
+  type CreatableTopicResult,
+  createTopicsRequest,
+  type CreateTopicsRequest,
+  createTopicsResponse,
+  type CreateTopicsResponse,
+  newCreatableTopicConfigs,
+  newCreatableTopicResult,
+  newCreateTopicsResponse,
+} from '@moldau/protocol/generated/create-topics.ts';
+import {
+  deleteTopicsRequest,
+  type DeleteTopicsRequest,
+  deleteTopicsResponse,
+  type DeleteTopicsResponse,
+  newDeletableTopicResult,
+  newDeleteTopicsResponse,
+} from '@moldau/protocol/generated/delete-topics.ts';
+import { checkPartitionsPerRequest } from '../../metadata/controller/partition-limits.ts';
+import {
+  addPartitions,
+  countAddedPartitions,
+  countRequestedPartitions,
+  type CreatedTopic,
+  createTopics as decideCreateTopics,
+  deleteTopics as decideDeleteTopics,
+  type TopicToDelete,
+} from '../../metadata/controller/topics.ts';
+import { propose } from '../propose.ts';
+import { defineApi } from '../services.ts';
+import { createPartitionsGuard, createTopicsGuard, deleteTopicsGuard } from './topic-guards.ts';
+
+/** From this version, clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599). */
+const CREATE_TOPICS_STRICT_QUOTA_VERSION = 6;
+
+export const createTopics = defineApi<CreateTopicsRequest, CreateTopicsResponse>({
+  request: createTopicsRequest,
+  response: createTopicsResponse,
+  guard: createTopicsGuard,
+  chunking: {
+    levels: [{ requestField: 'topics', responseField: 'topics', keyFields: ['name'] }],
+    size: 50,
+    innerField: 'configs',
+    rejectsDuplicates: true,
+    checkWholeRequest({ config }, { topics }: CreateTopicsRequest) {
+      const requested = topics.reduce((sum, topic) => sum + countRequestedPartitions(topic, config), 0);
+      const error = checkPartitionsPerRequest(requested, config);
+      if (error === undefined) return undefined;
+      return (chunk: CreateTopicsRequest) =>
+        newCreateTopicsResponse({
+          topics: [...new Set(chunk.topics.map(({ name }) => name))].map((name) =>
+            toCreatableTopicResult({ name, ...error }),
+          ),
+        });
+    },
+  },
+  async handle(services, context, request) {
+    const { config, random } = services;
+    const quota = services.mutationQuotas.forRequest(
+      context,
+      context.apiVersion >= CREATE_TOPICS_STRICT_QUOTA_VERSION,
+    );
+    const { result, failure } = await propose(services, (image) =>
+      decideCreateTopics(image, request.topics, {
+        config,
+        random,
+        validateOnly: request.validateOnly,
+        quota,
+      }),
+    );
+    if (quota !== undefined) context.throttle(quota.throttleMs);
+    const topics = result ?? request.topics.map(({ name }) => ({ name, ...failure }));
+    // One result per name, as Kafka does for duplicates.
+    const byName = new Map(topics.map((topic) => [topic.name, toCreatableTopicResult(topic)]));
+    return newCreateTopicsResponse({ topics: [...byName.values()] });
+  },
+});
+
+function toCreatableTopicResult(topic: CreatedTopic): CreatableTopicResult {
+  return newCreatableTopicResult({
+    name: topic.name,
+    errorCode: topic.errorCode,
+    errorMessage: topic.errorMessage,
+    ...(topic.topicId === undefined ? {} : { topicId: uuidFromString(topic.topicId) }),
+    numPartitions: topic.numPartitions ?? -1,
+    replicationFactor: topic.replicationFactor ?? -1,
+    // The Java admin client does not accept null for a created topic.
+    configs:
+      topic.configs?.map(({ name, value, readOnly, configSource, isSensitive }) =>
+        newCreatableTopicConfigs({ name, value, readOnly, configSource, isSensitive }),
+      ) ?? [],
+  });
+}
+
+/** From this version, clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599). */
+const CREATE_PARTITIONS_STRICT_QUOTA_VERSION = 3;
+
+export const createPartitions = defineApi<CreatePartitionsRequest, CreatePartitionsResponse>({
+  request: createPartitionsRequest,
+  response: createPartitionsResponse,
+  guard: createPartitionsGuard,
+  chunking: {
+    levels: [{ requestField: 'topics', responseField: 'results', keyFields: ['name'] }],
+    size: 50,
+    rejectsDuplicates: true,
+    checkWholeRequest({ config, metadata }, { topics }: CreatePartitionsRequest) {
+      const error = checkPartitionsPerRequest(countAddedPartitions(metadata.image, topics), config);
+      if (error === undefined) return undefined;
+      return (chunk: CreatePartitionsRequest) =>
+        newCreatePartitionsResponse({
+          results: chunk.topics.map(({ name }) => newCreatePartitionsTopicResult({ name, ...error })),
+        });
+    },
+  },
+  async handle(services, context, request) {
+    const { config } = services;
+    const quota = services.mutationQuotas.forRequest(
+      context,
+      context.apiVersion >= CREATE_PARTITIONS_STRICT_QUOTA_VERSION,
+    );
+    const { result, failure } = await propose(services, (image) =>
+      addPartitions(image, request.topics, { config, validateOnly: request.validateOnly, quota }),
+    );
+    if (quota !== undefined) context.throttle(quota.throttleMs);
+    const results = result ?? request.topics.map(({ name }) => ({ name, ...failure }));
+    return newCreatePartitionsResponse({
+      results: results.map((result) => newCreatePartitionsTopicResult(result)),
+    });
+  },
+});
+
+const TOPIC_STATES_VERSION = 6;
+/** From this version, clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599). */
+const DELETE_TOPICS_STRICT_QUOTA_VERSION = 5;
+
+/** Deletes topics by name or, from v6, by ID. The disk space is freed before the response is sent. */
+export const deleteTopics = defineApi<DeleteTopicsRequest, DeleteTopicsResponse>({
+  request: deleteTopicsRequest,
+  response: deleteTopicsResponse,
+  guard: deleteTopicsGuard,
+  chunking: [
+    {
+      levels: [{ requestField: 'topics', responseField: 'responses', keyFields: ['name', 'topicId'] }],
+      size: 100,
+      rejectsDuplicates: true,
+    },
+    {
+      levels: [{ requestField: 'topicNames', responseField: 'responses', keyFields: [] }],
+      size: 100,
+      rejectsDuplicates: true,
+    },
+  ],
+  async handle(services, context, request) {
+    const requested: TopicToDelete[] =
+      context.apiVersion >= TOPIC_STATES_VERSION
+        ? request.topics.map(({ name, topicId }) => ({
+            name,
+            topicId: isZeroUuid(topicId) ? null : uuidToString(topicId),
+          }))
+        : request.topicNames.map((name) => ({ name, topicId: null }));
+    const { config } = services;
+    const quota = services.mutationQuotas.forRequest(
+      context,
+      context.apiVersion >= DELETE_TOPICS_STRICT_QUOTA_VERSION,
+    );
+    const { result, failure } = await propose(services, (image) =>
+      decideDeleteTopics(image, requested, { config, quota }),
+    );
+    if (quota !== undefined) context.throttle(quota.throttleMs);
+    const results = result ?? requested.map((topic) => ({ ...topic, ...failure }));
+    return newDeleteTopicsResponse({
+      responses: results.map(({ name, topicId, errorCode, errorMessage }) =>
+        newDeletableTopicResult({
+          // The name is not nullable before version 6.
+          name: context.apiVersion >= TOPIC_STATES_VERSION ? name : (name ?? ''),
+          ...(topicId === null ? {} : { topicId: uuidFromString(topicId) }),
+          errorCode,
+          errorMessage,
+        }),
+      ),
+    });
+  },
+});

@@ -1,0 +1,191 @@
+// The table of supported APIs. ApiVersions advertises only what is listed here.
+import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
+import { alterClientQuotas, describeClientQuotas } from './admin/client-quotas.ts';
+import { getTelemetrySubscriptions, pushTelemetry } from './admin/client-telemetry.ts';
+import {
+  describeCluster,
+  describeQuorum,
+  unregisterBroker,
+  unregisterController,
+  updateFeatures,
+} from './admin/cluster.ts';
+import {
+  alterConfigs,
+  describeConfigs,
+  incrementalAlterConfigs,
+  listConfigResources,
+} from './admin/configs.ts';
+import { deleteRecords } from './admin/delete-records.ts';
+import { describeProducers } from './admin/describe-producers.ts';
+import { describeTopicPartitions } from './admin/describe-topic-partitions.ts';
+import { alterReplicaLogDirs, describeLogDirs } from './admin/log-dirs.ts';
+import {
+  alterPartitionReassignments,
+  electLeaders,
+  listPartitionReassignments,
+} from './admin/reassignments.ts';
+import { createPartitions, createTopics, deleteTopics } from './admin/topics.ts';
+import { apiVersions } from './api-versions.ts';
+import { findAuditExtractor } from './audit-entries.ts';
+import { fetch } from './fetch/fetch.ts';
+import { listOffsets } from './fetch/list-offsets.ts';
+import { offsetForLeaderEpoch } from './fetch/offset-for-leader-epoch.ts';
+import { findCoordinator } from './find-coordinator.ts';
+import {
+  deleteGroups,
+  describeGroups,
+  heartbeat,
+  joinGroup,
+  leaveGroup,
+  listGroups,
+  syncGroup,
+} from './groups/classic-groups.ts';
+import { consumerGroupDescribe, consumerGroupHeartbeat } from './groups/consumer-groups.ts';
+import { offsetCommit, offsetDelete, offsetFetch, txnOffsetCommit } from './groups/offsets.ts';
+import {
+  streamsGroupDescribe,
+  streamsGroupHeartbeat,
+  streamsGroupTopologyDescriptionUpdate,
+} from './groups/streams-groups.ts';
+import { metadata } from './metadata.ts';
+import { produce } from './produce/produce.ts';
+import { createAcls, deleteAcls, describeAcls } from './security/acls.ts';
+import {
+  createDelegationToken,
+  describeDelegationToken,
+  expireDelegationToken,
+  renewDelegationToken,
+} from './security/delegation-tokens.ts';
+import { saslAuthenticate, saslHandshake } from './security/sasl.ts';
+import { alterUserScramCredentials, describeUserScramCredentials } from './security/scram-credentials.ts';
+import type { AnyApi } from './services.ts';
+import { shareAcknowledge } from './share/share-acknowledge.ts';
+import { shareFetch } from './share/share-fetch.ts';
+import {
+  alterShareGroupOffsets,
+  deleteShareGroupOffsets,
+  describeShareGroupOffsets,
+} from './share/share-group-offsets.ts';
+import {
+  deleteShareGroupState,
+  initializeShareGroupState,
+  readShareGroupState,
+  readShareGroupStateSummary,
+  writeShareGroupState,
+} from './share/share-group-state.ts';
+import { shareGroupDescribe, shareGroupHeartbeat } from './share/share-groups.ts';
+import {
+  addOffsetsToTxn,
+  addPartitionsToTxn,
+  describeTransactions,
+  endTxn,
+  initProducerId,
+  listTransactions,
+} from './transactions/transactions.ts';
+import { writeTxnMarkers } from './transactions/write-txn-markers.ts';
+
+/**
+ * Wraps an API so that its changes are written to the audit log. Auditing is active only with an authorizer.
+ * The guards audit denials.
+ */
+export function withAudit(api: AnyApi): AnyApi {
+  const getEntries = findAuditExtractor(api.request.apiKey);
+  if (getEntries === undefined) return api;
+  return {
+    ...api,
+    async handle(services, context, request) {
+      const response = await api.handle(services, context, request);
+      const { access, audit } = services;
+      if (access.enabled && context.principal !== BROKER_PRINCIPAL && response !== undefined)
+        for (const { action, resources, rateLimited } of getEntries(request, response))
+          audit[rateLimited === true ? 'recordRateLimited' : 'record'](context, action, resources);
+      return response;
+    },
+  };
+}
+
+/** Returns all APIs, keyed by API key. */
+export function allApis(): ReadonlyMap<number, AnyApi> {
+  const apis = new Map<number, AnyApi>();
+  const all = [
+    addOffsetsToTxn,
+    addPartitionsToTxn,
+    alterClientQuotas,
+    alterConfigs,
+    alterPartitionReassignments,
+    alterReplicaLogDirs,
+    alterShareGroupOffsets,
+    alterUserScramCredentials,
+    apiVersions(() => apis.values()),
+    consumerGroupDescribe,
+    consumerGroupHeartbeat,
+    createAcls,
+    createDelegationToken,
+    createPartitions,
+    createTopics,
+    deleteAcls,
+    deleteGroups,
+    deleteRecords,
+    deleteShareGroupOffsets,
+    deleteShareGroupState,
+    deleteTopics,
+    describeAcls,
+    describeClientQuotas,
+    describeCluster,
+    describeConfigs,
+    describeDelegationToken,
+    describeGroups,
+    describeLogDirs,
+    describeProducers,
+    describeQuorum,
+    describeShareGroupOffsets,
+    describeTopicPartitions,
+    describeTransactions,
+    describeUserScramCredentials,
+    electLeaders,
+    endTxn,
+    expireDelegationToken,
+    fetch,
+    findCoordinator,
+    getTelemetrySubscriptions,
+    heartbeat,
+    incrementalAlterConfigs,
+    initProducerId,
+    initializeShareGroupState,
+    joinGroup,
+    leaveGroup,
+    listConfigResources,
+    listGroups,
+    listOffsets,
+    listPartitionReassignments,
+    listTransactions,
+    metadata,
+    offsetCommit,
+    offsetDelete,
+    offsetFetch,
+    offsetForLeaderEpoch,
+    produce,
+    pushTelemetry,
+    readShareGroupState,
+    readShareGroupStateSummary,
+    renewDelegationToken,
+    saslAuthenticate,
+    saslHandshake,
+    shareAcknowledge,
+    shareFetch,
+    shareGroupDescribe,
+    shareGroupHeartbeat,
+    streamsGroupDescribe,
+    streamsGroupHeartbeat,
+    streamsGroupTopologyDescriptionUpdate,
+    syncGroup,
+    txnOffsetCommit,
+    unregisterBroker,
+    unregisterController,
+    updateFeatures,
+    writeShareGroupState,
+    writeTxnMarkers,
+  ];
+  for (const api of all) apis.set(api.request.apiKey, withAudit(api));
+  return apis;
+}

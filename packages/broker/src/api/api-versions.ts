@@ -1,0 +1,111 @@
+// ApiVersions: the supported APIs, versions and features. It is the only API that responds to an unknown
+// version (KIP-511); see network/dispatcher.ts.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  apiVersionsRequest,
+  apiVersionsResponse,
+  newApiVersion,
+  newApiVersionsResponse,
+  newFinalizedFeatureKey,
+  newSupportedFeatureKey,
+  type ApiVersionsRequest,
+  type ApiVersionsResponse,
+} from '@moldau/protocol/generated/api-versions.ts';
+import { ApiKey } from '@moldau/protocol';
+import { SUPPORTED_FEATURES } from '../metadata/image/features.ts';
+import type { MetadataImage } from '../metadata/image/image.ts';
+import { defineApi, type AnyApi } from './services.ts';
+
+/** Valid client software names and versions (KIP-511). */
+const SOFTWARE_PATTERN = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/;
+const CLIENT_SOFTWARE_VERSION = 3;
+/** Clients that use older versions fail if a feature's minimum level is 0 (KAFKA-17011). */
+const FEATURE_LEVEL_ZERO_VERSION = 4;
+
+/**
+ * Kafka 4 advertises these ranges instead of the ones it supports, and clients rely on that. librdkafka
+ * disables compression unless Produce v0 is advertised (KAFKA-18659). InitProducerId v6 is not stable yet
+ * (KIP-939).
+ */
+const ADVERTISED_VERSION_OVERRIDES: ReadonlyMap<
+  number,
+  { readonly minVersion: number; readonly maxVersion: number }
+> = new Map([
+  [ApiKey.Produce, { minVersion: 0, maxVersion: 13 }],
+  [ApiKey.InitProducerId, { minVersion: 0, maxVersion: 5 }],
+]);
+
+/**
+ * Advertised only while a subscription exists, as Kafka advertises them only if a metrics plugin is
+ * configured. Otherwise every client would call them, and librdkafka would log "client instance id changed".
+ */
+const TELEMETRY_APIS: ReadonlySet<number> = new Set([ApiKey.GetTelemetrySubscriptions, ApiKey.PushTelemetry]);
+
+/** Builds a response that advertises exactly `apis`. */
+export function buildApiVersionsResponse(apis: Iterable<AnyApi>, error: ErrorCode): ApiVersionsResponse {
+  const apiKeys = [...apis]
+    .map(({ request: { apiKey, lowestVersion, highestVersion } }) => {
+      const { minVersion, maxVersion } = ADVERTISED_VERSION_OVERRIDES.get(apiKey) ?? {
+        minVersion: lowestVersion,
+        maxVersion: highestVersion,
+      };
+      return newApiVersion({ apiKey, minVersion, maxVersion });
+    })
+    .sort((a, b) => a.apiKey - b.apiKey);
+  return newApiVersionsResponse({ errorCode: error, apiKeys, finalizedFeaturesEpoch: -1 });
+}
+
+export function apiVersions(apis: () => Iterable<AnyApi>): AnyApi {
+  return defineApi<ApiVersionsRequest, ApiVersionsResponse>({
+    request: apiVersionsRequest,
+    response: apiVersionsResponse,
+    handle(services, context, request) {
+      if (context.connection.authenticator.abortExchange())
+        return buildApiVersionsResponse([], ErrorCode.ILLEGAL_SASL_STATE);
+      const hasValidSoftware =
+        SOFTWARE_PATTERN.test(request.clientSoftwareName) &&
+        SOFTWARE_PATTERN.test(request.clientSoftwareVersion);
+      const valid = context.apiVersion < CLIENT_SOFTWARE_VERSION || hasValidSoftware;
+      if (hasValidSoftware)
+        context.connection.software = {
+          name: request.clientSoftwareName,
+          version: request.clientSoftwareVersion,
+        };
+      const { clusterId, nodeId } = request;
+      // KIP-1242: a client sends both ids or neither.
+      if (!valid || (clusterId === null) !== (nodeId === -1))
+        return buildApiVersionsResponse([], ErrorCode.INVALID_REQUEST);
+      const { image } = services.metadata;
+      // The client meant to reach another broker, so its metadata is stale.
+      if (clusterId !== null && (clusterId !== image.clusterId || nodeId !== services.brokerId))
+        return buildApiVersionsResponse([], ErrorCode.REBOOTSTRAP_REQUIRED);
+      const withTelemetry = image.clientMetricsConfigs.size > 0;
+      const advertised = [...apis()].filter(
+        ({ request: api }) => withTelemetry || !TELEMETRY_APIS.has(api.apiKey),
+      );
+      return {
+        ...buildApiVersionsResponse(advertised, ErrorCode.NONE),
+        ...describeFeatures(image, context.apiVersion),
+      };
+    },
+  });
+}
+
+/**
+ * The feature fields of the response. The epoch only has to increase when a level changes, so the image
+ * version serves.
+ */
+function describeFeatures(
+  image: MetadataImage,
+  apiVersion: number,
+): Pick<ApiVersionsResponse, 'supportedFeatures' | 'finalizedFeatures' | 'finalizedFeaturesEpoch'> {
+  return {
+    supportedFeatures: [...SUPPORTED_FEATURES]
+      .filter(([, { minVersion }]) => minVersion > 0 || apiVersion >= FEATURE_LEVEL_ZERO_VERSION)
+      .map(([name, { minVersion, maxVersion }]) => newSupportedFeatureKey({ name, minVersion, maxVersion })),
+    finalizedFeatures: [...image.features].map(([name, level]) =>
+      newFinalizedFeatureKey({ name, minVersionLevel: level, maxVersionLevel: level }),
+    ),
+    finalizedFeaturesEpoch: image.version,
+  };
+}

@@ -1,0 +1,109 @@
+// Tests that changes and denials are audited exactly once, and that reads are not.
+import assert from 'node:assert/strict';
+import { mock, test } from 'node:test';
+import {
+  alterUserScramCredentialsRequest,
+  alterUserScramCredentialsResponse,
+} from '@moldau/protocol/generated/alter-user-scram-credentials.ts';
+import { createAclsRequest, createAclsResponse } from '@moldau/protocol/generated/create-acls.ts';
+import { createTopicsRequest, createTopicsResponse } from '@moldau/protocol/generated/create-topics.ts';
+import { deleteTopicsRequest, deleteTopicsResponse } from '@moldau/protocol/generated/delete-topics.ts';
+import {
+  incrementalAlterConfigsRequest,
+  incrementalAlterConfigsResponse,
+} from '@moldau/protocol/generated/incremental-alter-configs.ts';
+import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/generated/list-groups.ts';
+import { metadataRequest, metadataResponse } from '@moldau/protocol/generated/metadata.ts';
+import type { Broker } from '../process/broker.ts';
+import { AclOperation, PatternType, PermissionType, ResourceType } from '../metadata/image/acl-binding.ts';
+import { sendRequest } from '../../test-support/requests/send-request.ts';
+import { createTopic } from '../../test-support/requests/topics.ts';
+import { commitOffset, findCoordinator, joinAsOnlyMember } from '../../test-support/requests/groups.ts';
+import { simulate } from '../../test-support/simulation/simulated-cluster.ts';
+
+const CONFIG = [
+  'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+  'allow.everyone.if.no.acl.found=true',
+];
+
+/** Captures the broker's audit calls from now on. */
+function captureAudit({ services: { audit } }: Broker): string[] {
+  const entries: string[] = [];
+  for (const method of ['record', 'recordRateLimited'] as const)
+    mock.method(audit, method, (_: unknown, action: string, what: readonly string[]) => {
+      entries.push(...what.map((name) => `${action} ${name}`));
+    });
+  mock.method(audit, 'denied', (_: unknown, operation: string, what: string) => {
+    entries.push(`denied ${operation} ${what}`);
+  });
+  return entries;
+}
+
+test('audits successful changes and denials', () =>
+  simulate({ config: CONFIG }, async (cluster) => {
+    const client = await cluster.connect();
+    const entries = captureAudit(cluster.running.brokers[0]!);
+    const topics = ['a', 'b'].map((name) => ({ name, numPartitions: 1, replicationFactor: 1 }));
+    await sendRequest(client, createTopicsRequest, createTopicsResponse, { topics, validateOnly: true });
+    await sendRequest(client, createTopicsRequest, createTopicsResponse, { topics });
+    await sendRequest(client, createTopicsRequest, createTopicsResponse, { topics });
+    await sendRequest(client, incrementalAlterConfigsRequest, incrementalAlterConfigsResponse, {
+      resources: [
+        { resourceType: 2, resourceName: 'a', configs: [{ name: 'retention.ms', value: '12345' }] },
+      ],
+    });
+    await sendRequest(client, alterUserScramCredentialsRequest, alterUserScramCredentialsResponse, {
+      upsertions: [
+        {
+          name: 'al',
+          mechanism: 1,
+          iterations: 4096,
+          salt: Buffer.from('salt'),
+          saltedPassword: Buffer.alloc(32),
+        },
+      ],
+    });
+    const acl = { resourceType: ResourceType.TOPIC, resourcePatternType: PatternType.LITERAL, host: '*' };
+    const denied = { ...acl, principal: 'User:*', permissionType: PermissionType.DENY };
+    const clusterAcl = {
+      ...denied,
+      resourceType: ResourceType.CLUSTER,
+      resourceName: 'kafka-cluster',
+      permissionType: PermissionType.ALLOW,
+      operation: AclOperation.ALTER,
+    };
+    await sendRequest(client, createAclsRequest, createAclsResponse, {
+      creations: [{ ...denied, resourceName: 'a', operation: AclOperation.ALL }, clusterAcl],
+    });
+    assert.deepEqual(entries.splice(0), [
+      'topic.create a',
+      'topic.create b',
+      'config.alter topic a: retention.ms',
+      'user.set al',
+      'acl.add User:* deny all topic a from *',
+      'acl.add User:* allow alter cluster kafka-cluster from *',
+    ]);
+    await sendRequest(client, deleteTopicsRequest, deleteTopicsResponse, {
+      topics: [{ name: 'a' }, { name: 'b' }],
+    });
+    assert.deepEqual(entries.splice(0), ['denied delete topic a', 'topic.delete b']);
+    await sendRequest(client, metadataRequest, metadataResponse, {
+      topics: null,
+      includeTopicAuthorizedOperations: true,
+    });
+    await sendRequest(client, listGroupsRequest, listGroupsResponse, {});
+    assert.deepEqual(entries, [], 'resources that are filtered from a list are not audited as denials');
+  }));
+
+test('audits offset commits only from outside the group', () =>
+  simulate({ config: CONFIG }, async (cluster) => {
+    const client = await cluster.connect();
+    await createTopic(client, 'a');
+    await findCoordinator(client, 'g');
+    const entries = captureAudit(cluster.running.brokers[0]!);
+    const outside = { groupId: 'g', memberId: '', generationId: -1 };
+    await commitOffset(client, outside, 'a', 0, 5);
+    assert.deepEqual(entries.splice(0), ['group.set-offsets g: a']);
+    await commitOffset(client, await joinAsOnlyMember(client, 'g'), 'a', 0, 6);
+    assert.deepEqual(entries, []);
+  }));

@@ -1,0 +1,102 @@
+// Creates topics on demand: those that a Metadata request names, and the broker's internal topics.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { createTopics, type TopicToCreate } from '../metadata/controller/topics.ts';
+import { INTERNAL_TOPICS, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC } from '../config/internal-topics.ts';
+import { validateTopicName } from '../metadata/image/topic-name.ts';
+import type { MutationQuota } from '../security/quotas/mutation-quotas.ts';
+import type { BrokerConfig } from '../config/broker-config.ts';
+import { propose } from './propose.ts';
+import type { Services } from './services.ts';
+
+/**
+ * Creates the topic with the broker's defaults. Returns NONE if it now exists, else the error.
+ *
+ * @param quota the client's mutation quota, if any. While it is exceeded, the topic is not created and the
+ *   client retries.
+ */
+export async function autoCreateTopic(
+  services: Services,
+  name: string,
+  mayCreate: boolean,
+  quota?: MutationQuota,
+): Promise<ErrorCode> {
+  if (validateTopicName(name) !== undefined) return ErrorCode.INVALID_TOPIC_EXCEPTION;
+  if (!mayCreate) return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
+  if (INTERNAL_TOPICS.has(name)) return ensureInternalTopic(services, name);
+  const topic = { name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] };
+  const error = await create(services, topic, quota);
+  return error === ErrorCode.THROTTLING_QUOTA_EXCEEDED ? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION : error;
+}
+
+/** Creates an internal topic if it does not exist. */
+export async function ensureInternalTopic(services: Services, name: string): Promise<ErrorCode> {
+  const image = services.metadata.image;
+  if (image.topics.has(name)) return ErrorCode.NONE;
+  return create(services, internalTopicSpec(name, services.config, image.brokers.size));
+}
+
+/** Creates a dead-letter topic for records that share groups archive (KIP-1191). */
+export function createDeadLetterTopic(services: Services, name: string): Promise<ErrorCode> {
+  const configs = [{ name: 'errors.deadletterqueue.group.enable', value: 'true' }];
+  return create(services, { name, numPartitions: -1, replicationFactor: -1, assignments: [], configs });
+}
+
+function internalTopicSpec(name: string, config: BrokerConfig, brokers: number): TopicToCreate {
+  // The replication factor is capped at the number of brokers. Durability does not depend on it.
+  if (name === SHARE_STATE_TOPIC) {
+    const { share } = config;
+    const replicationFactor = Math.min(share.topicReplicationFactor, brokers);
+    return {
+      name,
+      numPartitions: share.topicNumPartitions,
+      replicationFactor,
+      assignments: [],
+      configs: [
+        { name: 'cleanup.policy', value: 'delete' },
+        { name: 'compression.type', value: 'producer' },
+        { name: 'min.insync.replicas', value: String(Math.min(share.topicMinIsr, replicationFactor)) },
+        { name: 'retention.ms', value: '-1' },
+        { name: 'segment.bytes', value: String(share.topicSegmentBytes) },
+      ],
+    };
+  }
+  if (name === TRANSACTION_STATE_TOPIC) {
+    const replicationFactor = Math.min(config.transactionTopicReplicationFactor, brokers);
+    return {
+      name,
+      numPartitions: config.transactionTopicNumPartitions,
+      replicationFactor,
+      assignments: [],
+      configs: [
+        { name: 'cleanup.policy', value: 'compact' },
+        { name: 'compression.type', value: 'uncompressed' },
+        {
+          name: 'min.insync.replicas',
+          value: String(Math.min(config.transactionTopicMinIsr, replicationFactor)),
+        },
+        { name: 'segment.bytes', value: String(config.transactionTopicSegmentBytes) },
+        { name: 'unclean.leader.election.enable', value: 'false' },
+      ],
+    };
+  }
+  return {
+    name,
+    numPartitions: config.offsetsTopicNumPartitions,
+    replicationFactor: Math.min(config.offsetsTopicReplicationFactor, brokers),
+    assignments: [],
+    configs: [
+      { name: 'cleanup.policy', value: 'compact' },
+      { name: 'compression.type', value: 'producer' },
+      { name: 'segment.bytes', value: String(config.offsetsTopicSegmentBytes) },
+    ],
+  };
+}
+
+async function create(services: Services, topic: TopicToCreate, quota?: MutationQuota): Promise<ErrorCode> {
+  const { config, random } = services;
+  const { result, failure } = await propose(services, (image) =>
+    createTopics(image, [topic], { config, random, validateOnly: false, quota }),
+  );
+  const error = failure?.errorCode ?? result?.[0]?.errorCode ?? ErrorCode.NONE;
+  return error === ErrorCode.TOPIC_ALREADY_EXISTS ? ErrorCode.NONE : error;
+}

@@ -1,0 +1,320 @@
+// Splits a request with many elements (partitions, groups, ACLs) into chunks, and yields to the event loop
+// between them. Also removes duplicate elements.
+//
+//   request        a [0 1 2], b [0], a [2 3]
+//   deduplicated   a [0 1 2 3], b [0]
+//   chunks         a [0 1 2]  |  a [3], b [0]
+//   response       a [0 1 2 3], b [0]
+//
+// A handler sees each chunk as an ordinary request.
+//
+// Invariants:
+// - A request that fits in one chunk and has no duplicates reaches its handler unchanged.
+// - Response elements are ordered by their first occurrence in the request.
+import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
+import type { AnyApi, Services } from './services.ts';
+
+/** One level of nested arrays, such as topics or partitions. */
+export interface ChunkLevel {
+  readonly requestField: string;
+  /** The name of the corresponding array in the response. */
+  readonly responseField: string;
+  /**
+   * The fields that identify an element. If empty, the element is its own key. If undefined, responses are
+   * matched by position and duplicates are kept.
+   */
+  readonly keyFields: readonly string[] | undefined;
+  /** The fields that identify a response element above the last level, if they differ from `keyFields`. */
+  readonly responseKeyFields?: readonly string[];
+}
+
+export interface ChunkSpec {
+  readonly levels: readonly ChunkLevel[];
+  /** Elements per chunk. Choose about as many as the handler processes in a millisecond. */
+  readonly size: number;
+  /**
+   * The name of an array inside the last-level elements that adds to their cost. Every
+   * `INNER_ITEMS_PER_ELEMENT` items count as one element.
+   */
+  readonly innerField?: string;
+  /**
+   * Set if the handler rejects duplicates. A duplicated element is then passed to it exactly twice. Otherwise
+   * the last occurrence wins.
+   */
+  readonly rejectsDuplicates?: boolean;
+  /**
+   * Checks limits on the request as a whole. Returns a function that builds the error response for each
+   * chunk, or undefined if the request is within the limits.
+   */
+  readonly checkWholeRequest?: (services: Services, request: never) => ((chunk: never) => object) | undefined;
+}
+
+type Struct = Record<string, unknown>;
+type Handle = (request: Struct) => Struct | undefined | Promise<Struct | undefined>;
+
+/** The number of elements processed between yields. */
+const ELEMENTS_PER_STEP = 500;
+/** An element whose inner array has up to this many items counts as one element. */
+const INNER_ITEMS_PER_ELEMENT = 20;
+
+/** An element above the last level, together with its deduplicated children. */
+class Parent {
+  readonly element: Struct;
+  readonly children: Elements = new Map();
+  constructor(element: Struct) {
+    this.element = element;
+  }
+}
+class Duplicate {
+  readonly element: unknown;
+  constructor(element: unknown) {
+    this.element = element;
+  }
+}
+/** Elements by key. */
+type Elements = Map<unknown, unknown>;
+
+/**
+ * Wraps an API so that its requests are handled in chunks.
+ *
+ * @param specs one per request layout, if that differs between versions. The first whose array is non-empty
+ *   is used.
+ */
+export function withChunking(api: AnyApi, specs: readonly ChunkSpec[]): AnyApi {
+  const { request, response } = api;
+  return {
+    request,
+    response,
+    handle(services, context, fullRequest) {
+      const spec = specs.find(
+        ({ levels }) => countElements(fullRequest as Struct, levels.slice(0, 1), 1) > 0,
+      );
+      if (spec === undefined) return api.handle(services, context, fullRequest);
+      const handle = spec.checkWholeRequest?.(services, fullRequest as never) as Handle | undefined;
+      return handleInChunks(
+        spec,
+        fullRequest as Struct,
+        handle ?? ((chunk) => api.handle(services, context, chunk) as ReturnType<Handle>),
+        services.scheduler,
+        context.connection,
+      );
+    },
+  };
+}
+
+/** Calls `handle` for each chunk of the request and merges the responses. */
+export function handleInChunks(
+  spec: ChunkSpec,
+  request: Struct,
+  handle: Handle,
+  scheduler: CooperativeScheduler,
+  owner: object,
+): Struct | undefined | Promise<Struct | undefined> {
+  const count = countElements(request, spec.levels, spec.size);
+  if (count <= 1) return handle(request);
+  if (count <= spec.size) {
+    const deduplicated: Elements = new Map();
+    const steps = deduplicate(spec, request, 0, deduplicated);
+    while (steps.next().done !== true);
+    if (totalWeight(deduplicated) === count && totalWeight(deduplicated, spec.innerField) <= spec.size)
+      return handle(request);
+  }
+  return handleEachChunk(spec, request, handle, scheduler, owner);
+}
+
+async function handleEachChunk(
+  spec: ChunkSpec,
+  request: Struct,
+  handle: Handle,
+  scheduler: CooperativeScheduler,
+  owner: object,
+): Promise<Struct | undefined> {
+  const deduplicated: Elements = new Map();
+  for (const _ of deduplicate(spec, request, 0, deduplicated)) await scheduler.yieldIfNeeded(owner);
+  const merger = new ResponseMerger(spec.levels);
+  for (const chunk of splitIntoChunks(spec, request, deduplicated)) {
+    await scheduler.yieldIfNeeded(owner);
+    const response = await handle(chunk);
+    if (response === undefined) return undefined;
+    merger.add(response);
+    if (typeof response['errorCode'] === 'number' && response['errorCode'] !== 0) break;
+  }
+  return merger.response;
+}
+
+/** Counts last-level elements, and higher elements that have no children. May stop counting above `limit`. */
+function countElements(request: Struct, levels: readonly ChunkLevel[], limit: number): number {
+  const [level, ...lowerLevels] = levels;
+  const elements = request[(level as ChunkLevel).requestField];
+  if (!Array.isArray(elements)) return 0;
+  if (lowerLevels.length === 0) return elements.length;
+  let count = 0;
+  for (const element of elements) {
+    count += Math.max(1, countElements(element as Struct, lowerLevels, limit));
+    if (count > limit) break;
+  }
+  return count;
+}
+
+function totalWeight(elements: Elements, innerField?: string): number {
+  let size = 0;
+  for (const element of elements.values())
+    size +=
+      element instanceof Parent
+        ? Math.max(1, totalWeight(element.children, innerField))
+        : elementWeight(element, innerField);
+  return size;
+}
+
+function elementWeight(element: unknown, innerField: string | undefined): number {
+  if (innerField === undefined || element instanceof Parent || element instanceof Duplicate) return 1;
+  return Math.max(
+    1,
+    ((element as Struct)[innerField] as readonly unknown[]).length / INNER_ITEMS_PER_ELEMENT,
+  );
+}
+
+/** Adds the elements at `depth` to `into`, without duplicates. Yields periodically. */
+function* deduplicate(
+  spec: ChunkSpec,
+  parent: Struct,
+  depth: number,
+  into: Elements,
+): Generator<undefined, void> {
+  const { requestField, keyFields } = spec.levels[depth] as ChunkLevel;
+  const childLevel = spec.levels[depth + 1];
+  const elements = parent[requestField] as readonly unknown[];
+  for (const [index, element] of elements.entries()) {
+    if (index % ELEMENTS_PER_STEP === ELEMENTS_PER_STEP - 1) yield;
+    const key = keyFields === undefined ? into.size : elementKey(element, keyFields);
+    if (childLevel === undefined || !Array.isArray((element as Struct)[childLevel.requestField])) {
+      into.set(key, spec.rejectsDuplicates === true && into.has(key) ? new Duplicate(element) : element);
+      continue;
+    }
+    const existing = into.get(key);
+    if (existing === undefined && isSingleChild(spec, element as Struct, depth)) {
+      into.set(key, element);
+      continue;
+    }
+    let parent = existing;
+    if (!(parent instanceof Parent)) {
+      parent = new Parent((existing ?? element) as Struct);
+      into.set(key, parent);
+      if (Array.isArray((existing as Struct | undefined)?.[childLevel.requestField]))
+        yield* deduplicate(spec, existing as Struct, depth + 1, (parent as Parent).children);
+    }
+    yield* deduplicate(spec, element as Struct, depth + 1, (parent as Parent).children);
+  }
+}
+
+/**
+ * Fast path: most topics in a large request have one partition, so there is nothing to deduplicate or split.
+ */
+function isSingleChild({ levels, innerField }: ChunkSpec, element: Struct, depth: number): boolean {
+  const childField = (levels[depth + 1] as ChunkLevel).requestField;
+  return (
+    innerField === undefined &&
+    depth + 2 === levels.length &&
+    (element[childField] as readonly unknown[]).length === 1
+  );
+}
+
+/** Yields copies of `request` that together contain all the elements. */
+function* splitIntoChunks(
+  { levels, size, innerField }: ChunkSpec,
+  request: Struct,
+  elements: Elements,
+): Generator<Struct, void> {
+  /** The chunk being built, followed by the current element of each enclosing level. */
+  let open: Struct[] = [withoutChildren(request, 0)];
+  let count = 0;
+  yield* walk(elements, 0);
+  yield open[0] as Struct;
+
+  function* walk(siblings: Elements, depth: number): Generator<Struct, void> {
+    for (const element of siblings.values()) {
+      if (count >= size) {
+        yield open[0] as Struct;
+        count = 0;
+        open = open.slice(0, depth + 1).map(withoutChildren);
+        for (const [at, continued] of open.slice(1).entries()) arrayAt(at).push(continued);
+      }
+      count += elementWeight(element, innerField);
+      if (element instanceof Duplicate) arrayAt(depth).push(element.element, element.element);
+      else if (!(element instanceof Parent)) arrayAt(depth).push(element);
+      else {
+        open[depth + 1] = withoutChildren(element.element, depth + 1);
+        arrayAt(depth).push(open[depth + 1]);
+        yield* walk(element.children, depth + 1);
+      }
+    }
+  }
+
+  function arrayAt(depth: number): unknown[] {
+    return (open[depth] as Struct)[(levels[depth] as ChunkLevel).requestField] as unknown[];
+  }
+
+  function withoutChildren(element: Struct, depth: number): Struct {
+    return { ...element, [(levels[depth] as ChunkLevel).requestField]: [] };
+  }
+}
+
+/** Merges the chunks' responses, combining entries with the same key. */
+class ResponseMerger {
+  readonly #levels: readonly ChunkLevel[];
+  /** An index by key for each response array above the last level. */
+  readonly #index = new WeakMap<object, Map<unknown, Struct>>();
+  /** The merged response. Its top-level fields come from the last chunk. */
+  response: Struct | undefined;
+
+  constructor(levels: readonly ChunkLevel[]) {
+    this.#levels = levels;
+  }
+
+  add(next: Struct): void {
+    const { responseField } = this.#levels[0] as ChunkLevel;
+    const all = (this.response?.[responseField] ?? []) as unknown[];
+    this.#merge(all, next[responseField] as readonly unknown[], 0);
+    this.response = { ...next, [responseField]: all };
+  }
+
+  #merge(all: unknown[], more: readonly unknown[], depth: number): void {
+    const childLevel = this.#levels[depth + 1];
+    if (childLevel === undefined) {
+      for (const element of more) all.push(element);
+      return;
+    }
+    const { keyFields = [], responseKeyFields = keyFields } = this.#levels[depth] as ChunkLevel;
+    let index = this.#index.get(all);
+    if (index === undefined) {
+      index = new Map((all as Struct[]).map((element) => [elementKey(element, responseKeyFields), element]));
+      this.#index.set(all, index);
+    }
+    for (const element of more as readonly Struct[]) {
+      const key = elementKey(element, responseKeyFields);
+      const existing = index.get(key);
+      if (existing === undefined) {
+        index.set(key, element);
+        all.push(element);
+      } else
+        this.#merge(
+          existing[childLevel.responseField] as unknown[],
+          element[childLevel.responseField] as unknown[],
+          depth + 1,
+        );
+    }
+  }
+}
+
+function elementKey(element: unknown, keyFields: readonly string[]): unknown {
+  if (keyFields.length === 0) return element;
+  if (keyFields.length === 1) return toComparable((element as Struct)[keyFields[0] as string]);
+  return JSON.stringify(keyFields.map((field) => toComparable((element as Struct)[field])));
+}
+
+/** Converts a value to one that can be compared with ===. */
+function toComparable(value: unknown): unknown {
+  if (value instanceof Uint8Array)
+    return Buffer.from(value.buffer, value.byteOffset, value.length).toString('latin1');
+  return typeof value === 'object' && value !== null ? JSON.stringify(value) : value;
+}

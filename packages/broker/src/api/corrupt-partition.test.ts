@@ -1,0 +1,54 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { ErrorCode } from '@moldau/protocol';
+import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/generated/list-offsets.ts';
+import { metadataRequest, metadataResponse } from '@moldau/protocol/generated/metadata.ts';
+import { sendRequest } from '../../test-support/requests/send-request.ts';
+import { testBatch } from '../../test-support/batches.ts';
+import { createTopic, fetch, produce, readAll } from '../../test-support/requests/topics.ts';
+import { simulate } from '../../test-support/simulation/simulated-cluster.ts';
+
+test('a partition with missing files returns KAFKA_STORAGE_ERROR while other partitions are served', () =>
+  simulate({}, async (cluster) => {
+    let client = await cluster.connect();
+    for (const topic of ['corrupt', 'intact']) {
+      await createTopic(client, topic);
+      await produce(client, topic, testBatch(['first']));
+    }
+    await cluster.stop();
+    await cluster.start();
+    client = await cluster.connect();
+    for (const topic of ['corrupt', 'intact']) await produce(client, topic, testBatch(['second']));
+    cluster.processCrash();
+    await cluster.disk.removeTree('/data/logs/corrupt-0');
+    await cluster.start();
+    client = await cluster.connect();
+
+    assert.equal(
+      (await produce(client, 'corrupt', testBatch(['third']))).errorCode,
+      ErrorCode.KAFKA_STORAGE_ERROR,
+    );
+    assert.equal((await fetch(client, 'corrupt', 0)).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+    const requested = [
+      { name: 'corrupt', partitions: [{ partitionIndex: 0, timestamp: -1, currentLeaderEpoch: -1 }] },
+    ];
+    const listed = await sendRequest(
+      client,
+      listOffsetsRequest,
+      listOffsetsResponse,
+      { replicaId: -1, topics: requested },
+      7,
+    );
+    assert.equal(listed.topics[0]!.partitions[0]!.errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+    const metadata = await sendRequest(client, metadataRequest, metadataResponse, { topics: null }, 12);
+    const offline = metadata.topics.map(
+      ({ name, partitions }) => [name!, partitions[0]!.offlineReplicas] as const,
+    );
+    assert.deepEqual(Object.fromEntries(offline), { corrupt: [0], intact: [] });
+
+    assert.equal((await produce(client, 'intact', testBatch(['third']))).errorCode, ErrorCode.NONE);
+    assert.deepEqual(
+      (await readAll(client, 'intact')).map(({ value }) => value),
+      ['first', 'second', 'third'],
+    );
+  }));

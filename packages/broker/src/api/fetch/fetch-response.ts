@@ -1,0 +1,136 @@
+// Builds the Fetch response from the partition reads. An incremental response includes only partitions that
+// have changed.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  newAbortedTransaction,
+  newFetchResponse,
+  newFetchableTopicResponse,
+  newNodeEndpoint,
+  newPartitionData,
+  type FetchResponse,
+  type FetchableTopicResponse,
+  type PartitionData,
+} from '@moldau/protocol/generated/fetch.ts';
+import { findBrokerNode } from '../../metadata/image/image.ts';
+import type { RequestContext, Services } from '../services.ts';
+import type { FetchSession } from './fetch-session.ts';
+import { TARGETS_PER_STEP, type FetchTopic } from './fetch-targets.ts';
+import type { FetchLimits, FetchPass, TargetRead } from './read-targets.ts';
+
+/** From this version, the response can name the current leader (KIP-951). */
+const CURRENT_LEADER_VERSION = 16;
+
+/** Builds the response. If it is sent, the caller must then call `recordResponseInSession`. */
+export async function buildFetchResponse(
+  services: Services,
+  { apiVersion: version, connection }: RequestContext,
+  pass: FetchPass,
+  limits: FetchLimits,
+  session: FetchSession | undefined,
+  incremental: boolean,
+): Promise<FetchResponse> {
+  const response = newFetchResponse({ sessionId: session?.id ?? 0 });
+  const topics = new TopicResponses(response);
+  const leaders = new Set<number>();
+  let processed = 0;
+  for (const read of pass.reads) {
+    processed += 1;
+    if (processed % TARGETS_PER_STEP === 0) await limits.yieldIfNeeded();
+    if (incremental && !hasChanged(read)) continue;
+    topics.getOrAdd(read.target.topic).partitions.push(toPartitionData(read, limits.readCommitted, version));
+    if (includesCurrentLeader(read, version)) leaders.add(read.resolved.image?.leader ?? -1);
+  }
+  for (const id of leaders) {
+    const broker = findBrokerNode(services.metadata.image.brokers, id, connection.listener);
+    if (broker === undefined) continue;
+    const { host, port, rack } = broker;
+    response.nodeEndpoints.push(newNodeEndpoint({ nodeId: id, host, port, rack }));
+  }
+  return response;
+}
+
+function hasChanged(read: TargetRead): boolean {
+  const { target } = read;
+  return (
+    read.slice.byteLength > 0 ||
+    read.error !== ErrorCode.NONE ||
+    read.diverging !== undefined ||
+    read.preferredReadReplica >= 0 ||
+    target.reportedError ||
+    target.reportedHighWatermark !== read.highWatermark ||
+    target.reportedLogStartOffset !== read.logStartOffset
+  );
+}
+
+/** Records in the session what the response reported to the client. */
+export function recordResponseInSession(pass: FetchPass, session: FetchSession, incremental: boolean): void {
+  // Moving one partition within the session does not affect whether the others have changed.
+  for (const read of pass.reads) if (!incremental || hasChanged(read)) recordReported(session, read);
+}
+
+function recordReported(session: FetchSession, read: TargetRead): void {
+  const { target } = read;
+  target.reportedHighWatermark = read.highWatermark;
+  target.reportedLogStartOffset = read.logStartOffset;
+  target.reportedError = read.error !== ErrorCode.NONE;
+  if (read.slice.byteLength > 0) session.targets.rotate(target);
+}
+
+/**
+ * Groups partition responses by topic. A topic's reads are usually adjacent, but a session interleaves them.
+ */
+class TopicResponses {
+  readonly #response: FetchResponse;
+  readonly #known = new Map<FetchTopic, FetchableTopicResponse>();
+  #last: FetchTopic | undefined;
+
+  constructor(response: FetchResponse) {
+    this.#response = response;
+  }
+
+  getOrAdd(topic: FetchTopic): FetchableTopicResponse {
+    const { responses } = this.#response;
+    if (topic === this.#last) return responses.at(-1) as FetchableTopicResponse;
+    const known = this.#known.get(topic);
+    if (known !== undefined) return known;
+    const topicResponse = newFetchableTopicResponse({ topic: topic.name, topicId: topic.id });
+    responses.push(topicResponse);
+    this.#known.set(topic, topicResponse);
+    this.#last = topic;
+    return topicResponse;
+  }
+}
+
+function includesCurrentLeader(read: TargetRead, version: number): boolean {
+  return (
+    version >= CURRENT_LEADER_VERSION &&
+    read.resolved.image !== undefined &&
+    (read.error === ErrorCode.NOT_LEADER_OR_FOLLOWER || read.error === ErrorCode.FENCED_LEADER_EPOCH)
+  );
+}
+
+function toAbortedTransaction({ producerId, firstOffset }: TargetRead['aborted'][number]) {
+  return newAbortedTransaction({ producerId, firstOffset });
+}
+
+function toPartitionData(read: TargetRead, readCommitted: boolean, version: number): PartitionData {
+  const data = newPartitionData({
+    partitionIndex: read.target.index,
+    errorCode: read.error,
+    highWatermark: read.highWatermark,
+    lastStableOffset: read.lastStableOffset,
+    logStartOffset: read.logStartOffset,
+    preferredReadReplica: read.preferredReadReplica,
+    abortedTransactions: readCommitted ? read.aborted.map(toAbortedTransaction) : null,
+    records: read.slice.buffers,
+  });
+  if (read.diverging !== undefined) {
+    data.divergingEpoch.epoch = read.diverging.epoch;
+    data.divergingEpoch.endOffset = read.diverging.endOffset;
+  }
+  if (includesCurrentLeader(read, version) && read.resolved.image !== undefined) {
+    data.currentLeader.leaderId = read.resolved.image.leader;
+    data.currentLeader.leaderEpoch = read.resolved.image.leaderEpoch;
+  }
+  return data;
+}

@@ -1,0 +1,242 @@
+// A fetch session (KIP-227) remembers a consumer's partitions, so that requests and responses contain only
+// changes.
+//
+//   client                                     broker
+//   full fetch, id 0, epoch 0      -------->   creates session 7     --> all partitions, session id 7
+//   id 7, epoch 1, changes only    -------->   updates the session   --> changed partitions only
+//   id 7, epoch 2 ...
+//   id 7, epoch -1                 -------->   closes the session    --> all partitions
+//
+// Invariants:
+// - A partition that returned data moves to the back, so no partition starves.
+// - Each epoch is accepted once.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import type { FetchRequest } from '@moldau/protocol/generated/fetch.ts';
+import type { Random } from '@moldau/runtime';
+import { FairPool, type PoolClient, toHolderPath } from '../../resources/fair-pool.ts';
+import { type FetchTargets, TOPIC_IDS_VERSION } from './fetch-targets.ts';
+
+export const INITIAL_EPOCH = 0;
+export const FINAL_EPOCH = -1;
+const MAX_EPOCH = 0x7fff_ffff;
+
+export class FetchSession {
+  readonly id: number;
+  readonly usesTopicIds: boolean;
+  readonly targets: FetchTargets;
+  #epoch = 1;
+  createdMs: number;
+  lastUsedMs: number;
+
+  constructor(id: number, usesTopicIds: boolean, targets: FetchTargets, nowMs: number) {
+    this.id = id;
+    this.usesTopicIds = usesTopicIds;
+    this.targets = targets;
+    this.createdMs = nowMs;
+    this.lastUsedMs = nowMs;
+  }
+
+  /** The epoch that the next request must carry. */
+  get epoch(): number {
+    return this.#epoch;
+  }
+
+  /**
+   * Validates an incremental request and advances the epoch. On NONE, the caller applies the request to
+   * `targets`. On an error, the client must start a new session.
+   */
+  accept(request: FetchRequest, version: number, nowMs: number): ErrorCode {
+    if (request.sessionEpoch !== this.#epoch) return ErrorCode.INVALID_FETCH_SESSION_EPOCH;
+    if (this.usesTopicIds !== version >= TOPIC_IDS_VERSION) return ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR;
+    this.#epoch = this.#epoch === MAX_EPOCH ? 1 : this.#epoch + 1;
+    this.lastUsedMs = nowMs;
+    return ErrorCode.NONE;
+  }
+}
+
+// The fetch sessions of one broker. Sessions are only an optimization: a client without one sends full
+// fetches, and a client whose session is evicted creates a new one. A session therefore never outlives its
+// connection, and the cache is limited:
+//
+// - Sessions: `max.incremental.fetch.session.cache.slots` in total, and MAX_SESSIONS_PER_CONNECTION.
+// - Partitions: a total derived from `moldau.memory.max.bytes`, and a quarter of that per session.
+//
+// Invariants: there are never more sessions than slots. A session used within the last two minutes is evicted
+// for a smaller one only if its client holds more than a fair share (resources/fair-pool.ts). When there are
+// too
+// many partitions, the largest session is evicted first.
+
+/**
+ * Kafka's `min.incremental.fetch.session.eviction.ms`. Any new session may evict one that has been idle this
+ * long.
+ */
+export const SESSION_EVICTION_MS = 120_000;
+/** Clients normally have one. Exceeding the limit evicts the connection's oldest session. */
+export const MAX_SESSIONS_PER_CONNECTION = 8;
+
+/** A session belongs to the connection that used it last. */
+export interface SessionOwner extends PoolClient {
+  onClosed(callback: () => void): () => void;
+}
+
+interface ConnectionSessions {
+  readonly sessions: Set<FetchSession>;
+  readonly unsubscribe: () => void;
+}
+
+export interface SessionLimits {
+  readonly slots: number;
+  /** Across all sessions. */
+  readonly maxPartitions: number;
+}
+
+export class FetchSessionCache {
+  readonly #limits: SessionLimits;
+  readonly #random: Random;
+  /** Least recently used first. */
+  readonly #sessions = new Map<number, FetchSession>();
+  readonly #owners = new Map<object, ConnectionSessions>();
+  readonly #connectionBySession = new Map<FetchSession, object>();
+  /** The weight that each session was last counted with. Its partitions may have changed since. */
+  readonly #sizes = new Map<FetchSession, number>();
+  readonly #slots = new FairPool<FetchSession>();
+  #partitions = 0;
+
+  constructor(limits: SessionLimits, random: Random) {
+    this.#limits = limits;
+    this.#random = random;
+  }
+
+  get size(): number {
+    return this.#sessions.size;
+  }
+
+  /** The total weight of all sessions, in partitions. */
+  get partitions(): number {
+    return this.#partitions;
+  }
+
+  get(id: number): FetchSession | undefined {
+    return this.#sessions.get(id);
+  }
+
+  /** Marks the session as used by `owner` and recounts its partitions. */
+  touch(session: FetchSession, owner: SessionOwner): void {
+    if (!this.#sessions.delete(session.id)) return;
+    this.#sessions.set(session.id, session);
+    if (this.#connectionBySession.get(session) !== owner.connection) {
+      this.#detach(session);
+      this.#attach(session, owner);
+    }
+    this.#updateSize(session);
+    if (session.targets.weight > this.#maxPartitionsPerSession) this.remove(session.id);
+    while (this.#partitions > this.#limits.maxPartitions) this.remove(this.#largest().id);
+  }
+
+  remove(id: number): void {
+    const session = this.#sessions.get(id);
+    if (session === undefined) return;
+    this.#sessions.delete(id);
+    this.#partitions -= this.#sizes.get(session) ?? 0;
+    this.#sizes.delete(session);
+    this.#slots.delete(session);
+    this.#detach(session);
+  }
+
+  /** Creates a session, or returns undefined if the cache is full. */
+  create(
+    usesTopicIds: boolean,
+    targets: FetchTargets,
+    nowMs: number,
+    owner: SessionOwner,
+  ): FetchSession | undefined {
+    if (!this.#ensureCapacity(targets.weight, nowMs, owner)) return undefined;
+    let id = 0;
+    while (id === 0 || this.#sessions.has(id)) id = this.#random.integer(0x7fff_ffff);
+    const session = new FetchSession(id, usesTopicIds, targets, nowMs);
+    this.#sessions.set(id, session);
+    this.#attach(session, owner);
+    this.#updateSize(session);
+    return session;
+  }
+
+  get #maxPartitionsPerSession(): number {
+    return this.#limits.maxPartitions / 4;
+  }
+
+  #ensureCapacity(size: number, nowMs: number, owner: SessionOwner): boolean {
+    if (this.#limits.slots <= 0 || size > this.#maxPartitionsPerSession) return false;
+    const existing = this.#owners.get(owner.connection)?.sessions;
+    if (existing !== undefined && existing.size >= MAX_SESSIONS_PER_CONNECTION) {
+      const [oldest] = existing as Iterable<FetchSession> as [FetchSession];
+      this.remove(oldest.id);
+    }
+    if (this.#sessions.size >= this.#limits.slots && !this.#freeSlot(size, nowMs) && !this.#evictFor(owner))
+      return false;
+    while (this.#partitions + size > this.#limits.maxPartitions) {
+      const largest = this.#largest();
+      if ((this.#sizes.get(largest) as number) > size) this.remove(largest.id);
+      else if (!this.#evictFor(owner)) return false;
+    }
+    return true;
+  }
+
+  #freeSlot(size: number, nowMs: number): boolean {
+    const [oldest] = this.#sessions.values() as Iterable<FetchSession> as [FetchSession];
+    const idle = nowMs - oldest.lastUsedMs > SESSION_EVICTION_MS;
+    const smaller = nowMs - oldest.createdMs > SESSION_EVICTION_MS && oldest.targets.weight < size;
+    if (!idle && !smaller) return false;
+    this.remove(oldest.id);
+    return true;
+  }
+
+  #evictFor(owner: SessionOwner): boolean {
+    const victim = this.#slots.victimFor(toHolderPath(owner));
+    if (victim !== undefined) this.remove(victim.id);
+    return victim !== undefined;
+  }
+
+  #largest(): FetchSession {
+    let largest: FetchSession | undefined;
+    let largestSize = -1;
+    for (const [session, size] of this.#sizes) {
+      if (size <= largestSize) continue;
+      largest = session;
+      largestSize = size;
+    }
+    return largest as FetchSession;
+  }
+
+  #updateSize(session: FetchSession): void {
+    const size = session.targets.weight;
+    this.#partitions += size - (this.#sizes.get(session) ?? 0);
+    this.#sizes.set(session, size);
+  }
+
+  #attach(session: FetchSession, owner: SessionOwner): void {
+    const { connection } = owner;
+    let owned = this.#owners.get(connection);
+    if (owned === undefined) {
+      const sessions = new Set<FetchSession>();
+      const unsubscribe = owner.onClosed(() => {
+        for (const { id } of sessions) this.remove(id);
+      });
+      owned = { sessions, unsubscribe };
+      this.#owners.set(connection, owned);
+    }
+    owned.sessions.add(session);
+    this.#slots.set(session, toHolderPath(owner));
+    this.#connectionBySession.set(session, connection);
+  }
+
+  #detach(session: FetchSession): void {
+    const connection = this.#connectionBySession.get(session);
+    const owned = connection === undefined ? undefined : this.#owners.get(connection);
+    this.#connectionBySession.delete(session);
+    if (connection === undefined || owned === undefined) return;
+    owned.sessions.delete(session);
+    if (owned.sessions.size > 0) return;
+    owned.unsubscribe();
+    this.#owners.delete(connection);
+  }
+}

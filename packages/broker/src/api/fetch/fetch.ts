@@ -1,0 +1,206 @@
+// Fetch: reads records from many partitions, with or without a fetch session (KIP-227). The request waits
+// until `minBytes` are available, a partition has an error or other urgent update, or `maxWaitMs` expires.
+import { Writer } from '@moldau/protocol';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  fetchRequest,
+  type FetchRequest,
+  fetchResponse,
+  type FetchResponse,
+  newFetchResponse,
+} from '@moldau/protocol/generated/fetch.ts';
+import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
+import type { Partition } from '../../partition/partition.ts';
+import { defineApi, type RequestContext, type Services } from '../services.ts';
+import { buildFetchResponse, recordResponseInSession } from './fetch-response.ts';
+import { type FetchSession, FINAL_EPOCH, INITIAL_EPOCH } from './fetch-session.ts';
+import { FetchTargets, TOPIC_IDS_VERSION, type YieldIfNeeded } from './fetch-targets.ts';
+import {
+  EMPTY_PASS,
+  type FetchLimits,
+  type FetchPass,
+  readTargets,
+  releasePass,
+  type TargetRead,
+} from './read-targets.ts';
+
+// Fetch quotas. A response that would exceed the quota is replaced by an empty one with a throttle time
+// (KIP-219), so a client cannot exceed its rate with large fetches. The withheld bytes are not counted, and
+// the client fetches them again.
+
+/** Kafka counts the length prefix too. */
+const LENGTH_SIZE = 4;
+
+/** Returns the largest response that the client's quota could ever allow. */
+export function maxFetchBytesForQuota({ quotas }: Services, context: RequestContext): number {
+  return quotas.active ? Math.trunc(quotas.maxFetchBytes(context)) : Number.POSITIVE_INFINITY;
+}
+
+/** Records the response against the quota. Returns true, and throttles the client, if it must be withheld. */
+export function exceedsQuota(
+  { quotas, clock }: Services,
+  context: RequestContext,
+  response: FetchResponse,
+): boolean {
+  if (!quotas.active) return false;
+  const workMs = context.throttleForWork();
+  // Without a byte rate quota, there is no need to compute the size.
+  if (quotas.maxFetchBytes(context) === Number.POSITIVE_INFINITY) return workMs > 0;
+  const bytes = encodedResponseSize(response, context.apiVersion);
+  const nowMs = clock.monotonic();
+  const bytesMs = quotas.recordFetch(context, bytes, nowMs);
+  if (workMs === 0 && bytesMs === 0) return false;
+  quotas.unrecordFetch(context, bytes, nowMs);
+  context.throttle(bytesMs);
+  return true;
+}
+
+function encodedResponseSize(response: FetchResponse, version: number): number {
+  const writer = new Writer();
+  fetchResponse.encode(writer, response, version);
+  return writer.length + LENGTH_SIZE;
+}
+
+/** A value of `isolationLevel`. */
+const READ_COMMITTED = 1;
+
+/** The partitions to fetch and the fetch session, if any. */
+interface FetchContext {
+  readonly targets: FetchTargets;
+  readonly session: FetchSession | undefined;
+  /** If true, the response includes only partitions that have changed. */
+  readonly incremental: boolean;
+}
+
+export const fetch = defineApi<FetchRequest, FetchResponse>({
+  request: fetchRequest,
+  response: fetchResponse,
+  async handle(services, context, request) {
+    const yieldIfNeeded = (): Promise<void> | undefined =>
+      services.scheduler.yieldIfNeeded(context.connection);
+    const fetchContext = await createFetchContext(services, context, request, yieldIfNeeded);
+    if (typeof fetchContext === 'number') return newFetchResponse({ errorCode: fetchContext });
+    const limits: FetchLimits = {
+      maxBytes: Math.min(
+        request.maxBytes,
+        services.config.fetchMaxBytes,
+        maxFetchBytesForQuota(services, context),
+      ),
+      readCommitted: request.isolationLevel === READ_COMMITTED,
+      rack: request.rackId,
+      isReadAuthorized: (topic) => authorizeRead(services, context, topic),
+      yieldIfNeeded,
+    };
+    const pass = await readUntilEnough(services, context, request, fetchContext.targets, limits);
+    context.onSent(() => releasePass(pass));
+    const { session, incremental } = fetchContext;
+    const response = await buildFetchResponse(services, context, pass, limits, session, incremental);
+    if (exceedsQuota(services, context, response)) return throttledResponse(services, fetchContext);
+    if (session !== undefined) recordResponseInSession(pass, session, incremental);
+    return response;
+  },
+});
+
+function authorizeRead({ access, audit }: Services, context: RequestContext, topic: string): boolean {
+  if (access.isAllowed(context, AclOperation.READ, ResourceType.TOPIC, topic)) return true;
+  audit.denied(context, 'read', `topic ${topic}`);
+  return false;
+}
+
+/** Returns an empty response for a throttled client. Discards the session if this request created it. */
+function throttledResponse(
+  { fetchSessions }: Services,
+  { session, incremental }: FetchContext,
+): FetchResponse {
+  if (session === undefined) return newFetchResponse();
+  if (incremental) return newFetchResponse({ sessionId: session.id });
+  fetchSessions.remove(session.id);
+  return newFetchResponse();
+}
+
+/** Finds or creates the fetch session. An error code means that the client must start a new session. */
+async function createFetchContext(
+  services: Services,
+  context: RequestContext,
+  request: FetchRequest,
+  yieldIfNeeded: YieldIfNeeded,
+): Promise<FetchContext | ErrorCode> {
+  const version = context.apiVersion;
+  const nowMs = services.clock.now();
+  const sessions = services.fetchSessions;
+  if (request.sessionEpoch === FINAL_EPOCH || request.sessionEpoch === INITIAL_EPOCH) {
+    if (request.sessionId !== 0) sessions.remove(request.sessionId);
+    const targets = new FetchTargets();
+    await targets.update(request, version, yieldIfNeeded);
+    const wantsSession = request.sessionEpoch === INITIAL_EPOCH && targets.size > 0;
+    const session = wantsSession
+      ? sessions.create(version >= TOPIC_IDS_VERSION, targets, nowMs, context)
+      : undefined;
+    return { targets, session, incremental: false };
+  }
+  const session = sessions.get(request.sessionId);
+  if (session === undefined) return ErrorCode.FETCH_SESSION_ID_NOT_FOUND;
+  const error = session.accept(request, version, nowMs);
+  if (error !== ErrorCode.NONE) return error;
+  await session.targets.update(request, version, yieldIfNeeded);
+  await session.targets.removeForgotten(request, version, yieldIfNeeded);
+  sessions.touch(session, context);
+  return { targets: session.targets, session, incremental: true };
+}
+
+async function readUntilEnough(
+  services: Services,
+  context: RequestContext,
+  { minBytes, maxWaitMs }: FetchRequest,
+  targets: FetchTargets,
+  limits: FetchLimits,
+): Promise<FetchPass> {
+  const read = (): Promise<FetchPass> => {
+    const reserved = context.reserveResponseBytes(Math.max(1, limits.maxBytes));
+    const readUpTo = (maxBytes: number) => readTargets(services, targets, { ...limits, maxBytes });
+    return typeof reserved === 'number' ? readUpTo(reserved) : reserved.then(readUpTo);
+  };
+  const isEnough = (pass: FetchPass): boolean =>
+    pass.urgent ||
+    pass.full ||
+    pass.reads.length === 0 ||
+    pass.byteLength >= Math.min(minBytes, limits.maxBytes);
+  const { image } = services.metadata;
+  let pass = await read();
+  if (maxWaitMs <= 0 || isEnough(pass)) return pass;
+  const wait = services.delayedFetches.open(getReadPartitions(pass), maxWaitMs);
+  if (wait === undefined) return pass;
+  const unsubscribe = context.onClosed(() => wait.end('closed'));
+  // Records or a leader change may have arrived between the read and the start of the wait.
+  if (services.metadata.image !== image || pass.reads.some(isOutdated)) wait.wake();
+  try {
+    for (;;) {
+      // Hold no records while waiting, because ten thousand fetches may wait at the same time.
+      releasePass(pass);
+      pass = EMPTY_PASS;
+      void context.reserveResponseBytes(0);
+      const isExpired = (await wait.next()) !== 'records';
+      pass = await read();
+      if (isExpired || isEnough(pass)) return pass;
+    }
+  } finally {
+    unsubscribe();
+    wait.end('closed');
+  }
+}
+
+function isOutdated({ resolved: { partition }, highWatermark, lastStableOffset }: TargetRead): boolean {
+  if (partition === undefined) return false;
+  return (
+    partition.closed ||
+    partition.highWatermark !== highWatermark ||
+    partition.lastStableOffset !== lastStableOffset
+  );
+}
+
+function getReadPartitions(pass: FetchPass): Set<Partition> {
+  const partitions = new Set<Partition>();
+  for (const read of pass.reads)
+    if (read.resolved.partition !== undefined) partitions.add(read.resolved.partition);
+  return partitions;
+}

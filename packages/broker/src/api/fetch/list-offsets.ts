@@ -1,0 +1,145 @@
+// ListOffsets: looks up an offset by timestamp, or the earliest, latest or max-timestamp offset.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  listOffsetsRequest,
+  listOffsetsResponse,
+  newListOffsetsPartitionResponse,
+  newListOffsetsResponse,
+  newListOffsetsTopicResponse,
+  type ListOffsetsPartition,
+  type ListOffsetsPartitionResponse,
+  type ListOffsetsRequest,
+  type ListOffsetsResponse,
+} from '@moldau/protocol/generated/list-offsets.ts';
+import { LogError } from '../../storage/partition-log.ts';
+import {
+  EARLIEST_LOCAL_TIMESTAMP,
+  EARLIEST_PENDING_UPLOAD_TIMESTAMP,
+  LATEST_TIERED_TIMESTAMP,
+  MAX_TIMESTAMP,
+  findOffset,
+} from '../../partition/find-offset.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { splitByAccess, type Guard } from '../guard.ts';
+import { checkLeaderEpoch, findLeaderPartition } from '../leader-partition.ts';
+import { defineApi, type RequestContext, type Services } from '../services.ts';
+
+const READ_COMMITTED = 1;
+/** From this version, the response includes leader epochs. */
+const LEADER_EPOCH_VERSION = 4;
+/** From this version, clients understand OFFSET_NOT_AVAILABLE. */
+const NOT_AVAILABLE_VERSION = 5;
+
+/** The first API version that supports each special timestamp. */
+const MIN_VERSION_BY_TIMESTAMP: ReadonlyMap<number, number> = new Map([
+  [MAX_TIMESTAMP, 7],
+  [EARLIEST_LOCAL_TIMESTAMP, 8],
+  [LATEST_TIERED_TIMESTAMP, 9],
+  [EARLIEST_PENDING_UPLOAD_TIMESTAMP, 11],
+]);
+
+const listOffsetsGuard: Guard<ListOffsetsRequest, ListOffsetsResponse> = (acl, request) => {
+  const { allowed, denied } = splitByAccess(request.topics, ({ name }) =>
+    acl.allowsTopic(AclOperation.DESCRIBE, name),
+  );
+  const denials = denied.map(({ name, partitions }) =>
+    newListOffsetsTopicResponse({
+      name,
+      partitions: partitions.map(({ partitionIndex }) =>
+        newListOffsetsPartitionResponse({ partitionIndex, errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }),
+      ),
+    }),
+  );
+  return {
+    allowed: { ...request, topics: allowed },
+    finish: ({ topics }) => void topics.push(...denials),
+  };
+};
+
+export const listOffsets = defineApi<ListOffsetsRequest, ListOffsetsResponse>({
+  request: listOffsetsRequest,
+  response: listOffsetsResponse,
+  guard: listOffsetsGuard,
+  chunking: {
+    levels: [
+      { requestField: 'topics', responseField: 'topics', keyFields: ['name'] },
+      { requestField: 'partitions', responseField: 'partitions', keyFields: ['partitionIndex'] },
+    ],
+    size: 500,
+    rejectsDuplicates: true,
+  },
+  async handle(services, context, request) {
+    const response = newListOffsetsResponse();
+    const readCommitted = request.isolationLevel === READ_COMMITTED;
+    for (const topic of request.topics) {
+      const topicResponse = newListOffsetsTopicResponse({ name: topic.name });
+      response.topics.push(topicResponse);
+      const seen = new Set<number>();
+      const duplicates = new Set(
+        topic.partitions.map((p) => p.partitionIndex).filter((index) => seen.size === seen.add(index).size),
+      );
+      for (const requested of topic.partitions) {
+        const tooNew = (MIN_VERSION_BY_TIMESTAMP.get(requested.timestamp) ?? 0) > context.apiVersion;
+        topicResponse.partitions.push(
+          duplicates.has(requested.partitionIndex)
+            ? partitionError(requested.partitionIndex, ErrorCode.INVALID_REQUEST)
+            : tooNew
+              ? partitionError(requested.partitionIndex, ErrorCode.UNSUPPORTED_VERSION)
+              : await listPartitionOffset(services, context, topic.name, requested, readCommitted),
+        );
+      }
+    }
+    return response;
+  },
+});
+
+async function listPartitionOffset(
+  services: Services,
+  context: RequestContext,
+  topic: string,
+  requested: ListOffsetsPartition,
+  readCommitted: boolean,
+): Promise<ListOffsetsPartitionResponse> {
+  const resolved = findLeaderPartition(services, topic, requested.partitionIndex);
+  if (resolved.partition === undefined) return partitionError(requested.partitionIndex, resolved.error);
+  const epochError = checkLeaderEpoch(requested.currentLeaderEpoch, resolved.image.leaderEpoch);
+  if (epochError !== ErrorCode.NONE) return partitionError(requested.partitionIndex, epochError);
+  // Offsets must never go backwards (KIP-207). Without the lease, another leader may have reported a higher
+  // one, so the client must retry.
+  if (!services.holdsLease())
+    return partitionError(requested.partitionIndex, offsetNotAvailableError(context));
+  try {
+    const found = await findOffset(
+      resolved.partition,
+      requested.timestamp,
+      readCommitted,
+      resolved.image.leaderEpoch,
+      {
+        scheduler: services.scheduler,
+        decompression: services.decompression,
+        owner: context.connection,
+      },
+    );
+    return newListOffsetsPartitionResponse({
+      partitionIndex: requested.partitionIndex,
+      errorCode: found.error,
+      offset: found.offset,
+      timestamp: found.timestamp,
+      leaderEpoch: context.apiVersion < LEADER_EPOCH_VERSION ? -1 : found.leaderEpoch,
+    });
+  } catch (error) {
+    if (!(error instanceof LogError)) throw error;
+    services.logger.error(
+      { event: 'partition.list_offsets_failed', topic, partition: requested.partitionIndex, err: error },
+      'offset lookup failed',
+    );
+    return partitionError(requested.partitionIndex, ErrorCode.KAFKA_STORAGE_ERROR);
+  }
+}
+
+const offsetNotAvailableError = ({ apiVersion }: RequestContext): ErrorCode =>
+  apiVersion < NOT_AVAILABLE_VERSION ? ErrorCode.LEADER_NOT_AVAILABLE : ErrorCode.OFFSET_NOT_AVAILABLE;
+
+function partitionError(partitionIndex: number, errorCode: ErrorCode): ListOffsetsPartitionResponse {
+  return newListOffsetsPartitionResponse({ partitionIndex, errorCode });
+}

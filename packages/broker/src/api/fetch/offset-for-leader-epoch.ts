@@ -1,0 +1,97 @@
+// OffsetForLeaderEpoch (KIP-101, KIP-320): returns the end offset of a leader epoch. Consumers use it to
+// detect truncation.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  newEpochEndOffset,
+  newOffsetForLeaderEpochResponse,
+  newOffsetForLeaderTopicResult,
+  offsetForLeaderEpochRequest,
+  offsetForLeaderEpochResponse,
+  type EpochEndOffset,
+  type OffsetForLeaderEpochRequest,
+  type OffsetForLeaderEpochResponse,
+  type OffsetForLeaderPartition,
+} from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { splitByAccess, type Guard } from '../guard.ts';
+import { checkLeaderEpoch, findLeaderPartition } from '../leader-partition.ts';
+import { defineApi, type Services } from '../services.ts';
+
+const offsetForLeaderEpochGuard: Guard<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse> = (
+  acl,
+  request,
+) => {
+  // In Kafka, followers send this request too, for any topic.
+  const isBroker = acl.allowsCluster(AclOperation.CLUSTER_ACTION);
+  const { allowed, denied } = splitByAccess(
+    request.topics,
+    ({ topic }) => isBroker || acl.allowsTopic(AclOperation.DESCRIBE, topic),
+  );
+  const denials = denied.map(({ topic, partitions }) =>
+    newOffsetForLeaderTopicResult({
+      topic,
+      partitions: partitions.map(({ partition }) =>
+        newEpochEndOffset({ partition, errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }),
+      ),
+    }),
+  );
+  return {
+    allowed: { ...request, topics: allowed },
+    finish: ({ topics }) => void topics.push(...denials),
+  };
+};
+
+export const offsetForLeaderEpoch = defineApi<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse>({
+  request: offsetForLeaderEpochRequest,
+  response: offsetForLeaderEpochResponse,
+  guard: offsetForLeaderEpochGuard,
+  chunking: {
+    levels: [
+      { requestField: 'topics', responseField: 'topics', keyFields: ['topic'] },
+      { requestField: 'partitions', responseField: 'partitions', keyFields: ['partition'] },
+    ],
+    size: 500,
+  },
+  handle(services, _context, request) {
+    return newOffsetForLeaderEpochResponse({
+      topics: request.topics.map((topic) =>
+        newOffsetForLeaderTopicResult({
+          topic: topic.topic,
+          partitions: topic.partitions.map((requested) => endOffset(services, topic.topic, requested)),
+        }),
+      ),
+    });
+  },
+});
+
+function endOffset(services: Services, topic: string, requested: OffsetForLeaderPartition): EpochEndOffset {
+  const resolved = findLeaderPartition(services, topic, requested.partition);
+  const error =
+    resolved.partition === undefined
+      ? resolved.error
+      : checkLeaderEpoch(requested.currentLeaderEpoch, resolved.image.leaderEpoch);
+  if (resolved.partition === undefined || error !== ErrorCode.NONE)
+    return newEpochEndOffset({ partition: requested.partition, errorCode: error });
+  // The current epoch ends at the high watermark.
+  if (requested.leaderEpoch === resolved.image.leaderEpoch) {
+    return newEpochEndOffset({
+      partition: requested.partition,
+      leaderEpoch: requested.leaderEpoch,
+      endOffset: resolved.partition.highWatermark,
+    });
+  }
+  const { log, highWatermark } = resolved.partition;
+  // Kafka registers an epoch when its leader is elected, whereas the log only knows epochs that have records.
+  // An epoch after the last record therefore ends at the end of the log. After data loss, this is how a
+  // consumer learns where the log was truncated (KIP-320).
+  const isAfterLastRecord =
+    requested.leaderEpoch > (log.latestEpoch ?? -1) && requested.leaderEpoch < resolved.image.leaderEpoch;
+  const epochEnd = isAfterLastRecord
+    ? { epoch: log.latestEpoch ?? requested.leaderEpoch, endOffset: highWatermark }
+    : log.endOffsetForEpoch(requested.leaderEpoch);
+  return newEpochEndOffset({
+    partition: requested.partition,
+    leaderEpoch: epochEnd?.epoch ?? -1,
+    endOffset: epochEnd?.endOffset ?? -1,
+  });
+}

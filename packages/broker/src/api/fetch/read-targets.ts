@@ -1,0 +1,317 @@
+// Reads each partition of a fetch once, within the request's byte limits.
+//
+// Invariants:
+// - The first partition with data returns at least one whole batch, however large. Everything else fits the
+//   limits (KIP-74).
+// - A read never passes the high watermark (read_uncommitted) or the last stable offset (read_committed).
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { batchNextOffset, batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
+import type { Partition } from '../../partition/partition.ts';
+import type { AbortedTransaction } from '../../storage/aborted-transaction.ts';
+import { LogError, type LogSlice, type ReadLimits } from '../../storage/partition-log.ts';
+import { checkLeaderEpoch, type LeaderLookup } from '../leader-partition.ts';
+import type { Services } from '../services.ts';
+import { type FetchTarget, TARGETS_PER_STEP, type YieldIfNeeded } from './fetch-targets.ts';
+import { findPreferredReadReplica, findReadablePartition } from './follower-fetch.ts';
+
+const MAX_PREFETCHED_PARTITIONS = 8;
+
+/**
+ * Prefetches the next few partitions of a fetch while one is being read. Partitions are read sequentially,
+ * because each gets the bytes that the earlier ones left. Without prefetching, each would cost a round trip
+ * to object storage. It iterates over the partitions at most once.
+ */
+export class PartitionPrefetcher<Target> {
+  readonly #targets: Iterator<Target>;
+  readonly #prefetch: (target: Target) => void;
+  #visited = 0;
+
+  constructor(targets: Iterable<Target>, prefetch: (target: Target) => void) {
+    this.#targets = targets[Symbol.iterator]();
+    this.#prefetch = prefetch;
+  }
+
+  /**
+   * Call this when starting to read the partition at `position` (1-based).
+   *
+   * @param fitting how many more partitions would fit in the response if each were full
+   */
+  onRead(position: number, fitting: number): void {
+    const last = position + Math.min(MAX_PREFETCHED_PARTITIONS, Math.floor(fitting));
+    while (this.#visited < last) {
+      const next = this.#targets.next();
+      if (next.done === true) return;
+      this.#visited += 1;
+      if (this.#visited > position) this.#prefetch(next.value);
+    }
+  }
+}
+
+export interface FetchLimits {
+  readonly maxBytes: number;
+  readonly readCommitted: boolean;
+  /** The client's rack (KIP-392), or an empty string. */
+  readonly rack: string;
+  /** Checked on every fetch, because ACLs can change during a session. */
+  isReadAuthorized(topic: string): boolean;
+  /** Called periodically while reading many partitions. */
+  readonly yieldIfNeeded: YieldIfNeeded;
+}
+
+export interface TargetRead {
+  readonly target: FetchTarget;
+  readonly error: ErrorCode;
+  readonly resolved: LeaderLookup;
+  readonly highWatermark: number;
+  readonly lastStableOffset: number;
+  readonly logStartOffset: number;
+  readonly diverging: { readonly epoch: number; readonly endOffset: number } | undefined;
+  /** The broker that the client should read from instead, or -1. */
+  readonly preferredReadReplica: number;
+  readonly slice: LogSlice;
+  /** The aborted transactions that overlap the slice. Set only for read_committed. */
+  readonly aborted: readonly AbortedTransaction[];
+}
+
+export interface FetchPass {
+  readonly reads: readonly TargetRead[];
+  readonly byteLength: number;
+  /** True if the response must be sent without waiting: there is an error, a divergence or a redirect. */
+  readonly urgent: boolean;
+  /** True if more data is available than the response limit allows. */
+  readonly full: boolean;
+}
+
+/**
+ * Yield after a read of this size. It takes a large part of a millisecond, and many consumers may fetch at
+ * the same time.
+ */
+const LARGE_READ_BYTES = 256 * 1024;
+
+/**
+ * The response counts as full once this many partitions had a next batch that did not fit. Otherwise every
+ * remaining partition would be read from disk or object storage in vain.
+ */
+export const MAX_OVERSIZED_READS = 4;
+
+export const EMPTY_PASS: FetchPass = { reads: [], byteLength: 0, urgent: false, full: false };
+
+const EMPTY_SLICE: LogSlice = { buffers: [], byteLength: 0 };
+const NONE_ABORTED: readonly AbortedTransaction[] = [];
+
+export async function readTargets(
+  services: Services,
+  targets: Iterable<FetchTarget>,
+  limits: FetchLimits,
+): Promise<FetchPass> {
+  const reads: TargetRead[] = [];
+  let byteLength = 0;
+  let urgent = false;
+  let full = false;
+  let oversizedReads = 0;
+  let processed = 0;
+  let prefetcher: PartitionPrefetcher<FetchTarget> | undefined;
+  for (const target of targets) {
+    processed += 1;
+    if (processed % TARGETS_PER_STEP === 0) await limits.yieldIfNeeded();
+    const checked = checkTarget(services, target, limits);
+    if (checked.partition === undefined) {
+      reads.push(checked.read);
+      const { error, diverging, preferredReadReplica } = checked.read;
+      urgent ||= error !== ErrorCode.NONE || diverging !== undefined || preferredReadReplica >= 0;
+      continue;
+    }
+    const { partition, read } = checked;
+    const upToOffset = readableEnd(partition, limits);
+    const maxReadBytes = Math.min(target.maxBytes, limits.maxBytes - byteLength);
+    if (
+      target.fetchOffset >= upToOffset ||
+      (maxReadBytes <= 0 && byteLength > 0) ||
+      oversizedReads === MAX_OVERSIZED_READS
+    ) {
+      full ||= target.fetchOffset < upToOffset && limits.maxBytes <= byteLength;
+      reads.push(read);
+      continue;
+    }
+    if (partition.log.prefetch?.(target.fetchOffset) === true) {
+      prefetcher ??= new PartitionPrefetcher(targets, (next) => prefetch(services, next, limits));
+      prefetcher.onRead(processed, (limits.maxBytes - byteLength - maxReadBytes) / Math.max(1, maxReadBytes));
+    }
+    const readLimits = { maxBytes: maxReadBytes, atLeastOneBatch: byteLength === 0, upToOffset };
+    const outcome = await readSlice(
+      services,
+      partition,
+      target.fetchOffset,
+      readLimits,
+      limits.readCommitted,
+    );
+    reads.push({ ...read, error: outcome.error, slice: outcome.slice, aborted: outcome.aborted });
+    urgent ||= outcome.error !== ErrorCode.NONE;
+    byteLength += outcome.slice.byteLength;
+    if (byteLength > 0 && maxReadBytes < target.maxBytes && didNotFit(outcome)) oversizedReads += 1;
+    if (outcome.slice.byteLength >= LARGE_READ_BYTES) await limits.yieldIfNeeded();
+    full ||=
+      maxReadBytes < target.maxBytes &&
+      (outcome.slice.byteLength === 0 || sliceEndOffset(outcome.slice) < upToOffset);
+  }
+  return { reads, byteLength, urgent, full };
+}
+
+const readableEnd = (partition: Partition, { readCommitted }: FetchLimits): number =>
+  readCommitted ? partition.lastStableOffset : partition.highWatermark;
+
+function prefetch(services: Services, target: FetchTarget, limits: FetchLimits): void {
+  const { partition } = checkTarget(services, target, limits);
+  if (partition !== undefined && target.maxBytes > 0 && target.fetchOffset < readableEnd(partition, limits))
+    partition.log.prefetch?.(target.fetchOffset);
+}
+
+/** For a partition with unread records: returns true if its next batch did not fit. */
+export const didNotFit = ({ error, slice }: Pick<TargetRead, 'error' | 'slice'>): boolean =>
+  error === ErrorCode.NONE && slice.byteLength === 0;
+
+/** Releases the pooled buffers of a pass. Call it once the response has been sent or dropped. */
+export function releasePass(pass: FetchPass): void {
+  for (const read of pass.reads) for (const memory of read.slice.memory ?? []) memory.release();
+}
+
+/** Reads from `offset` and maps log failures to error codes. The caller must release the slice. */
+export async function readSlice(
+  services: Services,
+  partition: Partition,
+  offset: number,
+  limits: ReadLimits,
+  readCommitted: boolean,
+): Promise<Pick<TargetRead, 'error' | 'slice' | 'aborted'>> {
+  let slice = EMPTY_SLICE;
+  try {
+    const pending = partition.read(offset, limits);
+    slice = pending instanceof Promise ? await pending : pending;
+    if (!readCommitted || slice.byteLength === 0)
+      return { error: ErrorCode.NONE, slice, aborted: NONE_ABORTED };
+    const found = partition.log.abortedTransactions(offset, sliceEndOffset(slice));
+    const aborted = found instanceof Promise ? await found : found;
+    if (offset >= partition.logStartOffset) return { error: ErrorCode.NONE, slice, aborted };
+    // The records were deleted during the read, so the list of aborted transactions may be incomplete.
+    for (const memory of slice.memory ?? []) memory.release();
+    return { error: ErrorCode.NONE, slice: EMPTY_SLICE, aborted: NONE_ABORTED };
+  } catch (error) {
+    for (const memory of slice.memory ?? []) memory.release();
+    if (!(error instanceof LogError)) throw error;
+    services.logger.error(
+      {
+        event: 'partition.read_failed',
+        topic: partition.id.topic,
+        partition: partition.id.partition,
+        offset,
+        err: error,
+      },
+      'failed to read records for a fetch',
+    );
+    return {
+      error: error.code === 'CORRUPT' ? ErrorCode.CORRUPT_MESSAGE : ErrorCode.KAFKA_STORAGE_ERROR,
+      slice: EMPTY_SLICE,
+      aborted: NONE_ABORTED,
+    };
+  }
+}
+
+/** Returns the offset after the last batch of the slice. */
+function sliceEndOffset(slice: LogSlice): number {
+  const last = slice.buffers.at(-1) as Uint8Array;
+  let at = 0;
+  for (let size = batchSizeInBytes(last, at); at + size < last.length; size = batchSizeInBytes(last, at))
+    at += size;
+  return batchNextOffset(last, at);
+}
+
+type CheckedTarget =
+  | { readonly partition: Partition; readonly read: TargetRead }
+  | { readonly partition: undefined; readonly read: TargetRead };
+
+function checkTarget(services: Services, target: FetchTarget, limits: FetchLimits): CheckedTarget {
+  const resolved = resolveTarget(services, target, limits);
+  if (resolved.partition === undefined)
+    return { partition: undefined, read: failedRead(target, resolved, resolved.error) };
+  const { partition, image } = resolved;
+  const epochError = checkLeaderEpoch(target.currentLeaderEpoch, image.leaderEpoch);
+  if (epochError !== ErrorCode.NONE)
+    return { partition: undefined, read: failedRead(target, resolved, epochError) };
+  const read: TargetRead = {
+    target,
+    error: ErrorCode.NONE,
+    resolved,
+    highWatermark: partition.highWatermark,
+    lastStableOffset: partition.lastStableOffset,
+    logStartOffset: partition.logStartOffset,
+    diverging: undefined,
+    preferredReadReplica: findPreferredReadReplica(services, partition.id.topic, image, limits.rack),
+    slice: EMPTY_SLICE,
+    aborted: NONE_ABORTED,
+  };
+  const diverging = findDivergence(partition, target);
+  if (diverging === 'unknown-epoch')
+    return { partition: undefined, read: failedRead(target, resolved, ErrorCode.OFFSET_OUT_OF_RANGE) };
+  if (diverging !== undefined) return { partition: undefined, read: { ...read, diverging } };
+  if (target.fetchOffset < partition.logStartOffset || target.fetchOffset > partition.log.endOffset) {
+    const isBeyondEnd = target.fetchOffset > partition.log.endOffset;
+    const error = isBeyondEnd ? beyondEndError(services, image.leader) : ErrorCode.OFFSET_OUT_OF_RANGE;
+    return { partition: undefined, read: failedRead(target, resolved, error) };
+  }
+  return read.preferredReadReplica < 0 ? { partition, read } : { partition: undefined, read };
+}
+
+/**
+ * Returns the error for a fetch offset beyond the log end. OFFSET_OUT_OF_RANGE makes a consumer reset its
+ * position, so only a leader that holds its lease returns it.
+ */
+function beyondEndError({ brokerId, holdsLease }: Services, leader: number): ErrorCode {
+  // A follower may lag the leader.
+  if (leader !== brokerId) return ErrorCode.OFFSET_NOT_AVAILABLE;
+  return holdsLease() ? ErrorCode.OFFSET_OUT_OF_RANGE : ErrorCode.NOT_LEADER_OR_FOLLOWER;
+}
+
+function resolveTarget(services: Services, target: FetchTarget, limits: FetchLimits): LeaderLookup {
+  const failure = (error: ErrorCode): LeaderLookup => ({
+    error,
+    partition: undefined,
+    image: undefined,
+    topic: undefined,
+  });
+  if (target.topic.idText === '') {
+    return limits.isReadAuthorized(target.topic.name)
+      ? findReadablePartition(services, target.topic.name, target.index, limits.rack)
+      : failure(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
+  }
+  const name = services.metadata.image.topicNamesById.get(target.topic.idText);
+  if (name === undefined) return failure(ErrorCode.UNKNOWN_TOPIC_ID);
+  if (!limits.isReadAuthorized(name)) return failure(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
+  return findReadablePartition(services, name, target.index, limits.rack);
+}
+
+/** Detects log divergence (KIP-595): the client's last fetched epoch ended before its fetch offset. */
+function findDivergence(
+  partition: Partition,
+  target: FetchTarget,
+): { epoch: number; endOffset: number } | 'unknown-epoch' | undefined {
+  if (target.lastFetchedEpoch < 0) return undefined;
+  const epochEnd = partition.log.endOffsetForEpoch(target.lastFetchedEpoch);
+  if (epochEnd === undefined) return 'unknown-epoch';
+  const hasDiverged = epochEnd.epoch < target.lastFetchedEpoch || epochEnd.endOffset < target.fetchOffset;
+  return hasDiverged ? { epoch: epochEnd.epoch, endOffset: epochEnd.endOffset } : undefined;
+}
+
+function failedRead(target: FetchTarget, resolved: LeaderLookup, error: ErrorCode): TargetRead {
+  return {
+    target,
+    error,
+    resolved,
+    highWatermark: -1,
+    lastStableOffset: -1,
+    logStartOffset: -1,
+    diverging: undefined,
+    preferredReadReplica: -1,
+    slice: EMPTY_SLICE,
+    aborted: NONE_ABORTED,
+  };
+}

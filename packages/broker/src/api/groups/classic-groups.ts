@@ -1,0 +1,223 @@
+// The classic group protocol (JoinGroup, SyncGroup, Heartbeat, LeaveGroup) and group administration
+// (DescribeGroups, ListGroups, DeleteGroups), with their ACL checks.
+import {
+  type DeleteGroupsRequest,
+  deleteGroupsRequest,
+  type DeleteGroupsResponse,
+  deleteGroupsResponse,
+  newDeletableGroupResult,
+} from '@moldau/protocol/generated/delete-groups.ts';
+import {
+  type DescribeGroupsRequest,
+  describeGroupsRequest,
+  type DescribeGroupsResponse,
+  describeGroupsResponse,
+  newDescribedGroup,
+} from '@moldau/protocol/generated/describe-groups.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  type HeartbeatRequest,
+  heartbeatRequest,
+  type HeartbeatResponse,
+  heartbeatResponse,
+  newHeartbeatResponse,
+} from '@moldau/protocol/generated/heartbeat.ts';
+import {
+  type JoinGroupRequest,
+  joinGroupRequest,
+  type JoinGroupResponse,
+  joinGroupResponse,
+  newJoinGroupResponse,
+} from '@moldau/protocol/generated/join-group.ts';
+import {
+  type LeaveGroupRequest,
+  leaveGroupRequest,
+  type LeaveGroupResponse,
+  leaveGroupResponse,
+  newLeaveGroupResponse,
+} from '@moldau/protocol/generated/leave-group.ts';
+import {
+  type ListGroupsRequest,
+  listGroupsRequest,
+  type ListGroupsResponse,
+  listGroupsResponse,
+  newListGroupsResponse,
+} from '@moldau/protocol/generated/list-groups.ts';
+import {
+  newSyncGroupResponse,
+  type SyncGroupRequest,
+  syncGroupRequest,
+  type SyncGroupResponse,
+  syncGroupResponse,
+} from '@moldau/protocol/generated/sync-group.ts';
+import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
+import { GROUP_DENIED_MESSAGE, GROUP_OPERATIONS, type Guard, splitByAccess } from '../guard.ts';
+import { defineApi, type RequestContext } from '../services.ts';
+
+// ACL checks. Members need READ on their group. Describing a group needs DESCRIBE, and deleting it needs
+// DELETE.
+
+const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
+
+/** From this version, the protocol name in a JoinGroup response is nullable. */
+const NULLABLE_PROTOCOL_VERSION = 7;
+
+/** Creates a guard that requires READ on the request's group. */
+function requireGroupRead<Request extends { readonly groupId: string }, Response>(
+  deny: (request: Request, context: RequestContext) => Response,
+): Guard<Request, Response> {
+  return (acl, request) =>
+    acl.allowsGroup(AclOperation.READ, request.groupId)
+      ? { allowed: request }
+      : { denied: deny(request, acl.context) };
+}
+
+export const joinGroupGuard = requireGroupRead<JoinGroupRequest, JoinGroupResponse>(
+  ({ memberId }, { apiVersion }) =>
+    newJoinGroupResponse({
+      errorCode,
+      memberId,
+      protocolName: apiVersion < NULLABLE_PROTOCOL_VERSION ? '' : null,
+    }),
+);
+export const syncGroupGuard = requireGroupRead<SyncGroupRequest, SyncGroupResponse>(() =>
+  newSyncGroupResponse({ errorCode }),
+);
+export const heartbeatGuard = requireGroupRead<HeartbeatRequest, HeartbeatResponse>(() =>
+  newHeartbeatResponse({ errorCode }),
+);
+export const leaveGroupGuard = requireGroupRead<LeaveGroupRequest, LeaveGroupResponse>(() =>
+  newLeaveGroupResponse({ errorCode }),
+);
+
+export const describeGroupsGuard: Guard<DescribeGroupsRequest, DescribeGroupsResponse> = (acl, request) => {
+  const { allowed, denied } = splitByAccess(request.groups, (group) =>
+    acl.allowsGroup(AclOperation.DESCRIBE, group),
+  );
+  return {
+    allowed: { ...request, groups: allowed },
+    finish({ groups }) {
+      if (request.includeAuthorizedOperations) {
+        for (const group of groups)
+          if (group.errorCode === ErrorCode.NONE)
+            group.authorizedOperations = acl.authorizedOperations(
+              GROUP_OPERATIONS,
+              ResourceType.GROUP,
+              group.groupId,
+            );
+      }
+      groups.push(
+        ...denied.map((groupId) =>
+          newDescribedGroup({ groupId, errorCode, errorMessage: GROUP_DENIED_MESSAGE }),
+        ),
+      );
+    },
+  };
+};
+
+export const deleteGroupsGuard: Guard<DeleteGroupsRequest, DeleteGroupsResponse> = (acl, request) => {
+  const { allowed, denied } = splitByAccess(request.groupsNames, (group) =>
+    acl.allowsGroup(AclOperation.DELETE, group),
+  );
+  return {
+    allowed: { ...request, groupsNames: allowed },
+    finish: ({ results }) =>
+      void results.push(...denied.map((groupId) => newDeletableGroupResult({ groupId, errorCode }))),
+  };
+};
+
+/** A client with DESCRIBE on the cluster sees all groups. Others see the groups that they may describe. */
+export const listGroupsGuard: Guard<ListGroupsRequest, ListGroupsResponse> = (acl, request) =>
+  acl.allowsCluster(AclOperation.DESCRIBE)
+    ? { allowed: request }
+    : {
+        allowed: request,
+        finish(response) {
+          response.groups = response.groups.filter(({ groupId }) =>
+            acl.allowsGroup(AclOperation.DESCRIBE, groupId),
+          );
+        },
+      };
+
+export const joinGroup = defineApi<JoinGroupRequest, JoinGroupResponse>({
+  request: joinGroupRequest,
+  response: joinGroupResponse,
+  onArrayTooLong: newJoinGroupResponse,
+  guard: joinGroupGuard,
+  handle(services, context, request) {
+    const response = services.groups.joinGroup(request, context);
+    // Release the response reservation and any large-request permit while waiting for other members.
+    void context.reserveResponseBytes(0);
+    return response;
+  },
+});
+
+export const syncGroup = defineApi<SyncGroupRequest, SyncGroupResponse>({
+  request: syncGroupRequest,
+  response: syncGroupResponse,
+  onArrayTooLong: newSyncGroupResponse,
+  guard: syncGroupGuard,
+  handle(services, context, request) {
+    const response = services.groups.syncGroup(request, context);
+    // Release the response reservation and any large-request permit while waiting for other members.
+    void context.reserveResponseBytes(0);
+    return response;
+  },
+});
+
+export const heartbeat = defineApi<HeartbeatRequest, HeartbeatResponse>({
+  request: heartbeatRequest,
+  response: heartbeatResponse,
+  guard: heartbeatGuard,
+  handle: (services, context, request) => services.groups.heartbeat(request, context),
+});
+
+export const leaveGroup = defineApi<LeaveGroupRequest, LeaveGroupResponse>({
+  request: leaveGroupRequest,
+  response: leaveGroupResponse,
+  guard: leaveGroupGuard,
+  chunking: {
+    levels: [
+      { requestField: 'members', responseField: 'members', keyFields: ['memberId', 'groupInstanceId'] },
+    ],
+    size: 500,
+  },
+  handle: (services, context, request) => services.groups.leaveGroup(request, context),
+});
+
+export const describeGroups = defineApi<DescribeGroupsRequest, DescribeGroupsResponse>({
+  request: describeGroupsRequest,
+  response: describeGroupsResponse,
+  guard: describeGroupsGuard,
+  chunking: {
+    levels: [{ requestField: 'groups', responseField: 'groups', keyFields: [] }],
+    size: 100,
+  },
+  async handle(services, context, request) {
+    const response = await services.groups.describeGroups(request, context);
+    if (request.includeAuthorizedOperations) {
+      for (const group of response.groups)
+        if (group.errorCode === ErrorCode.NONE) group.authorizedOperations = GROUP_OPERATIONS;
+    }
+    return response;
+  },
+});
+
+export const listGroups = defineApi<ListGroupsRequest, ListGroupsResponse>({
+  request: listGroupsRequest,
+  response: listGroupsResponse,
+  onArrayTooLong: newListGroupsResponse,
+  guard: listGroupsGuard,
+  handle: (services, context, request) => services.groups.listGroups(request, context),
+});
+
+export const deleteGroups = defineApi<DeleteGroupsRequest, DeleteGroupsResponse>({
+  request: deleteGroupsRequest,
+  response: deleteGroupsResponse,
+  guard: deleteGroupsGuard,
+  chunking: {
+    levels: [{ requestField: 'groupsNames', responseField: 'results', keyFields: [] }],
+    size: 100,
+  },
+  handle: (services, context, request) => services.groups.deleteGroups(request, context),
+});

@@ -1,0 +1,17 @@
+// Decides whether the APIs of a group protocol are enabled. Disabled APIs return UNSUPPORTED_VERSION.
+import { GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION } from '../../metadata/image/features.ts';
+import type { Services } from '../services.ts';
+
+const FEATURES = { consumer: GROUP_VERSION, share: SHARE_VERSION, streams: STREAMS_VERSION } as const;
+
+/**
+ * A protocol needs its feature (KIP-584) and an entry in `group.coordinator.rebalance.protocols`.
+ * As in Kafka, share groups need only the feature.
+ */
+export function isGroupProtocolEnabled(
+  { metadata, config }: Services,
+  protocol: keyof typeof FEATURES,
+): boolean {
+  if (!metadata.image.features.has(FEATURES[protocol])) return false;
+  return protocol === 'share' || config.groupRebalanceProtocols.includes(protocol);
+}

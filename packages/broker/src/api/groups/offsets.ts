@@ -1,0 +1,329 @@
+// Committed offsets: OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete (KIP-496), with their ACL
+// checks.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  newOffsetCommitResponse,
+  type OffsetCommitRequest,
+  offsetCommitRequest,
+  type OffsetCommitRequestTopic,
+  type OffsetCommitResponse,
+  offsetCommitResponse,
+} from '@moldau/protocol/generated/offset-commit.ts';
+import {
+  newOffsetDeleteResponse,
+  type OffsetDeleteRequest,
+  offsetDeleteRequest,
+  type OffsetDeleteResponse,
+  offsetDeleteResponse,
+} from '@moldau/protocol/generated/offset-delete.ts';
+import {
+  newOffsetFetchResponse,
+  newOffsetFetchResponseGroup,
+  newOffsetFetchResponsePartition,
+  newOffsetFetchResponsePartitions,
+  newOffsetFetchResponseTopic,
+  type OffsetFetchRequest,
+  offsetFetchRequest,
+  type OffsetFetchResponse,
+  offsetFetchResponse,
+} from '@moldau/protocol/generated/offset-fetch.ts';
+import {
+  newTxnOffsetCommitResponse,
+  type TxnOffsetCommitRequest,
+  txnOffsetCommitRequest,
+  type TxnOffsetCommitRequestTopic,
+  type TxnOffsetCommitResponse,
+  txnOffsetCommitResponse,
+} from '@moldau/protocol/generated/txn-offset-commit.ts';
+import { uuidToString } from '@moldau/protocol/uuid.ts';
+import { GROUP_METADATA_TOPIC } from '../../config/internal-topics.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { type Guard, type RequestAuthorizer, splitByAccess } from '../guard.ts';
+import { defineApi, type Services } from '../services.ts';
+
+// ACL checks. The group is checked first, then each topic.
+
+/** From these versions, topics are identified by ID. */
+const COMMIT_BY_ID_VERSION = 10;
+const TXN_COMMIT_BY_ID_VERSION = 6;
+const FETCH_BY_ID_VERSION = 10;
+/** From this version, OffsetFetch has a top-level error code. */
+const FETCH_TOP_LEVEL_ERROR_VERSION = 2;
+/** From this version, OffsetFetch can request several groups. */
+const FETCH_GROUPS_VERSION = 8;
+
+/** Returns undefined for an unknown topic ID, which the handler reports. */
+function resolveTopicName(
+  acl: RequestAuthorizer,
+  { name, topicId }: { readonly name: string; readonly topicId: Uint8Array },
+  byId: boolean,
+): string | undefined {
+  return byId ? acl.services.metadata.image.topicNamesById.get(uuidToString(topicId)) : name;
+}
+
+export const offsetCommitGuard: Guard<OffsetCommitRequest, OffsetCommitResponse> = (acl, request) => {
+  const topicError = ({ name, topicId, partitions }: OffsetCommitRequestTopic, errorCode: ErrorCode) => ({
+    name,
+    topicId,
+    partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })),
+  });
+  if (!acl.allowsGroup(AclOperation.READ, request.groupId)) {
+    const topics = request.topics.map((topic) => topicError(topic, ErrorCode.GROUP_AUTHORIZATION_FAILED));
+    return { denied: newOffsetCommitResponse({ topics }) };
+  }
+  const byId = acl.context.apiVersion >= COMMIT_BY_ID_VERSION;
+  const { allowed, denied } = splitByAccess(request.topics, (topic) => {
+    const name = resolveTopicName(acl, topic, byId);
+    return name === undefined || acl.allowsTopic(AclOperation.READ, name);
+  });
+  return {
+    allowed: { ...request, topics: allowed },
+    finish: ({ topics }) =>
+      void topics.push(...denied.map((topic) => topicError(topic, ErrorCode.TOPIC_AUTHORIZATION_FAILED))),
+  };
+};
+
+export const txnOffsetCommitGuard: Guard<TxnOffsetCommitRequest, TxnOffsetCommitResponse> = (
+  acl,
+  request,
+) => {
+  const topicError = ({ name, topicId, partitions }: TxnOffsetCommitRequestTopic, errorCode: ErrorCode) => ({
+    name,
+    topicId,
+    partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })),
+  });
+  const requestError = !acl.allowsTransactionalId(AclOperation.WRITE, request.transactionalId)
+    ? ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+    : acl.allowsGroup(AclOperation.READ, request.groupId)
+      ? ErrorCode.NONE
+      : ErrorCode.GROUP_AUTHORIZATION_FAILED;
+  if (requestError !== ErrorCode.NONE) {
+    const topics = request.topics.map((topic) => topicError(topic, requestError));
+    return { denied: newTxnOffsetCommitResponse({ topics }) };
+  }
+  const byId = acl.context.apiVersion >= TXN_COMMIT_BY_ID_VERSION;
+  const { allowed, denied } = splitByAccess(request.topics, (topic) => {
+    const name = resolveTopicName(acl, topic, byId);
+    return name === undefined || acl.allowsTopic(AclOperation.READ, name);
+  });
+  return {
+    allowed: { ...request, topics: allowed },
+    finish: ({ topics }) =>
+      void topics.push(...denied.map((topic) => topicError(topic, ErrorCode.TOPIC_AUTHORIZATION_FAILED))),
+  };
+};
+
+export const offsetDeleteGuard: Guard<OffsetDeleteRequest, OffsetDeleteResponse> = (acl, request) => {
+  if (!acl.allowsGroup(AclOperation.DELETE, request.groupId))
+    return { denied: newOffsetDeleteResponse({ errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED }) };
+  const { allowed, denied } = splitByAccess(request.topics, ({ name }) =>
+    acl.allowsTopic(AclOperation.READ, name),
+  );
+  const errorCode = ErrorCode.TOPIC_AUTHORIZATION_FAILED;
+  return {
+    allowed: { ...request, topics: allowed },
+    finish: ({ topics }) =>
+      void topics.push(
+        ...denied.map(({ name, partitions }) => ({
+          name,
+          partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })),
+        })),
+      ),
+  };
+};
+
+export const offsetFetchGuard: Guard<OffsetFetchRequest, OffsetFetchResponse> = (acl, request) =>
+  acl.context.apiVersion >= FETCH_GROUPS_VERSION
+    ? multiGroupFetchGuard(acl, request)
+    : singleGroupFetchGuard(acl, request);
+
+const DENIED_OFFSET = { committedOffset: -1, errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED };
+
+const singleGroupFetchGuard: Guard<OffsetFetchRequest, OffsetFetchResponse> = (acl, request) => {
+  const { groupId, topics } = request;
+  if (!acl.allowsGroup(AclOperation.DESCRIBE, groupId)) {
+    const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
+    return {
+      denied: newOffsetFetchResponse({
+        errorCode,
+        topics: (acl.context.apiVersion < FETCH_TOP_LEVEL_ERROR_VERSION ? (topics ?? []) : []).map(
+          ({ name, partitionIndexes }) => ({
+            name,
+            partitions: partitionIndexes.map((partitionIndex) =>
+              newOffsetFetchResponsePartition({ partitionIndex, committedOffset: -1, errorCode }),
+            ),
+          }),
+        ),
+      }),
+    };
+  }
+  const canDescribe = ({ name }: { readonly name: string }) => acl.allowsTopic(AclOperation.DESCRIBE, name);
+  const { allowed, denied } = splitByAccess(topics ?? [], canDescribe);
+  return {
+    allowed: { ...request, topics: topics === null ? null : allowed },
+    finish(response) {
+      if (topics === null) response.topics = response.topics.filter(canDescribe);
+      for (const { name, partitionIndexes } of denied)
+        response.topics.push({
+          name,
+          partitions: partitionIndexes.map((partitionIndex) =>
+            newOffsetFetchResponsePartition({ ...DENIED_OFFSET, partitionIndex }),
+          ),
+        });
+    },
+  };
+};
+
+const multiGroupFetchGuard: Guard<OffsetFetchRequest, OffsetFetchResponse> = (acl, request) => {
+  const byId = acl.context.apiVersion >= FETCH_BY_ID_VERSION;
+  const canDescribe = (topic: { readonly name: string; readonly topicId: Uint8Array }): boolean => {
+    const name = resolveTopicName(acl, topic, byId);
+    return name === undefined || acl.allowsTopic(AclOperation.DESCRIBE, name);
+  };
+  const { allowed, denied } = splitByAccess(request.groups, ({ groupId }) =>
+    acl.allowsGroup(AclOperation.DESCRIBE, groupId),
+  );
+  const perGroup = allowed.map((group) => ({
+    group,
+    topics: splitByAccess(group.topics ?? [], canDescribe),
+  }));
+  return {
+    allowed: {
+      ...request,
+      groups: perGroup.map(({ group, topics }) => ({
+        ...group,
+        topics: group.topics === null ? null : topics.allowed,
+      })),
+    },
+    finish({ groups }) {
+      for (const [index, { group, topics }] of perGroup.entries()) {
+        const groupResponse = groups[index];
+        if (groupResponse === undefined || groupResponse.errorCode !== ErrorCode.NONE) continue;
+        if (group.topics === null) groupResponse.topics = groupResponse.topics.filter(canDescribe);
+        for (const { name, topicId, partitionIndexes } of topics.denied)
+          groupResponse.topics.push({
+            name,
+            topicId,
+            partitions: partitionIndexes.map((partitionIndex) =>
+              newOffsetFetchResponsePartitions({ ...DENIED_OFFSET, partitionIndex }),
+            ),
+          });
+      }
+      groups.push(
+        ...denied.map(({ groupId }) =>
+          newOffsetFetchResponseGroup({ groupId, errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED }),
+        ),
+      );
+    },
+  };
+};
+
+export const offsetCommit = defineApi<OffsetCommitRequest, OffsetCommitResponse>({
+  request: offsetCommitRequest,
+  response: offsetCommitResponse,
+  guard: offsetCommitGuard,
+  chunking: {
+    levels: [
+      { requestField: 'topics', responseField: 'topics', keyFields: ['name', 'topicId'] },
+      { requestField: 'partitions', responseField: 'partitions', keyFields: ['partitionIndex'] },
+    ],
+    size: 1000,
+  },
+  handle: (services, context, request) => services.groups.offsetCommit(request, context),
+});
+
+export const txnOffsetCommit = defineApi<TxnOffsetCommitRequest, TxnOffsetCommitResponse>({
+  request: txnOffsetCommitRequest,
+  response: txnOffsetCommitResponse,
+  guard: txnOffsetCommitGuard,
+  chunking: {
+    levels: [
+      { requestField: 'topics', responseField: 'topics', keyFields: ['name', 'topicId'] },
+      { requestField: 'partitions', responseField: 'partitions', keyFields: ['partitionIndex'] },
+    ],
+    size: 500,
+  },
+  handle: (services, context, request) => services.groups.txnOffsetCommit(request, context),
+});
+
+export const offsetFetch = defineApi<OffsetFetchRequest, OffsetFetchResponse>({
+  request: offsetFetchRequest,
+  response: offsetFetchResponse,
+  guard: offsetFetchGuard,
+  chunking: [
+    {
+      levels: [
+        { requestField: 'groups', responseField: 'groups', keyFields: ['groupId'] },
+        { requestField: 'topics', responseField: 'topics', keyFields: ['name', 'topicId'] },
+        { requestField: 'partitionIndexes', responseField: 'partitions', keyFields: [] },
+      ],
+      size: 100,
+    },
+    {
+      levels: [
+        { requestField: 'topics', responseField: 'topics', keyFields: ['name'] },
+        { requestField: 'partitionIndexes', responseField: 'partitions', keyFields: [] },
+      ],
+      size: 1000,
+    },
+  ],
+  async handle(services, context, request) {
+    const response = await services.groups.offsetFetch(request, context);
+    const groups = request.groups.map(({ groupId }) => groupId);
+    const groupIds = groups.length > 0 ? groups : [request.groupId];
+    return (await isStillCoordinator(services, groupIds)) ? response : toNotCoordinatorResponse(response);
+  },
+});
+
+/**
+ * Confirms that this broker has not been replaced as coordinator without noticing. Stale offsets would make a
+ * consumer reprocess records. Other coordinator APIs need no such check, because they write records and are
+ * fenced.
+ */
+async function isStillCoordinator(
+  { groups, partitions, metadata }: Services,
+  groupIds: readonly string[],
+): Promise<boolean> {
+  const topic = metadata.image.topics.get(GROUP_METADATA_TOPIC);
+  if (topic === undefined) return true;
+  const indexes = new Set(groupIds.map((groupId) => groups.partitionFor(groupId)));
+  const checks = Array.from(indexes, async (index) =>
+    partitions.get(topic.id, index)?.log.confirmLeadership?.(),
+  );
+  const confirmed = await Promise.allSettled(checks);
+  return confirmed.every(({ status }) => status === 'fulfilled');
+}
+
+/**
+ * The oldest versions have only per-partition errors. Without one, the client would conclude that nothing was
+ * committed.
+ */
+function toNotCoordinatorResponse({ groups, topics }: OffsetFetchResponse): OffsetFetchResponse {
+  const errorCode = ErrorCode.NOT_COORDINATOR;
+  return newOffsetFetchResponse({
+    errorCode,
+    topics: topics.map(({ name, partitions }) =>
+      newOffsetFetchResponseTopic({
+        name,
+        partitions: partitions.map(({ partitionIndex }) =>
+          newOffsetFetchResponsePartition({ partitionIndex, committedOffset: -1, errorCode }),
+        ),
+      }),
+    ),
+    groups: groups.map(({ groupId }) => newOffsetFetchResponseGroup({ groupId, errorCode })),
+  });
+}
+
+export const offsetDelete = defineApi<OffsetDeleteRequest, OffsetDeleteResponse>({
+  request: offsetDeleteRequest,
+  response: offsetDeleteResponse,
+  guard: offsetDeleteGuard,
+  chunking: {
+    levels: [
+      { requestField: 'topics', responseField: 'topics', keyFields: ['name'] },
+      { requestField: 'partitions', responseField: 'partitions', keyFields: ['partitionIndex'] },
+    ],
+    size: 500,
+  },
+  handle: (services, context, request) => services.groups.offsetDelete(request, context),
+});

@@ -1,0 +1,184 @@
+// StreamsGroupHeartbeat and StreamsGroupDescribe (KIP-1071), and StreamsGroupTopologyDescriptionUpdate
+// (KIP-1331), with their ACL checks.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  type DescribedGroup,
+  newDescribedGroup,
+  newStreamsGroupDescribeResponse,
+  type StreamsGroupDescribeRequest,
+  streamsGroupDescribeRequest,
+  type StreamsGroupDescribeResponse,
+  streamsGroupDescribeResponse,
+} from '@moldau/protocol/generated/streams-group-describe.ts';
+import {
+  newStreamsGroupHeartbeatResponse,
+  type StreamsGroupHeartbeatRequest,
+  streamsGroupHeartbeatRequest,
+  type StreamsGroupHeartbeatResponse,
+  streamsGroupHeartbeatResponse,
+} from '@moldau/protocol/generated/streams-group-heartbeat.ts';
+import {
+  newStreamsGroupTopologyDescriptionUpdateResponse,
+  type StreamsGroupTopologyDescriptionUpdateRequest,
+  streamsGroupTopologyDescriptionUpdateRequest,
+  type StreamsGroupTopologyDescriptionUpdateResponse,
+  streamsGroupTopologyDescriptionUpdateResponse,
+} from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
+import type { InternalTopic } from '../../coordinator/group/streams/configured-topology.ts';
+import { isMissingInternalTopics } from '../../coordinator/group/streams/streams-group.ts';
+import { topologyTopicNames } from '../../coordinator/group/streams/streams-requests.ts';
+import { describedTopics } from '../../coordinator/group/streams/topology-description.ts';
+import { checkPartitionsPerRequest } from '../../metadata/controller/partition-limits.ts';
+import {
+  countRequestedPartitions,
+  createTopics,
+  type TopicToCreate,
+} from '../../metadata/controller/topics.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { GROUP_OPERATIONS, type Guard } from '../guard.ts';
+import { propose } from '../propose.ts';
+import { defineApi, type RequestContext, type Services } from '../services.ts';
+import { createGroupDescribeGuard } from './describe-guard.ts';
+import { isGroupProtocolEnabled } from './group-protocols.ts';
+
+// Members need READ on their group and DESCRIBE on every topic in their topology.
+
+export const streamsGroupHeartbeatGuard: Guard<
+  StreamsGroupHeartbeatRequest,
+  StreamsGroupHeartbeatResponse
+> = (acl, request) => {
+  const deny = (errorCode: number) => ({ denied: newStreamsGroupHeartbeatResponse({ errorCode }) });
+  if (!acl.allowsGroup(AclOperation.READ, request.groupId)) return deny(ErrorCode.GROUP_AUTHORIZATION_FAILED);
+  const topics = request.topology === null ? [] : [...topologyTopicNames(request.topology)];
+  return topics.every((topic) => acl.allowsTopic(AclOperation.DESCRIBE, topic))
+    ? { allowed: request }
+    : deny(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
+};
+
+export const streamsGroupTopologyDescriptionUpdateGuard: Guard<
+  StreamsGroupTopologyDescriptionUpdateRequest,
+  StreamsGroupTopologyDescriptionUpdateResponse
+> = (acl, request) =>
+  acl.allowsGroup(AclOperation.READ, request.groupId)
+    ? { allowed: request }
+    : {
+        denied: newStreamsGroupTopologyDescriptionUpdateResponse({
+          errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED,
+          errorMessage: 'Group authorization failed.',
+        }),
+      };
+
+export const streamsGroupDescribeGuard = createGroupDescribeGuard<
+  StreamsGroupDescribeRequest,
+  DescribedGroup,
+  StreamsGroupDescribeResponse
+>({
+  newGroup: newDescribedGroup,
+  getTopics: ({ topology, topologyDescription }) => [
+    ...topologyTopicNames({ subtopologies: topology?.subtopologies ?? [] }),
+    ...(topologyDescription === null ? [] : describedTopics(topologyDescription)),
+  ],
+  groupDeniedMessage: null,
+  topicsDeniedMessage: 'The described group uses topics that the client is not authorized to describe.',
+});
+
+const MAX_REPORTED_FAILURES = 3;
+
+/**
+ * Creates the repartition and changelog topics of a Kafka Streams application, using the member's ACLs and
+ * quota. Resolves to a status message if some could not be created, else undefined.
+ */
+export async function createStreamsInternalTopics(
+  services: Services,
+  context: RequestContext,
+  missing: readonly InternalTopic[],
+): Promise<string | undefined> {
+  const { access, config, random } = services;
+  const unauthorized = missing
+    .map(({ name }) => name)
+    .filter((name) => !access.canCreateTopic(context, name));
+  if (unauthorized.length > 0) return `Unauthorized to CREATE on topics ${unauthorized.join(', ')}.`;
+  const topics = missing.map(({ name, partitions, replicationFactor, topicConfigs }): TopicToCreate => ({
+    name,
+    numPartitions: partitions,
+    replicationFactor: replicationFactor === 0 ? -1 : replicationFactor,
+    assignments: [],
+    configs: topicConfigs.map(({ key, value }) => ({ name: key, value })),
+  }));
+  const requested = topics.reduce((sum, topic) => sum + countRequestedPartitions(topic, config), 0);
+  const tooMany = checkPartitionsPerRequest(requested, config);
+  if (tooMany !== undefined) return `Creation failed: ${tooMany.errorMessage}.`;
+  const quota = services.mutationQuotas.forRequest(context, true);
+  const { result, failure } = await propose(services, (image) =>
+    createTopics(image, topics, { config, random, validateOnly: false, quota }),
+  );
+  const failed = (result ?? topics.map(({ name }) => ({ name, ...failure }))).filter(
+    // Another member may have created the topic concurrently.
+    ({ errorCode }) => errorCode !== ErrorCode.NONE && errorCode !== ErrorCode.TOPIC_ALREADY_EXISTS,
+  );
+  if (failed.length === 0) return undefined;
+  const shown = failed
+    .slice(0, MAX_REPORTED_FAILURES)
+    .map(({ name, errorMessage }) => `${name} (${errorMessage})`);
+  const more =
+    failed.length > MAX_REPORTED_FAILURES ? ` and ${failed.length - MAX_REPORTED_FAILURES} more` : '';
+  return `Creation failed: ${shown.join(', ')}${more}.`;
+}
+
+export const streamsGroupHeartbeat = defineApi<StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse>({
+  request: streamsGroupHeartbeatRequest,
+  response: streamsGroupHeartbeatResponse,
+  onArrayTooLong: newStreamsGroupHeartbeatResponse,
+  guard: streamsGroupHeartbeatGuard,
+  async handle(services, context, request) {
+    if (!isGroupProtocolEnabled(services, 'streams'))
+      return newStreamsGroupHeartbeatResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
+    const { response, missing } = await services.groups.streamsGroupHeartbeat(request, context);
+    if (missing.length === 0) return response;
+    const error = await createStreamsInternalTopics(services, context, missing);
+    const status = response.status?.find(isMissingInternalTopics);
+    if (error !== undefined && status !== undefined) status.statusDetail += `; ${error}`;
+    return response;
+  },
+});
+
+export const streamsGroupDescribe = defineApi<StreamsGroupDescribeRequest, StreamsGroupDescribeResponse>({
+  request: streamsGroupDescribeRequest,
+  response: streamsGroupDescribeResponse,
+  guard: streamsGroupDescribeGuard,
+  chunking: { levels: [{ requestField: 'groupIds', responseField: 'groups', keyFields: [] }], size: 100 },
+  async handle(services, _context, request) {
+    if (!isGroupProtocolEnabled(services, 'streams')) {
+      const errorCode = ErrorCode.UNSUPPORTED_VERSION;
+      return newStreamsGroupDescribeResponse({
+        groups: request.groupIds.map((groupId) => newDescribedGroup({ groupId, errorCode })),
+      });
+    }
+    const response = await services.groups.streamsGroupDescribe(request);
+    if (request.includeAuthorizedOperations)
+      for (const group of response.groups)
+        if (group.errorCode === ErrorCode.NONE) group.authorizedOperations = GROUP_OPERATIONS;
+    return response;
+  },
+});
+
+export const streamsGroupTopologyDescriptionUpdate = defineApi<
+  StreamsGroupTopologyDescriptionUpdateRequest,
+  StreamsGroupTopologyDescriptionUpdateResponse
+>({
+  request: streamsGroupTopologyDescriptionUpdateRequest,
+  response: streamsGroupTopologyDescriptionUpdateResponse,
+  guard: streamsGroupTopologyDescriptionUpdateGuard,
+  handle(services, _context, request) {
+    const { groups, config } = services;
+    const errorCode = ErrorCode.UNSUPPORTED_VERSION;
+    if (!isGroupProtocolEnabled(services, 'streams'))
+      return newStreamsGroupTopologyDescriptionUpdateResponse({ errorCode });
+    if (!config.streams.storesDescriptions)
+      return newStreamsGroupTopologyDescriptionUpdateResponse({
+        errorCode,
+        errorMessage: 'The broker has no streams group topology description plugin configured.',
+      });
+    return groups.streamsGroupTopologyDescriptionUpdate(request);
+  },
+});

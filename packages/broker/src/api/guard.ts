@@ -1,0 +1,240 @@
+// A guard is an API's ACL check. It removes the unauthorized parts of a request, lets the handler process the
+// rest, and adds the authorization errors to the response.
+//
+//   request --guard--> denied:  the response contains only errors
+//                  +-> allowed: filtered request --> handler --> finish(response)
+//
+// `finish` adds the errors and removes what the client may not see. Guards run only if an authorizer is
+// configured.
+//
+// Invariants:
+// - Where Kafka does so, a resource that the client may not describe appears not to exist.
+// - A denial produces a response and never closes the connection.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { AclOperation, CLUSTER_NAME, ResourceType } from '../metadata/image/acl-binding.ts';
+import type { Actor, AuditLog } from '../observability/audit-log.ts';
+import { enumName } from './audit-entries.ts';
+import type { Api, RequestContext, Services } from './services.ts';
+
+/** Per request. Further denials appear in the response but are not audited. */
+const MAX_RECORDED_DENIALS = 20;
+/** The maximum number of response objects searched for authorization errors. */
+const MAX_SEARCHED_OBJECTS = 2000;
+
+const AUTHORIZATION_ERROR_BY_RESOURCE: Readonly<Record<number, ErrorCode>> = {
+  [ResourceType.TOPIC]: ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+  [ResourceType.GROUP]: ErrorCode.GROUP_AUTHORIZATION_FAILED,
+  [ResourceType.CLUSTER]: ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
+  [ResourceType.TRANSACTIONAL_ID]: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+};
+const AUTHORIZATION_ERRORS: ReadonlySet<unknown> = new Set(Object.values(AUTHORIZATION_ERROR_BY_RESOURCE));
+
+interface Denial {
+  readonly operation: number;
+  readonly resourceType: number;
+  readonly name: string;
+}
+
+/**
+ * Collects a guard's failed ACL checks, and audits those that caused an authorization error in the response.
+ * A failed check alone is not a denial, because some requests need only one of two permissions.
+ */
+export class DenialRecorder {
+  /** Allocated lazily, because most requests have no denials. */
+  #recorded: Denial[] | undefined;
+  #closed = false;
+
+  record(operation: number, resourceType: number, name: string): void {
+    if (this.#closed || (this.#recorded?.length ?? 0) >= MAX_RECORDED_DENIALS) return;
+    (this.#recorded ??= []).push({ operation, resourceType, name });
+  }
+
+  close(): void {
+    this.#closed = true;
+  }
+
+  writeToAudit(audit: AuditLog, actor: Actor, response: unknown): void {
+    if (this.#recorded === undefined) return;
+    const found = findAuthorizationErrors(response);
+    for (const { operation, resourceType, name } of this.#recorded) {
+      if (found.has(AUTHORIZATION_ERROR_BY_RESOURCE[resourceType]))
+        audit.denied(
+          actor,
+          enumName(AclOperation, operation),
+          `${enumName(ResourceType, resourceType)} ${name}`,
+        );
+    }
+  }
+}
+
+/** Returns the authorization error codes that occur in a response. */
+function findAuthorizationErrors(response: unknown): ReadonlySet<unknown> {
+  const found = new Set<unknown>();
+  const stack: unknown[] = [response];
+  for (let searched = 0; stack.length > 0 && searched < MAX_SEARCHED_OBJECTS; searched += 1) {
+    const value = stack.pop();
+    if (typeof value !== 'object' || value === null || value instanceof Uint8Array) continue;
+    for (const [field, item] of Object.entries(value)) {
+      if (typeof item === 'object') stack.push(item);
+      else if (/[eE]rrorCode$/.test(field) && AUTHORIZATION_ERRORS.has(item)) found.add(item);
+    }
+  }
+  return found;
+}
+
+/** Checks ACLs for the principal of one request, and records failed checks for the audit log. */
+export class RequestAuthorizer {
+  readonly services: Services;
+  readonly context: RequestContext;
+  readonly #denials: DenialRecorder;
+
+  constructor(services: Services, context: RequestContext, denials: DenialRecorder) {
+    this.services = services;
+    this.context = context;
+    this.#denials = denials;
+  }
+
+  allowsTopic(operation: number, name: string): boolean {
+    return this.#check(operation, ResourceType.TOPIC, name);
+  }
+
+  allowsGroup(operation: number, groupId: string): boolean {
+    return this.#check(operation, ResourceType.GROUP, groupId);
+  }
+
+  allowsTransactionalId(operation: number, id: string): boolean {
+    return this.#check(operation, ResourceType.TRANSACTIONAL_ID, id);
+  }
+
+  allowsCluster(operation: number): boolean {
+    return this.#check(operation, ResourceType.CLUSTER, CLUSTER_NAME);
+  }
+
+  /** Returns true if the client has WRITE on any topic (KIP-679). */
+  canWriteAnyTopic(): boolean {
+    const { services, context } = this;
+    return services.access.isAllowedOnAnyResource(context, AclOperation.WRITE, ResourceType.TOPIC);
+  }
+
+  /** Filters an authorized-operations bit field (KIP-430) to the operations that the client may perform. */
+  authorizedOperations(field: number, resourceType: number, name: string): number {
+    const { services, context } = this;
+    let allowed = 0;
+    for (const operation of Object.values(AclOperation)) {
+      const bit = 1 << operation;
+      if ((field & bit) !== 0 && services.access.isAllowed(context, operation, resourceType, name))
+        allowed |= bit;
+    }
+    return allowed;
+  }
+
+  #check(operation: number, resourceType: number, name: string): boolean {
+    const { services, context } = this;
+    const isAllowed = services.access.isAllowed(context, operation, resourceType, name);
+    if (!isAllowed) this.#denials.record(operation, resourceType, name);
+    return isAllowed;
+  }
+}
+
+export type GuardResult<Request, Response> =
+  | { readonly denied: Response }
+  | { readonly allowed: Request; readonly finish?: (response: Response) => void };
+
+export type Guard<Request, Response> = (
+  acl: RequestAuthorizer,
+  request: Request,
+) => GuardResult<Request, Response>;
+
+/** Wraps an API's handler with its guard. */
+export function withGuard<Request, Response>(
+  api: Api<Request, Response>,
+  guard: Guard<Request, Response>,
+): Api<Request, Response> {
+  return {
+    request: api.request,
+    response: api.response,
+    handle(services, context, request) {
+      if (!services.access.enabled) return api.handle(services, context, request);
+      const denials = new DenialRecorder();
+      const checked = guard(new RequestAuthorizer(services, context, denials), request);
+      // Checks made by `finish` only filter the response, so they are not audited.
+      denials.close();
+      if ('denied' in checked) {
+        denials.writeToAudit(services.audit, context, checked.denied);
+        return checked.denied;
+      }
+      const response = api.handle(services, context, checked.allowed);
+      const { finish } = checked;
+      if (finish === undefined) return response;
+      const complete = (result: Response | undefined): Response | undefined => {
+        if (result !== undefined) {
+          finish(result);
+          denials.writeToAudit(services.audit, context, result);
+        }
+        return result;
+      };
+      return response instanceof Promise ? response.then(complete) : complete(response);
+    },
+  };
+}
+
+/** Splits items into allowed and denied ones, preserving their order. */
+export function splitByAccess<Item>(
+  items: readonly Item[],
+  isAllowed: (item: Item) => boolean,
+): { readonly allowed: Item[]; readonly denied: Item[] } {
+  const allowed: Item[] = [];
+  const denied: Item[] = [];
+  for (const item of items) (isAllowed(item) ? allowed : denied).push(item);
+  return { allowed, denied };
+}
+
+// Kafka's messages for authorization errors.
+export const TOPIC_DENIED_MESSAGE = 'Topic authorization failed.';
+export const GROUP_DENIED_MESSAGE = 'Group authorization failed.';
+export const CLUSTER_DENIED_MESSAGE = 'Cluster authorization failed.';
+export const TRANSACTIONAL_ID_DENIED_MESSAGE = 'Transactional Id authorization failed.';
+
+/** For a described group that uses a topic which the client may not describe. */
+export const GROUP_TOPICS_DENIED_MESSAGE =
+  'The group has described topic(s) that the client is not authorized to describe.';
+
+// The authorized-operations bit fields of KIP-430, with every operation that exists for the resource type.
+// Bit n stands for the AclOperation with code n. If an authorizer is configured, the guards reduce them to
+// what the client may do.
+
+const READ = 3;
+const WRITE = 4;
+const CREATE = 5;
+const DELETE = 6;
+const ALTER = 7;
+const DESCRIBE = 8;
+const CLUSTER_ACTION = 9;
+const DESCRIBE_CONFIGS = 10;
+const ALTER_CONFIGS = 11;
+const IDEMPOTENT_WRITE = 12;
+
+function bits(...operations: number[]): number {
+  return operations.reduce((field, operation) => field | (1 << operation), 0);
+}
+
+export const CLUSTER_OPERATIONS = bits(
+  CREATE,
+  ALTER,
+  DESCRIBE,
+  CLUSTER_ACTION,
+  DESCRIBE_CONFIGS,
+  ALTER_CONFIGS,
+  IDEMPOTENT_WRITE,
+);
+export const TOPIC_OPERATIONS = bits(
+  READ,
+  WRITE,
+  CREATE,
+  DELETE,
+  ALTER,
+  DESCRIBE,
+  DESCRIBE_CONFIGS,
+  ALTER_CONFIGS,
+);
+export const GROUP_OPERATIONS = bits(READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS);

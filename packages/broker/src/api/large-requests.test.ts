@@ -1,0 +1,158 @@
+// Tests requests with very many or duplicate elements. The response must be bounded and complete, and other
+// clients must be served meanwhile.
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { ErrorCode } from '@moldau/protocol';
+import { createTopicsRequest, createTopicsResponse } from '@moldau/protocol/generated/create-topics.ts';
+import {
+  describeConfigsRequest,
+  describeConfigsResponse,
+} from '@moldau/protocol/generated/describe-configs.ts';
+import {
+  describeTopicPartitionsRequest,
+  describeTopicPartitionsResponse,
+} from '@moldau/protocol/generated/describe-topic-partitions.ts';
+import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/generated/list-offsets.ts';
+import { metadataRequest, metadataResponse } from '@moldau/protocol/generated/metadata.ts';
+import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/generated/offset-fetch.ts';
+import { ConfigResourceType } from '../config/config-resource.ts';
+import { sendRequest } from '../../test-support/requests/send-request.ts';
+import { createTopic } from '../../test-support/requests/topics.ts';
+import { findCoordinator } from '../../test-support/requests/groups.ts';
+import { simulate } from '../../test-support/simulation/simulated-cluster.ts';
+
+/** More elements than are decoded or encoded in one step. */
+const MANY = 12_000;
+const range = (count: number): number[] => Array.from({ length: count }, (_, index) => index);
+
+test('DescribeConfigs describes each resource once and limits the response size', () =>
+  simulate({ config: ['moldau.max.described.config.bytes=20000'] }, async (cluster) => {
+    const client = await cluster.connect();
+    await createTopic(client, 't');
+    const described = async (resources: { resourceType: number; resourceName: string }[]) =>
+      (await sendRequest(client, describeConfigsRequest, describeConfigsResponse, { resources })).results;
+    const topic = { resourceType: ConfigResourceType.TOPIC, resourceName: 't' };
+    assert.equal((await described(range(1000).map(() => topic))).length, 1);
+    const groups = range(1000).map((index) => ({
+      resourceType: ConfigResourceType.GROUP,
+      resourceName: `g${index}`,
+    }));
+    const errors = (await described(groups)).map(({ errorCode }) => errorCode);
+    assert.equal(errors.length, 1000);
+    assert.equal(errors[0], ErrorCode.NONE);
+    assert.equal(errors.at(-1), ErrorCode.POLICY_VIOLATION);
+  }));
+
+test('a large request gets a result for every partition, grouped by topic, while other clients are served', () =>
+  simulate({}, async (cluster) => {
+    const [client, other] = [await cluster.connect(), await cluster.connect()];
+    await createTopic(client, 't', 2);
+    const partitions = range(MANY).map((partitionIndex) => ({ partitionIndex, timestamp: -1 }));
+    const large = sendRequest(client, listOffsetsRequest, listOffsetsResponse, {
+      topics: [
+        { name: 't', partitions },
+        { name: 'none', partitions: [{ partitionIndex: 0 }] },
+      ],
+    });
+    // A later request on the same connection must wait for the large one.
+    const next = sendRequest(client, metadataRequest, metadataResponse, { topics: [{ name: 't' }] });
+    await sendRequest(other, metadataRequest, metadataResponse, { topics: [{ name: 't' }] });
+    const { topics } = await large;
+    assert.deepEqual(
+      topics.map(({ name }) => name),
+      ['t', 'none'],
+    );
+    assert.deepEqual(
+      topics[0]!.partitions.map(({ partitionIndex }) => partitionIndex),
+      range(MANY),
+    );
+    assert.deepEqual(
+      topics[0]!.partitions.slice(0, 3).map(({ errorCode }) => errorCode),
+      [ErrorCode.NONE, ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION],
+    );
+    assert.equal((await next).topics[0]!.name, 't');
+  }));
+
+test('ListOffsets rejects a duplicated partition without repeating it for every occurrence', () =>
+  simulate({}, async (cluster) => {
+    const client = await cluster.connect();
+    await createTopic(client, 't');
+    const partitions = range(1000).map(() => ({ partitionIndex: 0, timestamp: -1 }));
+    const { topics } = await sendRequest(client, listOffsetsRequest, listOffsetsResponse, {
+      topics: [{ name: 't', partitions }],
+    });
+    assert.deepEqual(
+      topics[0]!.partitions.map(({ errorCode }) => errorCode),
+      [ErrorCode.INVALID_REQUEST, ErrorCode.INVALID_REQUEST],
+    );
+  }));
+
+test('OffsetFetch lists topics in request order with unknown ids last, and each partition once', () =>
+  simulate({}, async (cluster) => {
+    const client = await cluster.connect();
+    await findCoordinator(client, 'g');
+    await createTopic(client, 'a');
+    await createTopic(client, 'b');
+    const { topics } = await sendRequest(client, metadataRequest, metadataResponse, { topics: null });
+    const findTopicId = (requested: string) => topics.find(({ name }) => name === requested)!.topicId;
+    const unknown = Buffer.alloc(16, 7);
+    const ids = [unknown, findTopicId('b'), Buffer.alloc(16, 8), findTopicId('a')];
+    const response = await sendRequest(client, offsetFetchRequest, offsetFetchResponse, {
+      groups: [{ groupId: 'g', topics: ids.map((topicId) => ({ topicId, partitionIndexes: [0, 0, 0] })) }],
+    });
+    assert.deepEqual(
+      response.groups[0]!.topics.map(({ topicId }) => Buffer.from(topicId)),
+      [ids[1]!, ids[3]!, ids[0]!, ids[2]!].map((id) => Buffer.from(id)),
+    );
+    assert.deepEqual(
+      response.groups[0]!.topics.map(({ partitions }) => partitions.map(({ errorCode }) => errorCode)),
+      [[ErrorCode.NONE], [ErrorCode.NONE], [ErrorCode.UNKNOWN_TOPIC_ID], [ErrorCode.UNKNOWN_TOPIC_ID]],
+    );
+  }));
+
+test('CreateTopics rejects all topics if the request has too many partitions in total', () =>
+  simulate({}, async (cluster) => {
+    const client = await cluster.connect();
+    const topics = range(MANY).map((index) => ({
+      name: `t${index}`,
+      numPartitions: 1,
+      replicationFactor: 1,
+    }));
+    const response = await sendRequest(client, createTopicsRequest, createTopicsResponse, { topics });
+    assert.deepEqual(
+      new Set(response.topics.map(({ errorCode }) => errorCode)),
+      new Set([ErrorCode.POLICY_VIOLATION]),
+    );
+    assert.equal(response.topics.length, MANY);
+    const { topics: created } = await sendRequest(client, metadataRequest, metadataResponse, {
+      topics: null,
+    });
+    assert.deepEqual(created, []);
+  }));
+
+test('DescribeTopicPartitions counts unknown topics towards the page size and continues after them', () =>
+  simulate({}, async (cluster) => {
+    const client = await cluster.connect();
+    await createTopic(client, 'z');
+    const topics = [...range(5000).map((index) => ({ name: `none-${index + 10_000}` })), { name: 'z' }];
+    const found: string[] = [];
+    const pages = async (cursor: { topicName: string; partitionIndex: number } | null): Promise<void> => {
+      const response = await sendRequest(
+        client,
+        describeTopicPartitionsRequest,
+        describeTopicPartitionsResponse,
+        {
+          topics,
+          cursor,
+        },
+      );
+      assert.ok(response.topics.length > 0 && response.topics.length <= 2000);
+      found.push(...response.topics.map(({ name }) => name ?? ''));
+      if (response.nextCursor !== null) await pages(response.nextCursor);
+    };
+    await pages(null);
+    assert.deepEqual(
+      found,
+      topics.map(({ name }) => name),
+    );
+  }));

@@ -1,0 +1,44 @@
+// Resolves a topic partition to the Partition that this broker leads, or to the error for the client.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import type { PartitionImage, TopicImage } from '../metadata/image/image.ts';
+import type { Partition } from '../partition/partition.ts';
+import type { Services } from './services.ts';
+
+export type LeaderLookup =
+  | {
+      readonly error: typeof ErrorCode.NONE;
+      readonly partition: Partition;
+      readonly image: PartitionImage;
+      readonly topic: TopicImage;
+    }
+  /** `image` is set if the partition exists, so that the response can name the current leader (KIP-951). */
+  | {
+      readonly error: ErrorCode;
+      readonly partition: undefined;
+      readonly image: PartitionImage | undefined;
+      readonly topic: TopicImage | undefined;
+    };
+
+/** Returns the partition if this broker is its leader, else the error. */
+export function findLeaderPartition(services: Services, name: string, index: number): LeaderLookup {
+  const topic = services.metadata.image.topics.get(name);
+  const image = topic?.partitions[index];
+  if (topic === undefined || image === undefined) {
+    return { error: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, partition: undefined, image: undefined, topic };
+  }
+  if (image.leader !== services.brokerId) {
+    const error = image.leader < 0 ? ErrorCode.LEADER_NOT_AVAILABLE : ErrorCode.NOT_LEADER_OR_FOLLOWER;
+    return { error, partition: undefined, image, topic };
+  }
+  const partition = services.partitions.get(topic.id, index);
+  if (partition === undefined) return { error: ErrorCode.NOT_LEADER_OR_FOLLOWER, partition, image, topic };
+  if (partition.log.offlineError !== undefined)
+    return { error: ErrorCode.KAFKA_STORAGE_ERROR, partition: undefined, image, topic };
+  return { error: ErrorCode.NONE, partition, image, topic };
+}
+
+/** Validates the client's leader epoch (KIP-320). A negative `claimed` skips the check. */
+export function checkLeaderEpoch(claimed: number, current: number): ErrorCode {
+  if (claimed < 0 || claimed === current) return ErrorCode.NONE;
+  return claimed < current ? ErrorCode.FENCED_LEADER_EPOCH : ErrorCode.UNKNOWN_LEADER_EPOCH;
+}

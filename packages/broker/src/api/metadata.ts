@@ -1,0 +1,227 @@
+// Metadata: returns the brokers and the partition leaders of the requested topics. Creates missing topics if
+// both the request and the broker config allow it.
+import { uuidFromString } from '@moldau/protocol';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  type MetadataRequest,
+  metadataRequest,
+  type MetadataRequestTopic,
+  type MetadataResponse,
+  metadataResponse,
+  type MetadataResponseTopic,
+  newMetadataResponse,
+  newMetadataResponseBroker,
+  newMetadataResponsePartition,
+  newMetadataResponseTopic,
+} from '@moldau/protocol/generated/metadata.ts';
+import { isZeroUuid, uuidToString } from '@moldau/protocol/uuid.ts';
+import { AclOperation } from '../metadata/image/acl-binding.ts';
+import { listBrokerNodes, type MetadataImage, type TopicImage } from '../metadata/image/image.ts';
+import { authorizedClusterOperations } from './admin/cluster-guards.ts';
+import { authorizedTopicOperations } from './admin/topic-guards.ts';
+import { autoCreateTopic } from './auto-create-topic.ts';
+import {
+  CLUSTER_OPERATIONS,
+  type Guard,
+  type RequestAuthorizer,
+  splitByAccess,
+  TOPIC_OPERATIONS,
+} from './guard.ts';
+import { defineApi, type RequestContext, type Services } from './services.ts';
+
+// The ACL check. A topic that the client may not describe is denied if the request names it, and omitted if
+// the request asks for all topics. Auto-creating a topic needs CREATE on the cluster or on the topic.
+
+/** Versions 10 and 11 have a topic id field, but brokers do not support it. */
+export const TOPIC_IDS_VERSION = 12;
+
+/**
+ * The name that identifies a requested topic, or null if its id does. A non-zero id takes precedence:
+ * the Java client sends an empty name with it, not null. The handler and the ACL check must agree on this.
+ */
+export const requestedName = ({ name, topicId }: MetadataRequestTopic): string | null =>
+  isZeroUuid(topicId) ? name : null;
+
+export const metadataGuard: Guard<MetadataRequest, MetadataResponse> = (acl, request) => {
+  const { allowed, denied } = splitByAccess(request.topics ?? [], (topic) =>
+    isTopicRequestAllowed(acl, request, topic),
+  );
+  // The name is nullable only in versions that support topic ids.
+  const hiddenName = acl.context.apiVersion >= TOPIC_IDS_VERSION ? null : '';
+  const denials = denied.map((topic) =>
+    // Echoes only the identifier that the client sent, so a topic id never reveals a name.
+    newMetadataResponseTopic({
+      errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+      name: requestedName(topic) ?? hiddenName,
+      topicId: topic.topicId,
+    }),
+  );
+  const all = request.topics === null || request.topics.length === 0;
+  // In version 0, an empty list means all topics. If all named topics are denied, keep one in the request and
+  // prevent its creation.
+  const allDenied = !all && allowed.length === 0;
+  return {
+    allowed: allDenied
+      ? { ...request, topics: denied.slice(0, 1), allowAutoTopicCreation: false }
+      : { ...request, topics: all ? request.topics : allowed },
+    finish(response) {
+      const visible = allDenied
+        ? []
+        : response.topics.filter(({ name }) => name === null || !all || canDescribeTopic(acl, name));
+      response.topics = [...visible, ...denials];
+      if (request.includeTopicAuthorizedOperations) {
+        // This includes topics that do not exist.
+        for (const topic of visible)
+          if (topic.name !== null)
+            topic.topicAuthorizedOperations = authorizedTopicOperations(acl, topic.name);
+      }
+      if (!request.includeClusterAuthorizedOperations) return;
+      response.clusterAuthorizedOperations = authorizedClusterOperations(acl);
+    },
+  };
+};
+
+const canDescribeTopic = (acl: RequestAuthorizer, name: string): boolean =>
+  acl.allowsTopic(AclOperation.DESCRIBE, name);
+
+function isTopicRequestAllowed(
+  acl: RequestAuthorizer,
+  request: MetadataRequest,
+  topic: MetadataRequestTopic,
+): boolean {
+  const name = requestedName(topic);
+  const { image } = acl.services.metadata;
+  if (name === null) {
+    const known = image.topicNamesById.get(uuidToString(topic.topicId));
+    return known === undefined || canDescribeTopic(acl, known);
+  }
+  if (!canDescribeTopic(acl, name)) return false;
+  const wouldCreate =
+    request.allowAutoTopicCreation && acl.services.config.autoCreateTopicsEnable && !image.topics.has(name);
+  return !wouldCreate || acl.allowsCluster(AclOperation.CREATE) || acl.allowsTopic(AclOperation.CREATE, name);
+}
+
+/** From this version, an empty list means no topics. Before, it meant all topics. */
+const NULL_MEANS_ALL_VERSION = 1;
+
+export const metadata = defineApi<MetadataRequest, MetadataResponse>({
+  request: metadataRequest,
+  response: metadataResponse,
+  guard: metadataGuard,
+  chunking: {
+    levels: [{ requestField: 'topics', responseField: 'topics', keyFields: ['name', 'topicId'] }],
+    size: 50,
+  },
+  async handle(services, context, request) {
+    const topics = await describeRequestedTopics(services, context, request);
+    const image = services.metadata.image;
+    return newMetadataResponse({
+      brokers: listBrokerNodes(image.brokers, context.connection.listener).map(({ id, host, port, rack }) =>
+        newMetadataResponseBroker({ nodeId: id, host, port, rack }),
+      ),
+      clusterId: image.clusterId,
+      controllerId: getControllerId(image),
+      topics,
+      ...(request.includeClusterAuthorizedOperations
+        ? { clusterAuthorizedOperations: CLUSTER_OPERATIONS }
+        : {}),
+    });
+  },
+});
+
+async function describeRequestedTopics(
+  services: Services,
+  context: RequestContext,
+  request: MetadataRequest,
+): Promise<MetadataResponseTopic[]> {
+  const all =
+    request.topics === null || (request.topics.length === 0 && context.apiVersion < NULL_MEANS_ALL_VERSION);
+  if (all) {
+    const topics: MetadataResponseTopic[] = [];
+    for (const topic of services.metadata.image.topics.values()) {
+      await services.scheduler.yieldIfNeeded(context.connection);
+      topics.push(describeTopic(services, topic, request));
+    }
+    return topics;
+  }
+  // Versions without this field decode it as true.
+  const mayCreate = request.allowAutoTopicCreation && services.config.autoCreateTopicsEnable;
+  const requestedTopics = request.topics ?? [];
+  if (
+    context.apiVersion < TOPIC_IDS_VERSION &&
+    requestedTopics.some(({ name, topicId }) => name === null || !isZeroUuid(topicId))
+  ) {
+    return requestedTopics.map(({ name }) =>
+      newMetadataResponseTopic({ errorCode: ErrorCode.INVALID_REQUEST, name: name ?? '' }),
+    );
+  }
+  const topics: MetadataResponseTopic[] = [];
+  for (const requested of requestedTopics)
+    topics.push(await describeRequestedTopic(services, context, requested, request, mayCreate));
+  return topics;
+}
+
+async function describeRequestedTopic(
+  services: Services,
+  context: RequestContext,
+  requested: MetadataRequestTopic,
+  request: MetadataRequest,
+  mayCreate: boolean,
+): Promise<MetadataResponseTopic> {
+  const topicName = requestedName(requested);
+  if (topicName === null) {
+    const name = services.metadata.image.topicNamesById.get(uuidToString(requested.topicId));
+    const topic = name === undefined ? undefined : services.metadata.image.topics.get(name);
+    if (topic !== undefined) return describeTopic(services, topic, request);
+    return newMetadataResponseTopic({
+      errorCode: ErrorCode.UNKNOWN_TOPIC_ID,
+      name: null,
+      topicId: requested.topicId,
+    });
+  }
+  const topic = services.metadata.image.topics.get(topicName);
+  if (topic !== undefined) return describeTopic(services, topic, request);
+  // The guard skips this check for a topic that exists, and the topic may have been deleted since.
+  const isAuthorized = services.access.canCreateTopic(context, topicName);
+  const quota = services.mutationQuotas.forRequest(context, true);
+  const error = await autoCreateTopic(services, topicName, mayCreate && isAuthorized, quota);
+  const created = services.metadata.image.topics.get(topicName);
+  return created === undefined
+    ? newMetadataResponseTopic({ errorCode: error, name: topicName })
+    : describeTopic(services, created, request);
+}
+
+function describeTopic(
+  services: Services,
+  topic: TopicImage,
+  request: MetadataRequest,
+): MetadataResponseTopic {
+  return newMetadataResponseTopic({
+    name: topic.name,
+    topicId: uuidFromString(topic.id),
+    isInternal: topic.internal,
+    partitions: topic.partitions.map((partition, index) =>
+      newMetadataResponsePartition({
+        errorCode: partition.leader < 0 ? ErrorCode.LEADER_NOT_AVAILABLE : ErrorCode.NONE,
+        partitionIndex: index,
+        leaderId: partition.leader,
+        leaderEpoch: partition.leaderEpoch,
+        replicaNodes: [...partition.replicas],
+        isrNodes: [...partition.isr],
+        offlineReplicas: offlineReplicas(services, topic, index),
+      }),
+    ),
+    ...(request.includeTopicAuthorizedOperations ? { topicAuthorizedOperations: TOPIC_OPERATIONS } : {}),
+  });
+}
+
+/** If the partition is corrupt, all replicas are offline, because they share the same files. */
+export function offlineReplicas({ partitions }: Services, topic: TopicImage, index: number): number[] {
+  const isCorrupt = partitions.get(topic.id, index)?.log.offlineError !== undefined;
+  return isCorrupt ? [...topic.partitions[index]!.replicas] : [];
+}
+
+/** Returns the lowest broker ID, which is reported as the controller, or -1 if no broker is registered. */
+export function getControllerId(image: MetadataImage): number {
+  return image.brokers.size === 0 ? -1 : Math.min(...image.brokers.keys());
+}

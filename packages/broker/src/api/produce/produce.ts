@@ -1,0 +1,304 @@
+// Produce: appends one record batch to each partition and responds once all of them are durable. acks=1
+// behaves like acks=all: nothing is acknowledged until it would survive a power failure. acks=0 gets no
+// response.
+import { isZeroUuid } from '@moldau/protocol';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  type BatchIndexAndErrorMessage,
+  newBatchIndexAndErrorMessage,
+  newNodeEndpoint,
+  newPartitionProduceResponse,
+  newProduceResponse,
+  newTopicProduceResponse,
+  type PartitionProduceData,
+  type PartitionProduceResponse,
+  type ProduceRequest,
+  produceRequest,
+  type ProduceResponse,
+  produceResponse,
+  type TopicProduceData,
+  type TopicProduceResponse,
+} from '@moldau/protocol/generated/produce.ts';
+import { uuidToString } from '@moldau/protocol/uuid.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { findBrokerNode } from '../../metadata/image/image.ts';
+import type { InvalidRecord } from '../../partition/append-result.ts';
+import type { AppendResult } from '../../partition/partition.ts';
+import type { CooperativeScheduler } from '../../resources/cooperative-scheduler.ts';
+import {
+  type Guard,
+  splitByAccess,
+  TOPIC_DENIED_MESSAGE,
+  TRANSACTIONAL_ID_DENIED_MESSAGE,
+} from '../guard.ts';
+import { findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';
+import { defineApi, type RequestContext, type Services } from '../services.ts';
+import { readBatchIdentity, RejectedBatchTracker } from './rejected-batch-tracker.ts';
+import {
+  createTransactionGate,
+  isTransactional,
+  validateTransactionalRequest,
+} from './transaction-checks.ts';
+
+// The ACL check of Produce. Each topic needs WRITE. Transactional batches also need WRITE on the
+// transactional ID.
+
+/** From this version, topics are identified by ID. */
+const TOPIC_IDS_VERSION = 13;
+
+export const produceGuard: Guard<ProduceRequest, ProduceResponse> = (acl, request) => {
+  const { transactionalId } = request;
+  const { topicNamesById } = acl.services.metadata.image;
+  // As in Kafka, the id matters only for transactional batches. A client may send an empty id for "none".
+  const usesId =
+    transactionalId !== null &&
+    request.topicData.some(({ partitionData }) =>
+      partitionData.some(({ records }) => records !== null && isTransactional(records)),
+    );
+  const isTransactionAllowed = !usesId || acl.allowsTransactionalId(AclOperation.WRITE, transactionalId);
+  const { allowed, denied } = splitByAccess(request.topicData, ({ name, topicId }) => {
+    if (!isTransactionAllowed) return false;
+    const topicName =
+      acl.context.apiVersion < TOPIC_IDS_VERSION ? name : topicNamesById.get(uuidToString(topicId));
+    // The handler reports unknown topic IDs.
+    return topicName === undefined || acl.allowsTopic(AclOperation.WRITE, topicName);
+  });
+  const error = isTransactionAllowed
+    ? { errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED, errorMessage: TOPIC_DENIED_MESSAGE }
+    : {
+        errorCode: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+        errorMessage: TRANSACTIONAL_ID_DENIED_MESSAGE,
+      };
+  const denials = denied.map(({ name, topicId, partitionData }: TopicProduceData) =>
+    newTopicProduceResponse({
+      name,
+      topicId,
+      partitionResponses: partitionData.map(({ index }) =>
+        newPartitionProduceResponse({ ...error, index, baseOffset: -1 }),
+      ),
+    }),
+  );
+  return {
+    allowed: { ...request, topicData: allowed },
+    finish: ({ responses }) => void responses.push(...denials),
+  };
+};
+
+/** From this version, the response can name the current leader (KIP-951). */
+const CURRENT_LEADER_VERSION = 10;
+/** The number of topics and partitions processed between yields. */
+const PARTITIONS_PER_STEP = 100;
+/** acks=all */
+const ALL_REPLICAS = -1;
+
+export const produce = defineApi<ProduceRequest, ProduceResponse>({
+  request: produceRequest,
+  response: produceResponse,
+  guard: produceGuard,
+  handle(services, context, request) {
+    // Record the quota usage before appending, so that requests queued after this one do not start if it is
+    // throttled.
+    recordProduceQuota(services, context);
+    // Use the same image as the guard. A topic ID that appears later has not been authorized.
+    const { topicNamesById } = services.metadata.image;
+    return new Promise((resolve, reject) => {
+      const response = newProduceResponse();
+      const requestError = validateTransactionalRequest(request);
+      let pending = 1;
+      const completeOne = (): void => {
+        pending -= 1;
+        if (pending === 0) resolve(request.acks === 0 ? undefined : response);
+      };
+      let topicsDone = 0;
+      let partitionsDone = 0;
+      const appendSome = (): boolean => {
+        let budget = PARTITIONS_PER_STEP;
+        for (; topicsDone < request.topicData.length; topicsDone++, partitionsDone = 0, budget--) {
+          if (budget <= 0) return false;
+          const topic = request.topicData[topicsDone] as TopicProduceData;
+          if (response.responses.length === topicsDone)
+            response.responses.push(newTopicProduceResponse({ name: topic.name, topicId: topic.topicId }));
+          const { partitionResponses } = response.responses[topicsDone] as TopicProduceResponse;
+          const name = topicName(topicNamesById, topic, context.apiVersion);
+          for (; partitionsDone < topic.partitionData.length; partitionsDone++, budget--) {
+            if (budget === 0) return false;
+            const data = topic.partitionData[partitionsDone] as PartitionProduceData;
+            const partitionResponse = newPartitionProduceResponse({ index: data.index });
+            partitionResponses.push(partitionResponse);
+            pending += 1;
+            if (requestError !== ErrorCode.NONE)
+              failPartition(partitionResponse, completeOne, requestError, null);
+            else
+              appendToPartition(
+                services,
+                context,
+                request,
+                name,
+                data,
+                partitionResponse,
+                response,
+                completeOne,
+              );
+          }
+        }
+        completeOne();
+        return true;
+      };
+      runInOrder(services.scheduler, context.connection, appendSome)?.catch(reject);
+    });
+  },
+});
+
+/** Connections with a partly appended request. Their later Produce requests wait, to preserve order. */
+const appending = new WeakMap<object, Promise<void>>();
+
+/**
+ * Runs the work synchronously if it takes one step and no earlier request is pending. Otherwise runs it
+ * time-sliced, in order.
+ *
+ * @param step does part of the work and returns true when finished
+ */
+function runInOrder(
+  scheduler: CooperativeScheduler,
+  connection: object,
+  step: () => boolean,
+): Promise<void> | undefined {
+  const earlier = appending.get(connection);
+  if (earlier === undefined && step()) return undefined;
+  const finish = async (): Promise<void> => {
+    await earlier;
+    while (!step()) await scheduler.yieldIfNeeded(connection);
+  };
+  const done = finish().finally(() => {
+    if (appending.get(connection) === done) appending.delete(connection);
+  });
+  appending.set(connection, done);
+  return done;
+}
+
+const rejectedBatches = new RejectedBatchTracker();
+
+function recordProduceQuota({ quotas, clock }: Services, context: RequestContext): void {
+  if (quotas.active) context.throttle(quotas.recordProduce(context, context.requestBytes, clock.monotonic()));
+}
+
+function topicName(
+  names: ReadonlyMap<string, string>,
+  topic: TopicProduceData,
+  version: number,
+): string | undefined {
+  if (version < TOPIC_IDS_VERSION) return topic.name;
+  return isZeroUuid(topic.topicId) ? undefined : names.get(uuidToString(topic.topicId));
+}
+
+function appendToPartition(
+  services: Services,
+  context: RequestContext,
+  request: ProduceRequest,
+  name: string | undefined,
+  data: PartitionProduceData,
+  partitionResponse: PartitionProduceResponse,
+  response: ProduceResponse,
+  completeOne: () => void,
+): void {
+  const { memory, connection } = context;
+  const records = data.records ?? new Uint8Array(0);
+  const batch = readBatchIdentity(records);
+  const partitionName = `${name}/${data.index}`;
+  const recordRejection = (error: ErrorCode): void => {
+    if (batch !== undefined && error !== ErrorCode.NONE)
+      rejectedBatches.record(connection, partitionName, batch, error, services.clock.monotonic());
+  };
+  const reject = (error: ErrorCode, message: string | null): void => {
+    recordRejection(error);
+    failPartition(partitionResponse, completeOne, error, message);
+  };
+  if (request.acks < -1 || request.acks > 1) {
+    return reject(
+      ErrorCode.INVALID_REQUIRED_ACKS,
+      `Invalid acks=${request.acks}. Valid values are -1 (all), 0 and 1.`,
+    );
+  }
+  if (name === undefined) return reject(ErrorCode.UNKNOWN_TOPIC_ID, null);
+  const earlierError =
+    batch && rejectedBatches.errorToRepeat(connection, partitionName, batch, services.clock.monotonic());
+  if (earlierError !== undefined)
+    return failPartition(
+      partitionResponse,
+      completeOne,
+      earlierError,
+      'An earlier batch was rejected. Resend all batches in order.',
+    );
+  const resolved = findLeaderPartition(services, name, data.index);
+  if (resolved.partition === undefined) {
+    if (context.apiVersion >= CURRENT_LEADER_VERSION)
+      addCurrentLeader(services, context, resolved, partitionResponse, response);
+    return reject(resolved.error, null);
+  }
+  if (resolved.topic?.internal) {
+    return reject(ErrorCode.INVALID_TOPIC_EXCEPTION, `Cannot produce to the internal topic ${name}.`);
+  }
+  if (services.logs.readOnly === true)
+    return reject(ErrorCode.POLICY_VIOLATION, 'The broker runs with --read-only and accepts no records.');
+  const { partition, image } = resolved;
+  // Only the replica count matters. Replicas share storage, so durability does not depend on which brokers
+  // are up.
+  if (request.acks === ALL_REPLICAS && image.replicas.length < partition.config.minInsyncReplicas) {
+    return reject(
+      ErrorCode.NOT_ENOUGH_REPLICAS,
+      `The partition has ${image.replicas.length} replicas, but min.insync.replicas is ` +
+        `${partition.config.minInsyncReplicas}.`,
+    );
+  }
+  const gate = createTransactionGate(services, context.apiVersion, request.transactionalId, records, {
+    topic: name,
+    index: data.index,
+    image,
+  });
+  const done = (outcome: AppendResult): void => {
+    recordRejection(outcome.error);
+    partitionResponse.errorCode = outcome.error;
+    partitionResponse.errorMessage = outcome.message;
+    partitionResponse.baseOffset = outcome.baseOffset;
+    partitionResponse.logAppendTimeMs = outcome.logAppendTimeMs;
+    if (outcome.recordErrors.length > 0)
+      partitionResponse.recordErrors = outcome.recordErrors.map(toRecordError);
+    partitionResponse.logStartOffset = outcome.error === ErrorCode.NONE ? partition.logStartOffset : -1;
+    completeOne();
+  };
+  partition.append({ records, memory, leaderEpoch: image.leaderEpoch, owner: connection, done }, gate);
+}
+
+function failPartition(
+  partitionResponse: PartitionProduceResponse,
+  completeOne: () => void,
+  error: ErrorCode,
+  message: string | null,
+): void {
+  partitionResponse.errorCode = error;
+  partitionResponse.errorMessage = message;
+  partitionResponse.baseOffset = -1;
+  completeOne();
+}
+
+function toRecordError({ index, message }: InvalidRecord): BatchIndexAndErrorMessage {
+  return newBatchIndexAndErrorMessage({ batchIndex: index, batchIndexErrorMessage: message });
+}
+
+/** Adds the current leader to the response, which saves the client a Metadata request (KIP-951). */
+function addCurrentLeader(
+  services: Services,
+  { connection }: RequestContext,
+  resolved: LeaderLookup,
+  partitionResponse: PartitionProduceResponse,
+  response: ProduceResponse,
+): void {
+  if (resolved.image === undefined || resolved.error !== ErrorCode.NOT_LEADER_OR_FOLLOWER) return;
+  partitionResponse.currentLeader.leaderId = resolved.image.leader;
+  partitionResponse.currentLeader.leaderEpoch = resolved.image.leaderEpoch;
+  const leader = findBrokerNode(services.metadata.image.brokers, resolved.image.leader, connection.listener);
+  if (leader === undefined) return;
+  if (response.nodeEndpoints.some((endpoint) => endpoint.nodeId === leader.id)) return;
+  const { id: nodeId, host, port, rack } = leader;
+  response.nodeEndpoints.push(newNodeEndpoint({ nodeId, host, port, rack }));
+}

@@ -1,0 +1,100 @@
+// When a batch from an idempotent producer fails with a retriable error, fails the batches pipelined after it
+// with the same error.
+//
+// Suppose a client sends R1, R2 and R3. The broker rejects R1 because it is not the leader yet, and then
+// becomes the leader. Kafka would reject R2 with OUT_OF_ORDER_SEQUENCE_NUMBER. librdkafka reacts by bumping
+// its epoch for all partitions, which duplicates batches that were stored but not yet acknowledged
+// (librdkafka issue 4953). If the partition does not know the producer yet, R2 would be accepted and R1 lost.
+// Repeating R1's error makes every client resend all three in order.
+//
+// Invariants:
+// - Only retriable errors are repeated.
+// - A batch sent after the client received R1's error is delayed only briefly.
+import { isRetriable, type ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  RECORD_BATCH_OVERHEAD,
+  batchBaseSequence,
+  batchProducerEpoch,
+  batchProducerId,
+} from '@moldau/protocol/records/batch-header.ts';
+import { NUM_BATCHES_TO_RETAIN } from '../../partition/producer-state-manager.ts';
+
+/**
+ * Long enough to cover batches already in flight, and shorter than a client takes to try another leader and
+ * return.
+ */
+const IN_FLIGHT_WINDOW_MS = 500;
+/** Per connection. Beyond this the oldest entry is evicted, and its partition behaves as in Kafka. */
+const MAX_PARTITIONS = 1000;
+/** For `topic/partition`. No valid name is longer, and a thousand invalid ones could take megabytes. */
+const MAX_NAME_LENGTH = 300;
+const SEQUENCE_MODULUS = 0x8000_0000;
+
+/** Identifies a batch from an idempotent producer. */
+export interface BatchIdentity {
+  readonly producerId: number;
+  readonly epoch: number;
+  readonly sequence: number;
+}
+
+interface RejectedBatch extends BatchIdentity {
+  readonly error: ErrorCode;
+  readonly untilMs: number;
+  /** How many more batches may be in flight after this one. */
+  remaining: number;
+}
+
+/** Identifies the first batch in `records`. Returns undefined if it is truncated or has no producer ID. */
+export function readBatchIdentity(records: Uint8Array): BatchIdentity | undefined {
+  if (records.length < RECORD_BATCH_OVERHEAD) return undefined;
+  const producerId = batchProducerId(records, 0);
+  if (producerId < 0) return undefined;
+  return { producerId, epoch: batchProducerEpoch(records, 0), sequence: batchBaseSequence(records, 0) };
+}
+
+export class RejectedBatchTracker {
+  readonly #byConnection = new WeakMap<object, Map<string, RejectedBatch>>();
+
+  /** Records that `batch` failed with `error`. */
+  record(connection: object, partition: string, batch: BatchIdentity, error: ErrorCode, nowMs: number): void {
+    if (!isRetriable(error) || partition.length > MAX_NAME_LENGTH) return;
+    let byPartition = this.#byConnection.get(connection);
+    if (byPartition === undefined) this.#byConnection.set(connection, (byPartition = new Map()));
+    const earlier = byPartition.get(partition);
+    if (earlier !== undefined && isLaterSequence(batch, earlier)) return;
+    byPartition.delete(partition);
+    if (byPartition.size >= MAX_PARTITIONS) byPartition.delete(byPartition.keys().next().value as string);
+    byPartition.set(partition, {
+      ...batch,
+      error,
+      untilMs: nowMs + IN_FLIGHT_WINDOW_MS,
+      remaining: NUM_BATCHES_TO_RETAIN - 1,
+    });
+  }
+
+  /** Returns the error to repeat for this batch, or undefined if the batch may be appended. */
+  errorToRepeat(
+    connection: object,
+    partition: string,
+    batch: BatchIdentity,
+    nowMs: number,
+  ): ErrorCode | undefined {
+    const byPartition = this.#byConnection.get(connection);
+    const earlier = byPartition?.get(partition);
+    if (byPartition === undefined || earlier === undefined) return undefined;
+    if (isLaterSequence(batch, earlier) && earlier.remaining > 0 && nowMs < earlier.untilMs) {
+      earlier.remaining -= 1;
+      return earlier.error;
+    }
+    byPartition.delete(partition);
+    if (byPartition.size === 0) this.#byConnection.delete(connection);
+    return undefined;
+  }
+}
+
+/** Sequence numbers wrap from 2^31 - 1 to 0. */
+function isLaterSequence(batch: BatchIdentity, earlier: BatchIdentity): boolean {
+  if (batch.producerId !== earlier.producerId || batch.epoch !== earlier.epoch) return false;
+  const distance = (batch.sequence - earlier.sequence + SEQUENCE_MODULUS) % SEQUENCE_MODULUS;
+  return distance > 0 && distance < SEQUENCE_MODULUS / 2;
+}

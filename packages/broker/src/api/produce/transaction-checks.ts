@@ -1,0 +1,128 @@
+// The transactional checks of Produce. Validates transactional requests, and verifies a transaction with its
+// coordinator before a partition accepts its first batch (KIP-890).
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import type { ProduceRequest } from '@moldau/protocol/generated/produce.ts';
+import {
+  BATCH_MAGIC,
+  RECORD_BATCH_OVERHEAD,
+  batchIsTransactional,
+  batchMagic,
+  batchProducerEpoch,
+  batchProducerId,
+} from '@moldau/protocol/records/batch-header.ts';
+import type { PartitionImage } from '../../metadata/image/image.ts';
+import type { TransactionGate } from '../../partition/transaction-verifications.ts';
+import { findLeaderPartition } from '../leader-partition.ts';
+import type { Services } from '../services.ts';
+
+/** From this version, clients understand TRANSACTION_ABORTABLE. */
+const ABORTABLE_VERSION = 11;
+/**
+ * From this version (transaction version 2), the broker adds the partition to the transaction. Older clients
+ * add it themselves.
+ */
+const ADDS_PARTITIONS_VERSION = 12;
+
+/**
+ * Checks that transactional batches come with a transactional ID and from a single producer. Returns the
+ * error for the whole request, or NONE.
+ */
+export function validateTransactionalRequest(request: ProduceRequest): ErrorCode {
+  let producerId: number | undefined;
+  let producerEpoch = -1;
+  for (const topic of request.topicData) {
+    for (const { records } of topic.partitionData) {
+      if (records === null || !isTransactional(records)) continue;
+      if (request.transactionalId === null) return ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+      const id = batchProducerId(records, 0);
+      const epoch = batchProducerEpoch(records, 0);
+      if (producerId !== undefined && (producerId !== id || producerEpoch !== epoch))
+        return ErrorCode.INVALID_PRODUCER_ID_MAPPING;
+      producerId = id;
+      producerEpoch = epoch;
+    }
+  }
+  return ErrorCode.NONE;
+}
+
+/**
+ * Backoff while the previous transaction completes, 127 ms in total, before the producer gets an error. Kafka
+ * waits 100 ms (`add.partitions.to.txn.retry.backoff.max.ms`).
+ */
+const INITIAL_BACKOFF_MS = 1;
+const MAX_BACKOFF_MS = 64;
+
+/** Returns undefined if the batch needs no verification. */
+export function createTransactionGate(
+  services: Services,
+  apiVersion: number,
+  transactionalId: string | null,
+  records: Uint8Array,
+  partition: { readonly topic: string; readonly index: number; readonly image: PartitionImage },
+): TransactionGate | undefined {
+  if (transactionalId === null || !isTransactional(records)) return undefined;
+  const bumpsEpochs = apiVersion >= ADDS_PARTITIONS_VERSION;
+  // Verification cannot be disabled for newer clients. They rely on the broker to add the partition, and
+  // otherwise it would never get a marker.
+  if (!services.config.transactionPartitionVerification && !bumpsEpochs) return undefined;
+  const { topic, index, image } = partition;
+  let backoffMs = INITIAL_BACKOFF_MS;
+  return {
+    bumpsEpochs,
+    backoff: () => {
+      if (backoffMs > MAX_BACKOFF_MS) return undefined;
+      const delayMs = backoffMs;
+      backoffMs *= 2;
+      return new Promise((resolve) => {
+        services.clock.setTimer(delayMs, resolve);
+      });
+    },
+    isLeader: () => {
+      const current = findLeaderPartition(services, topic, index);
+      return current.partition !== undefined && current.image.leaderEpoch === image.leaderEpoch;
+    },
+    verify: async () => {
+      const request = {
+        transactionalId,
+        producerId: batchProducerId(records, 0),
+        producerEpoch: batchProducerEpoch(records, 0),
+        topic,
+        partition: index,
+      };
+      const error = await services.partitionVerifier.verifyOrAdd(request, bumpsEpochs ? 'add' : 'verify');
+      return toProduceError(error, apiVersion);
+    },
+  };
+}
+
+/**
+ * Maps a coordinator error to one that this Produce version understands, and that is retriable if a retry can
+ * succeed.
+ */
+function toProduceError(error: ErrorCode, apiVersion: number): ErrorCode {
+  switch (error) {
+    case ErrorCode.PRODUCER_FENCED:
+      return ErrorCode.INVALID_PRODUCER_EPOCH;
+    case ErrorCode.NETWORK_EXCEPTION:
+    case ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
+    case ErrorCode.COORDINATOR_NOT_AVAILABLE:
+    case ErrorCode.NOT_COORDINATOR:
+      return ErrorCode.NOT_ENOUGH_REPLICAS;
+    case ErrorCode.CONCURRENT_TRANSACTIONS:
+      return apiVersion >= ADDS_PARTITIONS_VERSION ? error : ErrorCode.NOT_ENOUGH_REPLICAS;
+    case ErrorCode.TRANSACTION_ABORTABLE:
+      return apiVersion >= ABORTABLE_VERSION ? error : ErrorCode.INVALID_TXN_STATE;
+    default:
+      return error;
+  }
+}
+
+/** Inspects only the batch header, which has not been validated yet. */
+export function isTransactional(records: Uint8Array): boolean {
+  return (
+    records.length >= RECORD_BATCH_OVERHEAD &&
+    batchMagic(records, 0) === BATCH_MAGIC &&
+    batchIsTransactional(records, 0) &&
+    batchProducerId(records, 0) >= 0
+  );
+}

@@ -1,0 +1,168 @@
+// CreateAcls, DeleteAcls and DescribeAcls.
+import {
+  createAclsRequest,
+  type CreateAclsRequest,
+  createAclsResponse,
+  type CreateAclsResponse,
+  newAclCreationResult,
+  newCreateAclsResponse,
+} from '@moldau/protocol/generated/create-acls.ts';
+import {
+  type DeleteAclsFilter,
+  deleteAclsRequest,
+  type DeleteAclsRequest,
+  deleteAclsResponse,
+  type DeleteAclsResponse,
+  newDeleteAclsFilterResult,
+  newDeleteAclsMatchingAcl,
+  newDeleteAclsResponse,
+} from '@moldau/protocol/generated/delete-acls.ts';
+import {
+  describeAclsRequest,
+  type DescribeAclsRequest,
+  type DescribeAclsResource,
+  describeAclsResponse,
+  type DescribeAclsResponse,
+  newAclDescription,
+  newDescribeAclsResource,
+  newDescribeAclsResponse,
+} from '@moldau/protocol/generated/describe-acls.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { errorOutcome, type Outcome } from '../../config/outcome.ts';
+import { AclOperation, CLUSTER_NAME, ResourceType } from '../../metadata/image/acl-binding.ts';
+import { type AclFilter, matchesFilter, validateAclFilter } from '../../security/acls/acl-filter.ts';
+import {
+  createAcls as decideCreateAcls,
+  deleteAcls as decideDeleteAcls,
+  type DeletedAcls,
+} from '../../security/acls/alter-acls.ts';
+import { enumName } from '../audit-entries.ts';
+import { CLUSTER_DENIED_MESSAGE } from '../guard.ts';
+import { propose } from '../propose.ts';
+import { defineApi, type RequestContext, type Services } from '../services.ts';
+
+// Managing ACLs requires an authorizer and the matching permission on the cluster.
+
+/** Returns the error, or undefined if the client may alter ACLs. */
+export function checkAlterAcls(services: Services, context: RequestContext): Outcome | undefined {
+  return checkAclAccess(services, context, AclOperation.ALTER, 'No Authorizer is configured.');
+}
+
+/** Returns the error, or undefined if the client may describe ACLs. */
+export function checkDescribeAcls(services: Services, context: RequestContext): Outcome | undefined {
+  return checkAclAccess(
+    services,
+    context,
+    AclOperation.DESCRIBE,
+    'No Authorizer is configured on the broker',
+  );
+}
+
+function checkAclAccess(
+  { access, audit }: Services,
+  context: RequestContext,
+  operation: number,
+  disabledMessage: string,
+): Outcome | undefined {
+  if (!access.enabled) return errorOutcome(ErrorCode.SECURITY_DISABLED, disabledMessage);
+  if (access.isAllowed(context, operation, ResourceType.CLUSTER, CLUSTER_NAME)) return undefined;
+  audit.denied(context, enumName(AclOperation, operation), `cluster ${CLUSTER_NAME}`);
+  return errorOutcome(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, CLUSTER_DENIED_MESSAGE);
+}
+
+export const createAcls = defineApi<CreateAclsRequest, CreateAclsResponse>({
+  request: createAclsRequest,
+  response: createAclsResponse,
+  chunking: {
+    levels: [{ requestField: 'creations', responseField: 'results', keyFields: undefined }],
+    size: 500,
+  },
+  async handle(services, context, request) {
+    const bindings = request.creations.map(({ resourcePatternType, ...binding }) => ({
+      ...binding,
+      patternType: resourcePatternType,
+    }));
+    const results = (outcomes: readonly Outcome[]) =>
+      newCreateAclsResponse({
+        results: outcomes.map(({ errorCode, errorMessage }) =>
+          newAclCreationResult({ errorCode, errorMessage }),
+        ),
+      });
+    const denied = checkAlterAcls(services, context);
+    if (denied !== undefined) return results(bindings.map(() => denied));
+    const { result, failure } = await propose(services, (image) => decideCreateAcls(image, bindings));
+    return results(result ?? bindings.map(() => failure));
+  },
+});
+
+export const deleteAcls = defineApi<DeleteAclsRequest, DeleteAclsResponse>({
+  request: deleteAclsRequest,
+  response: deleteAclsResponse,
+  chunking: {
+    levels: [{ requestField: 'filters', responseField: 'filterResults', keyFields: undefined }],
+    size: 5000,
+  },
+  async handle(services, context, request) {
+    const filters = request.filters.map(toAclFilter);
+    const results = (outcomes: readonly DeletedAcls[]) =>
+      newDeleteAclsResponse({
+        filterResults: outcomes.map(({ errorCode, errorMessage, deleted }) =>
+          newDeleteAclsFilterResult({
+            errorCode,
+            errorMessage,
+            matchingAcls: deleted.map((acl) => newDeleteAclsMatchingAcl({ ...acl, errorMessage: null })),
+          }),
+        ),
+      });
+    const denied = checkAlterAcls(services, context);
+    if (denied !== undefined) return results(filters.map(() => ({ ...denied, deleted: [] })));
+    const { result, failure } = await propose(services, (image) => decideDeleteAcls(image, filters));
+    return results(result ?? filters.map(() => ({ ...failure, deleted: [] })));
+  },
+});
+
+function toAclFilter(filter: DeleteAclsFilter): AclFilter {
+  return {
+    resourceType: filter.resourceTypeFilter,
+    resourceName: filter.resourceNameFilter,
+    patternType: filter.patternTypeFilter,
+    principal: filter.principalFilter,
+    host: filter.hostFilter,
+    operation: filter.operation,
+    permissionType: filter.permissionType,
+  };
+}
+
+export const describeAcls = defineApi<DescribeAclsRequest, DescribeAclsResponse>({
+  request: describeAclsRequest,
+  response: describeAclsResponse,
+  handle(services, context, request) {
+    const denied = checkDescribeAcls(services, context);
+    if (denied !== undefined) return newDescribeAclsResponse(denied);
+    const filter: AclFilter = {
+      resourceType: request.resourceTypeFilter,
+      resourceName: request.resourceNameFilter,
+      patternType: request.patternTypeFilter,
+      principal: request.principalFilter,
+      host: request.hostFilter,
+      operation: request.operation,
+      permissionType: request.permissionType,
+    };
+    const error = validateAclFilter(filter);
+    if (error !== undefined)
+      return newDescribeAclsResponse({ errorCode: ErrorCode.INVALID_REQUEST, errorMessage: error });
+    const resources = new Map<string, DescribeAclsResource>();
+    for (const acl of services.metadata.image.acls.values()) {
+      if (!matchesFilter(filter, acl)) continue;
+      const { resourceType, resourceName, patternType } = acl;
+      const key = `${resourceType} ${patternType} ${resourceName}`;
+      let resource = resources.get(key);
+      if (resource === undefined) {
+        resource = newDescribeAclsResource({ resourceType, resourceName, patternType, acls: [] });
+        resources.set(key, resource);
+      }
+      resource.acls.push(newAclDescription(acl));
+    }
+    return newDescribeAclsResponse({ resources: [...resources.values()], errorMessage: null });
+  },
+});

@@ -1,0 +1,260 @@
+// CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken and DescribeDelegationToken (KIP-48,
+// KIP-373).
+//
+// Invariants:
+// - Only a client that authenticated by other means than a token can see or change tokens.
+// - A token's HMAC appears only in responses to principals that may use it.
+import {
+  createDelegationTokenRequest,
+  createDelegationTokenResponse,
+  newCreateDelegationTokenResponse,
+  type CreateDelegationTokenRequest,
+  type CreateDelegationTokenResponse,
+} from '@moldau/protocol/generated/create-delegation-token.ts';
+import {
+  describeDelegationTokenRequest,
+  describeDelegationTokenResponse,
+  newDescribeDelegationTokenResponse,
+  newDescribedDelegationToken,
+  type DescribeDelegationTokenRequest,
+  type DescribeDelegationTokenResponse,
+  type DescribedDelegationToken,
+} from '@moldau/protocol/generated/describe-delegation-token.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  expireDelegationTokenRequest,
+  expireDelegationTokenResponse,
+  newExpireDelegationTokenResponse,
+  type ExpireDelegationTokenRequest,
+  type ExpireDelegationTokenResponse,
+} from '@moldau/protocol/generated/expire-delegation-token.ts';
+import {
+  newRenewDelegationTokenResponse,
+  renewDelegationTokenRequest,
+  renewDelegationTokenResponse,
+  type RenewDelegationTokenRequest,
+  type RenewDelegationTokenResponse,
+} from '@moldau/protocol/generated/renew-delegation-token.ts';
+import { expiryNow } from '@moldau/runtime';
+import { AclOperation, CLUSTER_NAME, ResourceType } from '../../metadata/image/acl-binding.ts';
+import type { DelegationToken } from '../../metadata/image/credentials.ts';
+import type { MetadataImage } from '../../metadata/image/image.ts';
+import { newUuid } from '../../metadata/ids.ts';
+import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
+import { ANONYMOUS } from '../../security/sasl/authenticator.ts';
+import {
+  createToken,
+  expireToken,
+  isValid,
+  renewToken,
+  type TokenDecision,
+} from '../../security/tokens/delegation-tokens.ts';
+import { computeTokenHmac, verifyTokenHmac } from '../../security/tokens/token-hmac.ts';
+import { propose } from '../propose.ts';
+import { defineApi, type RequestContext, type Services } from '../services.ts';
+
+const USER = 'User';
+/** The timestamp in responses to requests that are rejected before any token is examined. */
+const NO_TIMESTAMP = -1;
+
+const toUserPrincipal = (principalName: string) => ({ principalType: USER, principalName });
+/** Returns the ACL resource name of a user. */
+const userResourceName = (name: string): string => `${USER}:${name}`;
+
+/** Returns the token secret key, or the error if this client may not use the token APIs. */
+function getSecretKeyOrError(
+  { config }: Services,
+  { principal, connection }: RequestContext,
+): string | ErrorCode {
+  if (
+    principal === ANONYMOUS ||
+    principal === BROKER_PRINCIPAL ||
+    connection.authenticator.usesDelegationToken
+  )
+    return ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED;
+  return config.tokens.secretKey ?? ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED;
+}
+
+async function proposeTokenChange(
+  services: Services,
+  { connection }: RequestContext,
+  decide: (image: MetadataImage, nowMs: number) => TokenDecision,
+): Promise<DelegationToken | ErrorCode> {
+  const { result, failure } = await propose(services, (image): TokenDecision => {
+    const nowMs = services.clock.now();
+    // This broker may not have seen the deletion of the user yet. The proposal's image is always the newest.
+    if (connection.authenticator.credentialValidUntilMs(image) <= nowMs)
+      return { changes: [], response: ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED };
+    return decide(image, nowMs);
+  });
+  return result ?? failure.errorCode;
+}
+
+export const createDelegationToken = defineApi<CreateDelegationTokenRequest, CreateDelegationTokenResponse>({
+  request: createDelegationTokenRequest,
+  response: createDelegationTokenResponse,
+  async handle(services, context, { ownerPrincipalType, ownerPrincipalName, renewers, maxLifetimeMs }) {
+    const { access, audit, random, config } = services;
+    const { principal: requester, apiVersion } = context;
+    const isForOther = ownerPrincipalName !== null && ownerPrincipalName !== '';
+    const owner = isForOther ? ownerPrincipalName : requester;
+    const principals = {
+      ...toUserPrincipal(owner),
+      ...(isForOther ? { principalType: ownerPrincipalType ?? '' } : {}),
+      ...(apiVersion < 3
+        ? {}
+        : { tokenRequesterPrincipalType: USER, tokenRequesterPrincipalName: requester }),
+    };
+    const errorResponse = (errorCode: ErrorCode, time = NO_TIMESTAMP): CreateDelegationTokenResponse =>
+      newCreateDelegationTokenResponse({
+        ...principals,
+        errorCode,
+        issueTimestampMs: time,
+        expiryTimestampMs: time,
+        maxTimestampMs: time,
+      });
+    const key = getSecretKeyOrError(services, context);
+    if (key === ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED) return errorResponse(key);
+    if (
+      owner !== requester &&
+      !access.isAllowed(context, AclOperation.CREATE_TOKENS, ResourceType.USER, userResourceName(owner))
+    ) {
+      audit.denied(context, 'create-tokens', `user ${userResourceName(owner)}`);
+      return errorResponse(ErrorCode.DELEGATION_TOKEN_AUTHORIZATION_FAILED);
+    }
+    if ([principals, ...renewers].some(({ principalType }) => principalType !== USER))
+      return errorResponse(ErrorCode.INVALID_PRINCIPAL_TYPE);
+    if (typeof key === 'number') return errorResponse(key, 0);
+    const newToken = {
+      id: newUuid(random),
+      owner,
+      requester,
+      renewers: renewers.map(({ principalName }) => principalName),
+    };
+    const token = await proposeTokenChange(services, context, (image, nowMs) =>
+      createToken(image, newToken, maxLifetimeMs, config.tokens, nowMs, expiryNow(services.clock)),
+    );
+    if (typeof token === 'number') return errorResponse(token, 0);
+    return newCreateDelegationTokenResponse({
+      ...principals,
+      issueTimestampMs: token.issuedMs,
+      expiryTimestampMs: token.expiresMs,
+      maxTimestampMs: token.maxMs,
+      tokenId: token.id,
+      hmac: computeTokenHmac(token.id, key),
+    });
+  },
+});
+
+export const renewDelegationToken = defineApi<RenewDelegationTokenRequest, RenewDelegationTokenResponse>({
+  request: renewDelegationTokenRequest,
+  response: renewDelegationTokenResponse,
+  async handle(services, context, { hmac, renewPeriodMs }) {
+    const expiry = await changeExpiry(services, context, hmac, (image, id, nowMs) =>
+      renewToken(image, id, context.principal, renewPeriodMs, services.config.tokens, nowMs),
+    );
+    return newRenewDelegationTokenResponse(expiry);
+  },
+});
+
+export const expireDelegationToken = defineApi<ExpireDelegationTokenRequest, ExpireDelegationTokenResponse>({
+  request: expireDelegationTokenRequest,
+  response: expireDelegationTokenResponse,
+  async handle(services, context, { hmac, expiryTimePeriodMs }) {
+    const expiry = await changeExpiry(services, context, hmac, (image, id, nowMs) =>
+      expireToken(
+        image,
+        id,
+        context.principal,
+        expiryTimePeriodMs,
+        nowMs,
+        isAdministrator(services, context),
+      ),
+    );
+    return newExpireDelegationTokenResponse(expiry);
+  },
+});
+
+/** Changes the expiry time of the token with this HMAC. */
+async function changeExpiry(
+  services: Services,
+  context: RequestContext,
+  hmac: Uint8Array,
+  decide: (image: MetadataImage, id: string | undefined, nowMs: number) => TokenDecision,
+) {
+  const key = getSecretKeyOrError(services, context);
+  const token =
+    typeof key === 'number'
+      ? key
+      : await proposeTokenChange(services, context, (image, nowMs) =>
+          decide(image, verifyTokenHmac(hmac, key), nowMs),
+        );
+  if (typeof token !== 'number') return { expiryTimestampMs: token.expiresMs };
+  const isNotAllowed = token === ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED;
+  return { errorCode: token, expiryTimestampMs: isNotAllowed ? NO_TIMESTAMP : 0 };
+}
+
+export const describeDelegationToken = defineApi<
+  DescribeDelegationTokenRequest,
+  DescribeDelegationTokenResponse
+>({
+  request: describeDelegationTokenRequest,
+  response: describeDelegationTokenResponse,
+  async handle(services, context, { owners }) {
+    const { clock, metadata, scheduler } = services;
+    const key = getSecretKeyOrError(services, context);
+    if (typeof key === 'number') return newDescribeDelegationTokenResponse({ errorCode: key });
+    const ownerFilter =
+      owners &&
+      new Set(
+        owners
+          .filter(({ principalType }) => principalType === USER)
+          .map(({ principalName }) => principalName),
+      );
+    const tokens: DescribedDelegationToken[] = [];
+    for (const token of metadata.image.delegationTokens.values()) {
+      await scheduler.yieldIfNeeded(context.connection);
+      const involved = [token.owner, token.requester, ...token.renewers];
+      if (!isValid(token, clock.now())) continue;
+      if (ownerFilter !== null && !involved.some((name) => ownerFilter.has(name))) continue;
+      if (!involved.includes(context.principal) && !canDescribeToken(services, context, token)) continue;
+      tokens.push(toDescribedToken(token, key, context.apiVersion));
+    }
+    return newDescribeDelegationTokenResponse({ tokens });
+  },
+});
+
+/**
+ * May list and expire every token, unlike in Kafka. The same permission sets passwords and ACLs, so it gains no
+ * access by this. Without an authorizer, every client has it.
+ */
+const isAdministrator = ({ access }: Services, context: RequestContext): boolean =>
+  access.isAllowed(context, AclOperation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME);
+
+function canDescribeToken(
+  services: Services,
+  context: RequestContext,
+  { id, owner }: DelegationToken,
+): boolean {
+  const { access } = services;
+  return (
+    isAdministrator(services, context) ||
+    access.isAllowed(context, AclOperation.DESCRIBE, ResourceType.DELEGATION_TOKEN, id) ||
+    access.isAllowed(context, AclOperation.DESCRIBE_TOKENS, ResourceType.USER, userResourceName(owner))
+  );
+}
+
+function toDescribedToken(token: DelegationToken, key: string, apiVersion: number): DescribedDelegationToken {
+  return newDescribedDelegationToken({
+    ...toUserPrincipal(token.owner),
+    ...(apiVersion < 3
+      ? {}
+      : { tokenRequesterPrincipalType: USER, tokenRequesterPrincipalName: token.requester }),
+    issueTimestamp: token.issuedMs,
+    expiryTimestamp: token.expiresMs,
+    maxTimestamp: token.maxMs,
+    tokenId: token.id,
+    hmac: computeTokenHmac(token.id, key),
+    renewers: token.renewers.map(toUserPrincipal),
+  });
+}

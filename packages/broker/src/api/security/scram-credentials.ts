@@ -1,0 +1,127 @@
+// AlterUserScramCredentials and DescribeUserScramCredentials (KIP-554).
+import {
+  alterUserScramCredentialsRequest,
+  type AlterUserScramCredentialsRequest,
+  alterUserScramCredentialsResponse,
+  type AlterUserScramCredentialsResponse,
+  type AlterUserScramCredentialsResult,
+  newAlterUserScramCredentialsResponse,
+  newAlterUserScramCredentialsResult,
+} from '@moldau/protocol/generated/alter-user-scram-credentials.ts';
+import {
+  describeUserScramCredentialsRequest,
+  type DescribeUserScramCredentialsRequest,
+  describeUserScramCredentialsResponse,
+  type DescribeUserScramCredentialsResponse,
+  newCredentialInfo,
+  newDescribeUserScramCredentialsResponse,
+  newDescribeUserScramCredentialsResult,
+} from '@moldau/protocol/generated/describe-user-scram-credentials.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { errorOutcome, type Outcome } from '../../config/outcome.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import type { ScramCredential } from '../../metadata/image/credentials.ts';
+import {
+  alterCredentials,
+  type CredentialUpsertion,
+  describeCredentials,
+  MAX_ALTERATIONS,
+  toScramCredential,
+} from '../../security/scram-credentials.ts';
+import { CLUSTER_DENIAL, requireClusterOperation } from '../admin/cluster-guards.ts';
+import { propose } from '../propose.ts';
+import { defineApi } from '../services.ts';
+
+const TOO_MANY_ALTERATIONS = errorOutcome(
+  ErrorCode.POLICY_VIOLATION,
+  `A request can alter at most ${MAX_ALTERATIONS} credentials.`,
+);
+
+const alterUserScramCredentialsGuard = requireClusterOperation<
+  AlterUserScramCredentialsRequest,
+  AlterUserScramCredentialsResponse
+>(AclOperation.ALTER, ({ deletions, upsertions }) =>
+  newAlterUserScramCredentialsResponse({
+    results: [...new Set([...deletions, ...upsertions].map(({ name }) => name))].map((user) =>
+      newAlterUserScramCredentialsResult({ ...CLUSTER_DENIAL, user }),
+    ),
+  }),
+);
+
+export const alterUserScramCredentials = defineApi<
+  AlterUserScramCredentialsRequest,
+  AlterUserScramCredentialsResponse
+>({
+  request: alterUserScramCredentialsRequest,
+  response: alterUserScramCredentialsResponse,
+  guard: alterUserScramCredentialsGuard,
+  async handle(services, { connection }, { deletions, upsertions }) {
+    const { scheduler } = services;
+    const respondToAllWith = async (outcome: Outcome) => {
+      const users = new Set<string>();
+      for (const altered of [deletions, upsertions])
+        await scheduler.forEach(connection, altered, ({ name }) => users.add(name));
+      const results: AlterUserScramCredentialsResult[] = [];
+      await scheduler.forEach(connection, users, (user) =>
+        results.push(newAlterUserScramCredentialsResult({ user, ...outcome })),
+      );
+      return newAlterUserScramCredentialsResponse({ results });
+    };
+    if (deletions.length + upsertions.length > MAX_ALTERATIONS) return respondToAllWith(TOO_MANY_ALTERATIONS);
+    // Hash first, so that the metadata store does not have to wait for it.
+    const hashed = new Map<CredentialUpsertion, ScramCredential>();
+    for (const upsertion of upsertions) {
+      await scheduler.yieldIfNeeded(connection);
+      hashed.set(upsertion, toScramCredential(upsertion));
+    }
+    const { result, failure } = await propose(services, (image) =>
+      alterCredentials(image, deletions, upsertions, (upsertion) => hashed.get(upsertion) as ScramCredential),
+    );
+    if (result === undefined) return respondToAllWith(failure);
+    return newAlterUserScramCredentialsResponse({
+      results: result.map((result) => newAlterUserScramCredentialsResult(result)),
+    });
+  },
+});
+
+const describeUserScramCredentialsGuard = requireClusterOperation<
+  DescribeUserScramCredentialsRequest,
+  DescribeUserScramCredentialsResponse
+>(AclOperation.DESCRIBE, () =>
+  newDescribeUserScramCredentialsResponse({
+    ...CLUSTER_DENIAL,
+    // Kafka repeats the error in a result with an empty user name.
+    results: [newDescribeUserScramCredentialsResult({ errorCode: CLUSTER_DENIAL.errorCode })],
+  }),
+);
+
+export const describeUserScramCredentials = defineApi<
+  DescribeUserScramCredentialsRequest,
+  DescribeUserScramCredentialsResponse
+>({
+  request: describeUserScramCredentialsRequest,
+  response: describeUserScramCredentialsResponse,
+  guard: describeUserScramCredentialsGuard,
+  chunking: {
+    levels: [{ requestField: 'users', responseField: 'results', keyFields: ['name'] }],
+    size: 500,
+    rejectsDuplicates: true,
+  },
+  handle(services, _context, request) {
+    const users = request.users?.map(({ name }) => name) ?? null;
+    return newDescribeUserScramCredentialsResponse({
+      errorMessage: null,
+      results: describeCredentials(services.metadata.image, users).map(
+        ({ user, errorCode, errorMessage, credentials }) =>
+          newDescribeUserScramCredentialsResult({
+            user,
+            errorCode,
+            errorMessage,
+            credentialInfos: credentials.map(({ mechanism, iterations }) =>
+              newCredentialInfo({ mechanism, iterations }),
+            ),
+          }),
+      ),
+    });
+  },
+});

@@ -1,0 +1,257 @@
+// Acquires records for one share group member from the partitions of its session. Waits until records are
+// available or the request times out.
+//
+// 1. Read each partition from its next available record, up to the request's limits.
+// 2. Acquire the records synchronously. If other members acquired them first, read again.
+// 3. If there are none, wait in each partition's queue. A member that leaves the queue wakes the next one.
+//
+// Invariants: nothing is acquired for a session that has ended, because the records would stay locked until
+// the lock expires.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  batchBaseOffset,
+  batchIsControl,
+  batchIsTransactional,
+  batchLastOffset,
+  batchProducerId,
+  batchSizeInBytes,
+} from '@moldau/protocol/records/batch-header.ts';
+import type { PartitionImage } from '../../metadata/image/image.ts';
+import type { AcquiredRange, OffsetRange, ReadBatch } from '../../share/delivery.ts';
+import type { SharePartition } from '../../share/share-partition.ts';
+import type { SessionPartition, ShareSession } from '../../share/share-session-cache.ts';
+import type { AbortedTransaction } from '../../storage/aborted-transaction.ts';
+import type { LogSlice } from '../../storage/partition-log.ts';
+import { didNotFit, MAX_OVERSIZED_READS, readSlice } from '../fetch/read-targets.ts';
+import type { RequestContext, Services } from '../services.ts';
+import { findAuthorizedPartition } from './share-session-request.ts';
+
+// Helpers that iterate over fetched batches and select those that contain acquired records.
+
+/** Yields the batches lazily, because a member usually needs only the first few. */
+export function* iterateBatches(
+  buffers: readonly Uint8Array[],
+  aborted: readonly AbortedTransaction[],
+): Generator<ReadBatch> {
+  for (const buffer of buffers) {
+    for (let at = 0; at < buffer.length; at += batchSizeInBytes(buffer, at)) {
+      const firstOffset = batchBaseOffset(buffer, at);
+      const deliverable = batchIsControl(buffer, at) || !isAborted(buffer, at, firstOffset, aborted);
+      yield { firstOffset, lastOffset: batchLastOffset(buffer, at), deliverable };
+    }
+  }
+}
+
+function isAborted(
+  buffer: Uint8Array,
+  at: number,
+  offset: number,
+  aborted: readonly AbortedTransaction[],
+): boolean {
+  if (aborted.length === 0 || !batchIsTransactional(buffer, at)) return false;
+  const producerId = batchProducerId(buffer, at);
+  return aborted.some(
+    (transaction) =>
+      transaction.producerId === producerId &&
+      transaction.firstOffset <= offset &&
+      offset <= transaction.lastOffset,
+  );
+}
+
+/**
+ * Returns the batches that overlap any of the ranges, merging adjacent ones into one view. Both inputs must
+ * be in offset order.
+ */
+export function selectBatchBytes(
+  buffers: readonly Uint8Array[],
+  ranges: readonly OffsetRange[],
+): Uint8Array[] {
+  const views: Uint8Array[] = [];
+  let next = 0;
+  for (const buffer of buffers) {
+    let from = -1;
+    let at = 0;
+    while (at < buffer.length && next < ranges.length) {
+      const first = batchBaseOffset(buffer, at);
+      const last = batchLastOffset(buffer, at);
+      while (next < ranges.length && (ranges[next] as OffsetRange).lastOffset < first) next++;
+      const isWanted = next < ranges.length && (ranges[next] as OffsetRange).firstOffset <= last;
+      if (isWanted && from < 0) from = at;
+      if (!isWanted && from >= 0) {
+        views.push(buffer.subarray(from, at));
+        from = -1;
+      }
+      at += batchSizeInBytes(buffer, at);
+    }
+    if (from >= 0) views.push(buffer.subarray(from, at));
+  }
+  return views;
+}
+
+export interface AcquireLimits {
+  readonly maxWaitMs: number;
+  readonly minBytes: number;
+  readonly maxBytes: number;
+  readonly maxRecords: number;
+  readonly batchSize: number;
+  readonly strict: boolean;
+}
+
+/** The result for one partition. */
+export interface AcquiredPartitionRecords {
+  readonly partition: SessionPartition;
+  readonly error: ErrorCode;
+  /** The partition's metadata, if it exists. Used to name the leader. */
+  readonly image: PartitionImage | undefined;
+  readonly acquired: readonly AcquiredRange[];
+  readonly records: readonly Uint8Array[];
+}
+
+interface SharePartitionRead {
+  readonly partition: SessionPartition;
+  readonly share: SharePartition;
+  readonly image: PartitionImage | undefined;
+  readonly fromOffset: number;
+  readonly slice: LogSlice;
+  readonly aborted: readonly AbortedTransaction[];
+}
+
+interface ReadPass {
+  readonly shares: ReadonlySet<SharePartition>;
+  readonly failed: readonly AcquiredPartitionRecords[];
+  readonly reads: readonly SharePartitionRead[];
+  readonly byteLength: number;
+}
+
+/** Partitions with neither records nor an error are omitted. */
+export async function acquireRecords(
+  services: Services,
+  context: RequestContext,
+  session: ShareSession,
+  limits: AcquireLimits,
+): Promise<readonly AcquiredPartitionRecords[]> {
+  let wait: ReturnType<Services['delayedFetches']['open']>;
+  let shares: ReadonlySet<SharePartition> = new Set();
+  let isExpired = limits.maxWaitMs <= 0;
+  const unsubscribe = context.onClosed(() => wait?.end('closed'));
+  try {
+    for (;;) {
+      const maxBytes = await context.reserveResponseBytes(Math.max(1, limits.maxBytes));
+      const pass = await readSessionPartitions(services, context, session, { ...limits, maxBytes });
+      shares = pass.shares;
+      if (session.ended) return releaseReads(pass, []);
+      if (isExpired || pass.failed.length > 0 || pass.byteLength >= limits.minBytes) {
+        const results = [...pass.failed, ...acquireFromPass(pass, session, limits)];
+        if (results.length > 0) {
+          context.onSent(() => releaseReads(pass, []));
+          return results;
+        }
+        // Other members acquired the records, or none were deliverable. Either way, the next read starts
+        // further on.
+        if (pass.byteLength > 0) {
+          releaseReads(pass, []);
+          continue;
+        }
+      }
+      releaseReads(pass, []);
+      if (isExpired) return [];
+      if (wait === undefined) {
+        // Read once more after registering, in case records arrived in between.
+        wait = services.delayedFetches.open(shares, limits.maxWaitMs);
+        if (wait === undefined) return [];
+        continue;
+      }
+      await context.reserveResponseBytes(0);
+      const reason = await wait.next();
+      if (reason === 'closed') return [];
+      isExpired = reason === 'time';
+    }
+  } finally {
+    unsubscribe();
+    wait?.end('closed');
+    for (const share of shares) share.wake();
+  }
+}
+
+async function readSessionPartitions(
+  services: Services,
+  context: RequestContext,
+  session: ShareSession,
+  { maxBytes }: AcquireLimits,
+): Promise<ReadPass> {
+  const shares = new Set<SharePartition>();
+  const failed: AcquiredPartitionRecords[] = [];
+  const reads: SharePartitionRead[] = [];
+  let byteLength = 0;
+  let oversizedReads = 0;
+  // Copy, because the session may change while this function yields.
+  const partitions = session.partitions.values().toArray();
+  for (const partition of partitions) {
+    const yielded = services.scheduler.yieldIfNeeded(context.connection);
+    if (yielded !== undefined) await yielded;
+    const resolved = findAuthorizedPartition(services, context, partition);
+    const fail = (error: ErrorCode): number =>
+      failed.push({ partition, error, image: resolved.image, acquired: [], records: [] });
+    if (resolved.partition === undefined) {
+      fail(resolved.error);
+      continue;
+    }
+    const id = { groupId: session.groupId, ...partition };
+    const opened = services.shares.partitions.get(id, {
+      partition: resolved.partition,
+      leaderEpoch: resolved.image.leaderEpoch,
+    });
+    const share = opened instanceof Promise ? await opened : opened;
+    if (typeof share === 'number') {
+      fail(share);
+      continue;
+    }
+    shares.add(share);
+    const fromOffset = share.nextOffset;
+    const remainingBytes = maxBytes - byteLength;
+    if (fromOffset === undefined || remainingBytes <= 0 || oversizedReads === MAX_OVERSIZED_READS) continue;
+    const readLimits = {
+      maxBytes: remainingBytes,
+      atLeastOneBatch: byteLength === 0,
+      upToOffset: share.fetchLimitOffset,
+    };
+    const found = await readSlice(services, share.partition, fromOffset, readLimits, share.readsCommitted);
+    if (found.error !== ErrorCode.NONE) fail(found.error);
+    reads.push({ partition, share, image: resolved.image, fromOffset, ...found });
+    byteLength += found.slice.byteLength;
+    if (byteLength > 0 && fromOffset < share.fetchLimitOffset && didNotFit(found)) oversizedReads += 1;
+  }
+  return { shares, failed, reads, byteLength };
+}
+
+function acquireFromPass(
+  { reads }: ReadPass,
+  session: ShareSession,
+  limits: AcquireLimits,
+): AcquiredPartitionRecords[] {
+  const results: AcquiredPartitionRecords[] = [];
+  let remainingRecords = limits.maxRecords;
+  for (const { partition, share, image, fromOffset, slice, aborted } of reads) {
+    if (remainingRecords <= 0) break;
+    const acquired = share.acquire({
+      memberId: session.memberId,
+      maxRecords: remainingRecords,
+      batchSize: limits.batchSize,
+      strict: limits.strict,
+      fromOffset,
+      batches: iterateBatches(slice.buffers, aborted),
+    });
+    if (acquired.length === 0) continue;
+    for (const { firstOffset, lastOffset } of acquired) remainingRecords -= lastOffset - firstOffset + 1;
+    const records = selectBatchBytes(slice.buffers, acquired);
+    results.push({ partition, error: ErrorCode.NONE, image, acquired, records });
+    session.rotate(partition);
+  }
+  return results;
+}
+
+/** Releases the pooled buffers of a pass. */
+function releaseReads<Result>({ reads }: ReadPass, result: Result): Result {
+  for (const { slice } of reads) for (const memory of slice.memory ?? []) memory.release();
+  return result;
+}

@@ -1,0 +1,94 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { openBatch } from '@moldau/protocol/records/record-reader.ts';
+import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
+import { ConfigResourceType } from '../../config/config-resource.ts';
+import { testBatch, concatRecords } from '../../../test-support/batches.ts';
+import { createTopic, fetch, produce } from '../../../test-support/requests/topics.ts';
+import { setConfig, topicResource } from '../../../test-support/requests/configs.ts';
+import { parseAcks, ShareMember } from '../../../test-support/requests/share.ts';
+import type { SimulatedClient } from '../../../test-support/simulation/simulated-client.ts';
+import { simulate, type SimulatedCluster } from '../../../test-support/simulation/simulated-cluster.ts';
+
+const DEAD_LETTER_TOPIC = 'dlq.jobs';
+const GROUP = { resourceType: ConfigResourceType.GROUP, resourceName: 'group' };
+
+/** Returns each dead letter as `value topic-partition offset group xDELIVERIES: message`. */
+async function readDeadLetters(client: SimulatedClient): Promise<string[]> {
+  const bytes = concatRecords((await fetch(client, DEAD_LETTER_TOPIC, 0)).records);
+  const found: string[] = [];
+  for (const at of batchPositions(bytes)) {
+    const cursor = openBatch(bytes, at);
+    while (cursor.next()) {
+      const text = (field: Uint8Array | null | undefined): string =>
+        field === null || field === undefined ? '-' : Buffer.from(field).toString();
+      const header = (name: string): string =>
+        text(cursor.headers.find(({ key }) => key === `__dlq.errors.${name}`)?.value);
+      const source = `${header('topic')}-${header('partition')} ${header('offset')}`;
+      found.push(
+        `${text(cursor.value)} ${source} ${header('group')} x${header('delivery.count')}: ${header('message')}`,
+      );
+    }
+  }
+  return found;
+}
+
+/** Produces jobs `a` to `d` and returns a member that has acquired them all. */
+async function setUpJobs(
+  cluster: SimulatedCluster,
+): Promise<{ client: SimulatedClient; member: ShareMember }> {
+  const client = await cluster.connect();
+  await createTopic(client, 'jobs');
+  await setConfig(client, GROUP, 'errors.deadletterqueue.topic.name', DEAD_LETTER_TOPIC);
+  const member = await ShareMember.create(await cluster.connect(), 'jobs');
+  await member.initializeState();
+  await produce(client, 'jobs', testBatch(['a', 'b', 'c', 'd'], { codec: 'gzip' }));
+  assert.equal(await member.fetchSummary(), 'a x1, b x1, c x1, d x1');
+  return { client, member };
+}
+
+test('rejected records and records over the delivery limit go to the dead-letter topic', () =>
+  simulate({}, async (cluster) => {
+    const { client, member } = await setUpJobs(cluster);
+    await createTopic(client, DEAD_LETTER_TOPIC);
+    await setConfig(client, topicResource(DEAD_LETTER_TOPIC), 'errors.deadletterqueue.group.enable', 'true');
+    await setConfig(client, GROUP, 'errors.deadletterqueue.copy.record.enable', 'true');
+    await setConfig(client, GROUP, 'share.delivery.count.limit', '2');
+    await member.acknowledge(parseAcks('0 3 1 3 3 2'));
+    const rejected = ['b', 'c'].map(
+      (value, at) => `${value} jobs-0 ${at + 1} group x1: Offset rejected by client.`,
+    );
+    assert.deepEqual(await readDeadLetters(client), rejected);
+    assert.equal(await member.fetchSummary(), 'd x2');
+    await setConfig(client, GROUP, 'errors.deadletterqueue.copy.record.enable', null);
+    await member.acknowledge(parseAcks('3 3 2'));
+    const exhausted = '- jobs-0 3 group x2: Offset delivery count exceeded the threshold.';
+    assert.deepEqual(await readDeadLetters(client), [...rejected, exhausted]);
+    assert.equal(await member.fetchSummary(), '', 'the records are not redelivered');
+  }));
+
+test('a missing or disabled dead-letter topic is logged and does not block acknowledgements', () =>
+  simulate({}, async (cluster) => {
+    const { client, member } = await setUpJobs(cluster);
+    const reject = async (offset: number): Promise<string> => {
+      const before = cluster.logged.length;
+      const { responses } = await member.acknowledge(parseAcks(`${offset} ${offset} 3`));
+      assert.equal(responses[0]?.partitions[0]?.errorCode, 0);
+      return cluster.logged.slice(before).join('\n');
+    };
+    assert.match(await reject(0), /topic dlq\.jobs does not exist/);
+    await createTopic(client, DEAD_LETTER_TOPIC);
+    assert.match(await reject(1), /does not have errors\.deadletterqueue\.group\.enable=true/);
+    await setConfig(client, GROUP, 'errors.deadletterqueue.topic.name', 'jobs');
+    assert.match(await reject(2), /does not begin with/);
+    await setConfig(client, GROUP, 'errors.deadletterqueue.topic.name', '');
+    assert.equal(await reject(3), '');
+    assert.deepEqual(await readDeadLetters(client), []);
+  }));
+
+test('a missing dead-letter topic is created if auto-creation is enabled', () =>
+  simulate({ config: ['errors.deadletterqueue.auto.create.topics.enable=true'] }, async (cluster) => {
+    const { client, member } = await setUpJobs(cluster);
+    await member.acknowledge(parseAcks('0 0 3'));
+    assert.deepEqual(await readDeadLetters(client), ['- jobs-0 0 group x1: Offset rejected by client.']);
+  }));

@@ -1,0 +1,77 @@
+// ShareAcknowledge (KIP-932): acknowledges records without fetching more. The final request of a session
+// releases the records that the member still holds.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  newNodeEndpoint,
+  newPartitionData,
+  newShareAcknowledgeResponse,
+  shareAcknowledgeRequest,
+  shareAcknowledgeResponse,
+  type ShareAcknowledgeRequest,
+  type ShareAcknowledgeResponse,
+} from '@moldau/protocol/generated/share-acknowledge.ts';
+import { findBrokerNode } from '../../metadata/image/image.ts';
+import { uuidFromString } from '@moldau/protocol/uuid.ts';
+import { FINAL_EPOCH } from '../../share/share-session-cache.ts';
+import { shareAcknowledgeGuard } from './guards.ts';
+import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
+import { defineApi, type RequestContext, type Services } from '../services.ts';
+import {
+  acknowledge,
+  listRequestedPartitions,
+  resolveShareSession,
+  type AcknowledgeResult,
+} from './share-session-request.ts';
+
+export const shareAcknowledge = defineApi<ShareAcknowledgeRequest, ShareAcknowledgeResponse>({
+  request: shareAcknowledgeRequest,
+  response: shareAcknowledgeResponse,
+  guard: shareAcknowledgeGuard,
+  async handle(services, context, request) {
+    if (!isGroupProtocolEnabled(services, 'share'))
+      return newShareAcknowledgeResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
+    const { groupId, memberId, shareSessionEpoch } = request;
+    if (groupId === null || !memberId)
+      return newShareAcknowledgeResponse({
+        errorCode: ErrorCode.INVALID_REQUEST,
+        errorMessage: 'The group ID and member ID are required.',
+      });
+    const session = resolveShareSession(services, context, { groupId, memberId, shareSessionEpoch }, false);
+    if (typeof session === 'number') return newShareAcknowledgeResponse({ errorCode: session });
+    const { recordLockDurationMs } = services.shares.getConfig(groupId);
+    const requested = await listRequestedPartitions(services, context, request.topics);
+    const acknowledged = await acknowledge(services, context, session, requested, request.isRenewAck);
+    if (shareSessionEpoch === FINAL_EPOCH) services.shares.sessions.end(session);
+    await session.released;
+    return buildAcknowledgeResponse(services, context, acknowledged, recordLockDurationMs);
+  },
+});
+
+function buildAcknowledgeResponse(
+  services: Services,
+  { connection: { listener } }: RequestContext,
+  acknowledged: readonly AcknowledgeResult[],
+  acquisitionLockTimeoutMs: number,
+): ShareAcknowledgeResponse {
+  const response = newShareAcknowledgeResponse({ acquisitionLockTimeoutMs });
+  for (const [topicId, partitions] of Map.groupBy(acknowledged, ({ partition }) => partition.topicId))
+    response.responses.push({
+      topicId: uuidFromString(topicId),
+      partitions: partitions.map(({ partition, failure, image }) => {
+        const data = newPartitionData({
+          partitionIndex: partition.partition,
+          errorCode: failure?.error ?? ErrorCode.NONE,
+          errorMessage: failure?.message ?? null,
+        });
+        if (data.errorCode !== ErrorCode.NOT_LEADER_OR_FOLLOWER || image === undefined) return data;
+        const broker = findBrokerNode(services.metadata.image.brokers, image.leader, listener);
+        if (broker !== undefined && !response.nodeEndpoints.some(({ nodeId }) => nodeId === broker.id))
+          response.nodeEndpoints.push(
+            newNodeEndpoint({ nodeId: broker.id, host: broker.host, port: broker.port, rack: broker.rack }),
+          );
+        data.currentLeader = { leaderId: image.leader, leaderEpoch: image.leaderEpoch };
+        return data;
+      }),
+    });
+  return response;
+}

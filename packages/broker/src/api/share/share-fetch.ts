@@ -1,0 +1,202 @@
+// ShareFetch (KIP-932): acknowledges records and acquires more.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  newNodeEndpoint,
+  newPartitionData,
+  newShareFetchResponse,
+  type PartitionData,
+  shareFetchRequest,
+  type ShareFetchRequest,
+  shareFetchResponse,
+  type ShareFetchResponse,
+} from '@moldau/protocol/generated/share-fetch.ts';
+import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
+import { findBrokerNode, type PartitionImage } from '../../metadata/image/image.ts';
+import {
+  FINAL_EPOCH,
+  INITIAL_EPOCH,
+  type SessionPartition,
+  type ShareSession,
+} from '../../share/share-session-cache.ts';
+import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
+import { defineApi, type RequestContext, type Services } from '../services.ts';
+import { type AcquiredPartitionRecords, acquireRecords } from './acquire-records.ts';
+import { shareFetchGuard } from './guards.ts';
+import {
+  acknowledge,
+  type AcknowledgeResult,
+  listRequestedPartitions,
+  type RequestedPartition,
+  resolveShareSession,
+} from './share-session-request.ts';
+
+/** The `shareAcquireMode` that never acquires more than `maxRecords`. */
+const RECORD_LIMIT = 1;
+
+export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
+  request: shareFetchRequest,
+  response: shareFetchResponse,
+  guard: shareFetchGuard,
+  async handle(services, context, request) {
+    const { groupId, memberId, shareSessionEpoch: epoch } = request;
+    const failed = (errorCode: ErrorCode, errorMessage: string | null = null): ShareFetchResponse =>
+      newShareFetchResponse({ errorCode, errorMessage });
+    if (!isGroupProtocolEnabled(services, 'share')) return failed(ErrorCode.UNSUPPORTED_VERSION);
+    if (groupId === null || !memberId)
+      return failed(ErrorCode.INVALID_REQUEST, 'The group ID and member ID are required.');
+    const { maxWaitMs, minBytes, maxBytes, maxRecords } = request;
+    if (request.isRenewAck && [maxWaitMs, minBytes, maxBytes, maxRecords].some((limit) => limit !== 0))
+      return failed(
+        ErrorCode.INVALID_REQUEST,
+        'A renew acknowledgement must set maxWaitMs, minBytes, maxBytes and maxRecords to 0.',
+      );
+    const requested = await listRequestedPartitions(services, context, request.topics);
+    if (epoch === INITIAL_EPOCH && requested.some(({ batches }) => batches.length > 0))
+      return failed(
+        ErrorCode.INVALID_REQUEST,
+        'The first request of a share session must not contain acknowledgements.',
+      );
+    const session = resolveShareSession(
+      services,
+      context,
+      { groupId, memberId, shareSessionEpoch: epoch },
+      true,
+    );
+    if (typeof session === 'number') return failed(session);
+    const added = await updateSessionPartitions(services, context, session, request, requested);
+    if (added === undefined) {
+      services.shares.sessions.end(session);
+      return failed(ErrorCode.SHARE_SESSION_LIMIT_REACHED);
+    }
+    await services.scheduler.yieldIfNeeded(context.connection);
+    const config = services.shares.getConfig(groupId);
+    const acknowledged = await acknowledge(services, context, session, requested, request.isRenewAck);
+    if (epoch === FINAL_EPOCH) services.shares.sessions.end(session);
+    await session.released;
+    const fetched = await acquireForRequest(services, context, session, request, acknowledged);
+    return buildShareFetchResponse(services, context, config.recordLockDurationMs, {
+      added: epoch === FINAL_EPOCH ? [] : added,
+      fetched,
+      acknowledged,
+    });
+  },
+});
+
+/** Returns the partitions that are new to the session, or undefined if the partition limit is reached. */
+async function updateSessionPartitions(
+  { shares: { sessions }, scheduler }: Services,
+  context: RequestContext,
+  session: ShareSession,
+  { forgottenTopicsData }: ShareFetchRequest,
+  requested: readonly RequestedPartition[],
+): Promise<SessionPartition[] | undefined> {
+  const added: SessionPartition[] = [];
+  let fits = true;
+  await scheduler.forEach(context.connection, requested, ({ partition }) => {
+    if (!session.has(partition)) added.push(partition);
+    fits &&= sessions.add(session, partition);
+  });
+  for (const { topicId, partitions } of forgottenTopicsData) {
+    const id = uuidToString(topicId);
+    await scheduler.forEach(context.connection, partitions, (partition) =>
+      sessions.removePartition(session, { topicId: id, partition }),
+    );
+  }
+  return fits ? added : undefined;
+}
+
+async function acquireForRequest(
+  services: Services,
+  context: RequestContext,
+  session: ShareSession,
+  request: ShareFetchRequest,
+  acknowledged: readonly AcknowledgeResult[],
+): Promise<readonly AcquiredPartitionRecords[]> {
+  const fetchesNothing = request.isRenewAck || request.maxRecords <= 0 || request.maxBytes <= 0;
+  if (request.shareSessionEpoch === FINAL_EPOCH || fetchesNothing) return [];
+  return acquireRecords(services, context, session, {
+    // Do not wait if an acknowledgement failed, so that the client learns of it promptly.
+    maxWaitMs: acknowledged.some(({ failure }) => failure !== undefined) ? 0 : request.maxWaitMs,
+    minBytes: Math.max(1, request.minBytes),
+    maxBytes: Math.min(request.maxBytes, services.config.fetchMaxBytes),
+    maxRecords: request.maxRecords,
+    batchSize: Math.max(1, request.batchSize),
+    strict: request.shareAcquireMode === RECORD_LIMIT,
+  });
+}
+
+interface ShareFetchResults {
+  /** Partitions that this request added to the session. The response lists them even without records. */
+  readonly added: readonly SessionPartition[];
+  readonly fetched: readonly AcquiredPartitionRecords[];
+  readonly acknowledged: readonly AcknowledgeResult[];
+}
+
+async function buildShareFetchResponse(
+  services: Services,
+  context: RequestContext,
+  acquisitionLockTimeoutMs: number,
+  { added, fetched, acknowledged }: ShareFetchResults,
+): Promise<ShareFetchResponse> {
+  const response = newShareFetchResponse({ acquisitionLockTimeoutMs });
+  const leaders = new Set<number>();
+  const topics = new Map<string, PartitionData[]>();
+  const partitions = new Map<string, PartitionData>();
+  const partitionData = ({ topicId, partition }: SessionPartition): PartitionData => {
+    const key = `${topicId}:${partition}`;
+    let data = partitions.get(key);
+    if (data === undefined) {
+      data = newPartitionData({ partitionIndex: partition });
+      partitions.set(key, data);
+      const topicPartitions = topics.get(topicId);
+      if (topicPartitions === undefined) {
+        const first = [data];
+        topics.set(topicId, first);
+        response.responses.push({ topicId: uuidFromString(topicId), partitions: first });
+      } else topicPartitions.push(data);
+    }
+    return data;
+  };
+  const addCurrentLeader = (
+    data: PartitionData,
+    error: ErrorCode,
+    image: PartitionImage | undefined,
+  ): void => {
+    if (error !== ErrorCode.NOT_LEADER_OR_FOLLOWER || image === undefined) return;
+    data.currentLeader = { leaderId: image.leader, leaderEpoch: image.leaderEpoch };
+    leaders.add(image.leader);
+  };
+  await services.scheduler.forEach(context.connection, added, partitionData);
+  let bytes = 0;
+  await services.scheduler.forEach(
+    context.connection,
+    fetched,
+    ({ partition, error, image, acquired, records }) => {
+      const data = partitionData(partition);
+      data.errorCode = error;
+      data.acquiredRecords = acquired.map((range) => ({ ...range }));
+      data.records = [...records];
+      for (const chunk of records) bytes += chunk.length;
+      addCurrentLeader(data, error, image);
+    },
+  );
+  await services.scheduler.forEach(context.connection, acknowledged, ({ partition, failure, image }) => {
+    if (failure === undefined) partitionData(partition).acknowledgeErrorCode = ErrorCode.NONE;
+    else {
+      const data = partitionData(partition);
+      data.acknowledgeErrorCode = failure.error;
+      data.acknowledgeErrorMessage = failure.message;
+      addCurrentLeader(data, failure.error, image);
+    }
+  });
+  for (const id of leaders) {
+    const broker = findBrokerNode(services.metadata.image.brokers, id, context.connection.listener);
+    if (broker === undefined) continue;
+    const { host, port, rack } = broker;
+    response.nodeEndpoints.push(newNodeEndpoint({ nodeId: id, host, port, rack }));
+  }
+  const { quotas, clock } = services;
+  // The records are already acquired, so they are returned even if the client is throttled.
+  if (quotas.active && bytes > 0) context.throttle(quotas.recordFetch(context, bytes, clock.monotonic()));
+  return response;
+}

@@ -1,0 +1,188 @@
+// DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (KIP-932), with their ACL
+// checks.
+import {
+  type AlterShareGroupOffsetsRequest,
+  alterShareGroupOffsetsRequest,
+  type AlterShareGroupOffsetsResponse,
+  alterShareGroupOffsetsResponse,
+  newAlterShareGroupOffsetsResponse,
+} from '@moldau/protocol/generated/alter-share-group-offsets.ts';
+import {
+  type DeleteShareGroupOffsetsRequest,
+  deleteShareGroupOffsetsRequest,
+  type DeleteShareGroupOffsetsResponse,
+  deleteShareGroupOffsetsResponse,
+  newDeleteShareGroupOffsetsResponse,
+} from '@moldau/protocol/generated/delete-share-group-offsets.ts';
+import {
+  type DescribeShareGroupOffsetsRequest,
+  describeShareGroupOffsetsRequest,
+  type DescribeShareGroupOffsetsResponse,
+  describeShareGroupOffsetsResponse,
+  newDescribeShareGroupOffsetsResponse,
+  newDescribeShareGroupOffsetsResponseGroup,
+  newDescribeShareGroupOffsetsResponsePartition,
+} from '@moldau/protocol/generated/describe-share-group-offsets.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ZERO_UUID } from '@moldau/protocol/uuid.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import type { ChunkLevel } from '../chunking.ts';
+import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
+import { GROUP_DENIED_MESSAGE, type Guard, splitByAccess, TOPIC_DENIED_MESSAGE } from '../guard.ts';
+import { defineApi } from '../services.ts';
+
+// ACL checks. Describing offsets needs DESCRIBE on the group and on each topic. Altering them needs READ on
+// the group, and deleting them needs DELETE. Both also need READ on each topic.
+
+const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
+const TOPIC_DENIAL = { errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED, errorMessage: TOPIC_DENIED_MESSAGE };
+
+export const describeShareGroupOffsetsGuard: Guard<
+  DescribeShareGroupOffsetsRequest,
+  DescribeShareGroupOffsetsResponse
+> = (acl, request) => {
+  const { allowed, denied } = splitByAccess(request.groups, ({ groupId }) =>
+    acl.allowsGroup(AclOperation.DESCRIBE, groupId),
+  );
+  return {
+    allowed: { ...request, groups: allowed },
+    finish(response) {
+      for (const group of response.groups) {
+        const requested = allowed.find(({ groupId }) => groupId === group.groupId)?.topics ?? undefined;
+        const { allowed: visible, denied: hidden } = splitByAccess(group.topics, ({ topicName }) =>
+          acl.allowsTopic(AclOperation.DESCRIBE, topicName),
+        );
+        group.topics = visible;
+        // If the request named no topics, omit the denied ones instead of revealing them.
+        if (requested === undefined) continue;
+        for (const { topicName, partitions } of hidden)
+          group.topics.push({
+            topicName,
+            topicId: ZERO_UUID,
+            partitions: partitions.map(({ partitionIndex }) =>
+              newDescribeShareGroupOffsetsResponsePartition({
+                partitionIndex,
+                startOffset: -1,
+                ...TOPIC_DENIAL,
+              }),
+            ),
+          });
+      }
+      for (const { groupId } of denied)
+        response.groups.push(
+          newDescribeShareGroupOffsetsResponseGroup({
+            groupId,
+            errorCode,
+            errorMessage: GROUP_DENIED_MESSAGE,
+          }),
+        );
+    },
+  };
+};
+
+export const alterShareGroupOffsetsGuard: Guard<
+  AlterShareGroupOffsetsRequest,
+  AlterShareGroupOffsetsResponse
+> = (acl, request) => {
+  if (!acl.allowsGroup(AclOperation.READ, request.groupId))
+    return { denied: newAlterShareGroupOffsetsResponse({ errorCode, errorMessage: GROUP_DENIED_MESSAGE }) };
+  const { allowed, denied } = splitByAccess(request.topics, ({ topicName }) =>
+    acl.allowsTopic(AclOperation.READ, topicName),
+  );
+  return {
+    allowed: { ...request, topics: allowed },
+    finish(response) {
+      // A response with a group-level error lists no topics.
+      if (response.errorCode !== ErrorCode.NONE) return;
+      for (const { topicName, partitions } of denied)
+        response.responses.push({
+          topicName,
+          topicId: ZERO_UUID,
+          partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...TOPIC_DENIAL })),
+        });
+    },
+  };
+};
+
+export const deleteShareGroupOffsetsGuard: Guard<
+  DeleteShareGroupOffsetsRequest,
+  DeleteShareGroupOffsetsResponse
+> = (acl, request) => {
+  if (!acl.allowsGroup(AclOperation.DELETE, request.groupId))
+    return { denied: newDeleteShareGroupOffsetsResponse({ errorCode, errorMessage: GROUP_DENIED_MESSAGE }) };
+  const { allowed, denied } = splitByAccess(request.topics, ({ topicName }) =>
+    acl.allowsTopic(AclOperation.READ, topicName),
+  );
+  return {
+    allowed: { ...request, topics: allowed },
+    finish(response) {
+      if (response.errorCode !== ErrorCode.NONE) return;
+      for (const { topicName } of denied)
+        response.responses.push({ topicName, topicId: ZERO_UUID, ...TOPIC_DENIAL });
+    },
+  };
+};
+
+/** Existing partitions are queried sequentially regardless of the chunk size. See `share-services.ts`. */
+const CHUNK_SIZE = 1000;
+const DISABLED = { errorCode: ErrorCode.UNSUPPORTED_VERSION };
+const TOPIC_LEVEL: Omit<ChunkLevel, 'responseField'> = { requestField: 'topics', keyFields: ['topicName'] };
+
+export const describeShareGroupOffsets = defineApi<
+  DescribeShareGroupOffsetsRequest,
+  DescribeShareGroupOffsetsResponse
+>({
+  request: describeShareGroupOffsetsRequest,
+  response: describeShareGroupOffsetsResponse,
+  guard: describeShareGroupOffsetsGuard,
+  chunking: {
+    levels: [
+      { requestField: 'groups', responseField: 'groups', keyFields: ['groupId'] },
+      { ...TOPIC_LEVEL, responseField: 'topics' },
+      { requestField: 'partitions', responseField: 'partitions', keyFields: [] },
+    ],
+    size: CHUNK_SIZE,
+  },
+  handle: (services, _context, request) =>
+    isGroupProtocolEnabled(services, 'share')
+      ? services.groups.describeShareGroupOffsets(request)
+      : newDescribeShareGroupOffsetsResponse({
+          groups: request.groups.map(({ groupId }) =>
+            newDescribeShareGroupOffsetsResponseGroup({ groupId, ...DISABLED }),
+          ),
+        }),
+});
+
+export const alterShareGroupOffsets = defineApi<
+  AlterShareGroupOffsetsRequest,
+  AlterShareGroupOffsetsResponse
+>({
+  request: alterShareGroupOffsetsRequest,
+  response: alterShareGroupOffsetsResponse,
+  guard: alterShareGroupOffsetsGuard,
+  chunking: {
+    levels: [
+      { ...TOPIC_LEVEL, responseField: 'responses' },
+      { requestField: 'partitions', responseField: 'partitions', keyFields: ['partitionIndex'] },
+    ],
+    size: CHUNK_SIZE,
+  },
+  handle: (services, _context, request) =>
+    isGroupProtocolEnabled(services, 'share')
+      ? services.groups.alterShareGroupOffsets(request)
+      : newAlterShareGroupOffsetsResponse(DISABLED),
+});
+
+export const deleteShareGroupOffsets = defineApi<
+  DeleteShareGroupOffsetsRequest,
+  DeleteShareGroupOffsetsResponse
+>({
+  request: deleteShareGroupOffsetsRequest,
+  response: deleteShareGroupOffsetsResponse,
+  guard: deleteShareGroupOffsetsGuard,
+  chunking: { levels: [{ ...TOPIC_LEVEL, responseField: 'responses' }], size: CHUNK_SIZE },
+  handle: (services, _context, request) =>
+    isGroupProtocolEnabled(services, 'share')
+      ? services.groups.deleteShareGroupOffsets(request)
+      : newDeleteShareGroupOffsetsResponse(DISABLED),
+});

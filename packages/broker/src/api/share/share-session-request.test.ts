@@ -1,0 +1,46 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { ErrorCode } from '@moldau/protocol';
+import { CooperativeScheduler } from '../../resources/cooperative-scheduler.ts';
+import { ShareSession } from '../../share/share-session-cache.ts';
+import type { RequestContext, Services } from '../services.ts';
+import { acknowledge, listRequestedPartitions } from './share-session-request.ts';
+
+const MANY = 1000;
+
+test('many partitions are deduplicated and acknowledged in time slices', async () => {
+  let nowMs = 0;
+  let iterations = 0;
+  const clock = {
+    monotonic: () => (nowMs += 0.5),
+    defer(callback: () => void) {
+      iterations += 1;
+      setImmediate(callback);
+    },
+  };
+  const services = {
+    scheduler: new CooperativeScheduler(clock as never),
+    metadata: { image: { topicNamesById: new Map() } },
+  } as unknown as Services;
+  const context = { connection: {} } as RequestContext;
+  const acknowledgementBatches = [{ firstOffset: 0, lastOffset: 0, acknowledgeTypes: [1] }];
+  const topic = {
+    topicId: new Uint8Array(16),
+    partitions: Array.from({ length: MANY }, (_, partitionIndex) => ({
+      partitionIndex,
+      acknowledgementBatches,
+    })),
+  };
+  const requested = await listRequestedPartitions(services, context, [topic, topic]);
+  assert.equal(requested.length, MANY);
+  // Four elements take 2 ms of this clock.
+  assert.ok(iterations > MANY / 4, `${iterations} event loop iterations`);
+  iterations = 0;
+  const acknowledged = await acknowledge(services, context, new ShareSession('g', 'm'), requested, false);
+  assert.deepEqual(
+    new Set(acknowledged.map(({ failure }) => failure?.error)),
+    new Set([ErrorCode.UNKNOWN_TOPIC_ID]),
+  );
+  assert.equal(acknowledged.length, MANY);
+  assert.ok(iterations > 0, 'yields to the event loop');
+});

@@ -1,0 +1,154 @@
+// The logic that ShareFetch and ShareAcknowledge share: session lookup and acknowledgements.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { uuidToString } from '@moldau/protocol/uuid.ts';
+import type { PartitionImage } from '../../metadata/image/image.ts';
+import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
+import { AcknowledgeType, type AcknowledgedBatch, type AcknowledgeError } from '../../share/delivery.ts';
+import { INITIAL_EPOCH, type SessionPartition, type ShareSession } from '../../share/share-session-cache.ts';
+import { findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';
+import type { RequestContext, Services } from '../services.ts';
+
+/** One partition of a request, with its acknowledgements. */
+export interface RequestedPartition {
+  readonly partition: SessionPartition;
+  readonly batches: readonly AcknowledgedBatch[];
+}
+
+export interface RequestedTopic {
+  readonly topicId: Uint8Array;
+  readonly partitions: readonly {
+    readonly partitionIndex: number;
+    readonly acknowledgementBatches: readonly AcknowledgedBatch[];
+  }[];
+}
+
+/**
+ * Lists the request's partitions. If one is listed twice, the last entry wins, as in Kafka. Otherwise a
+ * request could repeat an acknowledgement thousands of times.
+ */
+export async function listRequestedPartitions(
+  { scheduler }: Services,
+  { connection }: RequestContext,
+  topics: readonly RequestedTopic[],
+): Promise<RequestedPartition[]> {
+  const requested = new Map<string, RequestedPartition>();
+  await scheduler.forEach(connection, iteratePartitions(topics), (entry) =>
+    requested.set(`${entry.partition.topicId}:${entry.partition.partition}`, entry),
+  );
+  return requested.values().toArray();
+}
+
+function* iteratePartitions(topics: readonly RequestedTopic[]): Generator<RequestedPartition> {
+  for (const { topicId, partitions } of topics) {
+    const id = uuidToString(topicId);
+    for (const { partitionIndex, acknowledgementBatches } of partitions)
+      yield { partition: { topicId: id, partition: partitionIndex }, batches: acknowledgementBatches };
+  }
+}
+
+/** Returns the member's session, or an error. Creates one only if `canCreate` is set. */
+export function resolveShareSession(
+  { shares }: Services,
+  context: RequestContext,
+  request: { readonly groupId: string; readonly memberId: string; readonly shareSessionEpoch: number },
+  canCreate: boolean,
+): ShareSession | ErrorCode {
+  const { groupId, memberId, shareSessionEpoch: epoch } = request;
+  if (epoch !== INITIAL_EPOCH) return shares.sessions.advance(groupId, memberId, epoch);
+  return canCreate
+    ? shares.sessions.create(groupId, memberId, context)
+    : ErrorCode.INVALID_SHARE_SESSION_EPOCH;
+}
+
+/** Returns the partition if the client may read it and this broker leads it, else the error. */
+export function findAuthorizedPartition(
+  services: Services,
+  context: RequestContext,
+  { topicId, partition }: SessionPartition,
+): LeaderLookup {
+  const name = services.metadata.image.topicNamesById.get(topicId);
+  if (name === undefined) return failedLookup(ErrorCode.UNKNOWN_TOPIC_ID);
+  if (!services.access.isAllowed(context, AclOperation.READ, ResourceType.TOPIC, name))
+    return failedLookup(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
+  return findLeaderPartition(services, name, partition);
+}
+
+const failedLookup = (error: ErrorCode): LeaderLookup => ({
+  error,
+  partition: undefined,
+  image: undefined,
+  topic: undefined,
+});
+
+/** The result of one partition's acknowledgements. */
+export interface AcknowledgeResult {
+  readonly partition: SessionPartition;
+  readonly failure: AcknowledgeError | undefined;
+  /** The partition's metadata, used to name the current leader. */
+  readonly image: PartitionImage | undefined;
+}
+
+/** The number of partitions acknowledged concurrently. */
+const ACKNOWLEDGE_CONCURRENCY = 100;
+
+/** Applies the acknowledgements and resolves once they are durable. */
+export async function acknowledge(
+  services: Services,
+  context: RequestContext,
+  session: ShareSession,
+  requested: readonly RequestedPartition[],
+  allowsRenew: boolean,
+): Promise<AcknowledgeResult[]> {
+  const withAcks = requested.filter(({ batches }) => batches.length > 0);
+  const acknowledged: AcknowledgeResult[] = [];
+  for (let from = 0; from < withAcks.length; from += ACKNOWLEDGE_CONCURRENCY) {
+    await services.scheduler.yieldIfNeeded(context.connection);
+    const inFlight = withAcks
+      .slice(from, from + ACKNOWLEDGE_CONCURRENCY)
+      .map((entry) => acknowledgePartition(services, context, session, entry, allowsRenew));
+    acknowledged.push(...(await Promise.all(inFlight)));
+  }
+  return acknowledged;
+}
+
+async function acknowledgePartition(
+  services: Services,
+  context: RequestContext,
+  { groupId, memberId }: ShareSession,
+  { partition, batches }: RequestedPartition,
+  allowsRenew: boolean,
+): Promise<AcknowledgeResult> {
+  const invalid = validateAcknowledgements(batches, allowsRenew);
+  if (invalid !== undefined) return { partition, failure: invalid, image: undefined };
+  const resolved = findAuthorizedPartition(services, context, partition);
+  if (resolved.partition === undefined)
+    return { partition, failure: { error: resolved.error, message: '' }, image: resolved.image };
+  const share = services.shares.partitions.find({ groupId, ...partition });
+  const failure =
+    share === undefined
+      ? { error: ErrorCode.INVALID_RECORD_STATE, message: 'No records of this partition are acquired.' }
+      : await share.acknowledge(memberId, batches);
+  return { partition, failure, image: resolved.image };
+}
+
+/** Validates the structure of the acknowledgements, regardless of the partition's state. */
+function validateAcknowledgements(
+  batches: readonly AcknowledgedBatch[],
+  allowsRenew: boolean,
+): AcknowledgeError | undefined {
+  const invalid = (message: string): AcknowledgeError => ({ error: ErrorCode.INVALID_REQUEST, message });
+  const maxType = allowsRenew ? AcknowledgeType.RENEW : AcknowledgeType.REJECT;
+  let previousLastOffset = -1;
+  for (const { firstOffset, lastOffset, acknowledgeTypes } of batches) {
+    if (firstOffset > lastOffset)
+      return invalid('The first offset of an acknowledgement is greater than its last offset.');
+    if (firstOffset <= previousLastOffset) return invalid('Acknowledgements overlap or are out of order.');
+    previousLastOffset = lastOffset;
+    const types = acknowledgeTypes.length;
+    if (types === 0 || (types > 1 && types !== lastOffset - firstOffset + 1))
+      return invalid('An acknowledgement must have either one type or one type per offset.');
+    if (acknowledgeTypes.some((type) => type < AcknowledgeType.GAP || type > maxType))
+      return invalid('Invalid acknowledgement type.');
+  }
+  return undefined;
+}

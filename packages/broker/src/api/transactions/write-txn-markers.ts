@@ -1,0 +1,120 @@
+// WriteTxnMarkers: the transaction coordinator writes commit or abort markers to partitions that this broker
+// leads. The response waits until each marker is durable, because the coordinator then treats the transaction
+// as complete.
+//
+// Markers for `__consumer_offsets` go through the group coordinator, which then applies or discards the
+// transaction's offsets.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  newWritableTxnMarkerPartitionResult,
+  newWritableTxnMarkerResult,
+  newWritableTxnMarkerTopicResult,
+  newWriteTxnMarkersResponse,
+  writeTxnMarkersRequest,
+  writeTxnMarkersResponse,
+  type WritableTxnMarker,
+  type WritableTxnMarkerResult,
+  type WriteTxnMarkersRequest,
+  type WriteTxnMarkersResponse,
+} from '@moldau/protocol/generated/write-txn-markers.ts';
+import { GROUP_METADATA_TOPIC } from '../../config/internal-topics.ts';
+import type { TransactionMarker } from '../../partition/transaction-marker.ts';
+import { writeTxnMarkersGuard } from './guards.ts';
+import { findLeaderPartition } from '../leader-partition.ts';
+import { defineApi, type Services } from '../services.ts';
+
+export const writeTxnMarkers = defineApi<WriteTxnMarkersRequest, WriteTxnMarkersResponse>({
+  request: writeTxnMarkersRequest,
+  response: writeTxnMarkersResponse,
+  guard: writeTxnMarkersGuard,
+  chunking: {
+    levels: [
+      {
+        requestField: 'markers',
+        responseField: 'markers',
+        keyFields: [
+          'producerId',
+          'producerEpoch',
+          'coordinatorEpoch',
+          'transactionResult',
+          'transactionVersion',
+        ],
+        responseKeyFields: ['producerId'],
+      },
+      { requestField: 'topics', responseField: 'topics', keyFields: ['name'] },
+      { requestField: 'partitionIndexes', responseField: 'partitions', keyFields: [] },
+    ],
+    size: 100,
+  },
+  async handle(services, _context, request) {
+    const markers = await Promise.all(request.markers.map((marker) => writeMarker(services, marker)));
+    return newWriteTxnMarkersResponse({ markers: mergeByProducer(markers) });
+  },
+});
+
+async function writeMarker(
+  services: Services,
+  requested: WritableTxnMarker,
+): Promise<WritableTxnMarkerResult> {
+  const marker: TransactionMarker = {
+    producerId: requested.producerId,
+    producerEpoch: requested.producerEpoch,
+    coordinatorEpoch: requested.coordinatorEpoch,
+    committed: requested.transactionResult,
+    transactionVersion: requested.transactionVersion,
+  };
+  const topics = requested.topics.map(async ({ name, partitionIndexes }) => {
+    const partitions = partitionIndexes.map(async (partitionIndex) => {
+      const errorCode = await appendMarker(services, name, partitionIndex, marker);
+      return newWritableTxnMarkerPartitionResult({ partitionIndex, errorCode });
+    });
+    return newWritableTxnMarkerTopicResult({ name, partitions: await Promise.all(partitions) });
+  });
+  return newWritableTxnMarkerResult({ producerId: requested.producerId, topics: await Promise.all(topics) });
+}
+
+function appendMarker(
+  services: Services,
+  topic: string,
+  index: number,
+  marker: TransactionMarker,
+): Promise<ErrorCode> {
+  const resolved = findLeaderPartition(services, topic, index);
+  if (resolved.partition === undefined) return Promise.resolve(toMarkerError(resolved.error));
+  if (topic === GROUP_METADATA_TOPIC)
+    return services.groups.completeTransaction(index, marker).then(toMarkerError);
+  const { partition, image } = resolved;
+  return new Promise((resolve) => {
+    partition.appendMarker(marker, image.leaderEpoch, ({ error }) => resolve(error));
+  });
+}
+
+/**
+ * Maps errors to NOT_LEADER_OR_FOLLOWER, on which the transaction coordinator looks up the leader again. It
+ * does not expect group coordinator errors.
+ */
+function toMarkerError(error: ErrorCode): ErrorCode {
+  switch (error) {
+    case ErrorCode.LEADER_NOT_AVAILABLE:
+    case ErrorCode.NOT_COORDINATOR:
+    case ErrorCode.COORDINATOR_NOT_AVAILABLE:
+    case ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
+      return ErrorCode.NOT_LEADER_OR_FOLLOWER;
+    default:
+      return error;
+  }
+}
+
+/**
+ * Merges the results into one per producer, as Kafka does. A request can contain several markers for one
+ * producer.
+ */
+function mergeByProducer(results: readonly WritableTxnMarkerResult[]): WritableTxnMarkerResult[] {
+  const merged = new Map<number, WritableTxnMarkerResult>();
+  for (const result of results) {
+    const existing = merged.get(result.producerId);
+    if (existing === undefined) merged.set(result.producerId, result);
+    else existing.topics.push(...result.topics);
+  }
+  return [...merged.values()];
+}

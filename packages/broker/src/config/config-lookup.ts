@@ -1,0 +1,107 @@
+// Looks up parsed broker config values by name, and falls back to their defaults.
+//
+// Security configs can be overridden for one listener, and for one SASL mechanism of that listener:
+//
+//     sasl.enabled.mechanisms                           all listeners
+//     listener.name.clients.sasl.enabled.mechanisms     overrides it for the listener CLIENTS
+//     listener.name.clients.plain.sasl.jaas.config      applies to the PLAIN mechanism of that listener
+import { BROKER_CONFIG_DEFS } from './definitions/all-configs.ts';
+import { parseConfigValue } from './config-value.ts';
+import type { ConfigDefinition, ConfigValue } from './config-definition.ts';
+
+const LISTENER_PREFIXED = /^listener\.name\.[^.]+\.(.+)$/;
+const MECHANISM_PREFIXED = /^(?:plain|scram-sha-256|scram-sha-512|oauthbearer|gssapi)\.(.+)$/;
+/** The configs that accept a listener prefix. */
+const PER_LISTENER_CONFIGS =
+  /^(?:ssl\.|sasl\.|(?:connections\.max\.reauth\.ms|max\.connections|max\.connection\.creation\.rate)$)/;
+
+/**
+ * Returns the config that a listener-prefixed name overrides, or undefined if the name has no valid prefix.
+ */
+export function unprefixedName(name: string): string | undefined {
+  const suffix = LISTENER_PREFIXED.exec(name)?.[1];
+  if (suffix === undefined) return undefined;
+  const baseName = MECHANISM_PREFIXED.exec(suffix)?.[1] ?? suffix;
+  return PER_LISTENER_CONFIGS.test(baseName) ? baseName : undefined;
+}
+
+/** Returns the definition of a broker config, which may have a listener prefix. */
+export function findBrokerDefinition(name: string): ConfigDefinition | undefined {
+  const baseName = unprefixedName(name);
+  if (baseName === undefined) return BROKER_CONFIG_DEFS.get(name);
+  const definition = BROKER_CONFIG_DEFS.get(baseName);
+  return definition === undefined ? undefined : { ...definition, name };
+}
+
+export class ConfigValues {
+  readonly #values: ReadonlyMap<string, ConfigValue>;
+  readonly #errors: string[];
+  readonly #prefixes: readonly string[];
+
+  /** @param prefixes tried in order before the unprefixed name */
+  constructor(values: ReadonlyMap<string, ConfigValue>, errors: string[], prefixes: readonly string[] = []) {
+    this.#values = values;
+    this.#errors = errors;
+    this.#prefixes = prefixes;
+  }
+
+  /** Returns a view with the overrides of one listener. */
+  forListener(listener: string): ConfigValues {
+    return new ConfigValues(this.#values, this.#errors, [`listener.name.${listener.toLowerCase()}.`]);
+  }
+
+  /** Returns a view with the overrides of one SASL mechanism of a listener. */
+  forMechanism(listener: string, mechanism: string): ConfigValues {
+    const listenerPrefix = `listener.name.${listener.toLowerCase()}.`;
+    return new ConfigValues(this.#values, this.#errors, [
+      `${listenerPrefix}${mechanism.toLowerCase()}.`,
+      listenerPrefix,
+    ]);
+  }
+
+  isSet(name: string): boolean {
+    return this.#configured(name) !== undefined;
+  }
+
+  /** Returns true if the config is set with this view's listener prefix. */
+  isSetForListener(name: string): boolean {
+    return this.#prefixes.some((prefix) => this.#values.has(prefix + name));
+  }
+
+  number(name: string): number {
+    return this.#value(name) as number;
+  }
+
+  boolean(name: string): boolean {
+    return this.#value(name) as boolean;
+  }
+
+  text(name: string): string | null {
+    return this.#value(name) as string | null;
+  }
+
+  list(name: string): readonly string[] {
+    return (this.#value(name) ?? []) as readonly string[];
+  }
+
+  require(condition: boolean, error: string): void {
+    if (!condition) this.#errors.push(error);
+  }
+
+  #configured(name: string): ConfigValue | undefined {
+    for (const prefix of this.#prefixes) {
+      const value = this.#values.get(prefix + name);
+      if (value !== undefined) return value;
+    }
+    return this.#values.get(name);
+  }
+
+  #value(name: string): ConfigValue | null {
+    const definition = BROKER_CONFIG_DEFS.get(name);
+    if (definition === undefined) throw new TypeError(`unknown config ${name}`);
+    const configured = this.#configured(name);
+    if (configured !== undefined || definition.default === null) return configured ?? null;
+    const parsed = parseConfigValue(definition, definition.default);
+    return 'error' in parsed ? null : parsed.value;
+  }
+}

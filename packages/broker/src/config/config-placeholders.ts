@@ -1,0 +1,79 @@
+// Resolves `${provider:path:key}` placeholders in broker configs (KIP-421).
+//
+// Static configs are resolved once, at startup. The metadata stores dynamic configs with their placeholders, and
+// each broker resolves them from its own environment and files.
+//
+// Invariants:
+// - The text of a placeholder is never used as a value.
+// - Only the static config declares providers, so a client cannot bypass their allowlists.
+// - No error message contains a resolved value.
+import {
+  ConfigProviderError,
+  hasPlaceholder,
+  providersFromConfig,
+  resolvePlaceholders,
+  type ConfigProviders,
+  type Environment,
+} from '@moldau/primitives/config-providers.ts';
+import type { ConfigOverrides } from '../metadata/image/image.ts';
+import { parseConfigValue } from './config-value.ts';
+import { findBrokerDefinition } from './config-lookup.ts';
+
+export interface ResolvedConfigs {
+  /** Omits the configs that could not be resolved. */
+  readonly configs: ConfigOverrides;
+  readonly errors: readonly string[];
+}
+
+/** Whether the config declares a provider or sets one of its parameters. */
+export const isProviderConfig = (name: string): boolean => /^config\.providers(?:\.|$)/.test(name);
+
+export class ConfigPlaceholders {
+  /** Errors in the declaration of the providers. */
+  readonly errors: readonly string[] = [];
+  readonly #providers: ConfigProviders = new Map();
+  /** Avoids reading files on every request. An entry lasts until any config of the same resource changes. */
+  readonly #resolved = new WeakMap<ConfigOverrides, ResolvedConfigs>();
+
+  constructor(staticConfigs: ConfigOverrides, environment: Environment) {
+    try {
+      this.#providers = providersFromConfig(staticConfigs, environment);
+    } catch (error) {
+      if (!(error instanceof ConfigProviderError)) throw error;
+      this.errors = [error.message];
+    }
+  }
+
+  /** Resolves all placeholders. The result is cached, so `configs` must not be modified afterwards. */
+  resolve(configs: ConfigOverrides): ResolvedConfigs {
+    let resolved = this.#resolved.get(configs);
+    if (resolved === undefined) this.#resolved.set(configs, (resolved = this.#resolveAll(configs)));
+    return resolved;
+  }
+
+  #resolveAll(raw: ConfigOverrides): ResolvedConfigs {
+    const configs = new Map(raw);
+    const errors: string[] = [];
+    for (const [name, text] of raw) {
+      if (!hasPlaceholder(text)) continue;
+      try {
+        configs.set(name, this.#resolveOne(name, text));
+      } catch (error) {
+        if (!(error instanceof ConfigProviderError)) throw error;
+        configs.delete(name);
+        errors.push(`Invalid value for configuration ${name}: ${error.message}`);
+      }
+    }
+    return { configs, errors };
+  }
+
+  #resolveOne(name: string, text: string): string {
+    if (isProviderConfig(name))
+      throw new ConfigProviderError('Provider configs cannot contain placeholders.');
+    const value = resolvePlaceholders(text, this.#providers);
+    const definition = findBrokerDefinition(name);
+    if (definition === undefined || !('error' in parseConfigValue(definition, value))) return value;
+    const expected = [definition.type, definition.valid ?? ''].join(' ').trim();
+    throw new ConfigProviderError(`The value that the placeholder resolves to is not a valid ${expected}.`);
+  }
+}

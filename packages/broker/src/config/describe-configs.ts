@@ -1,0 +1,360 @@
+// Implements DescribeConfigs for every resource type, and describes a new topic's configs for the
+// CreateTopics response.
+//
+// A config's synonyms are all sources that could provide its value, in order of precedence. As in Kafka, the
+// list starts at the broker config that corresponds to it. Synonyms with higher precedence are listed only
+// under their own name.
+import { hasPlaceholder } from '@moldau/primitives/config-providers.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
+import { validateTopicName } from '../metadata/image/topic-name.ts';
+import type { BrokerConfig } from './broker-config.ts';
+import { describeBrokerLogger } from './broker-logger-config.ts';
+import { type ConfigDefinition, type ConfigType, isSensitive } from './config-definition.ts';
+import { findBrokerDefinition, unprefixedName } from './config-lookup.ts';
+import {
+  type BrokerConfigLayer,
+  ConfigResourceType,
+  ConfigSource,
+  toConfigResource,
+} from './config-resource.ts';
+import {
+  BROKER_CONFIG_DEFS,
+  CLIENT_METRICS_CONFIG_DEFS,
+  GROUP_CONFIG_DEFS,
+  TOPIC_CONFIG_DEFS,
+} from './definitions/all-configs.ts';
+import { groupSynonym, resolveGroupConfig } from './group-config.ts';
+import { errorOutcome, type Outcome, SUCCESS } from './outcome.ts';
+import {
+  brokerLayers,
+  brokerSynonyms,
+  resolveConfig,
+  type ResolvedConfig,
+  TOPIC_SYNONYMS,
+} from './resolve-config.ts';
+import { resolveTopicConfig } from './topic-config.ts';
+
+const TYPE_CODES: Readonly<Record<ConfigType, number>> = {
+  BOOLEAN: 1,
+  STRING: 2,
+  INT: 3,
+  SHORT: 4,
+  LONG: 5,
+  DOUBLE: 6,
+  LIST: 7,
+  CLASS: 8,
+  PASSWORD: 9,
+};
+const UNKNOWN_TYPE = 0;
+
+/** Appended to the documentation of configs that are accepted but ignored. */
+const IGNORED_NOTE = 'Moldau validates, stores and describes this config, but it has no effect.';
+
+export interface DescribedSynonym {
+  readonly name: string;
+  readonly value: string | null;
+  readonly source: ConfigSource;
+}
+
+/** One config, with the field names of the protocol. */
+export interface DescribedConfig {
+  readonly name: string;
+  /** Null if the config has no value or is sensitive. */
+  readonly value: string | null;
+  readonly readOnly: boolean;
+  readonly configSource: ConfigSource;
+  readonly isSensitive: boolean;
+  readonly synonyms: readonly DescribedSynonym[];
+  /** The protocol's type code, or 0 for an unknown config. */
+  readonly configType: number;
+  readonly documentation: string;
+}
+
+export interface DescribeContext {
+  readonly config: BrokerConfig;
+  /** The broker that received the request. It describes only itself and the cluster-wide defaults. */
+  readonly brokerId: number;
+  /** The logger's level in lower case. Needed only to describe BROKER_LOGGER resources. */
+  readonly logLevel?: string;
+  /**
+   * Values derived from CLI flags and bound ports, such as `listeners`. They are reported as static configs.
+   */
+  readonly derivedConfigs?: ReadonlyMap<string, string>;
+}
+
+export interface DescribedResource extends Outcome {
+  readonly configs: readonly DescribedConfig[];
+}
+
+/** Describes all configs of a resource, or only those in `names`, sorted by name. */
+export function describeConfigs(
+  image: MetadataImage,
+  resource: {
+    readonly resourceType: number;
+    readonly resourceName: string;
+    readonly names: readonly string[] | null;
+  },
+  context: DescribeContext,
+): DescribedResource {
+  const { resourceName: name } = resource;
+  const layers = buildLayers(image, context);
+  const wanted = resource.names === null || resource.names.length === 0 ? undefined : new Set(resource.names);
+  const found = (configs: readonly DescribedConfig[]): DescribedResource => ({
+    ...SUCCESS,
+    configs: wanted === undefined ? configs : configs.filter((config) => wanted.has(config.name)),
+  });
+  if (resource.resourceType === ConfigResourceType.BROKER_LOGGER) {
+    const loggers = describeBrokerLogger(name, context.brokerId, context.logLevel ?? '');
+    return 'errorCode' in loggers ? { ...loggers, configs: [] } : found(loggers);
+  }
+  switch (toConfigResource(resource.resourceType)) {
+    case 'topic': {
+      const illegal = validateTopicName(name);
+      if (illegal !== undefined) {
+        return errorResponse(ErrorCode.INVALID_TOPIC_EXCEPTION, illegal);
+      }
+      return image.topics.has(name)
+        ? found(describeTopic(image.topicConfigs.get(name), layers))
+        : errorResponse(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, null);
+    }
+    case 'group':
+      return name === ''
+        ? errorResponse(ErrorCode.INVALID_REQUEST, 'Group name must not be empty')
+        : found(describeGroup(image.groupConfigs.get(name), layers));
+    case 'client-metrics':
+      return name === ''
+        ? errorResponse(ErrorCode.INVALID_REQUEST, 'Client metrics subscription name must not be empty')
+        : found(describeClientMetrics(image.clientMetricsConfigs.get(name)));
+    case 'broker':
+      if (name === '') {
+        const defaults = layers.find(({ source }) => source === ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG);
+        return found(redactResolved(describeClusterDefaults(defaults?.configs), image, context.brokerId));
+      }
+      if (!/^[+-]?\d+$/.test(name)) {
+        return errorResponse(ErrorCode.INVALID_REQUEST, `Broker id must be an integer, but it is: ${name}`);
+      }
+      if (Number(name) !== context.brokerId) {
+        return errorResponse(
+          ErrorCode.INVALID_REQUEST,
+          `Unexpected broker id, expected ${context.brokerId} or empty string, but received ${name}`,
+        );
+      }
+      return found(redactResolved(describeBroker(layers), image, context.brokerId));
+    default:
+      return errorResponse(ErrorCode.INVALID_REQUEST, `Unsupported resource type: ${resource.resourceType}`);
+  }
+}
+
+/** Describes the configs of a topic with these overrides. The topic does not need to exist yet. */
+export function describeTopic(
+  overrides: ConfigOverrides | undefined,
+  layers: readonly BrokerConfigLayer[],
+): DescribedConfig[] {
+  return visibleDefinitions(TOPIC_CONFIG_DEFS.values(), overrides).map((definition) => {
+    const resolved = resolveTopicConfig(definition, overrides, layers);
+    const overrideSynonyms: DescribedSynonym[] = overrideSynonym(
+      definition,
+      overrides,
+      ConfigSource.DYNAMIC_TOPIC_CONFIG,
+    );
+    return describe(
+      definition,
+      resolved,
+      [...overrideSynonyms, ...topicSynonyms(definition.name, layers)],
+      false,
+    );
+  });
+}
+
+function describeGroup(
+  overrides: ConfigOverrides | undefined,
+  layers: readonly BrokerConfigLayer[],
+): DescribedConfig[] {
+  return visibleDefinitions(GROUP_CONFIG_DEFS.values(), overrides).map((definition) => {
+    const synonym = groupSynonym(definition.name);
+    const overrideSynonyms = overrideSynonym(definition, overrides, ConfigSource.GROUP_CONFIG);
+    const others =
+      synonym === undefined
+        ? [{ name: definition.name, value: definition.default, source: ConfigSource.DEFAULT_CONFIG }]
+        : listSynonyms(synonym, layers);
+    return describe(
+      definition,
+      resolveGroupConfig(definition, overrides, layers),
+      [...overrideSynonyms, ...others],
+      false,
+    );
+  });
+}
+
+/** Only the subscription can set these configs, so it is their only synonym. */
+function describeClientMetrics(overrides: ConfigOverrides | undefined): DescribedConfig[] {
+  return [...CLIENT_METRICS_CONFIG_DEFS.values()].map((definition) => {
+    const subscription = { configs: overrides, source: ConfigSource.CLIENT_METRICS_CONFIG };
+    const resolved = resolveConfig(definition, subscription, [], []);
+    const set = resolved?.source === subscription.source;
+    const synonyms = set
+      ? [{ name: definition.name, value: resolved.text, source: subscription.source }]
+      : [];
+    return describe(definition, resolved, synonyms, false);
+  });
+}
+
+function describeBroker(layers: readonly BrokerConfigLayer[]): DescribedConfig[] {
+  const set = new Map(layers.toReversed().flatMap(({ configs }) => [...configs]));
+  const others = [...set.keys()].filter((name) => !BROKER_CONFIG_DEFS.has(name));
+  const prefixed = others.flatMap((name) => findBrokerDefinition(name) ?? []);
+  const known = [...visibleDefinitions(BROKER_CONFIG_DEFS.values(), set), ...prefixed].map((definition) => {
+    const none = { configs: undefined, source: ConfigSource.UNKNOWN };
+    const resolved = resolveConfig(definition, none, [{ name: definition.name, factor: 1 }], layers);
+    return describe(
+      definition,
+      resolved,
+      listSynonyms(definition.name, layers),
+      // Kafka reports the JAAS config of a listener's mechanism as read-only.
+      definition.dynamic === 'read-only' || definition.name.endsWith('.sasl.jaas.config'),
+    );
+  });
+  const unknown = others
+    .filter((name) => findBrokerDefinition(name) === undefined)
+    .map((name) => describeUnknown(name, listSynonyms(name, layers)));
+  return [...known, ...unknown].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/**
+ * Hides the resolved values of dynamic placeholders. Otherwise a client could read the broker's files and
+ * environment.
+ */
+function redactResolved(
+  configs: readonly DescribedConfig[],
+  { brokerConfigs }: MetadataImage,
+  brokerId: number,
+): DescribedConfig[] {
+  const isResolved = ({ name }: { readonly name: string }): boolean =>
+    ['', String(brokerId)].some((broker) => hasPlaceholder(brokerConfigs.get(broker)?.get(name) ?? ''));
+  return configs.map((config) => ({
+    ...config,
+    ...(isResolved(config) ? { value: null, isSensitive: true } : {}),
+    synonyms: config.synonyms.map((synonym) => (isResolved(synonym) ? { ...synonym, value: null } : synonym)),
+  }));
+}
+
+/** Describes only the configs that have a cluster-wide dynamic default. */
+function describeClusterDefaults(overrides: ConfigOverrides | undefined): DescribedConfig[] {
+  const layers: BrokerConfigLayer[] = [
+    { source: ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG, configs: overrides ?? new Map() },
+  ];
+  return describeBroker(layers)
+    .filter(({ name }) => overrides?.has(name))
+    .map((config) => ({
+      ...config,
+      synonyms: config.synonyms.filter(({ source }) => source === ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG),
+    }));
+}
+
+function describe(
+  definition: ConfigDefinition,
+  resolved: ResolvedConfig | undefined,
+  synonyms: readonly DescribedSynonym[],
+  readOnly: boolean,
+): DescribedConfig {
+  const sensitive = isSensitive(definition);
+  return {
+    name: definition.name,
+    value: sensitive ? null : (resolved?.text ?? null),
+    readOnly,
+    configSource: resolved?.source ?? ConfigSource.DEFAULT_CONFIG,
+    isSensitive: sensitive,
+    synonyms: sensitive ? synonyms.map((synonym) => ({ ...synonym, value: null })) : synonyms,
+    configType: TYPE_CODES[definition.type],
+    documentation: getDocumentation(definition),
+  };
+}
+
+function getDocumentation({ documentation, supported }: ConfigDefinition): string {
+  return supported ? documentation : `${documentation} ${IGNORED_NOTE}`.trimStart();
+}
+
+/** An unknown config may be a secret, so its value is hidden. */
+function describeUnknown(name: string, synonyms: readonly DescribedSynonym[]): DescribedConfig {
+  return {
+    name,
+    value: null,
+    readOnly: true,
+    configSource: synonyms[0]?.source ?? ConfigSource.DEFAULT_CONFIG,
+    isSensitive: true,
+    synonyms: synonyms.map((synonym) => ({ ...synonym, value: null })),
+    configType: UNKNOWN_TYPE,
+    documentation: '',
+  };
+}
+
+function overrideSynonym(
+  { name }: ConfigDefinition,
+  overrides: ConfigOverrides | undefined,
+  source: ConfigSource,
+): DescribedSynonym[] {
+  const value = overrides?.get(name);
+  return value === undefined ? [] : [{ name, value, source }];
+}
+
+/**
+ * Returns the broker synonyms of a topic config. Kafka reports none if only a variant in another unit, such
+ * as `log.retention.hours`, is set. Moldau reports that variant, so that the source of the value is visible.
+ */
+function topicSynonyms(topicConfigName: string, layers: readonly BrokerConfigLayer[]): DescribedSynonym[] {
+  const [first] = TOPIC_SYNONYMS.get(topicConfigName) ?? [];
+  if (first === undefined) {
+    return [];
+  }
+  const listed = listSynonyms(first.name, layers);
+  return listed.length > 0 ? listed : configuredSynonyms(brokerSynonyms(first.name), layers);
+}
+
+function listSynonyms(name: string, layers: readonly BrokerConfigLayer[]): DescribedSynonym[] {
+  const general = unprefixedName(name);
+  const names = general === undefined ? brokerSynonyms(name) : [name, general];
+  const defaults = names.flatMap((synonym) => {
+    const value = BROKER_CONFIG_DEFS.get(synonym)?.default ?? null;
+    return value === null ? [] : [{ name: synonym, value, source: ConfigSource.DEFAULT_CONFIG }];
+  });
+  const all = [...configuredSynonyms(names, layers), ...defaults];
+  const from = all.findIndex((synonym) => synonym.name === name);
+  return from < 0 ? [] : all.slice(from);
+}
+
+function configuredSynonyms(
+  names: readonly string[],
+  layers: readonly BrokerConfigLayer[],
+): DescribedSynonym[] {
+  return layers.flatMap(({ source, configs }) =>
+    names.flatMap((name) => {
+      const value = configs.get(name);
+      return value === undefined ? [] : [{ name, value, source }];
+    }),
+  );
+}
+
+function visibleDefinitions(
+  definitions: Iterable<ConfigDefinition>,
+  set: ConfigOverrides | undefined,
+): ConfigDefinition[] {
+  return [...definitions].filter(({ name, internal }) => internal === undefined || set?.has(name) === true);
+}
+
+function buildLayers(
+  image: MetadataImage,
+  { config, brokerId, derivedConfigs }: DescribeContext,
+): readonly BrokerConfigLayer[] {
+  const originals = new Map([
+    ...config.originals,
+    ['node.id', String(brokerId)],
+    ['broker.id', String(brokerId)],
+    ...(derivedConfigs ?? []),
+  ] as [string, string][]);
+  return brokerLayers(image, { ...config, originals }, brokerId);
+}
+
+function errorResponse(errorCode: ErrorCode, errorMessage: string | null): DescribedResource {
+  return { ...errorOutcome(errorCode, errorMessage), configs: [] };
+}

@@ -1,0 +1,132 @@
+// Dynamic broker configs (KIP-226). Validates which configs can change at run time, per broker or
+// cluster-wide, and tracks the resulting broker config.
+import { hasPlaceholder } from '@moldau/primitives/config-providers.ts';
+import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
+import { applyDynamicConfigs, type BrokerConfig, withDynamicConfigs } from './broker-config.ts';
+import { isProviderConfig } from './config-placeholders.ts';
+import { parseConfigValue } from './config-value.ts';
+import { BROKER_CONFIG_DEFS } from './definitions/all-configs.ts';
+
+const LISTENER_PREFIX = /^listener\.name\.[^.]+\.(.+)$/;
+
+/**
+ * Validates the dynamic configs that a broker resource would have after a change, and returns the first
+ * error. The client receives the error, so it never contains the value of a placeholder.
+ *
+ * @param resourceName the broker id, or '' for the cluster-wide defaults
+ */
+export function validateDynamicBrokerConfig(
+  image: MetadataImage,
+  config: BrokerConfig,
+  resourceName: string,
+  next: ConfigOverrides,
+): string | undefined {
+  const { configs, errors } = config.placeholders.resolve(next);
+  const defaults = resourceName === '' ? undefined : image.brokerConfigs.get('');
+  const unresolved =
+    errorWithNames(
+      'Config providers can be set only in the static broker config',
+      [...next.keys()].filter(isProviderConfig),
+    ) ?? errors[0];
+  if (unresolved !== undefined) return unresolved;
+  const isDefault = resourceName === '';
+  const error =
+    validateBrokerConfig(configs, isDefault) ??
+    applyDynamicConfigs(config, [defaults, next]).errors.find(isSaslError);
+  const names = [...(defaults ?? []), ...next]
+    .filter(([, text]) => hasPlaceholder(text))
+    .map(([name]) => name);
+  if (error === undefined || names.length === 0) return error;
+  // A check may quote a value split or trimmed, so searching the message for it is not enough. A message is safe if
+  // it also occurs when no placeholder is resolved.
+  const safe = [
+    validateBrokerConfig(next, isDefault),
+    validateBrokerConfig(withoutPlaceholders(next), isDefault),
+    ...applyDynamicConfigs(config, [withoutPlaceholders(defaults), withoutPlaceholders(next)]).errors,
+  ];
+  return safe.includes(error)
+    ? error
+    : `Invalid value for one of the configurations [${names.join(', ')}]. The reason is hidden because it could reveal the value of a placeholder.`;
+}
+
+function withoutPlaceholders(configs: ConfigOverrides = new Map()): ConfigOverrides {
+  return new Map([...configs].filter(([, text]) => !hasPlaceholder(text)));
+}
+
+/** SASL configs take effect at the next startup, where an invalid one would stop the broker. */
+export const isSaslError = (error: string): boolean => error.includes('sasl.');
+
+/** Returns Kafka's error message for invalid dynamic broker configs, or undefined if they are valid. */
+export function validateBrokerConfig(
+  configs: ConfigOverrides,
+  isClusterDefault: boolean,
+): string | undefined {
+  const names = [...configs.keys()];
+  const notAllowed =
+    errorWithNames('Cannot update these configs dynamically', names.filter(isReadOnly)) ??
+    errorWithNames(
+      'These security configs can be dynamically updated only per-listener using the listener prefix',
+      names.filter(isSecurityConfig),
+    );
+  if (notAllowed !== undefined) {
+    return notAllowed;
+  }
+  for (const [name, text] of configs) {
+    const definition = BROKER_CONFIG_DEFS.get(LISTENER_PREFIX.exec(name)?.[1] ?? name);
+    const parsed = definition === undefined ? undefined : parseConfigValue(definition, text);
+    if (parsed !== undefined && 'error' in parsed) {
+      return parsed.error;
+    }
+  }
+  return isClusterDefault
+    ? errorWithNames(
+        'Cannot update these configs at default cluster level, broker id must be specified',
+        names.filter(isPerBroker),
+      )
+    : undefined;
+}
+
+function errorWithNames(error: string, names: readonly string[]): string | undefined {
+  return names.length === 0 ? undefined : `${error}: [${names.join(', ')}]`;
+}
+
+function isReadOnly(name: string): boolean {
+  return BROKER_CONFIG_DEFS.get(name)?.dynamic === 'read-only';
+}
+
+function isSecurityConfig(name: string): boolean {
+  return name.startsWith('ssl.') && BROKER_CONFIG_DEFS.get(name)?.dynamic === 'per-broker';
+}
+
+function isPerBroker(name: string): boolean {
+  return LISTENER_PREFIX.test(name) || BROKER_CONFIG_DEFS.get(name)?.dynamic === 'per-broker';
+}
+
+// The current broker config: the static config, overridden by the cluster-wide and per-broker dynamic configs
+// (KIP-226).
+
+export class DynamicBrokerConfig {
+  readonly #staticConfig: BrokerConfig;
+  readonly #image: () => MetadataImage;
+  readonly #brokerId: string;
+  #configs: ReadonlyMap<string, ConfigOverrides> | undefined;
+  #current: BrokerConfig;
+
+  /** @param image returns the current metadata image */
+  constructor(staticConfig: BrokerConfig, image: () => MetadataImage, brokerId: number) {
+    this.#staticConfig = staticConfig;
+    this.#image = image;
+    this.#brokerId = String(brokerId);
+    this.#current = staticConfig;
+  }
+
+  /** Recomputed only when the dynamic broker configs have changed. */
+  get current(): BrokerConfig {
+    const configs = this.#image().brokerConfigs;
+    if (configs !== this.#configs) {
+      this.#configs = configs;
+      this.#current = withDynamicConfigs(this.#staticConfig, configs.get(''), configs.get(this.#brokerId));
+    }
+    return this.#current;
+  }
+}

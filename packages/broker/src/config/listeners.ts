@@ -1,0 +1,166 @@
+// Parses the broker's listeners: their bind addresses, advertised addresses and security protocols.
+//
+//     listeners                        CLIENTS://:9092,INSIDE://:9093      controller listeners are ignored
+//     advertised.listeners             CLIENTS://broker.example:9092       the address that clients receive
+//     listener.security.protocol.map   CLIENTS:SASL_SSL,INSIDE:PLAINTEXT   a protocol name maps to itself
+//     listener.name.clients.…          overrides a config for one listener
+import type { ConfigValues } from './config-lookup.ts';
+import { parseSaslConfig, type SaslConfig } from './sasl-config.ts';
+import { parseTlsConfig, type TlsConfig } from './tls-config.ts';
+
+// Parses a listener address in the form that `listeners` and `advertised.listeners` use: NAME://host:port.
+
+export interface ListenerAddress {
+  /** Empty means all interfaces. */
+  readonly host: string;
+  readonly port: number;
+}
+
+export interface NamedAddress extends ListenerAddress {
+  /** In upper case, because Kafka compares listener names that way. */
+  readonly name: string;
+}
+
+const LISTENER = /^([A-Za-z0-9_.-]+):\/\/(?:\[([^\]]*)\]|([^:/]*)):(\d{1,5})$/;
+
+/** Returns undefined if `text` is not a valid listener address. */
+export function parseListener(text: string): NamedAddress | undefined {
+  const match = LISTENER.exec(text);
+  const port = Number(match?.[4]);
+  return match === null || port > 65_535
+    ? undefined
+    : { name: (match[1] as string).toUpperCase(), host: match[2] ?? match[3] ?? '', port };
+}
+
+const PROTOCOLS = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL'] as const;
+export type SecurityProtocol = (typeof PROTOCOLS)[number];
+
+export interface ListenerConfig {
+  /** In upper case. */
+  readonly name: string;
+  readonly protocol: SecurityProtocol;
+  /** Undefined if `listeners` is not set. */
+  readonly address: ListenerAddress | undefined;
+  /** The address that clients connect to. Undefined means the bind address. */
+  readonly advertised: ListenerAddress | undefined;
+  /** Undefined if the listener does not use SASL. */
+  readonly sasl: SaslConfig | undefined;
+  /** Undefined if the listener does not use TLS. */
+  readonly tls: TlsConfig | undefined;
+  /** The listener's limit, which applies in addition to the broker-wide one. Undefined if it has none. */
+  readonly maxConnections: number | undefined;
+  /** The listener's limit on new connections per second. Undefined if it has none. */
+  readonly connectionCreationRate: number | undefined;
+}
+
+const DEFAULT_LISTENER: NamedAddress = { name: 'PLAINTEXT', host: '', port: 0 };
+
+/** Parses the listeners. The result is never empty. */
+export function parseListeners(values: ConfigValues): readonly ListenerConfig[] {
+  const controllers = new Set(values.list('controller.listener.names').map((name) => name.toUpperCase()));
+  const named = (key: string): readonly NamedAddress[] =>
+    parseAddresses(key, values).filter(({ name }) => !controllers.has(name));
+  const configured = named('listeners');
+  const advertised = new Map(named('advertised.listeners').map((address) => [address.name, address]));
+  // If `listeners` is not set, there is one listener, named after the first advertised listener.
+  const listeners =
+    configured.length > 0
+      ? configured
+      : [{ ...DEFAULT_LISTENER, name: [...advertised.keys()][0] ?? DEFAULT_LISTENER.name }];
+  validateListeners(listeners, advertised, values);
+  return listeners.map(({ name, host, port }) => {
+    const protocol = resolveProtocol(name, values);
+    const advertisedAddress = advertised.get(name);
+    const listenerValues = values.forListener(name);
+    const limit = (key: string): number | undefined =>
+      listenerValues.isSetForListener(key) ? listenerValues.number(key) : undefined;
+    return {
+      name,
+      protocol,
+      address: configured.length > 0 ? { host, port } : undefined,
+      advertised: advertisedAddress && { host: advertisedAddress.host, port: advertisedAddress.port },
+      sasl: protocol.startsWith('SASL_') ? parseSaslConfig(name, values) : undefined,
+      tls: protocol.endsWith('SSL') ? parseTlsConfig(name, protocol === 'SASL_SSL', values) : undefined,
+      maxConnections: limit('max.connections'),
+      connectionCreationRate: limit('max.connection.creation.rate'),
+    };
+  });
+}
+
+/**
+ * Selects the inter-broker listener. It is the one that `inter.broker.listener.name` names, else the first
+ * with the inter-broker protocol (PLAINTEXT by default), else the first listener.
+ */
+export function selectInterBrokerListener(
+  listeners: readonly ListenerConfig[],
+  values: ConfigValues,
+): ListenerConfig {
+  const name = values.text('inter.broker.listener.name')?.toUpperCase();
+  const protocol = values.isSet('security.inter.broker.protocol')
+    ? (values.text('security.inter.broker.protocol') as string)
+    : 'PLAINTEXT';
+  const named = listeners.find((listener) => listener.name === name);
+  values.require(
+    name === undefined || named !== undefined,
+    `inter.broker.listener.name: there is no listener ${name} in listeners.`,
+  );
+  return (
+    named ?? listeners.find((listener) => listener.protocol === protocol) ?? (listeners[0] as ListenerConfig)
+  );
+}
+
+function parseAddresses(key: string, values: ConfigValues): readonly NamedAddress[] {
+  return values.isSet(key)
+    ? values.list(key).flatMap((text) => {
+        const address = parseListener(text);
+        values.require(
+          address !== undefined,
+          `Invalid value ${text} for configuration ${key}: a listener has the form PLAINTEXT://host:port`,
+        );
+        return address ?? [];
+      })
+    : [];
+}
+
+function validateListeners(
+  listeners: readonly NamedAddress[],
+  advertised: ReadonlyMap<string, NamedAddress>,
+  values: ConfigValues,
+): void {
+  const names = listeners.map(({ name }) => name);
+  const ports = listeners.map(({ port }) => port).filter((port) => port !== 0);
+  values.require(new Set(names).size === names.length, 'listeners: Each listener must have a different name');
+  values.require(new Set(ports).size === ports.length, 'listeners: Each listener must have a different port');
+  for (const { name, host } of advertised.values()) {
+    values.require(
+      names.includes(name),
+      `advertised.listeners: there is no listener ${name} in listeners, which has ${names.join(', ')}.`,
+    );
+    values.require(
+      host !== '' && host !== '0.0.0.0',
+      'advertised.listeners must name a host that clients can reach.',
+    );
+  }
+}
+
+function resolveProtocol(name: string, values: ConfigValues): SecurityProtocol {
+  const pairs = (values.text('listener.security.protocol.map') ?? '').split(',');
+  const mapped = new Map(
+    pairs.map((pair) =>
+      pair
+        .toUpperCase()
+        .split(':')
+        .map((part) => part.trim()),
+    ) as [string, string][],
+  );
+  const protocol = mapped.get(name) ?? name;
+  const known = PROTOCOLS.find((item) => item === protocol);
+  values.require(
+    known !== undefined,
+    mapped.has(name)
+      ? `listener.security.protocol.map: ${protocol} is not a security protocol. Use one of ` +
+          `${PROTOCOLS.join(', ')}.`
+      : `listener.security.protocol.map: No security protocol defined for listener ${name}`,
+  );
+  return known ?? 'PLAINTEXT';
+}

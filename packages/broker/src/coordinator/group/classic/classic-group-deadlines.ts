@@ -1,0 +1,89 @@
+// Tracks the session, join and sync deadlines of classic groups.
+//
+// Sessions are stored outside the group for two reasons. A heartbeat must not copy the group, and a received
+// heartbeat stays valid even if nearby records are rolled back.
+//
+// A group's entry in the queue is a lower bound. Heartbeats only move session deadlines later, so the entry
+// is recomputed when it becomes due and not on every heartbeat.
+import { DeadlineQueue } from '../../runtime/deadline-queue.ts';
+import type { ClassicGroup } from './classic-group.ts';
+import { POSTPONE_MS } from '../member-timers.ts';
+import type { SessionStart } from './classic-group-transition.ts';
+
+export class ClassicGroupDeadlines {
+  /** Session deadlines in monotonic milliseconds, by group ID and then by member ID (joined or pending). */
+  readonly #sessions = new Map<string, Map<string, number>>();
+  readonly #queue = new DeadlineQueue<string>();
+
+  earliest(): { readonly key: string; readonly atMs: number } | undefined {
+    return this.#queue.earliest();
+  }
+
+  startSessions(groupId: string, sessions: readonly SessionStart[], nowMs: number): void {
+    if (sessions.length === 0) return;
+    let deadlines = this.#sessions.get(groupId);
+    if (deadlines === undefined) this.#sessions.set(groupId, (deadlines = new Map()));
+    for (const { memberId, timeoutMs } of sessions) {
+      const atMs = nowMs + timeoutMs;
+      deadlines.set(memberId, atMs);
+      this.#scheduleNoLaterThan(groupId, atMs);
+    }
+  }
+
+  /** Schedules the group's join and sync deadlines after the group has changed. */
+  onGroupChanged(group: ClassicGroup): void {
+    if (group.joinDeadline !== undefined) this.#scheduleNoLaterThan(group.groupId, group.joinDeadline.atMs);
+    if (group.syncDeadlineMs !== undefined) this.#scheduleNoLaterThan(group.groupId, group.syncDeadlineMs);
+  }
+
+  /** Returns the IDs of the members whose sessions have expired. */
+  expiredSessions(groupId: string, nowMs: number): string[] {
+    return [...(this.#sessions.get(groupId) ?? [])]
+      .filter(([, atMs]) => atMs <= nowMs)
+      .map(([memberId]) => memberId);
+  }
+
+  /** Drops the deadlines that have been handled and schedules the group's next one. */
+  reschedule(group: ClassicGroup, nowMs: number): void {
+    const sessions = this.#sessions.get(group.groupId);
+    let next = Math.min(group.joinDeadline?.atMs ?? Infinity, group.syncDeadlineMs ?? Infinity);
+    for (const [memberId, atMs] of sessions ?? []) {
+      const known = group.members.has(memberId) || group.pendingJoin.has(memberId);
+      if (!known || atMs <= nowMs) sessions?.delete(memberId);
+      else next = Math.min(next, atMs);
+    }
+    if (sessions?.size === 0) this.#sessions.delete(group.groupId);
+    if (next === Infinity) this.#queue.delete(group.groupId);
+    else this.#queue.set(group.groupId, next);
+  }
+
+  /** Starts a session for each member that lacks one, such as a member restored by a rollback. */
+  restore(group: ClassicGroup, nowMs: number): void {
+    const sessions = this.#sessions.get(group.groupId);
+    const missing: SessionStart[] = [];
+    for (const member of group.members.values()) {
+      if (sessions?.has(member.memberId) !== true)
+        missing.push({ memberId: member.memberId, timeoutMs: member.sessionTimeoutMs });
+    }
+    this.startSessions(group.groupId, missing, nowMs);
+    this.onGroupChanged(group);
+  }
+
+  /** Postpones the group that is due so that others run first. Returns false if no group is due. */
+  postpone(nowMs: number): boolean {
+    const due = this.earliest();
+    if (due === undefined || due.atMs > nowMs) return false;
+    this.#queue.set(due.key, nowMs + POSTPONE_MS);
+    return true;
+  }
+
+  remove(groupId: string): void {
+    this.#sessions.delete(groupId);
+    this.#queue.delete(groupId);
+  }
+
+  #scheduleNoLaterThan(groupId: string, atMs: number): void {
+    const bound = this.#queue.get(groupId);
+    if (bound === undefined || atMs < bound) this.#queue.set(groupId, atMs);
+  }
+}

@@ -1,0 +1,151 @@
+// Builds one decision about a classic group. The protocol functions update a working copy of the group and
+// collect records, replies and session starts. The coordinator's state changes only when the decision is
+// executed.
+import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
+import type { CoordinatorRecord } from '../../runtime/coordinator-log.ts';
+import type { DecisionContext, Reply, ReplyId } from '../../runtime/coordinator-runtime.ts';
+import type { GroupCoordinatorConfig } from '../group-coordinator-config.ts';
+import { groupMetadataRecord, rebalancingGroupRecord } from '../group-records.ts';
+import type { ClassicGroup, ClassicGroupState, ClassicMember } from './classic-group.ts';
+
+// Results of JoinGroup and SyncGroup, before conversion to wire responses. Omitted fields take their
+// defaults.
+
+export interface JoinedMember {
+  readonly memberId: string;
+  readonly groupInstanceId: string | null;
+  readonly metadata: Uint8Array;
+}
+
+export interface JoinGroupResult {
+  readonly error?: ErrorName;
+  /** Empty if the client has no valid member ID. */
+  readonly memberId: string;
+  readonly generationId?: number;
+  readonly protocolType?: string | null;
+  readonly protocolName?: string | null;
+  readonly leader?: string;
+  /** If true, the leader must not compute a new assignment (KIP-814). */
+  readonly skipAssignment?: boolean;
+  /** All members and their protocol metadata. Sent only to the leader. */
+  readonly members?: readonly JoinedMember[];
+}
+
+export interface SyncGroupResult {
+  readonly error?: ErrorName;
+  readonly protocolType?: string | null;
+  readonly protocolName?: string | null;
+  readonly assignment?: Uint8Array;
+}
+
+/** Restarts a member's session, which then expires `timeoutMs` from now. */
+export interface SessionStart {
+  readonly memberId: string;
+  readonly timeoutMs: number;
+}
+
+export class ClassicGroupTransition {
+  readonly context: DecisionContext;
+  readonly config: GroupCoordinatorConfig;
+  readonly records: CoordinatorRecord[] = [];
+  readonly replies: Reply[] = [];
+  readonly sessions: SessionStart[] = [];
+  #group: ClassicGroup;
+
+  constructor(group: ClassicGroup, context: DecisionContext, config: GroupCoordinatorConfig) {
+    this.#group = group;
+    this.context = context;
+    this.config = config;
+  }
+
+  /** The working copy of the group. */
+  get group(): ClassicGroup {
+    return this.#group;
+  }
+
+  update(changes: Partial<ClassicGroup>): void {
+    this.#group = { ...this.#group, ...changes };
+  }
+
+  transitionTo(state: ClassicGroupState): void {
+    this.update({ state, stateTimestampMs: this.context.nowMs });
+  }
+
+  /** Adds or replaces a member. */
+  putMember(member: ClassicMember): void {
+    this.update({ members: this.#group.members.with(member) });
+  }
+
+  updateMember(member: ClassicMember, changes: Partial<ClassicMember>): ClassicMember {
+    const changed = { ...member, ...changes };
+    this.putMember(changed);
+    return changed;
+  }
+
+  /** Updates every member in one pass. */
+  mapMembers(change: (member: ClassicMember) => ClassicMember): void {
+    this.update({ members: this.#group.members.map(change) });
+  }
+
+  /**
+   * Removes members or pending member IDs. Their pending requests fail with UNKNOWN_MEMBER_ID, so that a live
+   * client rejoins.
+   */
+  remove(memberIds: ReadonlySet<string>): void {
+    for (const memberId of memberIds) {
+      const member = this.#group.members.get(memberId);
+      if (member === undefined) continue;
+      this.replyToJoin(member, { error: 'UNKNOWN_MEMBER_ID', memberId: '' });
+      this.replyToSync(member, { error: 'UNKNOWN_MEMBER_ID' });
+    }
+    const members = this.#group.members.withoutAll(memberIds);
+    const { leaderId, pendingJoin, pendingSync } = this.#group;
+    this.update({
+      members,
+      leaderId:
+        leaderId !== null && !members.has(leaderId)
+          ? (members.values().next().value?.memberId ?? null)
+          : leaderId,
+      pendingJoin: pendingJoin.difference(memberIds),
+      pendingSync: pendingSync.difference(memberIds),
+    });
+  }
+
+  /** Responds to the member's pending JoinGroup, if any. The caller must clear `awaitingJoin`. */
+  replyToJoin(member: ClassicMember, response: JoinGroupResult): boolean {
+    return this.#replyTo(member.awaitingJoin, response);
+  }
+
+  /** Responds to the member's pending SyncGroup, if any. The caller must clear `awaitingSync`. */
+  replyToSync(member: ClassicMember, response: SyncGroupResult): boolean {
+    return this.#replyTo(member.awaitingSync, response);
+  }
+
+  /** Responds to the current request. */
+  reply(response: unknown): void {
+    this.replies.push({ to: this.context.reply, response });
+  }
+
+  startSession(memberId: string, timeoutMs: number): void {
+    this.sessions.push({ memberId, timeoutMs });
+  }
+
+  /** Adds a record with the group's current state. */
+  store(): void {
+    this.records.push(groupMetadataRecord(this.#group));
+  }
+
+  /**
+   * Adds a record that marks the group as rebalancing. Does nothing for an Empty group, which has its own
+   * record.
+   */
+  storeRebalancing(): void {
+    if (this.#group.state !== 'Empty') this.records.push(rebalancingGroupRecord(this.#group));
+  }
+
+  #replyTo(to: ReplyId | undefined, response: JoinGroupResult | SyncGroupResult): boolean {
+    if (to === undefined) return false;
+    this.replies.push({ to, response });
+    return true;
+  }
+}

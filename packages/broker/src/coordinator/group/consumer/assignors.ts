@@ -1,0 +1,192 @@
+// The server-side partition assignors of consumer groups: `uniform` (the default) and `range`.
+//
+// As in Kafka 4.3, they are not rack-aware. A rack change still triggers a new assignment, because it changes
+// the topic hash.
+import type { TargetPartitions } from '../member-partitions.ts';
+
+/**
+ * The `range` assignor. Splits each topic's partitions into one contiguous range per subscriber, in member
+ * order. Topics with equal partition counts are split identically, which allows co-partitioned joins.
+ */
+export function assignRanges(
+  members: readonly MemberSubscription[],
+  partitionCount: (topicId: string) => number,
+): ReadonlyMap<string, TargetPartitions> {
+  const sorted = members.toSorted(byInstanceThenId);
+  const subscribers = new Map<string, number>();
+  for (const { topicIds } of sorted)
+    for (const topicId of topicIds) subscribers.set(topicId, (subscribers.get(topicId) ?? 0) + 1);
+  /** Per topic, the number of subscribers served so far and the start of the next range. */
+  const progressByTopic = new Map<string, { members: number; next: number }>();
+  return new Map(
+    sorted.map(({ memberId, topicIds }) => {
+      const target = new Map<string, ReadonlySet<number>>();
+      for (const topicId of topicIds) {
+        const total = partitionCount(topicId);
+        const subscriberCount = subscribers.get(topicId) ?? 1;
+        const progress = progressByTopic.get(topicId) ?? { members: 0, next: 0 };
+        const size =
+          Math.floor(total / subscriberCount) + (progress.members < total % subscriberCount ? 1 : 0);
+        if (size > 0)
+          target.set(topicId, new Set(Array.from({ length: size }, (_, at) => progress.next + at)));
+        progressByTopic.set(topicId, { members: progress.members + 1, next: progress.next + size });
+      }
+      return [memberId, target];
+    }),
+  );
+}
+
+/** Sorts static members first, by instance ID, which is stable across restarts. */
+function byInstanceThenId(left: MemberSubscription, right: MemberSubscription): number {
+  if (left.groupInstanceId === null && right.groupInstanceId === null)
+    return compare(left.memberId, right.memberId);
+  if (left.groupInstanceId === null) return 1;
+  return right.groupInstanceId === null ? -1 : compare(left.groupInstanceId, right.groupInstanceId);
+}
+
+const compare = (left: string, right: string): number => (left < right ? -1 : left > right ? 1 : 0);
+
+// The `uniform` assignor balances partition counts as far as subscriptions allow, and otherwise keeps
+// existing assignments.
+//
+// It uses water-filling, one topic at a time. Subscribers with the fewest partitions of other topics get the
+// most of this one. Rounds repeat until no partition moves.
+//
+//      partitions      ~~~~~~~~~~~~~~~~   level
+//                      |    |####|    |   this topic
+//                      |####|####|####|
+//                      +----+####+####+   other topics
+//                        a    b    c
+
+/**
+ * With different subscriptions, one round can enable moves in the next. Two or three rounds usually suffice.
+ */
+const MAX_ROUNDS = 16;
+
+interface MemberLoad {
+  readonly memberId: string;
+  /** The number of assigned partitions across all topics. */
+  load: number;
+  readonly byTopic: Map<string, Set<number>>;
+}
+
+export function assignUniformly(
+  members: readonly MemberSubscription[],
+  partitionCount: (topicId: string) => number,
+): ReadonlyMap<string, TargetPartitions> {
+  const loads: MemberLoad[] = [];
+  const subscribers = new Map<string, MemberLoad[]>();
+  for (const member of members.toSorted((left, right) => (left.memberId < right.memberId ? -1 : 1))) {
+    const memberLoad: MemberLoad = { memberId: member.memberId, load: 0, byTopic: new Map() };
+    loads.push(memberLoad);
+    for (const topicId of member.topicIds) {
+      const total = partitionCount(topicId);
+      const current = [...(member.current.get(topicId) ?? [])].toSorted((left, right) => left - right);
+      const kept = new Set(current.filter((partition) => partition < total));
+      memberLoad.byTopic.set(topicId, kept);
+      memberLoad.load += kept.size;
+      const others = subscribers.get(topicId);
+      if (others === undefined) subscribers.set(topicId, [memberLoad]);
+      else others.push(memberLoad);
+    }
+  }
+  // Assign the most constrained topics, those with the fewest subscribers, first.
+  const topics = [...subscribers].toSorted(
+    ([leftId, left], [rightId, right]) => left.length - right.length || (leftId < rightId ? -1 : 1),
+  );
+  for (let round = 0; round < MAX_ROUNDS; round++) {
+    let moved = false;
+    for (const [topicId, topicSubscribers] of topics)
+      moved = balanceTopic(topicId, topicSubscribers, partitionCount(topicId)) || moved;
+    if (!moved) break;
+  }
+  return new Map(
+    loads.map(({ memberId, byTopic }) => [
+      memberId,
+      new Map([...byTopic].filter(([, partitions]) => partitions.size > 0)),
+    ]),
+  );
+}
+
+/** Balances one topic across its subscribers. Returns true if any partition got a new owner. */
+function balanceTopic(topicId: string, topicSubscribers: readonly MemberLoad[], total: number): boolean {
+  const quotas = computeQuotas(topicId, topicSubscribers, total);
+  const free = new Set(Array.from({ length: total }, (_, partition) => partition));
+  for (const [at, memberLoad] of topicSubscribers.entries()) {
+    const owned = memberLoad.byTopic.get(topicId) ?? new Set<number>();
+    // As in Kafka, a member above its quota keeps its lowest partitions.
+    let kept = 0;
+    for (const partition of owned) {
+      // The input can list a partition under two members while it is being moved. Only the first keeps it.
+      if (kept < (quotas[at] ?? 0) && free.delete(partition)) kept++;
+      else {
+        owned.delete(partition);
+        memberLoad.load--;
+      }
+    }
+  }
+  if (free.size === 0) return false;
+  const unassigned = free.values();
+  for (const [at, memberLoad] of topicSubscribers.entries()) {
+    const owned = memberLoad.byTopic.get(topicId);
+    const missing = (quotas[at] ?? 0) - (owned?.size ?? 0);
+    for (const partition of unassigned.take(Math.max(0, missing))) owned?.add(partition);
+    memberLoad.load += Math.max(0, missing);
+  }
+  return true;
+}
+
+/** Computes each subscriber's partition count for the topic. The remainder goes to current owners first. */
+function computeQuotas(topicId: string, topicSubscribers: readonly MemberLoad[], total: number): number[] {
+  const owned = topicSubscribers.map((memberLoad) => memberLoad.byTopic.get(topicId)?.size ?? 0);
+  const baseLoads = topicSubscribers.map((memberLoad, at) => memberLoad.load - (owned[at] ?? 0));
+  const sorted = baseLoads.toSorted((left, right) => left - right);
+  let remaining = total;
+  let filledCount = 1;
+  let level = sorted[0] ?? 0;
+  // Raise the level to the next higher base load while enough partitions remain.
+  while (filledCount < sorted.length && remaining >= ((sorted[filledCount] ?? 0) - level) * filledCount) {
+    remaining -= ((sorted[filledCount] ?? 0) - level) * filledCount;
+    level = sorted[filledCount] ?? 0;
+    filledCount++;
+  }
+  level += Math.floor(remaining / filledCount);
+  let remainder = remaining % filledCount;
+  const quotas = baseLoads.map((base) => Math.max(0, level - base));
+  const candidates = baseLoads
+    .map((_, at) => at)
+    .filter((at) => (baseLoads[at] ?? 0) <= level)
+    .toSorted((left, right) => surplus(right) - surplus(left) || left - right);
+  function surplus(at: number): number {
+    return (owned[at] ?? 0) > (quotas[at] ?? 0) ? 1 : 0;
+  }
+  for (const at of candidates) {
+    if (remainder === 0) break;
+    quotas[at] = (quotas[at] ?? 0) + 1;
+    remainder--;
+  }
+  return quotas;
+}
+
+/** The assignor's view of a member. */
+export interface MemberSubscription {
+  readonly memberId: string;
+  readonly groupInstanceId: string | null;
+  /** IDs of the subscribed topics that exist. */
+  readonly topicIds: ReadonlySet<string>;
+  /** The member's previous target assignment. */
+  readonly current: TargetPartitions;
+}
+
+/** Returns the target assignment by member ID. Every partition of every subscribed topic is assigned. */
+export type Assignor = (
+  members: readonly MemberSubscription[],
+  partitionCount: (topicId: string) => number,
+) => ReadonlyMap<string, TargetPartitions>;
+
+export type AssignorName = 'uniform' | 'range';
+
+export const ASSIGNORS: Readonly<Record<AssignorName, Assignor>> = {
+  uniform: assignUniformly,
+  range: assignRanges,
+};

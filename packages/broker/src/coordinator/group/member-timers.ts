@@ -1,0 +1,109 @@
+// The timers of consumer, share and streams groups.
+//
+//   session      the member has not sent a heartbeat
+//   revocation   the member has not revoked its partitions
+//   join, sync   a classic member has not rejoined, or has not fetched its assignment
+//   delay        the group's initial rebalance delay (uses the empty member ID)
+//
+// Timers are stored outside the groups for two reasons. A heartbeat must not modify the group, and a received
+// heartbeat stays valid even if nearby records are rolled back.
+//
+// A group's entry in the queue is a lower bound. Heartbeats only move deadlines later, so the entry is
+// recomputed when it becomes due.
+import { DeadlineQueue } from '../runtime/deadline-queue.ts';
+
+export type TimerKind = 'session' | 'revocation' | 'join' | 'sync' | 'delay';
+
+export interface TimerStart {
+  readonly memberId: string;
+  readonly kind: TimerKind;
+  /** Undefined cancels the timer. */
+  readonly timeoutMs: number | undefined;
+  /** If true, a running timer is not restarted. */
+  readonly unlessRunning?: boolean;
+}
+
+export class MemberTimers {
+  /** Deadlines in monotonic milliseconds, by group ID and then by timer kind and member ID. */
+  readonly #deadlines = new Map<string, Map<string, number>>();
+  readonly #queue = new DeadlineQueue<string>();
+  /** The keys that `expired` returned last. */
+  #lastExpired: ReadonlySet<string> = new Set();
+
+  earliest(): { readonly key: string; readonly atMs: number } | undefined {
+    return this.#queue.earliest();
+  }
+
+  start(groupId: string, timers: readonly TimerStart[], nowMs: number): void {
+    for (const { memberId, kind, timeoutMs, unlessRunning } of timers) {
+      let deadlines = this.#deadlines.get(groupId);
+      const key = `${kind} ${memberId}`;
+      if (timeoutMs === undefined) {
+        deadlines?.delete(key);
+        continue;
+      }
+      if (unlessRunning === true && deadlines?.has(key) === true) continue;
+      if (deadlines === undefined) this.#deadlines.set(groupId, (deadlines = new Map()));
+      const atMs = nowMs + timeoutMs;
+      deadlines.set(key, atMs);
+      const bound = this.#queue.get(groupId);
+      if (bound === undefined || atMs < bound) this.#queue.set(groupId, atMs);
+    }
+  }
+
+  /** Returns a lower bound on the group's next deadline, or undefined if it has no timers. */
+  nextCheckMs(groupId: string): number | undefined {
+    return this.#queue.get(groupId);
+  }
+
+  isRunning(groupId: string, memberId: string, kind: TimerKind): boolean {
+    return this.#deadlines.get(groupId)?.has(`${kind} ${memberId}`) ?? false;
+  }
+
+  /** Returns up to MAX_EXPIRED_PER_BATCH expired timers. The rest become due again after `reschedule`. */
+  expired(groupId: string, nowMs: number): { readonly memberId: string; readonly kind: TimerKind }[] {
+    const due = [...(this.#deadlines.get(groupId) ?? [])].filter(([, atMs]) => atMs <= nowMs);
+    const keys = due.slice(0, MAX_EXPIRED_PER_BATCH).map(([key]) => key);
+    this.#lastExpired = new Set(keys);
+    return keys.map((key) => ({
+      memberId: parseMemberId(key),
+      kind: key.slice(0, key.indexOf(' ')) as TimerKind,
+    }));
+  }
+
+  /** Postpones the group that is due so that others run first. Returns false if no group is due. */
+  postpone(nowMs: number): boolean {
+    const due = this.earliest();
+    if (due === undefined || due.atMs > nowMs) return false;
+    this.#queue.set(due.key, nowMs + POSTPONE_MS);
+    return true;
+  }
+
+  /**
+   * Drops the timers that `expired` returned and those of removed members, then schedules the group's next
+   * deadline.
+   */
+  reschedule(groupId: string, nowMs: number, isMember: (memberId: string) => boolean): void {
+    const deadlines = this.#deadlines.get(groupId);
+    let next = Infinity;
+    for (const [key, atMs] of deadlines ?? []) {
+      const isDone = atMs <= nowMs && this.#lastExpired.has(key);
+      if (isDone || !isMember(parseMemberId(key))) deadlines?.delete(key);
+      else next = Math.min(next, atMs);
+    }
+    if (next === Infinity) this.remove(groupId);
+    else this.#queue.set(groupId, next);
+  }
+
+  remove(groupId: string): void {
+    this.#deadlines.delete(groupId);
+    this.#queue.delete(groupId);
+  }
+}
+
+/** Limits the timers handled in one decision, because its records must fit in one batch. */
+const MAX_EXPIRED_PER_BATCH = 500;
+/** Delay before retrying a group whose records could not be written. */
+export const POSTPONE_MS = 60_000;
+
+const parseMemberId = (key: string): string => key.slice(key.indexOf(' ') + 1);

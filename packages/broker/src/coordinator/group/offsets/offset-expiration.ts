@@ -1,0 +1,94 @@
+// Expires committed offsets that have been unused for `offsets.retention.minutes` (KIP-211). The start of the
+// retention period depends on the group:
+//
+//   classic, Empty                    when the group became empty
+//   classic, never had members        the commit time
+//   classic, Stable, of consumers     the commit time, for unsubscribed topics only
+//   consumer or streams group         the commit time, for unsubscribed topics only
+//   any other                         offsets do not expire
+//
+// An offset does not expire while a transaction has a pending offset for its partition. An offset with an
+// explicit expiry (clients before 2.1) expires at that time. An empty group is deleted with its last offset,
+// unless it has pending offsets.
+import type { CoordinatorRecord } from '../../runtime/coordinator-log.ts';
+import { type ClassicGroup, CONSUMER_PROTOCOL_TYPE, isSubscribedTo } from '../classic/classic-group.ts';
+import type { GroupCoordinatorConfig } from '../group-coordinator-config.ts';
+import { groupTombstone, offsetTombstone } from '../group-records.ts';
+import type { CommittedOffsets, OffsetAndMetadata } from './committed-offsets.ts';
+import type { OffsetGroup } from './offset-group.ts';
+import type { TransactionalOffsets } from './transactional-offsets.ts';
+
+export interface ExpirableOffsets {
+  readonly config: GroupCoordinatorConfig;
+  readonly offsets: CommittedOffsets;
+  readonly pendingOffsets: TransactionalOffsets;
+  classicGroups(): Iterable<ClassicGroup>;
+  offsetGroups(): Iterable<OffsetGroup>;
+}
+
+/**
+ * Returns tombstones for the offsets and groups that have expired by `nowMs`. The tombstones are independent.
+ */
+export function expireOffsets(state: ExpirableOffsets, nowMs: number): CoordinatorRecord[] {
+  const records: CoordinatorRecord[] = [];
+  for (const group of state.classicGroups()) {
+    const allExpired = expireClassicGroupOffsets(state, group, nowMs, records);
+    if (allExpired && group.state === 'Empty' && group.pendingJoin.size === 0)
+      records.push(groupTombstone(group.groupId));
+  }
+  for (const group of state.offsetGroups()) {
+    const expires = (topic: string, { commitTimestampMs }: OffsetAndMetadata): boolean =>
+      nowMs - commitTimestampMs >= state.config.offsetsRetentionMs && !group.isSubscribedTo(topic);
+    const allExpired = expireGroupOffsets(state, group.groupId, expires, records);
+    if (allExpired && group.isEmpty) records.push(...group.tombstones());
+  }
+  return records;
+}
+
+function expireClassicGroupOffsets(
+  state: ExpirableOffsets,
+  group: ClassicGroup,
+  nowMs: number,
+  records: CoordinatorRecord[],
+): boolean {
+  const expires = (topic: string, offset: OffsetAndMetadata): boolean =>
+    !isSubscribedTo(group, topic) && isExpired(group, offset, nowMs, state.config.offsetsRetentionMs);
+  return expireGroupOffsets(state, group.groupId, expires, records);
+}
+
+/** Adds tombstones for the group's expired offsets. Returns true if the group has no offsets left. */
+function expireGroupOffsets(
+  state: ExpirableOffsets,
+  groupId: string,
+  expires: (topic: string, offset: OffsetAndMetadata) => boolean,
+  records: CoordinatorRecord[],
+): boolean {
+  let allExpired = !state.pendingOffsets.hasOffsets(groupId);
+  for (const [topic, partitions] of state.offsets.forGroup(groupId)) {
+    for (const [partition, offset] of partitions) {
+      if (expires(topic, offset) && !state.pendingOffsets.has(groupId, topic, partition)) {
+        records.push(offsetTombstone(groupId, topic, partition));
+      } else allExpired = false;
+    }
+  }
+  return allExpired;
+}
+
+function isExpired(
+  group: ClassicGroup,
+  offset: OffsetAndMetadata,
+  nowMs: number,
+  retentionMs: number,
+): boolean {
+  const since = retentionStartMs(group, offset);
+  if (since === undefined) return false;
+  return offset.expireTimestampMs === -1 ? nowMs - since >= retentionMs : nowMs >= offset.expireTimestampMs;
+}
+
+function retentionStartMs(group: ClassicGroup, offset: OffsetAndMetadata): number | undefined {
+  if (group.protocolType === null) return offset.commitTimestampMs;
+  if (group.state === 'Empty')
+    return group.stateTimestampMs === -1 ? offset.commitTimestampMs : group.stateTimestampMs;
+  const knowsTopics = group.protocolType === CONSUMER_PROTOCOL_TYPE && group.subscribedTopics !== undefined;
+  return group.state === 'Stable' && knowsTopics ? offset.commitTimestampMs : undefined;
+}

@@ -1,0 +1,169 @@
+// Handles TxnOffsetCommit, and WriteTxnMarkers for `__consumer_offsets`.
+//
+//   TxnOffsetCommit --> transaction already open in this partition? --yes-----------+--> decide, append
+//                         no --> transaction coordinator: verify or add (KIP-890) --+
+//                                       ^                                           |
+//                                       +---- a marker was appended meanwhile ------+
+//
+// Invariant: offsets are appended only if the transaction coordinator has this partition in the transaction.
+// Otherwise no marker would ever end the transaction.
+import { ErrorCode, errorName, type ErrorName } from '@moldau/protocol/generated/errors.ts';
+import {
+  newTxnOffsetCommitResponse,
+  type TxnOffsetCommitRequest,
+  type TxnOffsetCommitResponse,
+} from '@moldau/protocol/generated/txn-offset-commit.ts';
+import { uuidToString } from '@moldau/protocol/uuid.ts';
+import { GROUP_METADATA_TOPIC } from '../../../config/internal-topics.ts';
+import type { TransactionMarker } from '../../../partition/transaction-marker.ts';
+import { CoordinatorError, findAppendErrorCode, toKafkaError } from '../../runtime/coordinator-error.ts';
+import type { PartitionVerifier } from '../../transaction/partition-verifier.ts';
+import type { ClientContext } from '../classic/classic-requests.ts';
+import { type GroupMetadataManager, respondWith } from '../group-metadata-manager.ts';
+import type { GroupShards } from '../group-shards.ts';
+import { CommitPartitions, type TopicCatalog } from '../topic-catalog.ts';
+import { type CommitResult, commitTransactionalOffsets, type TxnCommitRequest } from './offset-decisions.ts';
+
+/** From this version on, the broker adds the partition to the transaction (KIP-890). */
+const ADDS_PARTITION_VERSION = 5;
+/** Older clients cannot handle COORDINATOR_LOAD_IN_PROGRESS in this response. */
+const LOADING_VERSION = 2;
+/** Older clients cannot handle TRANSACTION_ABORTABLE. */
+const ABORTABLE_VERSION = 4;
+/** KIP-1319: topics are identified by id, and clients handle STALE_MEMBER_EPOCH and GROUP_ID_NOT_FOUND. */
+const TOPIC_IDS_VERSION = 6;
+
+export async function handleTxnOffsetCommit(
+  shards: GroupShards,
+  catalog: TopicCatalog,
+  verifier: PartitionVerifier,
+  message: TxnOffsetCommitRequest,
+  client: ClientContext,
+): Promise<TxnOffsetCommitResponse> {
+  const partitions = new CommitPartitions(catalog);
+  const byId = client.apiVersion >= TOPIC_IDS_VERSION;
+  const topics = message.topics.map(({ name, topicId, partitions: requested }) => ({
+    name,
+    topicId,
+    partitions: partitions.add(byId ? catalog.topicName(uuidToString(topicId)) : name, requested),
+  }));
+  if (partitions.known.length > 0) {
+    const { groupId, memberId, groupInstanceId, producerId, producerEpoch } = message;
+    const producer = { producerId, producerEpoch };
+    const request = {
+      groupId,
+      memberId,
+      groupInstanceId,
+      generationId: message.generationIdOrMemberEpoch,
+      acceptsGroupNotFound: byId,
+      producer,
+      partitions: partitions.known,
+    };
+    const mode = client.apiVersion >= ADDS_PARTITION_VERSION ? 'add' : 'verify';
+    const result = await commit(shards, verifier, message.transactionalId, mode, request);
+    const errors = typeof result === 'string' ? partitions.known.map(() => result) : result;
+    partitions.complete(errors.map((error) => errorForVersion(client.apiVersion, error)));
+  }
+  return newTxnOffsetCommitResponse({ topics });
+}
+
+/** Replaces errors that clients of this version cannot handle. */
+function errorForVersion(apiVersion: number, error: ErrorName): ErrorName {
+  if (error === 'COORDINATOR_LOAD_IN_PROGRESS' && apiVersion < LOADING_VERSION)
+    return 'COORDINATOR_NOT_AVAILABLE';
+  if (error === 'TRANSACTION_ABORTABLE' && apiVersion < ABORTABLE_VERSION) return 'INVALID_TXN_STATE';
+  if (error === 'STALE_MEMBER_EPOCH' && apiVersion < TOPIC_IDS_VERSION) return 'ILLEGAL_GENERATION';
+  return error;
+}
+
+/** Returns one error for all partitions, or one per partition. */
+async function commit(
+  shards: GroupShards,
+  verifier: PartitionVerifier,
+  transactionalId: string,
+  mode: 'verify' | 'add',
+  request: TxnCommitRequest,
+): Promise<ErrorName | CommitResult> {
+  const { groupId, producer } = request;
+  if (groupId === '') return 'INVALID_GROUP_ID';
+  try {
+    for (;;) {
+      const state = shards.latestState(groupId);
+      if (state.pendingOffsets.isOpen(producer)) {
+        const result = await decide(shards, request, (latest) => latest.pendingOffsets.isOpen(producer));
+        if (result !== undefined) return result;
+      }
+      const verification = state.verifications.begin(producer.producerId);
+      try {
+        const partition = shards.partitionFor(groupId);
+        const target = { transactionalId, ...producer, topic: GROUP_METADATA_TOPIC, partition };
+        const error = await verifier.verifyOrAdd(target, mode);
+        if (error !== ErrorCode.NONE) return toVerificationError(error);
+        const result = await decide(shards, request, (latest) => latest.verifications.isValid(verification));
+        if (result !== undefined) return result;
+      } finally {
+        state.verifications.end(verification);
+      }
+    }
+  } catch (error) {
+    if (!(error instanceof CoordinatorError)) throw error;
+    return findFencingError(error) ?? toKafkaError(error);
+  }
+}
+
+/**
+ * Commits if `mayCommit` still holds. Resolves with undefined if the transaction has ended in the meantime.
+ */
+const decide = (
+  shards: GroupShards,
+  request: TxnCommitRequest,
+  mayCommit: (state: GroupMetadataManager) => boolean,
+): Promise<CommitResult | undefined> =>
+  shards.decide<CommitResult | undefined>(request.groupId, (state, context) =>
+    mayCommit(state) ? commitTransactionalOffsets(state, context, request) : respondWith(context, undefined),
+  );
+
+/** Every ErrorCode has a name. */
+const toErrorName = (code: ErrorCode): ErrorName => errorName(code) as ErrorName;
+
+/** Maps a retriable verification failure to an error that clients of all versions retry. */
+const toVerificationError = (error: ErrorCode): ErrorName =>
+  error === ErrorCode.NOT_ENOUGH_REPLICAS ? 'COORDINATOR_LOAD_IN_PROGRESS' : toErrorName(error);
+
+/** Returns the error if the append failed because the producer or the transaction coordinator is fenced. */
+function findFencingError(error: unknown): ErrorName | undefined {
+  const code = findAppendErrorCode(error);
+  switch (code) {
+    case ErrorCode.INVALID_PRODUCER_EPOCH:
+    case ErrorCode.PRODUCER_FENCED:
+    case ErrorCode.INVALID_TXN_STATE:
+    case ErrorCode.TRANSACTION_COORDINATOR_FENCED:
+      return toErrorName(code);
+    default:
+      return undefined;
+  }
+}
+
+/**
+ * Appends a transaction marker. Once it is durable, the producer's pending offsets are committed or
+ * discarded.
+ */
+export async function completeTransaction(
+  shards: GroupShards,
+  partition: number,
+  marker: TransactionMarker,
+): Promise<ErrorCode> {
+  try {
+    return await shards.decideIn<ErrorCode>(partition, (_state, context) => ({
+      records: [],
+      changes: [],
+      replies: [{ to: context.reply, response: ErrorCode.NONE }],
+      marker,
+    }));
+  } catch (error) {
+    if (!(error instanceof CoordinatorError)) throw error;
+    const fenced = findFencingError(error);
+    // On NOT_LEADER_OR_FOLLOWER, the transaction coordinator finds the leader again and resends the marker.
+    return fenced === undefined ? ErrorCode.NOT_LEADER_OR_FOLLOWER : ErrorCode[fenced];
+  }
+}

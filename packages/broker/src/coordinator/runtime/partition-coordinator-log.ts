@@ -1,0 +1,208 @@
+// Implements CoordinatorLog on a partition of an internal topic. Records are appended as one ordinary batch,
+// and a transaction marker as a control batch.
+import assert from 'node:assert/strict';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  batchIsControl,
+  batchIsTransactional,
+  batchNextOffset,
+  batchProducerEpoch,
+  batchProducerId,
+  batchSizeInBytes,
+} from '@moldau/protocol/records/batch-header.ts';
+import { readEndTransactionMarker } from '@moldau/protocol/records/control-record.ts';
+import { openBatch } from '@moldau/protocol/records/record-reader.ts';
+import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
+import type { Clock } from '@moldau/runtime';
+import type { AppendResult, Partition } from '../../partition/partition.ts';
+import type { TransactionMarker } from '../../partition/transaction-marker.ts';
+import { isOutage, type LogSlice, type ReadLimits } from '../../storage/partition-log.ts';
+import { CoordinatorAppendError } from './coordinator-error.ts';
+import type {
+  CoordinatorLog,
+  CoordinatorRecord,
+  LogVisitor,
+  TransactionalProducer,
+} from './coordinator-log.ts';
+
+/** Bytes per read during loading. */
+const LOAD_CHUNK_BYTES = 1024 * 1024;
+
+/** Backoff between reads while PostgreSQL or object storage is unavailable. */
+const OUTAGE_BACKOFF_MS = 500;
+
+export class PartitionCoordinatorLog implements CoordinatorLog {
+  readonly #partition: Partition;
+  readonly #leaderEpoch: number;
+  readonly #clock: Pick<Clock, 'setTimer'>;
+
+  constructor(partition: Partition, leaderEpoch: number, clock: Pick<Clock, 'setTimer'>) {
+    this.#partition = partition;
+    this.#leaderEpoch = leaderEpoch;
+    this.#clock = clock;
+  }
+
+  get maxBatchBytes(): number {
+    return this.#partition.config.maxMessageBytes;
+  }
+
+  append(
+    records: readonly CoordinatorRecord[],
+    timestampMs: number,
+    onComplete: (error?: Error) => void,
+    producer?: TransactionalProducer,
+  ): number {
+    const batch = buildBatch({
+      records: records.map(({ key, value }) => ({ timestamp: timestampMs, key, value })),
+      ...(producer === undefined ? {} : { ...producer, transactional: true }),
+    });
+    return this.#append(onComplete, (done) =>
+      this.#partition.appendFromCoordinator(batch, this.#leaderEpoch, done),
+    );
+  }
+
+  appendMarker(marker: TransactionMarker, _timestampMs: number, onComplete: (error?: Error) => void): number {
+    return this.#append(onComplete, (done) => this.#partition.appendMarker(marker, this.#leaderEpoch, done));
+  }
+
+  async load(visitor: LogVisitor): Promise<void> {
+    const partition = this.#partition;
+    // Wait for the previous leader's in-flight appends. Otherwise they would commit after the end of what we
+    // load.
+    await partition.drain();
+    let offset = partition.logStartOffset;
+    while (offset < partition.highWatermark) {
+      const limits = {
+        maxBytes: LOAD_CHUNK_BYTES,
+        atLeastOneBatch: true,
+        upToOffset: partition.highWatermark,
+      };
+      const slice = await this.#read(offset, limits);
+      if (slice.buffers.length === 0)
+        throw new Error(
+          `read at offset ${offset} returned no data, although the high watermark is ${partition.highWatermark}`,
+        );
+      for (const buffer of slice.buffers) offset = visitBatches(buffer, offset, visitor);
+    }
+  }
+
+  /**
+   * Retries for as long as storage is unavailable, because a failed load is never restarted. Closing the log
+   * after a leader change ends the loop.
+   */
+  async #read(offset: number, limits: ReadLimits): Promise<LogSlice> {
+    for (;;) {
+      try {
+        return await this.#partition.read(offset, limits);
+      } catch (error) {
+        if (!isOutage(error)) throw error;
+      }
+      await new Promise<void>((resolve) => this.#clock.setTimer(OUTAGE_BACKOFF_MS, resolve));
+    }
+  }
+
+  deleteBefore(offset: number): Promise<void> {
+    return this.#partition.log.deleteBefore(offset);
+  }
+
+  /** Appends one batch and returns its base offset, which is the log end offset before the append. */
+  #append(
+    onComplete: (error?: Error) => void,
+    append: (done: (outcome: AppendResult) => void) => void,
+  ): number {
+    const baseOffset = this.#partition.log.endOffset;
+    let returned = false;
+    let appendError: CoordinatorAppendError | undefined;
+    append((outcome) => {
+      const error =
+        outcome.error === ErrorCode.NONE
+          ? undefined
+          : new CoordinatorAppendError(outcome.error, outcome.message);
+      if (returned) onComplete(error);
+      else appendError = error;
+    });
+    returned = true;
+    if (appendError !== undefined) throw appendError;
+    return baseOffset;
+  }
+}
+
+/**
+ * Visits the records at or after `offset`. `bytes` holds complete batches. Returns the next offset to read.
+ */
+function visitBatches(bytes: Uint8Array, offset: number, visitor: LogVisitor): number {
+  let next = offset;
+  for (let position = 0; position < bytes.length; position += batchSizeInBytes(bytes, position)) {
+    if (batchIsControl(bytes, position)) visitMarker(bytes, position, next, visitor);
+    else visitRecords(bytes, position, next, visitor);
+    next = batchNextOffset(bytes, position);
+  }
+  return next;
+}
+
+function visitRecords(bytes: Uint8Array, position: number, from: number, visitor: LogVisitor): void {
+  const producer = batchIsTransactional(bytes, position)
+    ? { producerId: batchProducerId(bytes, position), producerEpoch: batchProducerEpoch(bytes, position) }
+    : undefined;
+  const cursor = openBatch(bytes, position);
+  while (cursor.next()) {
+    if (cursor.offset < from || cursor.key === null) continue;
+    visitor.record({ key: cursor.key, value: cursor.value }, cursor.offset, cursor.timestamp, producer);
+  }
+}
+
+function visitMarker(bytes: Uint8Array, position: number, from: number, visitor: LogVisitor): void {
+  const cursor = openBatch(bytes, position);
+  // The batch can be empty. Compaction removes a marker once no records of its transaction remain.
+  while (cursor.next()) {
+    const marker = readEndTransactionMarker(cursor.key, cursor.value);
+    if (marker === undefined || cursor.offset < from) continue;
+    visitor.marker(batchProducerId(bytes, position), marker.type === 'commit', cursor.offset);
+  }
+}
+
+/**
+ * A CoordinatorLog whose partition is still being opened. It lets the coordinator accept requests as soon as
+ * the metadata names this broker as leader. They wait as they do during loading, instead of failing with
+ * NOT_COORDINATOR, which some clients retry only three times.
+ */
+export class OpeningCoordinatorLog implements CoordinatorLog {
+  readonly #opened: Promise<CoordinatorLog>;
+  #log: CoordinatorLog | undefined;
+
+  /** @param opened never resolves if leadership moves before the partition is open */
+  constructor(opened: Promise<CoordinatorLog>) {
+    this.#opened = opened;
+  }
+
+  async load(visitor: LogVisitor): Promise<void> {
+    this.#log = await this.#opened;
+    await this.#log.load(visitor);
+  }
+
+  get maxBatchBytes(): number {
+    return this.#loaded.maxBatchBytes;
+  }
+
+  append(
+    records: readonly CoordinatorRecord[],
+    timestampMs: number,
+    onComplete: (error?: Error) => void,
+    producer?: TransactionalProducer,
+  ): number {
+    return this.#loaded.append(records, timestampMs, onComplete, producer);
+  }
+
+  appendMarker(marker: TransactionMarker, timestampMs: number, onComplete: (error?: Error) => void): number {
+    return this.#loaded.appendMarker(marker, timestampMs, onComplete);
+  }
+
+  async deleteBefore(offset: number): Promise<void> {
+    await this.#loaded.deleteBefore?.(offset);
+  }
+
+  get #loaded(): CoordinatorLog {
+    assert(this.#log !== undefined, 'the coordinator log must be loaded before it is used');
+    return this.#log;
+  }
+}

@@ -1,0 +1,422 @@
+// The state machine of one `__share_group_state` partition, run by CoordinatorRuntime. It holds the delivery
+// state of the share partitions that hash to it. Partition leaders write the state, and the group coordinator
+// initializes and deletes it.
+//
+//   initialize (snapshot) --> write (update, periodically a snapshot) ... --> delete (tombstone)
+//
+// Invariants:
+// - A replaced leader cannot write. Every write carries the leader epoch, and a new leader's read raises it.
+// - A write with an older `stateEpoch` cannot overwrite a reinitialized partition.
+// - The log from the oldest live snapshot on contains the whole state. Earlier records are pruned
+//   periodically.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
+import type { CoordinatorState, Decision, DecisionContext } from '../runtime/coordinator-runtime.ts';
+import { type UndoLog, UndoMap } from '../runtime/undo-log.ts';
+import {
+  readShareRecord,
+  shareKey,
+  type SharePartitionId,
+  type ShareSnapshot,
+  shareTombstone,
+  snapshotRecord,
+  updateRecord,
+} from './share-records.ts';
+import { combineBatches, type StateBatch } from './state-batches.ts';
+
+// The share coordinator's config and limits.
+
+export interface ShareCoordinatorConfig {
+  /** `share.coordinator.snapshot.update.records.per.snapshot` */
+  readonly updatesPerSnapshot: number;
+  /** `share.coordinator.state.topic.prune.interval.ms` */
+  readonly pruneIntervalMs: number;
+  /**
+   * A snapshot more than this many records before the log end is rewritten, so that older records can be
+   * deleted.
+   */
+  readonly maxSnapshotLag: number;
+  /** Memory limit for the state of all share partitions. Above it, no new partition is initialized. */
+  readonly maxStoredBytes: number;
+  /** Maximum number of pending requests per partition. */
+  readonly maxPendingRequests: number;
+  /** Delay before retrying a background write that failed. */
+  readonly retryDelayMs: number;
+  /** How long requests wait for a partition to load before they fail with COORDINATOR_LOAD_IN_PROGRESS. */
+  readonly loadWaitMs: number;
+}
+
+export const DEFAULT_SHARE_COORDINATOR_CONFIG: ShareCoordinatorConfig = {
+  updatesPerSnapshot: 500,
+  pruneIntervalMs: 300_000,
+  maxSnapshotLag: 50_000,
+  maxStoredBytes: 128 * 1024 * 1024,
+  maxPendingRequests: 100_000,
+  retryDelayMs: 1_000,
+  loadWaitMs: 1_000,
+};
+
+/** The current state of one share partition. */
+export interface ShareEntry extends ShareSnapshot, SharePartitionId {
+  /** The log offset of the latest snapshot. */
+  readonly snapshotOffset: number;
+  /** The number of update records since that snapshot. */
+  readonly updates: number;
+}
+
+/** An effect that deletes the log before the offset. */
+export interface PruneLog {
+  readonly beforeOffset: number;
+}
+
+export type ShareChange = { readonly kind: 'pruned'; readonly nextMs: number };
+export type ShareDecision = Decision<ShareChange>;
+
+const ENTRY_BYTES = 600;
+const BATCH_BYTES = 80;
+/** Maximum number of snapshots, and of tombstones, written per prune. */
+const MAX_SNAPSHOTS_PER_PRUNE = 500;
+
+export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
+  readonly config: ShareCoordinatorConfig;
+  readonly #entries: UndoMap<string, ShareEntry>;
+  readonly #hasPartition: (topicId: string, partition: number) => boolean;
+  #bytes = 0;
+  /** The offset after the last applied record. */
+  #endOffset = 0;
+  #nextPruneMs = Infinity;
+  #prunedBefore = 0;
+
+  /** @param hasPartition whether the topic partition still exists */
+  constructor(
+    config: ShareCoordinatorConfig,
+    undo: UndoLog,
+    hasPartition: (topicId: string, partition: number) => boolean,
+  ) {
+    this.config = config;
+    this.#hasPartition = hasPartition;
+    this.#entries = new UndoMap(undo, (before, after) => {
+      this.#bytes += entryBytes(after) - entryBytes(before);
+    });
+  }
+
+  get(id: SharePartitionId): ShareEntry | undefined {
+    return this.#entries.get(shareKey(id));
+  }
+
+  hasPartition({ topicId, partition }: SharePartitionId): boolean {
+    return this.#hasPartition(topicId, partition);
+  }
+
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  /** Estimated memory used by the state. */
+  get storedBytes(): number {
+    return this.#bytes;
+  }
+
+  apply(record: CoordinatorRecord, offset: number): void {
+    this.#endOffset = offset + 1;
+    const read = readShareRecord(record);
+    if (read === undefined) return;
+    const { groupId, topicId, partition } = read;
+    const key = shareKey(read);
+    if (read.kind === 'snapshot') {
+      if (read.snapshot === undefined) this.#entries.delete(key);
+      else
+        this.#entries.set(key, {
+          groupId,
+          topicId,
+          partition,
+          ...read.snapshot,
+          snapshotOffset: offset,
+          updates: 0,
+        });
+      return;
+    }
+    const entry = this.#entries.get(key);
+    if (entry === undefined) return;
+    const { update } = read;
+    const startOffset = update.startOffset === -1 ? entry.startOffset : update.startOffset;
+    this.#entries.set(key, {
+      ...entry,
+      startOffset,
+      leaderEpoch: update.leaderEpoch === -1 ? entry.leaderEpoch : update.leaderEpoch,
+      deliveryCompleteCount: update.deliveryCompleteCount,
+      batches: combineBatches(entry.batches, update.batches, startOffset),
+      updates: entry.updates + 1,
+    });
+  }
+
+  applyChange({ nextMs }: ShareChange): void {
+    this.#nextPruneMs = nextMs;
+  }
+
+  onLoaded(context: DecisionContext): ShareDecision {
+    return { records: [], changes: [this.#nextPrune(context)], replies: [] };
+  }
+
+  onRollback(): void {}
+
+  nextDeadline(): number | undefined {
+    return this.#nextPruneMs === Infinity ? undefined : this.#nextPruneMs;
+  }
+
+  /**
+   * Prunes the log up to the oldest snapshot. Rewrites old snapshots, so that an idle group does not block
+   * pruning, and deletes the state of deleted partitions.
+   */
+  expire(context: DecisionContext): ShareDecision {
+    const changes = [this.#nextPrune(context)];
+    const oldest = [...this.#entries.values()].sort((a, b) => a.snapshotOffset - b.snapshotOffset);
+    const beforeOffset = oldest[0]?.snapshotOffset ?? this.#endOffset;
+    const effects: PruneLog[] = beforeOffset > this.#prunedBefore ? [{ beforeOffset }] : [];
+    this.#prunedBefore = Math.max(this.#prunedBefore, beforeOffset);
+    const isOldSnapshot = ({ snapshotOffset }: ShareEntry): boolean =>
+      this.#endOffset - snapshotOffset > this.config.maxSnapshotLag + this.#entries.size;
+    const deleted = oldest.filter(({ topicId, partition }) => !this.#hasPartition(topicId, partition));
+    const stale = oldest
+      .slice(0, MAX_SNAPSHOTS_PER_PRUNE)
+      .filter((entry) => isOldSnapshot(entry) && !deleted.includes(entry));
+    const records = [
+      ...deleted.slice(0, MAX_SNAPSHOTS_PER_PRUNE).map((entry) => shareTombstone(entry)),
+      ...stale.map((entry) => snapshotRecord(entry, { ...entry, snapshotEpoch: entry.snapshotEpoch + 1 })),
+    ];
+    const prune: ShareDecision = { records: [], changes, replies: [], effects };
+    // The records may be split across batches, so the effect goes in a separate part.
+    return { records, splittable: true, changes: [], replies: [], parts: [prune] };
+  }
+
+  #nextPrune({ monotonicMs }: DecisionContext): ShareChange {
+    return { kind: 'pruned', nextMs: monotonicMs + this.config.pruneIntervalMs };
+  }
+}
+
+const entryBytes = (entry: ShareEntry | undefined): number =>
+  entry === undefined ? 0 : ENTRY_BYTES + entry.groupId.length * 2 + entry.batches.length * BATCH_BYTES;
+
+// The share coordinator's decisions. Each is a pure function from the state and one partition's request to
+// records and a response.
+
+export interface ShareStateResult {
+  readonly errorCode: ErrorCode;
+  readonly errorMessage: string | null;
+}
+
+const SUCCESS: ShareStateResult = { errorCode: ErrorCode.NONE, errorMessage: null };
+const stateError = (errorCode: ErrorCode, errorMessage: string): ShareStateResult => ({
+  errorCode,
+  errorMessage,
+});
+
+const respond = (
+  context: DecisionContext,
+  response: unknown,
+  records: readonly CoordinatorRecord[] = [],
+): ShareDecision => ({
+  records,
+  changes: [],
+  replies: [{ to: context.reply, response }],
+});
+
+export interface StateInitialization extends SharePartitionId {
+  readonly stateEpoch: number;
+  /** -1 means that the partition leader applies `share.auto.offset.reset`. */
+  readonly startOffset: number;
+}
+
+/** Initializes the share partition, or resets it to another start offset. */
+export function initializeState(
+  state: ShareCoordinatorShard,
+  context: DecisionContext,
+  { stateEpoch, startOffset, ...id }: StateInitialization,
+  hasCapacity: boolean,
+): ShareDecision {
+  if (!state.hasPartition(id)) return respond(context, UNKNOWN_PARTITION);
+  const stored = state.get(id);
+  if (stored !== undefined && stored.stateEpoch > stateEpoch)
+    return respond(
+      context,
+      stateError(
+        ErrorCode.FENCED_STATE_EPOCH,
+        'The state epoch is stale because the share partition has been reinitialized.',
+      ),
+    );
+  // Without an explicit offset, initialization is idempotent. Members that join concurrently both request it.
+  if (stored !== undefined && startOffset === -1) return respond(context, SUCCESS);
+  if (stored === undefined && !hasCapacity)
+    return respond(
+      context,
+      stateError(
+        ErrorCode.COORDINATOR_NOT_AVAILABLE,
+        'Cannot initialize the share partition: the share coordinator has reached its memory limit.',
+      ),
+    );
+  const snapshot: ShareSnapshot = {
+    snapshotEpoch: stored === undefined ? 0 : stored.snapshotEpoch + 1,
+    stateEpoch,
+    leaderEpoch: stored?.leaderEpoch ?? 0,
+    startOffset,
+    deliveryCompleteCount: startOffset === -1 ? -1 : 0,
+    createdMs: context.nowMs,
+    writtenMs: context.nowMs,
+    batches: [],
+  };
+  return respond(context, SUCCESS, [snapshotRecord(id, snapshot)]);
+}
+
+export interface StateWrite extends SharePartitionId {
+  readonly stateEpoch: number;
+  readonly leaderEpoch: number;
+  readonly startOffset: number;
+  readonly deliveryCompleteCount: number;
+  readonly batches: readonly StateBatch[];
+}
+
+/**
+ * Maximum number of state batches per partition and per write. A snapshot must hold them all, at 20 bytes
+ * each. A leader has at most one per in-flight record.
+ */
+const MAX_BATCHES = 40_000;
+/** The number of state batches that a partition may have even at the memory limit. */
+const MIN_BATCH_LIMIT = 100;
+
+export function writeState(
+  state: ShareCoordinatorShard,
+  context: DecisionContext,
+  written: StateWrite,
+  hasCapacity: boolean,
+): ShareDecision {
+  const stored = state.get(written);
+  const error = validateAccess(state, stored, written.leaderEpoch);
+  if (error !== undefined || stored === undefined) return respond(context, error);
+  if (stored.stateEpoch > written.stateEpoch)
+    return respond(
+      context,
+      stateError(
+        ErrorCode.FENCED_STATE_EPOCH,
+        'The state epoch is stale because the share partition has been reinitialized.',
+      ),
+    );
+  if (!fits(stored, written, hasCapacity ? MAX_BATCHES : MIN_BATCH_LIMIT))
+    return respond(
+      context,
+      stateError(
+        ErrorCode.COORDINATOR_NOT_AVAILABLE,
+        'Cannot write the share partition state: it has too many state batches, or the share ' +
+          'coordinator has reached its memory limit.',
+      ),
+    );
+  return respond(context, SUCCESS, [buildStateRecord(state, context, stored, written)]);
+}
+
+/**
+ * Whether the write stays within `maxBatches`. A write that does not increase the batch count always fits.
+ */
+function fits(
+  { batches: stored }: ShareEntry,
+  { batches, startOffset }: StateWrite,
+  maxBatches: number,
+): boolean {
+  // Each new batch can split an existing one in two.
+  if (stored.length + 2 * batches.length <= maxBatches) return true;
+  return (
+    batches.length <= MAX_BATCHES &&
+    combineBatches(stored, batches, startOffset).length <= Math.max(maxBatches, stored.length)
+  );
+}
+
+const UNKNOWN_PARTITION = stateError(
+  ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+  'The topic or partition does not exist.',
+);
+
+function validateAccess(
+  state: ShareCoordinatorShard,
+  stored: ShareEntry | undefined,
+  leaderEpoch: number,
+): ShareStateResult | undefined {
+  if (stored === undefined)
+    return stateError(ErrorCode.INVALID_REQUEST, 'The share partition is not initialized.');
+  if (!state.hasPartition(stored)) return UNKNOWN_PARTITION;
+  return stored.leaderEpoch > leaderEpoch
+    ? stateError(
+        ErrorCode.FENCED_LEADER_EPOCH,
+        'The leader epoch is stale because the partition has a newer leader.',
+      )
+    : undefined;
+}
+
+/** Returns an update record, or a full snapshot after `updatesPerSnapshot` updates. */
+function buildStateRecord(
+  state: ShareCoordinatorShard,
+  { nowMs }: DecisionContext,
+  stored: ShareEntry,
+  {
+    leaderEpoch,
+    startOffset,
+    deliveryCompleteCount,
+    batches,
+  }: Omit<StateWrite, keyof SharePartitionId | 'stateEpoch'>,
+): CoordinatorRecord {
+  if (stored.updates < state.config.updatesPerSnapshot) {
+    const { snapshotEpoch } = stored;
+    const update = {
+      snapshotEpoch,
+      leaderEpoch,
+      startOffset,
+      deliveryCompleteCount,
+      batches: combineBatches([], batches, startOffset),
+    };
+    return updateRecord(stored, update);
+  }
+  const start = startOffset === -1 ? stored.startOffset : startOffset;
+  return snapshotRecord(stored, {
+    ...stored,
+    snapshotEpoch: stored.snapshotEpoch + 1,
+    leaderEpoch,
+    startOffset: start,
+    deliveryCompleteCount,
+    writtenMs: nowMs,
+    batches: combineBatches(stored.batches, batches, start),
+  });
+}
+
+export type ReadStateResult = ShareStateResult | { readonly entry: ShareEntry };
+
+/** Reads the state for a new leader and stores its epoch, which fences earlier leaders. */
+export function readState(
+  state: ShareCoordinatorShard,
+  context: DecisionContext,
+  { leaderEpoch, ...id }: SharePartitionId & { readonly leaderEpoch: number },
+): ShareDecision {
+  const entry = state.get(id);
+  const error = validateAccess(state, entry, leaderEpoch);
+  if (error !== undefined || entry === undefined) return respond(context, error);
+  if (entry.leaderEpoch === leaderEpoch) return respond(context, { entry } satisfies ReadStateResult);
+  const { startOffset, deliveryCompleteCount } = entry;
+  const epochUpdate = { leaderEpoch, startOffset, deliveryCompleteCount, batches: [] };
+  return respond(context, { entry } satisfies ReadStateResult, [
+    buildStateRecord(state, context, entry, epochUpdate),
+  ]);
+}
+
+/** Responds with the stored entry, which is undefined if the partition is not initialized. */
+export function readStateSummary(
+  state: ShareCoordinatorShard,
+  context: DecisionContext,
+  id: SharePartitionId,
+): ShareDecision {
+  return respond(context, state.hasPartition(id) ? { entry: state.get(id) } : UNKNOWN_PARTITION);
+}
+
+/** Deletes the partition's state. Succeeds even if there is none. */
+export function deleteState(
+  state: ShareCoordinatorShard,
+  context: DecisionContext,
+  id: SharePartitionId,
+): ShareDecision {
+  return respond(context, SUCCESS, state.get(id) === undefined ? [] : [shareTombstone(id)]);
+}

@@ -1,0 +1,469 @@
+// The state machine of one `__transaction_state` partition, run by CoordinatorRuntime. It holds the
+// transactional IDs that hash to the partition.
+//
+// Invariants:
+// - Only `apply` changes persisted state. Only `applyChange` changes in-memory state (deadlines and the last
+//   producer epoch).
+// - PrepareCommit and PrepareAbort are followed only by the matching Complete state.
+// - Once a Prepare record is durable, its markers are requested exactly once, by an effect of that decision
+//   or of loading.
+import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
+import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
+import type { CoordinatorState, Decision, DecisionContext } from '../runtime/coordinator-runtime.ts';
+import { DeadlineQueue } from '../runtime/deadline-queue.ts';
+import { type UndoLog, UndoMap } from '../runtime/undo-log.ts';
+import type { TransactionCoordinatorConfig } from './transaction-coordinator-config.ts';
+import {
+  EPOCH_BUMP_VERSION,
+  fenceAndAbort,
+  isComplete,
+  isEpochExhausted,
+  isPrepared,
+  LAST_USABLE_EPOCH,
+  NO_PRODUCER_ID,
+  NO_TIMEOUT,
+  prepareEnd,
+  transactionBytes,
+  type TransactionMetadata,
+} from './transaction-metadata.ts';
+import { readTransactionRecord, transactionRecord, transactionTombstone } from './transaction-records.ts';
+
+// Expires transactional IDs that have been unused for `transactional.id.expiration.ms`.
+//
+// Under memory pressure, IDs are evicted earlier: first those that never had a transaction, then those that
+// have been idle for longer than average. An ID with an open transaction is never removed. A producer whose
+// ID was removed gets INVALID_PRODUCER_ID_MAPPING and must reinitialize. Its committed data is not affected.
+
+/** Limits how long one eviction blocks the event loop. */
+const MAX_EVICTIONS_PER_DECISION = 500;
+
+export function expireIds(state: TransactionStateManager, context: DecisionContext): TransactionDecision {
+  const { idExpirationMs, removeExpiredIntervalMs } = state.environment.config;
+  const oldestMs = context.nowMs - (context.expiryLagMs ?? 0) - idExpirationMs;
+  const expired = [...state.transactions()].filter(
+    (transaction) => isIdle(transaction) && transaction.lastUpdateMs <= oldestMs,
+  );
+  return {
+    records: expired.map(({ transactionalId }) => transactionTombstone(transactionalId)),
+    splittable: true,
+    changes: [{ kind: 'ids-checked', nextCheckMs: context.monotonicMs + removeExpiredIntervalMs }],
+    replies: [],
+  };
+}
+
+/**
+ * Evicts idle IDs until the shard uses at most `targetBytes`, or until MAX_EVICTIONS_PER_DECISION. Responds
+ * with the number evicted.
+ */
+export function evictIdleIds(
+  state: TransactionStateManager,
+  context: DecisionContext,
+  targetBytes: number,
+): TransactionDecision {
+  let [unused, idle, sumMs] = [0, 0, 0];
+  for (const transaction of state.transactions()) {
+    if (!isIdle(transaction)) continue;
+    idle += 1;
+    sumMs += context.nowMs - transaction.lastUpdateMs;
+    if (isUnused(transaction)) unused += 1;
+  }
+  const isEvictable = (transaction: TransactionMetadata): boolean =>
+    unused > 0
+      ? isUnused(transaction)
+      : isIdle(transaction) && context.nowMs - transaction.lastUpdateMs >= sumMs / idle;
+  const records: CoordinatorRecord[] = [];
+  let bytes = state.storedBytes;
+  for (const transaction of state.transactions()) {
+    if (bytes <= targetBytes || records.length === MAX_EVICTIONS_PER_DECISION) break;
+    if (!isEvictable(transaction)) continue;
+    records.push(transactionTombstone(transaction.transactionalId));
+    bytes -= transactionBytes(transaction);
+  }
+  const replies = [{ to: context.reply, response: records.length }];
+  return { records, splittable: true, changes: [], replies };
+}
+
+const isIdle = ({ status }: TransactionMetadata): boolean => status === 'Empty' || isComplete(status);
+
+/** Whether the ID was initialized once and never began a transaction. */
+const isUnused = ({ status, producerEpoch }: TransactionMetadata): boolean =>
+  status === 'Empty' && producerEpoch === 0;
+
+/** A producer ID and epoch, or an error. */
+export interface ProducerResult {
+  readonly error: ErrorName;
+  readonly producerId: number;
+  readonly producerEpoch: number;
+}
+
+/**
+ * An internal response that means that no producer ID was available. The caller allocates one and retries the
+ * decision.
+ */
+export const NEEDS_PRODUCER_ID: unique symbol = Symbol('needs producer ID');
+
+export const withoutProducer = (error: ErrorName): ProducerResult => ({
+  error,
+  producerId: -1,
+  producerEpoch: -1,
+});
+
+/** Creates a decision that responds to the current request and changes nothing. */
+export const respondWith = (context: DecisionContext, response: unknown): TransactionDecision => ({
+  records: [],
+  changes: [],
+  replies: [{ to: context.reply, response }],
+});
+
+/**
+ * Creates a decision that stores `next`. If `next` is prepared, its markers are sent once the record is
+ * durable.
+ */
+export function storeTransaction(
+  state: TransactionStateManager,
+  context: DecisionContext,
+  next: TransactionMetadata,
+  ...responses: readonly unknown[]
+): TransactionDecision {
+  const { transactionalId, lastProducerEpoch } = next;
+  const begins = next.status === 'Ongoing' && state.transaction(transactionalId)?.status !== 'Ongoing';
+  const deadlineMs =
+    begins && next.timeoutMs !== NO_TIMEOUT ? context.monotonicMs + next.timeoutMs : next.deadlineMs;
+  return {
+    records: [transactionRecord(next, state.environment.transactionVersion())],
+    changes: [{ kind: 'transient', transactionalId, lastProducerEpoch, deadlineMs }],
+    replies: responses.map((response) => ({ to: context.reply, response })),
+    effects: isPrepared(next.status) ? [{ kind: 'markers', transaction: next } satisfies MarkersNeeded] : [],
+  };
+}
+
+// Commits or aborts a transaction, on EndTxn from its producer or when the coordinator fences the producer.
+//
+// With transaction version 2 (KIP-890), every end bumps the epoch, which distinguishes a retry from a new
+// request. A retry carries the previous epoch, or the last epoch of the previous producer ID. The responses
+// are:
+//
+//                     abort                  commit
+//                     retry     current      retry     current
+//   Empty             FENCED    abort        FENCED    INVALID
+//   CompleteAbort     NONE      abort        INVALID   INVALID
+//   CompleteCommit    INVALID   abort        NONE      INVALID
+//
+// NONE means that the request was already executed. "abort" aborts an empty transaction. PrepareAbort and
+// PrepareCommit return CONCURRENT_TRANSACTIONS for any epoch. The response to EndTxn precedes the markers, so
+// the producer may already have sent its next EndTxn.
+//
+// Versions 0 and 1 detect a retry from the state alone and cannot end an empty transaction.
+
+export interface TransactionToEnd {
+  readonly transactionalId: string;
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  readonly committed: boolean;
+  /** 0 or 2, derived from the API version of the request. */
+  readonly clientTransactionVersion: number;
+}
+
+/**
+ * Responds with a ProducerResult, or with NEEDS_PRODUCER_ID. From version 2 on, the result has the ID and
+ * epoch to use next.
+ */
+export function endTransaction(
+  state: TransactionStateManager,
+  context: DecisionContext,
+  request: TransactionToEnd,
+): TransactionDecision {
+  const transaction = state.transaction(request.transactionalId);
+  if (transaction === undefined) return respondWith(context, withoutProducer('INVALID_PRODUCER_ID_MAPPING'));
+  return request.clientTransactionVersion >= EPOCH_BUMP_VERSION
+    ? endWithEpochBump(state, context, transaction, request)
+    : endWithoutEpochBump(state, context, transaction, request);
+}
+
+function endWithoutEpochBump(
+  state: TransactionStateManager,
+  context: DecisionContext,
+  transaction: TransactionMetadata,
+  { producerId, producerEpoch, committed }: TransactionToEnd,
+): TransactionDecision {
+  const respondWithError = (error: ErrorName) => respondWith(context, withoutProducer(error));
+  if (transaction.producerId !== producerId) return respondWithError('INVALID_PRODUCER_ID_MAPPING');
+  if (transaction.producerEpoch !== producerEpoch) return respondWithError('PRODUCER_FENCED');
+  if (transaction.status === 'Ongoing') {
+    const status = committed ? 'PrepareCommit' : 'PrepareAbort';
+    const next = prepareEnd(transaction, status, 0, NO_PRODUCER_ID, context.nowMs);
+    return storeTransaction(state, context, next, withoutProducer('NONE'));
+  }
+  if (isPrepared(transaction.status)) return respondWithError('CONCURRENT_TRANSACTIONS');
+  return respondWithError(isSameEnd(transaction, committed) ? 'NONE' : 'INVALID_TXN_STATE');
+}
+
+function endWithEpochBump(
+  state: TransactionStateManager,
+  context: DecisionContext,
+  transaction: TransactionMetadata,
+  { producerId, producerEpoch, committed }: TransactionToEnd,
+): TransactionDecision {
+  const respondWithError = (error: ErrorName) => respondWith(context, withoutProducer(error));
+  const { status } = transaction;
+  if (isPrepared(status)) return respondWithError('CONCURRENT_TRANSACTIONS');
+  // Only a version 2 end bumps the epoch. After any other end, the previous epoch belongs to a fenced
+  // producer.
+  const wasEpochBumped = transaction.clientTransactionVersion >= EPOCH_BUMP_VERSION;
+  const isRetryWithNewId =
+    wasEpochBumped &&
+    transaction.previousProducerId === producerId &&
+    producerEpoch === LAST_USABLE_EPOCH &&
+    transaction.producerEpoch === 0;
+  const isRetry = isRetryWithNewId || (wasEpochBumped && transaction.producerEpoch === producerEpoch + 1);
+  const isCurrentEpoch = transaction.producerEpoch === producerEpoch;
+  if (transaction.producerId !== producerId && !isRetryWithNewId)
+    return respondWithError('INVALID_PRODUCER_ID_MAPPING');
+  if (!isCurrentEpoch && !(isRetry && isComplete(status))) return respondWithError('PRODUCER_FENCED');
+  if (isComplete(status) && isRetry) {
+    if (!isSameEnd(transaction, committed)) return respondWithError('INVALID_TXN_STATE');
+    const { producerId: id, producerEpoch: epoch } = transaction;
+    return respondWith(context, {
+      error: 'NONE',
+      producerId: id,
+      producerEpoch: epoch,
+    } satisfies ProducerResult);
+  }
+  if (status !== 'Ongoing' && committed) return respondWithError('INVALID_TXN_STATE');
+  const next = prepareWithEpochBump(
+    state,
+    transaction,
+    committed ? 'PrepareCommit' : 'PrepareAbort',
+    context.nowMs,
+  );
+  if (next === undefined) return respondWith(context, NEEDS_PRODUCER_ID);
+  return storeTransaction(state, context, next, nextProducer(next));
+}
+
+/** Returns the producer ID and epoch that the client uses for its next transaction. */
+const nextProducer = ({ producerId, producerEpoch, nextProducerId }: TransactionMetadata): ProducerResult =>
+  nextProducerId === NO_PRODUCER_ID
+    ? { error: 'NONE', producerId, producerEpoch }
+    : { error: 'NONE', producerId: nextProducerId, producerEpoch: 0 };
+
+const isSameEnd = ({ status }: TransactionMetadata, committed: boolean): boolean =>
+  status === (committed ? 'CompleteCommit' : 'CompleteAbort');
+
+/**
+ * Prepares the end and bumps the epoch. Returns undefined if the epoch is exhausted and no producer ID is
+ * available.
+ */
+function prepareWithEpochBump(
+  state: TransactionStateManager,
+  transaction: TransactionMetadata,
+  status: 'PrepareCommit' | 'PrepareAbort',
+  nowMs: number,
+): TransactionMetadata | undefined {
+  const next = isEpochExhausted(transaction.producerEpoch)
+    ? state.environment.takeProducerId()
+    : NO_PRODUCER_ID;
+  return next === undefined ? undefined : prepareEnd(transaction, status, EPOCH_BUMP_VERSION, next, nowMs);
+}
+
+/**
+ * Aborts an open transaction and bumps the epoch, which fences its producer.
+ * @returns undefined if a new producer ID is needed and none is available
+ */
+export const fenceProducer = (
+  state: TransactionStateManager,
+  transaction: TransactionMetadata,
+  nowMs: number,
+): TransactionMetadata | undefined =>
+  state.environment.transactionVersion() >= EPOCH_BUMP_VERSION
+    ? prepareWithEpochBump(state, transaction, 'PrepareAbort', nowMs)
+    : fenceAndAbort(transaction, nowMs);
+
+/**
+ * Aborts transactions that have exceeded their timeout and fences their producers, so that read_committed
+ * consumers are not blocked forever. Runs every `transaction.abort.timed.out.transaction.cleanup.interval.ms`
+ * while any transaction is open.
+ */
+export function abortTimedOut(state: TransactionStateManager, context: DecisionContext): TransactionDecision {
+  const { abortTimedOutIntervalMs, retryDelayMs } = state.environment.config;
+  const aborts: TransactionDecision[] = [];
+  let delayMs = abortTimedOutIntervalMs;
+  for (const transaction of state.transactions()) {
+    if (transaction.deadlineMs === undefined || transaction.deadlineMs > context.monotonicMs) continue;
+    const aborted = fenceProducer(state, transaction, context.nowMs);
+    // No new producer ID is available yet, so retry sooner.
+    if (aborted === undefined) delayMs = Math.min(delayMs, retryDelayMs);
+    else aborts.push(storeTransaction(state, context, aborted));
+  }
+  return {
+    records: [],
+    changes: [{ kind: 'timeouts-checked', nextCheckMs: context.monotonicMs + delayMs }],
+    replies: [],
+    // The aborts are independent. Each one that is stored needs its markers, even if another fails.
+    parts: aborts,
+  };
+}
+
+/** An in-memory state change that has no record. */
+export type TransactionChange =
+  /** The transaction's fields that are not persisted. */
+  | {
+      readonly kind: 'transient';
+      readonly transactionalId: string;
+      readonly lastProducerEpoch: number;
+      readonly deadlineMs: number | undefined;
+    }
+  | { readonly kind: 'timeouts-checked'; readonly nextCheckMs: number }
+  | { readonly kind: 'ids-checked'; readonly nextCheckMs: number };
+
+/** The effect that requests the markers of a prepared transaction. */
+export interface MarkersNeeded {
+  readonly kind: 'markers';
+  readonly transaction: TransactionMetadata;
+}
+
+export type TransactionDecision = Decision<TransactionChange>;
+
+/** The broker state that decisions read. */
+export interface TransactionEnvironment {
+  readonly config: TransactionCoordinatorConfig;
+  /** The finalized level of the feature `transaction.version`. */
+  transactionVersion(): number;
+  /** Returns an unused producer ID, or undefined while more are being reserved. */
+  takeProducerId(): number | undefined;
+}
+
+export class TransactionStateManager implements CoordinatorState<TransactionChange> {
+  readonly environment: TransactionEnvironment;
+  readonly #transactions: UndoMap<string, TransactionMetadata>;
+  /** The monotonic deadline of each open transaction. */
+  #deadlines = new DeadlineQueue<string>();
+  #nextTimeoutCheckMs = -Infinity;
+  #nextIdCheckMs = Infinity;
+  #storedBytes = 0;
+  readonly #totalStoredBytes: () => number;
+
+  /** @param totalStoredBytes sums `storedBytes` over all shards. Defaults to this shard's value. */
+  constructor(environment: TransactionEnvironment, undo: UndoLog, totalStoredBytes?: () => number) {
+    this.environment = environment;
+    this.#totalStoredBytes = totalStoredBytes ?? (() => this.storedBytes);
+    this.#transactions = new UndoMap(undo, (before, after) => {
+      this.#storedBytes += transactionBytes(after) - transactionBytes(before);
+    });
+  }
+
+  /** Estimated memory used by the transactional IDs. */
+  get storedBytes(): number {
+    return this.#storedBytes;
+  }
+
+  /** True if no more transactional IDs can be created. */
+  get isFull(): boolean {
+    const { maxIdsPerPartition, maxStoredBytes } = this.environment.config;
+    return this.size >= maxIdsPerPartition || this.#totalStoredBytes() >= maxStoredBytes;
+  }
+
+  /**
+   * Whether the transaction may grow to `next`. Once the headroom above `maxStoredBytes` is used up, only
+   * transactions of at most average size may grow.
+   */
+  hasMemoryFor(next: TransactionMetadata): boolean {
+    const bytes = transactionBytes(next);
+    const extraBytes = bytes - transactionBytes(this.#transactions.get(next.transactionalId));
+    return (
+      this.#totalStoredBytes() + extraBytes <=
+        this.environment.config.maxStoredBytes * PARTITION_HEADROOM_FACTOR ||
+      bytes * this.size <= this.#storedBytes
+    );
+  }
+
+  get size(): number {
+    return this.#transactions.size;
+  }
+
+  transaction(transactionalId: string): TransactionMetadata | undefined {
+    return this.#transactions.get(transactionalId);
+  }
+
+  transactions(): Iterable<TransactionMetadata> {
+    return this.#transactions.values();
+  }
+
+  apply(record: CoordinatorRecord): void {
+    const read = readTransactionRecord(record);
+    if (read.kind !== 'transaction') return;
+    if (read.transaction === undefined) this.#transactions.delete(read.transactionalId);
+    else {
+      // The ID may be long, so reuse the string that is already the map key.
+      const transactionalId =
+        this.#transactions.get(read.transactionalId)?.transactionalId ?? read.transactionalId;
+      this.#transactions.set(transactionalId, { ...read.transaction, transactionalId });
+    }
+    this.#deadlines.delete(read.transactionalId);
+  }
+
+  applyChange(change: TransactionChange): void {
+    switch (change.kind) {
+      case 'transient': {
+        const { lastProducerEpoch, deadlineMs } = change;
+        const transaction = this.#transactions.get(change.transactionalId);
+        if (transaction === undefined) return;
+        const { transactionalId } = transaction;
+        this.#transactions.set(transactionalId, { ...transaction, lastProducerEpoch, deadlineMs });
+        if (deadlineMs === undefined) this.#deadlines.delete(transactionalId);
+        else this.#deadlines.set(transactionalId, deadlineMs);
+        return;
+      }
+      case 'timeouts-checked':
+        this.#nextTimeoutCheckMs = change.nextCheckMs;
+        return;
+      case 'ids-checked':
+        this.#nextIdCheckMs = change.nextCheckMs;
+    }
+  }
+
+  onLoaded({ nowMs, monotonicMs }: DecisionContext): TransactionDecision {
+    const changes: TransactionChange[] = [
+      { kind: 'ids-checked', nextCheckMs: monotonicMs + this.environment.config.removeExpiredIntervalMs },
+      {
+        kind: 'timeouts-checked',
+        nextCheckMs: monotonicMs + this.environment.config.abortTimedOutIntervalMs,
+      },
+    ];
+    const effects: MarkersNeeded[] = [];
+    for (const transaction of this.#transactions.values()) {
+      if (isPrepared(transaction.status)) effects.push({ kind: 'markers', transaction });
+      if (transaction.status !== 'Ongoing' || transaction.timeoutMs === NO_TIMEOUT) continue;
+      // Cap the remaining time at the timeout, in case the clock was set back.
+      const remainingMs = transaction.startMs + transaction.timeoutMs - nowMs;
+      const { transactionalId, lastProducerEpoch } = transaction;
+      changes.push({
+        kind: 'transient',
+        transactionalId,
+        lastProducerEpoch,
+        deadlineMs: monotonicMs + Math.min(Math.max(0, remainingMs), transaction.timeoutMs),
+      });
+    }
+    return { records: [], changes, replies: [], effects };
+  }
+
+  onRollback(): void {
+    this.#deadlines = new DeadlineQueue();
+    for (const { transactionalId, deadlineMs } of this.#transactions.values())
+      if (deadlineMs !== undefined) this.#deadlines.set(transactionalId, deadlineMs);
+  }
+
+  nextDeadline(): number | undefined {
+    const timeoutMs = this.#deadlines.earliest()?.atMs ?? Infinity;
+    const next = Math.min(Math.max(timeoutMs, this.#nextTimeoutCheckMs), this.#nextIdCheckMs);
+    return next === Infinity ? undefined : next;
+  }
+
+  expire(context: DecisionContext): TransactionDecision {
+    return context.monotonicMs >= this.#nextIdCheckMs
+      ? expireIds(this, context)
+      : abortTimedOut(this, context);
+  }
+}
+
+/** Existing transactions may add partitions up to this multiple of `maxStoredBytes`. */
+const PARTITION_HEADROOM_FACTOR = 5 / 4;

@@ -1,0 +1,118 @@
+// Replaces permanently removed brokers in replica lists.
+//
+// All brokers share the same data, so a replica is only a broker that may become leader, and replacing one
+// moves no data. The substitute comes from the rack with the fewest replicas of the partition. Within that
+// rack, it is the broker with the fewest replicas overall.
+//
+// Invariants:
+// - Leaders and leader epochs do not change.
+// - The replication factor does not change. Without a substitute, the absent broker stays in the list.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
+import { applyChanges } from '../image/apply-change.ts';
+import type { MetadataChange } from '../image/change.ts';
+import type { MetadataImage } from '../image/image.ts';
+
+/** Brokers that are in a replica list and not running. */
+export function absentReplicas(image: MetadataImage): Set<number> {
+  const absent = new Set<number>();
+  for (const { partitions } of image.topics.values())
+    for (const { replicas } of partitions)
+      for (const id of replicas) if (!image.brokers.has(id)) absent.add(id);
+  return absent;
+}
+
+/** @param departed the brokers to replace. Those that are running are ignored. */
+export function replaceReplicas(image: MetadataImage, departed: ReadonlySet<number>): MetadataChange[] {
+  const { brokers, topics } = image;
+  const isDeparted = (id: number): boolean => departed.has(id) && !brokers.has(id);
+  const loads = new Map<number, number>();
+  const count = (id: number): void => void loads.set(id, (loads.get(id) ?? 0) + 1);
+  for (const { partitions } of topics.values())
+    for (const { replicas } of partitions) replicas.forEach(count);
+  const substituteFor = (replicas: readonly number[]): number | undefined => {
+    const inRack = (rack: string | null): number =>
+      replicas.filter((id) => brokers.get(id)?.rack === rack).length;
+    return [...brokers.values()]
+      .filter(({ id }) => !replicas.includes(id))
+      .sort((a, b) => inRack(a.rack) - inRack(b.rack) || (loads.get(a.id) ?? 0) - (loads.get(b.id) ?? 0))[0]
+      ?.id;
+  };
+  const changes: MetadataChange[] = [];
+  for (const { name, partitions } of topics.values()) {
+    for (const [partition, before] of partitions.entries()) {
+      let { replicas } = before;
+      for (const gone of before.replicas.filter(isDeparted)) {
+        const substitute = substituteFor(replicas);
+        if (substitute === undefined) break;
+        count(substitute);
+        // Appending keeps the substitute from becoming the preferred leader.
+        replicas = [...replicas.filter((id) => id !== gone), substitute];
+      }
+      if (replicas === before.replicas) continue;
+      const state = { ...before, replicas, isr: replicas.filter((id) => brokers.has(id)) };
+      changes.push({ kind: 'partition-changed', topic: name, partition, state });
+    }
+  }
+  return changes;
+}
+
+// Validates UnregisterBroker requests, which permanently remove a stopped broker.
+//
+// - A running broker is rejected, because it would register again immediately.
+// - For a stopped broker, its configs are deleted and running brokers replace it in replica lists. If no
+//   broker can replace it, the replication factor shrinks.
+// - A broker that the metadata does not mention gets BROKER_ID_NOT_REGISTERED.
+//
+// A stopped broker leaves the live broker list automatically (`planMembershipChange`). Its replicas and configs
+// remain until it returns or is unregistered.
+
+/** A proposal for `MetadataStore.propose`. */
+export function unregisterBroker(
+  image: MetadataImage,
+  brokerId: number,
+): { readonly changes: readonly MetadataChange[]; readonly response: Outcome } {
+  if (image.brokers.has(brokerId)) {
+    const message = `Broker ID ${brokerId} is running. Stop it (or start with fewer --brokers), then unregister it.`;
+    return { changes: [], response: errorOutcome(ErrorCode.INVALID_REQUEST, message) };
+  }
+  const replaced = replaceReplicas(image, new Set([brokerId]));
+  const dropped = removeReplica(applyChanges(image, replaced), brokerId);
+  const changes = [...replaced, ...dropped, ...removeConfigs(image, brokerId)];
+  return changes.length > 0
+    ? { changes, response: SUCCESS }
+    : {
+        changes,
+        response: errorOutcome(
+          ErrorCode.BROKER_ID_NOT_REGISTERED,
+          `Broker ID ${brokerId} is not currently registered`,
+        ),
+      };
+}
+
+function removeReplica(image: MetadataImage, brokerId: number): MetadataChange[] {
+  const changes: MetadataChange[] = [];
+  for (const { name, partitions } of image.topics.values()) {
+    for (const [index, partition] of partitions.entries()) {
+      const replicas = partition.replicas.filter((id) => id !== brokerId);
+      if (replicas.length === partition.replicas.length || replicas.length === 0) continue;
+      // Removing a replica bumps the leader epoch, as in a reassignment.
+      const state = {
+        ...partition,
+        leaderEpoch: partition.leaderEpoch + 1,
+        replicas,
+        isr: partition.isr.filter((id) => id !== brokerId),
+      };
+      changes.push({ kind: 'partition-changed', topic: name, partition: index, state });
+    }
+  }
+  return changes;
+}
+
+function removeConfigs(image: MetadataImage, brokerId: number): MetadataChange[] {
+  const name = String(brokerId);
+  const overrides = image.brokerConfigs.get(name);
+  if (overrides === undefined) return [];
+  const configs = Object.fromEntries([...overrides.keys()].map((key): [string, null] => [key, null]));
+  return [{ kind: 'configs-changed', resource: 'broker', name, configs }];
+}

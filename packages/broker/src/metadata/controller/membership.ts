@@ -1,0 +1,296 @@
+// Reassigns partition leadership when the set of live brokers changes: a process starts, stops or loses its
+// lease. All brokers share the same storage, so any broker can lead any partition.
+//
+// - If the leader is still live, it stays, unless the preferred leader is back and below its target count.
+// - If the leader is gone, the live replica that leads the fewest partitions takes over.
+// - If no replica is live, the partition is placed again.
+// - A new broker below its target count takes partitions from the busiest brokers. One above it gives some
+//   away.
+// - Replicas leave the ISR while their broker is down and rejoin when it returns.
+//
+// Only new brokers trigger balancing. A placement chosen by an administrator is kept as long as the brokers
+// do not change.
+//
+// Invariant: the leader epoch increases when the leader changes, and also when the same broker id returns
+// after being absent. This fences in-flight writes of its previous process.
+import type { MetadataChange } from '../image/change.ts';
+import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.ts';
+import { chooseReplicas, interleaveRacks } from './replica-placement.ts';
+
+// Tracks how many partitions each broker leads, and moves leadership so that new brokers reach the target
+// count.
+//
+//   loads        A 6  B 6  C 0 (new)        target: 12 / 3 = 4
+//   transfers    A gives 2, B gives 2, C takes 4
+//   partitions   first those that spread a topic more evenly, then any
+//
+// Invariant: no more partitions move than the balancing requires.
+
+/** A partition whose leader is being determined. */
+export interface LeaderAssignment {
+  readonly topic: string;
+  readonly index: number;
+  readonly before: PartitionImage;
+  leader: number;
+  replicas: readonly number[];
+}
+
+/**
+ * One pass per threshold. A pass moves a partition only if the source leads at least this many more
+ * partitions of the topic than the destination.
+ */
+const IMBALANCE_THRESHOLDS = [2, 1, -Infinity];
+
+/** How many partitions each broker gives or takes. */
+interface Transfers {
+  readonly gives: Map<number, number>;
+  readonly takes: Map<number, number>;
+}
+
+export class LeaderBalancer {
+  readonly #racks: ReadonlyMap<number, string | null>;
+  readonly #loads: Map<number, number>;
+  readonly #spread = new TopicSpread();
+  readonly #target: number;
+
+  /** @param total the number of partitions in the cluster */
+  constructor(brokers: readonly BrokerImage[], total: number) {
+    this.#racks = new Map(brokers.map(({ id, rack }) => [id, rack]));
+    this.#loads = new Map(brokers.map(({ id }) => [id, 0]));
+    this.#target = total / brokers.length;
+  }
+
+  has(id: number): boolean {
+    return this.#loads.has(id);
+  }
+
+  add(topic: string, leader: number): void {
+    this.#loads.set(leader, this.#getLoad(leader) + 1);
+    this.#spread.add(topic, leader, 1);
+  }
+
+  /** Returns true if the broker has reached the target count. */
+  isFull(id: number): boolean {
+    return this.#getLoad(id) >= Math.ceil(this.#target);
+  }
+
+  /**
+   * Picks the leader for one more partition of the topic. Among brokers below the target, it prefers the one
+   * that leads the fewest partitions of that topic.
+   */
+  choose(topic: string, ids: readonly number[]): number {
+    const below = ids.filter((id) => !this.isFull(id));
+    return below.length > 0
+      ? maxBy(below, (id) => -this.#spread.get(topic, id) - this.#getLoad(id) / (this.#target + 1))
+      : maxBy(ids, (id) => -this.#getLoad(id));
+  }
+
+  /** Updates `assignments` in place so that each of `newcomers` leads the target count. */
+  rebalance(newcomers: readonly number[], assignments: readonly LeaderAssignment[]): void {
+    const transfers = this.#transfers(newcomers);
+    if (transfers.takes.size === 0) return;
+    const topics = Map.groupBy(assignments, ({ topic }) => topic);
+    for (const threshold of IMBALANCE_THRESHOLDS) {
+      for (const [topic, partitions] of topics) this.#moveLeaders(topic, partitions, threshold, transfers);
+    }
+  }
+
+  #moveLeaders(
+    topic: string,
+    partitions: readonly LeaderAssignment[],
+    threshold: number,
+    { gives, takes }: Transfers,
+  ): void {
+    const byLeader = Map.groupBy(partitions, ({ leader }) => leader);
+    while (takes.size > 0) {
+      const from = maxBy(gives.keys(), (id) => this.#spread.get(topic, id));
+      const to = maxBy(takes.keys(), (id) => -this.#spread.get(topic, id));
+      const imbalance = this.#spread.get(topic, from) - this.#spread.get(topic, to);
+      const moved = imbalance < threshold ? undefined : byLeader.get(from)?.pop();
+      if (moved === undefined) return;
+      this.#spread.add(topic, from, -1);
+      this.#spread.add(topic, to, 1);
+      decrement(gives, from);
+      decrement(takes, to);
+      moved.replicas = this.#withLeader(moved, to);
+      moved.leader = to;
+    }
+  }
+
+  #transfers(newcomers: readonly number[]): Transfers {
+    const transfers: Transfers = { gives: new Map(), takes: new Map() };
+    const move = (from: number, to: number): void => {
+      this.#loads.set(from, this.#getLoad(from) - 1);
+      this.#loads.set(to, this.#getLoad(to) + 1);
+      transfers.gives.set(from, (transfers.gives.get(from) ?? 0) + 1);
+      transfers.takes.set(to, (transfers.takes.get(to) ?? 0) + 1);
+    };
+    const busiest = (): number => maxBy(this.#loads.keys(), (id) => this.#getLoad(id));
+    const idlest = (): number => maxBy(this.#loads.keys(), (id) => -this.#getLoad(id));
+    for (const id of newcomers) {
+      while (this.#getLoad(id) < Math.floor(this.#target)) move(busiest(), id);
+      while (this.#getLoad(id) > Math.ceil(this.#target)) move(id, idlest());
+    }
+    return transfers;
+  }
+
+  /**
+   * Returns the replica list with `next` as the preferred leader. If `next` is not a replica, it replaces an
+   * absent broker, else one in its rack, else the previous leader.
+   */
+  #withLeader({ replicas, leader }: LeaderAssignment, next: number): readonly number[] {
+    if (replicas.includes(next)) return withPreferredLeader(replicas, next);
+    const rack = this.#racks.get(next);
+    const replaced =
+      replicas.find((id) => !this.has(id)) ??
+      replicas.find((id) => rack !== null && this.#racks.get(id) === rack) ??
+      leader;
+    return [next, ...replicas.filter((id) => id !== replaced)];
+  }
+
+  #getLoad(id: number): number {
+    return this.#loads.get(id) ?? 0;
+  }
+}
+
+/** Returns the replicas with `leader` moved to the front. */
+export function withPreferredLeader(replicas: readonly number[], leader: number): readonly number[] {
+  return leader === replicas[0] ? replicas : [leader, ...replicas.filter((id) => id !== leader)];
+}
+
+/** Counts the partitions that each broker leads, per topic. */
+class TopicSpread {
+  readonly #counts = new Map<string, Map<number, number>>();
+
+  get(topic: string, id: number): number {
+    return this.#counts.get(topic)?.get(id) ?? 0;
+  }
+
+  add(topic: string, id: number, count: number): void {
+    const counts = this.#counts.get(topic) ?? new Map<number, number>();
+    this.#counts.set(topic, counts.set(id, (counts.get(id) ?? 0) + count));
+  }
+}
+
+/** Returns the first id with the highest rank. */
+function maxBy(ids: Iterable<number>, rank: (id: number) => number): number {
+  let best = -1;
+  let highest = -Infinity;
+  for (const id of ids) {
+    const score = rank(id);
+    if (score <= highest) continue;
+    best = id;
+    highest = score;
+  }
+  return best;
+}
+
+function decrement(counts: Map<number, number>, id: number): void {
+  const left = (counts.get(id) as number) - 1;
+  if (left === 0) counts.delete(id);
+  else counts.set(id, left);
+}
+
+export interface MembershipChangeOptions {
+  /**
+   * `auto.leader.rebalance.enable`: restores returning preferred leaders and balances `newcomers`. Default:
+   * true.
+   */
+  readonly rebalance?: boolean;
+  /** The brokers to balance. Default: those that are not yet in the image. */
+  readonly newcomers?: readonly number[];
+}
+
+/**
+ * Returns the changes that make `brokers` the live brokers of the image and reassign leadership accordingly.
+ */
+export function planMembershipChange(
+  image: MetadataImage,
+  brokers: readonly BrokerImage[],
+  options: MembershipChangeOptions = {},
+): MetadataChange[] {
+  const changes: MetadataChange[] = [{ kind: 'brokers-set', brokers }];
+  // With no live broker, keep the recorded leaders. The next broker to start takes over from them.
+  if (brokers.length === 0) return changes;
+  const assignments = assignLeaders(image, brokers, options);
+  const liveIds = new Set(brokers.map(({ id }) => id));
+  for (const { topic, index, before, leader, replicas } of assignments) {
+    const sameLeader = leader === before.leader && image.brokers.has(leader);
+    const leaderEpoch = before.leaderEpoch + (sameLeader ? 0 : 1);
+    const state = { leader, leaderEpoch, replicas, isr: replicas.filter((id) => liveIds.has(id)) };
+    if (!sameState(state, before)) {
+      changes.push({ kind: 'partition-changed', topic, partition: index, state });
+    }
+  }
+  return changes;
+}
+
+function assignLeaders(
+  image: MetadataImage,
+  brokers: readonly BrokerImage[],
+  { rebalance = true, newcomers }: MembershipChangeOptions,
+): readonly LeaderAssignment[] {
+  const rackOrder = interleaveRacks(brokers);
+  const total = [...image.topics.values()].reduce((sum, topic) => sum + topic.partitions.length, 0);
+  const balancer = new LeaderBalancer(brokers, total);
+  const assignments: LeaderAssignment[] = [];
+  const orphans: LeaderAssignment[] = [];
+  for (const { name, partitions } of image.topics.values()) {
+    for (const [index, before] of partitions.entries()) {
+      const leader = findRetainedLeader(before, balancer, rebalance);
+      // If the preferred leader is live but does not lead, make the current leader the preferred one.
+      const makePreferred = rebalance && leader !== undefined && balancer.has(before.replicas[0] as number);
+      const replicas = makePreferred ? withPreferredLeader(before.replicas, leader) : before.replicas;
+      const assignment = { topic: name, index, before, leader: leader ?? -1, replicas };
+      assignments.push(assignment);
+      if (leader === undefined) orphans.push(assignment);
+      else balancer.add(name, leader);
+    }
+  }
+  for (const orphan of orphans) {
+    const liveReplicas = orphan.replicas.filter((id) => balancer.has(id));
+    orphan.leader = balancer.choose(
+      orphan.topic,
+      liveReplicas.length > 0 ? liveReplicas : rackOrder.map(({ id }) => id),
+    );
+    if (liveReplicas.length === 0) {
+      const count = Math.min(orphan.replicas.length, brokers.length);
+      // With too few live brokers, absent ones stay in the replica list until replica-healer.ts replaces
+      // them.
+      const absent = orphan.replicas.slice(count);
+      orphan.replicas = [...chooseReplicas(rackOrder, orphan.leader, orphan.index, count), ...absent];
+    }
+    balancer.add(orphan.topic, orphan.leader);
+  }
+  if (!rebalance) return assignments;
+  const liveIds = brokers.map(({ id }) => id);
+  balancer.rebalance(
+    liveIds.filter((id) => newcomers?.includes(id) ?? !image.brokers.has(id)),
+    assignments,
+  );
+  return assignments;
+}
+
+/**
+ * Returns the preferred or current leader if one of them can lead, or undefined if a new leader must be
+ * chosen.
+ */
+function findRetainedLeader(
+  { leader, replicas }: PartitionImage,
+  balancer: LeaderBalancer,
+  rebalance: boolean,
+): number | undefined {
+  const preferred = replicas[0] as number;
+  const leaderIsLive = balancer.has(leader) && replicas.includes(leader);
+  const restorePreferred = rebalance && !balancer.isFull(preferred);
+  if (balancer.has(preferred) && (restorePreferred || !leaderIsLive)) return preferred;
+  return leaderIsLive ? leader : undefined;
+}
+
+function sameState(a: PartitionImage, b: PartitionImage): boolean {
+  return a.leaderEpoch === b.leaderEpoch && sameIds(a.replicas, b.replicas) && sameIds(a.isr, b.isr);
+}
+
+function sameIds(a: readonly number[], b: readonly number[]): boolean {
+  return a.length === b.length && a.every((id, index) => id === b[index]);
+}

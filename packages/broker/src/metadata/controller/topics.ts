@@ -1,0 +1,471 @@
+// Validates CreateTopics, CreatePartitions and DeleteTopics requests. For each topic, it returns a metadata
+// change or an error. Topics succeed or fail independently. Error codes, messages and the order of the checks
+// match Kafka's. Internal topics and auto-created topics are also created through this code.
+import { ErrorCode, errorMessage } from '@moldau/protocol/generated/errors.ts';
+import type { Random } from '@moldau/runtime';
+import type { BrokerConfig } from '../../config/broker-config.ts';
+import { MAX_CONFIGS_PER_RESOURCE } from '../../config/config-resource.ts';
+import { type DescribedConfig, describeTopic } from '../../config/describe-configs.ts';
+import { INTERNAL_TOPICS, METADATA_TOPIC } from '../../config/internal-topics.ts';
+import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
+import { brokerLayers } from '../../config/resolve-config.ts';
+import { validateTopicConfigs } from '../../config/topic-config.ts';
+import type { MutationQuota } from '../../security/quotas/mutation-quotas.ts';
+import { newTopicId } from '../ids.ts';
+import type { MetadataChange } from '../image/change.ts';
+import type { MetadataImage, PartitionImage, TopicImage } from '../image/image.ts';
+import { unifiedName, validateTopicName } from '../image/topic-name.ts';
+import { PartitionLimits } from './partition-limits.ts';
+import { newPartition, ReplicaPlacer, validateManualAssignment } from './replica-placement.ts';
+
+/** One topic of the request. */
+export interface TopicToCreate {
+  readonly name: string;
+  /** -1 means `num.partitions`, or the number of manual assignments. */
+  readonly numPartitions: number;
+  /** -1 means `default.replication.factor`, or the size of the manual assignments. */
+  readonly replicationFactor: number;
+  readonly assignments: readonly { readonly partitionIndex: number; readonly brokerIds: readonly number[] }[];
+  readonly configs: readonly { readonly name: string; readonly value: string | null }[];
+}
+
+export interface CreateTopicsContext {
+  readonly config: BrokerConfig;
+  readonly random: Random;
+  readonly validateOnly: boolean;
+  /** The client's controller mutation quota, if any. Each new partition is charged to it. */
+  readonly quota?: MutationQuota | undefined;
+}
+
+export type CreatedTopic = Outcome & {
+  readonly name: string;
+  /** This and the following fields are set on success, including with `validateOnly`. */
+  readonly topicId?: string;
+  readonly numPartitions?: number;
+  readonly replicationFactor?: number;
+  readonly configs?: readonly DescribedConfig[];
+};
+
+type TopicCreated = Extract<MetadataChange, { kind: 'topic-created' }>;
+
+/** A proposal for `MetadataStore.propose`. Results are in request order. */
+export function createTopics(
+  image: MetadataImage,
+  topics: readonly TopicToCreate[],
+  context: CreateTopicsContext,
+): { readonly changes: readonly MetadataChange[]; readonly response: readonly CreatedTopic[] } {
+  context.quota?.begin();
+  const creation = new TopicCreation(image, context, topics);
+  const response = topics.map((topic): CreatedTopic => {
+    const change = creation.create(topic);
+    if ('errorCode' in change) {
+      return { name: topic.name, ...change };
+    }
+    return {
+      name: topic.name,
+      ...SUCCESS,
+      topicId: change.id,
+      numPartitions: change.partitions.length,
+      replicationFactor: (change.partitions[0] as PartitionImage).replicas.length,
+      configs: describeTopic(new Map(Object.entries(change.configs)), creation.layers),
+    };
+  });
+  return { changes: context.validateOnly ? [] : creation.created, response };
+}
+
+/** Returns the number of partitions that a topic requests. A non-positive count yields the default. */
+export function countRequestedPartitions(
+  { assignments, numPartitions }: Pick<TopicToCreate, 'assignments' | 'numPartitions'>,
+  config: BrokerConfig,
+): number {
+  if (assignments.length > 0) {
+    return assignments.length;
+  }
+  return numPartitions > 0 ? numPartitions : config.numPartitions;
+}
+
+/** The state of one CreateTopics request. */
+class TopicCreation {
+  readonly created: TopicCreated[] = [];
+  readonly layers: ReturnType<typeof brokerLayers>;
+  readonly #image: MetadataImage;
+  readonly #context: CreateTopicsContext;
+  readonly #topicsByName: ReadonlyMap<string, readonly TopicToCreate[]>;
+  readonly #placer: ReplicaPlacer;
+  readonly #limits: PartitionLimits;
+  /** The topics in `created`, keyed by unified name. */
+  readonly #createdByUnifiedName = new Map<string, string>();
+  readonly #requestError: Outcome | undefined;
+
+  constructor(image: MetadataImage, context: CreateTopicsContext, topics: readonly TopicToCreate[]) {
+    this.#image = image;
+    this.#context = context;
+    this.layers = brokerLayers(image, context.config);
+    this.#topicsByName = Map.groupBy(topics, (topic) => topic.name);
+    this.#placer = new ReplicaPlacer(image);
+    this.#limits = new PartitionLimits(image, context.config);
+    this.#requestError = this.#limits.checkRequest(
+      topics.reduce((sum, topic) => sum + this.#partitionCount(topic), 0),
+    );
+  }
+
+  create(topic: TopicToCreate): TopicCreated | Outcome {
+    const error = this.#requestError ?? this.#validateName(topic.name) ?? this.#validateConfigs(topic);
+    if (error !== undefined) {
+      return error;
+    }
+    const partitions =
+      topic.assignments.length > 0 ? this.#placeManually(topic) : this.#placeAutomatically(topic);
+    if ('errorCode' in partitions) {
+      return partitions;
+    }
+    const exceeded = this.#context.quota?.take(partitions.length);
+    if (exceeded !== undefined) {
+      return exceeded;
+    }
+    this.#limits.add(partitions.length);
+    const change: TopicCreated = {
+      kind: 'topic-created',
+      name: topic.name,
+      id: newTopicId(this.#context.random),
+      internal: INTERNAL_TOPICS.has(topic.name),
+      partitions,
+      configs: Object.fromEntries(topic.configs.map(({ name, value }) => [name, value as string])),
+    };
+    this.created.push(change);
+    const createdByUnifiedName = unifiedName(topic.name);
+    if (createdByUnifiedName !== undefined) this.#createdByUnifiedName.set(createdByUnifiedName, topic.name);
+    return change;
+  }
+
+  #validateName(name: string): Outcome | undefined {
+    if ((this.#topicsByName.get(name) as readonly TopicToCreate[]).length > 1) {
+      return errorOutcome(ErrorCode.INVALID_REQUEST, 'Duplicate topic name.');
+    }
+    if (name === METADATA_TOPIC) {
+      return errorOutcome(ErrorCode.TOPIC_AUTHORIZATION_FAILED, 'Topic authorization failed.');
+    }
+    if (this.#image.topics.has(name)) {
+      return errorOutcome(ErrorCode.TOPIC_ALREADY_EXISTS, `Topic '${name}' already exists.`);
+    }
+    const nameError = validateTopicName(name);
+    if (nameError !== undefined) {
+      return errorOutcome(ErrorCode.INVALID_TOPIC_EXCEPTION, nameError);
+    }
+    // Skip the collision check for internal topics. A client could otherwise block groups by creating a
+    // colliding name first.
+    if (INTERNAL_TOPICS.has(name)) return undefined;
+    const createdByUnifiedName = unifiedName(name) ?? '';
+    const colliding =
+      this.#image.topicNamesByUnified.get(createdByUnifiedName) ??
+      this.#createdByUnifiedName.get(createdByUnifiedName);
+    return colliding === undefined
+      ? undefined
+      : errorOutcome(
+          ErrorCode.INVALID_TOPIC_EXCEPTION,
+          `Topic '${name}' collides with existing topic: ${colliding}`,
+        );
+  }
+
+  #validateConfigs({ configs }: TopicToCreate): Outcome | undefined {
+    if (configs.length > MAX_CONFIGS_PER_RESOURCE) {
+      return errorOutcome(
+        ErrorCode.INVALID_CONFIG,
+        `A topic can be created with at most ${MAX_CONFIGS_PER_RESOURCE} configs, but ${configs.length} ` +
+          'were given.',
+      );
+    }
+    const nulls = configs.filter(({ value }) => value === null).map(({ name }) => name);
+    if (nulls.length > 0) {
+      return errorOutcome(
+        ErrorCode.INVALID_CONFIG,
+        `Null value not supported for topic configs: ${nulls.join(',')}`,
+      );
+    }
+    const [error] = validateTopicConfigs(
+      new Map(configs.map(({ name, value }) => [name, value as string])),
+      this.layers,
+    );
+    return error === undefined ? undefined : errorOutcome(ErrorCode.INVALID_CONFIG, error);
+  }
+
+  #partitionCount(topic: TopicToCreate): number {
+    return countRequestedPartitions(topic, this.#context.config);
+  }
+
+  #placeAutomatically(topic: TopicToCreate): readonly PartitionImage[] | Outcome {
+    const { numPartitions, replicationFactor } = topic;
+    if (replicationFactor < -1 || replicationFactor === 0) {
+      return errorOutcome(
+        ErrorCode.INVALID_REPLICATION_FACTOR,
+        'Replication factor must be larger than 0, or -1 to use the default value.',
+      );
+    }
+    if (numPartitions < -1 || numPartitions === 0) {
+      return errorOutcome(
+        ErrorCode.INVALID_PARTITIONS,
+        'Number of partitions was set to an invalid non-positive value.',
+      );
+    }
+    const count = this.#partitionCount(topic);
+    const defaultFactor = Math.max(
+      1,
+      Math.min(this.#context.config.defaultReplicationFactor, this.#placer.brokers),
+    );
+    return (
+      this.#limits.checkCapacity(topic.name, count) ??
+      this.#placer.place(count, replicationFactor === -1 ? defaultFactor : replicationFactor)
+    );
+  }
+
+  #placeManually({
+    name,
+    assignments,
+    numPartitions,
+    replicationFactor,
+  }: TopicToCreate): readonly PartitionImage[] | Outcome {
+    if (replicationFactor !== -1) {
+      return errorOutcome(
+        ErrorCode.INVALID_REQUEST,
+        'A manual partition assignment was specified, but replication factor was not set to -1.',
+      );
+    }
+    if (numPartitions !== -1) {
+      return errorOutcome(
+        ErrorCode.INVALID_REQUEST,
+        'A manual partition assignment was specified, but numPartitions was not set to -1.',
+      );
+    }
+    const partitions = new Map<number, PartitionImage>();
+    for (const { partitionIndex, brokerIds } of assignments) {
+      if (partitions.has(partitionIndex)) {
+        return errorOutcome(
+          ErrorCode.INVALID_REPLICA_ASSIGNMENT,
+          `Found multiple manual partition assignments for partition ${partitionIndex}`,
+        );
+      }
+      const error = validateManualAssignment(
+        this.#image,
+        brokerIds,
+        partitions.values().next().value?.replicas.length,
+      );
+      if (error !== undefined) {
+        return error;
+      }
+      partitions.set(partitionIndex, newPartition(brokerIds));
+    }
+    const inOrder: PartitionImage[] = [];
+    for (let index = 0; index < partitions.size; index += 1) {
+      const partition = partitions.get(index);
+      if (partition === undefined) {
+        return errorOutcome(
+          ErrorCode.INVALID_REPLICA_ASSIGNMENT,
+          'partitions should be a consecutive 0-based integer sequence',
+        );
+      }
+      inOrder.push(partition);
+    }
+    return this.#limits.checkCapacity(name, inOrder.length) ?? inOrder;
+  }
+}
+
+// Validates CreatePartitions requests. The partition count can only grow, because removing a partition would
+// lose its records and remap keys.
+
+/** One topic of the request. */
+export interface PartitionsToAdd {
+  readonly name: string;
+  /** The new total partition count. */
+  readonly count: number;
+  /** The replicas of each new partition, or null for automatic placement. */
+  readonly assignments: readonly { readonly brokerIds: readonly number[] }[] | null;
+}
+
+export interface AddPartitionsContext {
+  readonly config: BrokerConfig;
+  readonly validateOnly: boolean;
+  /** The client's controller mutation quota, if any. Each new partition is charged to it. */
+  readonly quota?: MutationQuota | undefined;
+}
+
+export interface AddedPartitions extends Outcome {
+  readonly name: string;
+}
+
+/** A proposal for `MetadataStore.propose`. Results are in request order. */
+export function addPartitions(
+  image: MetadataImage,
+  topics: readonly PartitionsToAdd[],
+  { config, validateOnly, quota }: AddPartitionsContext,
+): { readonly changes: readonly MetadataChange[]; readonly response: readonly AddedPartitions[] } {
+  quota?.begin();
+  const changes: MetadataChange[] = [];
+  const placer = new ReplicaPlacer(image);
+  const limits = new PartitionLimits(image, config);
+  const tooLarge = limits.checkRequest(countAddedPartitions(image, topics));
+  const entriesByName = Map.groupBy(topics, ({ name }) => name);
+  const response = topics.map((topic): AddedPartitions => {
+    const { name } = topic;
+    if ((entriesByName.get(name) as unknown[]).length > 1) {
+      return { name, ...errorOutcome(ErrorCode.INVALID_REQUEST, 'Duplicate topic name.') };
+    }
+    const partitions = tooLarge ?? planNewPartitions(image, topic, placer, limits);
+    if ('errorCode' in partitions) {
+      return { name, ...partitions };
+    }
+    const exceeded = quota?.take(partitions.length);
+    if (exceeded !== undefined) {
+      return { name, ...exceeded };
+    }
+    limits.add(partitions.length);
+    changes.push({ kind: 'partitions-added', topic: name, partitions });
+    return { name, ...SUCCESS };
+  });
+  return { changes: validateOnly ? [] : changes, response };
+}
+
+function planNewPartitions(
+  image: MetadataImage,
+  { name, count, assignments }: PartitionsToAdd,
+  placer: ReplicaPlacer,
+  limits: PartitionLimits,
+): readonly PartitionImage[] | Outcome {
+  const topic = image.topics.get(name);
+  if (topic === undefined) {
+    return errorOutcome(
+      ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+      errorMessage(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
+    );
+  }
+  const current = topic.partitions.length;
+  if (count === current) {
+    return errorOutcome(ErrorCode.INVALID_PARTITIONS, `Topic already has ${current} partition(s).`);
+  }
+  if (count < current) {
+    return errorOutcome(
+      ErrorCode.INVALID_PARTITIONS,
+      `The topic ${name} currently has ${current} partition(s); ${count} would not be an increase. Partitions can only be added: removing one would lose its records.`,
+    );
+  }
+  if (topic.internal) {
+    return errorOutcome(
+      ErrorCode.INVALID_PARTITIONS,
+      `The partition count of ${name} cannot be changed, because its keys are distributed by hash.`,
+    );
+  }
+  const replicationFactor = (topic.partitions[0] as PartitionImage).replicas.length;
+  const added = count - current;
+  if (assignments === null) {
+    return (
+      limits.checkCapacity(name, added) ??
+      placer.place(added, Math.min(replicationFactor, placer.brokers), current)
+    );
+  }
+  if (assignments.length !== added) {
+    return errorOutcome(
+      ErrorCode.INVALID_REPLICA_ASSIGNMENT,
+      `Attempted to add ${added} additional partition(s), but only ${assignments.length} assignment(s) were specified.`,
+    );
+  }
+  for (const { brokerIds } of assignments) {
+    const error = validateManualAssignment(image, brokerIds, replicationFactor);
+    if (error !== undefined) {
+      return error;
+    }
+  }
+  return limits.checkCapacity(name, added) ?? assignments.map(({ brokerIds }) => newPartition(brokerIds));
+}
+
+/** Returns the total number of partitions that the request would add. */
+export function countAddedPartitions(
+  image: MetadataImage,
+  topics: readonly Pick<PartitionsToAdd, 'name' | 'count'>[],
+): number {
+  return topics.reduce(
+    (sum, { name, count }) => sum + Math.max(0, count - (image.topics.get(name)?.partitions.length ?? 0)),
+    0,
+  );
+}
+
+// Validates DeleteTopics requests, by name or by id (KIP-516). Error codes and messages match Kafka's. Unlike
+// Kafka, Moldau does not allow deleting internal topics, because they hold group and transaction state.
+
+/** One topic of the request. Exactly one of the two fields must be non-null. */
+export interface TopicToDelete {
+  readonly name: string | null;
+  /** Base64url, or null (the zero UUID) if the topic is identified by name. */
+  readonly topicId: string | null;
+}
+
+export interface DeletedTopic extends Outcome {
+  readonly name: string | null;
+  readonly topicId: string | null;
+}
+
+/**
+ * A proposal for `MetadataStore.propose`. Results are in request order. Each deleted partition is charged to
+ * `quota`, if there is one.
+ */
+export function deleteTopics(
+  image: MetadataImage,
+  topics: readonly TopicToDelete[],
+  { config, quota }: { readonly config: BrokerConfig; readonly quota?: MutationQuota | undefined },
+): { readonly changes: readonly MetadataChange[]; readonly response: readonly DeletedTopic[] } {
+  quota?.begin();
+  const changes: MetadataChange[] = [];
+  const occurrences = new Map<string, number>();
+  for (const topic of topics) {
+    const found = findTopic(image, topic);
+    if ('id' in found) {
+      occurrences.set(found.id, (occurrences.get(found.id) ?? 0) + 1);
+    }
+  }
+  const response = topics.map((requested): DeletedTopic => {
+    const topic = config.deleteTopicEnable
+      ? findTopic(image, requested)
+      : errorOutcome(ErrorCode.TOPIC_DELETION_DISABLED, errorMessage(ErrorCode.TOPIC_DELETION_DISABLED));
+    if ('errorCode' in topic) {
+      return { ...requested, ...topic };
+    }
+    const named = { name: topic.name, topicId: topic.id };
+    if ((occurrences.get(topic.id) as number) > 1) {
+      return {
+        ...named,
+        ...errorOutcome(
+          ErrorCode.INVALID_REQUEST,
+          requested.name === null ? 'Duplicate topic id.' : 'Duplicate topic name.',
+        ),
+      };
+    }
+    if (topic.internal) {
+      return {
+        ...named,
+        ...errorOutcome(
+          ErrorCode.INVALID_TOPIC_EXCEPTION,
+          `The topic ${topic.name} is internal and cannot be deleted.`,
+        ),
+      };
+    }
+    const exceeded = quota?.take(topic.partitions.length);
+    if (exceeded !== undefined) {
+      return { ...named, ...exceeded };
+    }
+    changes.push({ kind: 'topic-deleted', name: topic.name, id: topic.id });
+    return { ...named, ...SUCCESS };
+  });
+  return { changes, response };
+}
+
+function findTopic(image: MetadataImage, { name, topicId }: TopicToDelete): TopicImage | Outcome {
+  if (name !== null && topicId !== null) {
+    return errorOutcome(ErrorCode.INVALID_REQUEST, 'You may not specify both topic name and topic id.');
+  }
+  if (name === null && topicId === null) {
+    return errorOutcome(ErrorCode.INVALID_REQUEST, 'Neither topic name nor id were specified.');
+  }
+  const unknown = name === null ? ErrorCode.UNKNOWN_TOPIC_ID : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
+  return (
+    image.topics.get(name ?? image.topicNamesById.get(topicId as string) ?? '') ??
+    errorOutcome(unknown, errorMessage(unknown))
+  );
+}

@@ -1,0 +1,48 @@
+// Creates the cluster id when brokers first start on empty storage, and generates topic ids.
+import type { Random } from '@moldau/runtime';
+import type { MetadataChange } from './image/change.ts';
+import type { MetadataImage } from './image/image.ts';
+import { MetadataError } from './metadata-store.ts';
+
+// Cluster and topic ids: 16 random bytes as unpadded base64url, which is Kafka's UUID format.
+
+const UUID_BYTES = 16;
+
+export function newClusterId(random: Random): string {
+  return newUuid(random);
+}
+
+/**
+ * Returns a random topic id. It is never one of Kafka's reserved UUIDs (zero, one), and never starts with a
+ * dash, which tools would parse as a flag.
+ */
+export function newTopicId(random: Random): string {
+  return newUuid(random);
+}
+
+export function newUuid(random: Random): string {
+  for (;;) {
+    const bytes = random.bytes(UUID_BYTES);
+    const text = Buffer.from(bytes).toString('base64url');
+    if (!text.startsWith('-') && bytes.subarray(0, UUID_BYTES - 1).some((byte) => byte !== 0)) {
+      return text;
+    }
+  }
+}
+
+type ClusterCreated = Extract<MetadataChange, { kind: 'cluster-created' }>;
+
+/**
+ * Returns the change that creates the cluster, or nothing if it already exists.
+ * @throws MetadataError `STALLED_CONNECTIONS` if there are topics but no cluster id, which means that a migration is
+ *   incomplete
+ */
+export function planClusterCreation(image: MetadataImage, random: Random): readonly ClusterCreated[] {
+  if (image.clusterId !== '') return [];
+  if (image.topics.size === 0) return [{ kind: 'cluster-created', clusterId: newClusterId(random) }];
+  throw new MetadataError(
+    'UNFINISHED',
+    'A migration into this cluster is incomplete, so some records are missing. Run the same ' +
+      '"moldau migrate" command again to resume it.',
+  );
+}

@@ -1,0 +1,365 @@
+// Applies metadata changes to an image. Both proposals and recovery use this code, so a restart reproduces
+// exactly the state that was committed.
+//
+//   image N --change--> image N+1     N is not modified, and shares everything unchanged with N+1
+//
+// A cluster may have hundreds of thousands of partitions, so the cost of a change must not depend on their
+// number. Large maps use structural sharing (image-map.ts), and a topic's partition list is copied at most
+// once per batch of changes.
+//
+// Invariant: a change that is inconsistent with the image (an unknown topic, a partition out of order) throws
+// an AssertionError and leaves the image unchanged. It indicates a bug in the proposer, or a log written by
+// other code.
+import assert from 'node:assert/strict';
+import { type AclBinding, aclKey } from './acl-binding.ts';
+import type { ConfigResource, MetadataChange } from './change.ts';
+import { quotaEntityKey } from './client-quota-entity.ts';
+import { type DelegationToken, type ScramCredential, scramKey } from './credentials.ts';
+import { DEFAULT_FEATURES } from './features.ts';
+import { forkMap } from './image-map.ts';
+import type {
+  BrokerImage,
+  ConfigOverrides,
+  EntityQuotas,
+  MetadataImage,
+  PartitionImage,
+  TopicImage,
+} from './image.ts';
+import { unifiedName } from './topic-name.ts';
+
+// Indexes derived from all topics. The image stores them so that creating a topic or partition does not scan
+// every topic.
+
+type TopicIndexes = Pick<MetadataImage, 'partitionsByLeader' | 'topicNamesByUnified'>;
+
+export function buildTopicIndexes(topics: Iterable<TopicImage>): TopicIndexes {
+  const partitionsByLeader = new Map<number, number>();
+  const topicNamesByUnified = new Map<string, string>();
+  for (const { name, partitions } of topics) {
+    countPartitions(partitionsByLeader, partitions, 1);
+    const unified = unifiedName(name);
+    if (unified !== undefined) topicNamesByUnified.set(unified, name);
+  }
+  return { partitionsByLeader, topicNamesByUnified };
+}
+
+/**
+ * Updates the partition counts per preferred leader. @param delta 1 for added partitions, -1 for removed ones
+ */
+export function countPartitions(
+  byLeader: Map<number, number>,
+  partitions: readonly PartitionImage[],
+  delta: 1 | -1,
+): void {
+  for (const { replicas } of partitions) {
+    const leader = replicas[0] as number;
+    const count = (byLeader.get(leader) ?? 0) + delta;
+    if (count === 0) byLeader.delete(leader);
+    else byLeader.set(leader, count);
+  }
+}
+
+/**
+ * Returns the image before the first change: version 0, no cluster id, and only the default feature levels.
+ */
+export function emptyImage(): MetadataImage {
+  return {
+    version: 0,
+    clusterId: '',
+    brokers: new Map(),
+    topics: new Map(),
+    topicNamesById: new Map(),
+    ...buildTopicIndexes([]),
+    topicConfigs: new Map(),
+    brokerConfigs: new Map(),
+    groupConfigs: new Map(),
+    clientMetricsConfigs: new Map(),
+    features: DEFAULT_FEATURES,
+    runs: 0,
+    clientQuotas: new Map(),
+    acls: new Map(),
+    scramCredentials: new Map(),
+    delegationTokens: new Map(),
+    nextProducerId: 0,
+  };
+}
+
+/** Returns the image after one change. @throws AssertionError if the change is inconsistent with the image */
+export function applyChange(image: MetadataImage, change: MetadataChange): MetadataImage {
+  return applyChanges(image, [change]);
+}
+
+/**
+ * Returns the image after all changes, applied in order. @throws AssertionError at the first inconsistent
+ * change
+ */
+export function applyChanges(image: MetadataImage, changes: readonly MetadataChange[]): MetadataImage {
+  if (changes.length === 0) {
+    return image;
+  }
+  const draft = new ImageDraft(image);
+  for (const change of changes) {
+    draft.apply(change);
+  }
+  return draft.finish();
+}
+
+/** Builds the next image. Call `apply` any number of times, then `finish` once. */
+export class ImageDraft {
+  #version: number;
+  #clusterId: string;
+  #nextProducerId: number;
+  #runs: number;
+  #brokers: ReadonlyMap<number, BrokerImage>;
+  readonly #topics: DraftMap<string, TopicImage>;
+  readonly #topicNamesById: DraftMap<string, string>;
+  readonly #topicNamesByUnified: DraftMap<string, string>;
+  /** Copied eagerly, because it has only one entry per broker. */
+  readonly #partitionsByLeader: Map<number, number>;
+  readonly #configs: Record<ConfigResource, DraftMap<string, ConfigOverrides>>;
+  readonly #features: DraftMap<string, number>;
+  readonly #clientQuotas: DraftMap<string, EntityQuotas>;
+  readonly #acls: DraftMap<string, AclBinding>;
+  readonly #scramCredentials: DraftMap<string, ScramCredential>;
+  readonly #delegationTokens: DraftMap<string, DelegationToken>;
+  /** Partition lists that this draft has copied. Only these may be modified in place. */
+  readonly #copiedPartitions = new Map<string, PartitionImage[]>();
+
+  constructor(image: MetadataImage) {
+    this.#version = image.version;
+    this.#clusterId = image.clusterId;
+    this.#nextProducerId = image.nextProducerId;
+    this.#runs = image.runs;
+    this.#brokers = image.brokers;
+    this.#topics = new DraftMap(image.topics);
+    this.#topicNamesById = new DraftMap(image.topicNamesById);
+    this.#topicNamesByUnified = new DraftMap(image.topicNamesByUnified);
+    this.#partitionsByLeader = new Map(image.partitionsByLeader);
+    this.#configs = {
+      topic: new DraftMap(image.topicConfigs),
+      broker: new DraftMap(image.brokerConfigs),
+      group: new DraftMap(image.groupConfigs),
+      'client-metrics': new DraftMap(image.clientMetricsConfigs),
+    };
+    this.#features = new DraftMap(image.features);
+    this.#clientQuotas = new DraftMap(image.clientQuotas);
+    this.#acls = new DraftMap(image.acls);
+    this.#scramCredentials = new DraftMap(image.scramCredentials);
+    this.#delegationTokens = new DraftMap(image.delegationTokens);
+  }
+
+  get version(): number {
+    return this.#version;
+  }
+
+  apply(change: MetadataChange): void {
+    switch (change.kind) {
+      case 'cluster-created':
+        assert(this.#clusterId === '', `the cluster already exists with id ${this.#clusterId}`);
+        assert(change.clusterId !== '', 'the cluster id must not be empty');
+        this.#clusterId = change.clusterId;
+        break;
+      case 'brokers-set':
+        this.#brokers = new Map(change.brokers.map((broker) => [broker.id, broker]));
+        assert(this.#brokers.size === change.brokers.length, 'two brokers have the same id');
+        this.#runs += 1;
+        break;
+      case 'topic-created':
+        this.#createTopic(change);
+        break;
+      case 'topic-deleted': {
+        const topic = this.#topic(change.name);
+        assert(topic.id === change.id, `topic ${change.name} has the id ${topic.id}, not ${change.id}`);
+        this.#topics.writable().delete(change.name);
+        this.#topicNamesById.writable().delete(change.id);
+        const unified = unifiedName(change.name);
+        if (unified !== undefined) this.#topicNamesByUnified.writable().delete(unified);
+        countPartitions(this.#partitionsByLeader, topic.partitions, -1);
+        this.#copiedPartitions.delete(change.name);
+        if (this.#configs.topic.current.has(change.name)) {
+          this.#configs.topic.writable().delete(change.name);
+        }
+        break;
+      }
+      case 'partitions-added':
+        this.#writablePartitions(change.topic).push(...change.partitions);
+        countPartitions(this.#partitionsByLeader, change.partitions, 1);
+        break;
+      case 'partition-changed': {
+        const partitions = this.#writablePartitions(change.topic);
+        const previous = partitions[change.partition];
+        assert(previous !== undefined, `topic ${change.topic} has no partition ${change.partition}`);
+        assert(
+          change.state.leaderEpoch >= previous.leaderEpoch,
+          `the leader epoch of ${change.topic}-${change.partition} would decrease from ` +
+            `${previous.leaderEpoch} to ${change.state.leaderEpoch}`,
+        );
+        partitions[change.partition] = change.state;
+        countPartitions(this.#partitionsByLeader, [previous], -1);
+        countPartitions(this.#partitionsByLeader, [change.state], 1);
+        break;
+      }
+      case 'configs-changed':
+        this.#changeConfigs(change);
+        break;
+      case 'features-changed':
+        this.#changeFeatures(change.levels);
+        break;
+      case 'acls-changed':
+        for (const acl of change.removed) this.#acls.writable().delete(aclKey(acl));
+        for (const acl of change.added) this.#acls.writable().set(aclKey(acl), acl);
+        break;
+      case 'scram-credentials-changed':
+        for (const key of change.removed) this.#scramCredentials.writable().delete(key);
+        for (const credential of change.added)
+          this.#scramCredentials.writable().set(scramKey(credential.user, credential.mechanism), credential);
+        break;
+      case 'delegation-tokens-changed':
+        for (const id of change.removed) this.#delegationTokens.writable().delete(id);
+        for (const token of change.added) this.#delegationTokens.writable().set(token.id, token);
+        break;
+      case 'client-quotas-changed':
+        this.#changeQuotas(change);
+        break;
+      case 'producer-ids-allocated':
+        assert(Number.isSafeInteger(change.next), `producer ids must not exceed ${Number.MAX_SAFE_INTEGER}`);
+        assert(
+          change.next > this.#nextProducerId,
+          `producer ids below ${this.#nextProducerId} are already allocated`,
+        );
+        this.#nextProducerId = change.next;
+        break;
+      default:
+        // A later version wrote this log. Stopping is safer than ignoring the change.
+        assert.fail(`unknown kind of metadata change: ${String((change as { kind?: unknown }).kind)}`);
+    }
+    this.#version += 1;
+  }
+
+  finish(): MetadataImage {
+    return {
+      version: this.#version,
+      clusterId: this.#clusterId,
+      brokers: this.#brokers,
+      topics: this.#topics.current,
+      topicNamesById: this.#topicNamesById.current,
+      topicNamesByUnified: this.#topicNamesByUnified.current,
+      partitionsByLeader: this.#partitionsByLeader,
+      topicConfigs: this.#configs.topic.current,
+      brokerConfigs: this.#configs.broker.current,
+      groupConfigs: this.#configs.group.current,
+      clientMetricsConfigs: this.#configs['client-metrics'].current,
+      features: this.#features.current,
+      runs: this.#runs,
+      clientQuotas: this.#clientQuotas.current,
+      acls: this.#acls.current,
+      scramCredentials: this.#scramCredentials.current,
+      delegationTokens: this.#delegationTokens.current,
+      nextProducerId: this.#nextProducerId,
+    };
+  }
+
+  #createTopic(change: Extract<MetadataChange, { kind: 'topic-created' }>): void {
+    const { name, id, internal, partitions, configs } = change;
+    assert(!this.#topics.current.has(name), `topic ${name} already exists`);
+    assert(!this.#topicNamesById.current.has(id), `topic id ${id} is in use`);
+    assert(partitions.length > 0, `topic ${name} has no partitions`);
+    this.#topics.writable().set(name, { name, id, internal, partitions });
+    this.#topicNamesById.writable().set(id, name);
+    const unified = unifiedName(name);
+    if (unified !== undefined) this.#topicNamesByUnified.writable().set(unified, name);
+    countPartitions(this.#partitionsByLeader, partitions, 1);
+    const entries = Object.entries(configs);
+    if (entries.length > 0) {
+      this.#configs.topic.writable().set(name, new Map(entries));
+    }
+  }
+
+  #changeConfigs(change: Extract<MetadataChange, { kind: 'configs-changed' }>): void {
+    if (change.resource === 'topic') {
+      this.#topic(change.name);
+    }
+    const resources = this.#configs[change.resource];
+    const overrides = new Map(resources.current.get(change.name));
+    for (const [name, value] of Object.entries(change.configs)) {
+      if (value === null) {
+        overrides.delete(name);
+      } else {
+        overrides.set(name, value);
+      }
+    }
+    if (overrides.size > 0) {
+      resources.writable().set(change.name, overrides);
+    } else if (resources.current.has(change.name)) {
+      resources.writable().delete(change.name);
+    }
+  }
+
+  #changeFeatures(levels: Readonly<Record<string, number>>): void {
+    for (const [name, level] of Object.entries(levels)) {
+      assert(Number.isSafeInteger(level) && level >= 0, `feature ${name} has the invalid level ${level}`);
+      if (level === 0) {
+        this.#features.writable().delete(name);
+      } else {
+        this.#features.writable().set(name, level);
+      }
+    }
+  }
+
+  #changeQuotas({ entity, values }: Extract<MetadataChange, { kind: 'client-quotas-changed' }>): void {
+    const key = quotaEntityKey(entity);
+    const next = new Map(this.#clientQuotas.current.get(key)?.values);
+    for (const [name, value] of Object.entries(values)) {
+      if (value === null) {
+        next.delete(name);
+      } else {
+        assert(Number.isFinite(value) && value > 0, `quota ${name} has the invalid value ${value}`);
+        next.set(name, value);
+      }
+    }
+    if (next.size > 0) {
+      this.#clientQuotas.writable().set(key, { entity, values: next });
+    } else if (this.#clientQuotas.current.has(key)) {
+      this.#clientQuotas.writable().delete(key);
+    }
+  }
+
+  #topic(name: string): TopicImage {
+    const topic = this.#topics.current.get(name);
+    assert(topic !== undefined, `there is no topic ${name}`);
+    return topic;
+  }
+
+  /** Returns the topic's partition list for modification, copying it on first use. */
+  #writablePartitions(name: string): PartitionImage[] {
+    const copy = this.#copiedPartitions.get(name);
+    if (copy !== undefined) {
+      return copy;
+    }
+    const topic = this.#topic(name);
+    const partitions = [...topic.partitions];
+    this.#topics.writable().set(name, { ...topic, partitions });
+    this.#copiedPartitions.set(name, partitions);
+    return partitions;
+  }
+}
+
+/** A copy-on-write map. It shares the previous image's map until the first write. */
+class DraftMap<Key, Value> {
+  #current: ReadonlyMap<Key, Value>;
+  #copy: ReturnType<typeof forkMap<Key, Value>> | undefined;
+
+  constructor(shared: ReadonlyMap<Key, Value>) {
+    this.#current = shared;
+  }
+
+  get current(): ReadonlyMap<Key, Value> {
+    return this.#current;
+  }
+
+  writable(): ReturnType<typeof forkMap<Key, Value>> {
+    this.#copy ??= forkMap(this.#current);
+    this.#current = this.#copy;
+    return this.#copy;
+  }
+}

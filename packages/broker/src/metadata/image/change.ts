@@ -1,0 +1,67 @@
+// The metadata changes. Each change is validated against the current image, made durable, and then applied by
+// `applyChange`, which recovery also uses. To add a kind of change, add a member here and a case there.
+import type { AclBinding } from './acl-binding.ts';
+import type { QuotaEntity } from './client-quota-entity.ts';
+import type { DelegationToken, ScramCredential } from './credentials.ts';
+import type { BrokerImage, PartitionImage } from './image.ts';
+
+export type ConfigResource = 'topic' | 'broker' | 'group' | 'client-metrics';
+
+export type MetadataChange =
+  /** Always the first change. */
+  | { readonly kind: 'cluster-created'; readonly clusterId: string }
+  /** Replaces the set of live brokers. Brokers that are not listed are removed. */
+  | { readonly kind: 'brokers-set'; readonly brokers: readonly BrokerImage[] }
+  | {
+      readonly kind: 'topic-created';
+      readonly name: string;
+      readonly id: string;
+      readonly internal: boolean;
+      readonly partitions: readonly PartitionImage[];
+      readonly configs: Readonly<Record<string, string>>;
+    }
+  | { readonly kind: 'topic-deleted'; readonly name: string; readonly id: string }
+  | {
+      readonly kind: 'partitions-added';
+      readonly topic: string;
+      readonly partitions: readonly PartitionImage[];
+    }
+  | {
+      readonly kind: 'partition-changed';
+      readonly topic: string;
+      readonly partition: number;
+      readonly state: PartitionImage;
+    }
+  /** Sets (string) or removes (null) configs of one resource. */
+  | {
+      readonly kind: 'configs-changed';
+      readonly resource: ConfigResource;
+      readonly name: string;
+      readonly configs: Readonly<Record<string, string | null>>;
+    }
+  /** Finalizes feature levels by name. Level 0 removes the feature. */
+  | { readonly kind: 'features-changed'; readonly levels: Readonly<Record<string, number>> }
+  /** Sets (number) or removes (null) quotas of one entity. */
+  | {
+      readonly kind: 'client-quotas-changed';
+      readonly entity: QuotaEntity;
+      readonly values: Readonly<Record<string, number | null>>;
+    }
+  | {
+      readonly kind: 'acls-changed';
+      readonly added: readonly AclBinding[];
+      readonly removed: readonly AclBinding[];
+    }
+  /** Adds or replaces credentials, and removes those with the given keys. */
+  | {
+      readonly kind: 'scram-credentials-changed';
+      readonly added: readonly ScramCredential[];
+      readonly removed: readonly string[];
+    }
+  /** Adds or replaces tokens, and removes those with the given ids. */
+  | {
+      readonly kind: 'delegation-tokens-changed';
+      readonly added: readonly DelegationToken[];
+      readonly removed: readonly string[];
+    }
+  | { readonly kind: 'producer-ids-allocated'; readonly next: number };

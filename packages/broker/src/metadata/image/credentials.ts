@@ -1,0 +1,46 @@
+// Credentials stored in the metadata: SCRAM credentials and delegation tokens.
+//
+// A stored SCRAM credential (RFC 5802) is sufficient to verify a client's proof, but not to create one.
+//
+// Invariant: neither the password nor the salted password is stored.
+
+/** Kafka's SCRAM mechanism codes. */
+export const ScramMechanism = { SCRAM_SHA_256: 1, SCRAM_SHA_512: 2 } as const;
+
+export interface ScramCredential {
+  readonly user: string;
+  readonly mechanism: number;
+  readonly iterations: number;
+  /** Base64, like `storedKey` and `serverKey`. */
+  readonly salt: string;
+  readonly storedKey: string;
+  readonly serverKey: string;
+  /**
+   * The metadata version at which the credential was created. A password change keeps it, so it distinguishes
+   * a recreated user from the deleted one. Absent in credentials created by earlier releases.
+   */
+  readonly createdVersion?: number | undefined;
+}
+
+/** A user has at most one credential per mechanism. */
+export const scramKey = (user: string, mechanism: number): string => `${mechanism} ${user}`;
+
+// A delegation token (KIP-48). A client that has the token's secret can authenticate as its owner until it
+// expires.
+//
+// Invariant: the secret is not stored. It is derived from the id and a key that exists only in the broker
+// config (`security/tokens/token-hmac.ts`).
+
+export interface DelegationToken {
+  /** 16 random bytes as base64url. The id is not secret. */
+  readonly id: string;
+  /** User name of the owner. `requester` created the token, and `renewers` may also renew it. */
+  readonly owner: string;
+  readonly requester: string;
+  readonly renewers: readonly string[];
+  /** Unix timestamp in ms, like `expiresMs` and `maxMs`. */
+  readonly issuedMs: number;
+  readonly expiresMs: number;
+  /** Renewals cannot extend the token beyond this time. */
+  readonly maxMs: number;
+}

@@ -1,0 +1,127 @@
+// The metadata image: the cluster's metadata as an immutable value. All components read the same image, and
+// each change produces the next one.
+//
+// Invariants:
+// - A published image never changes.
+// - `version` increases by one with each change.
+import type { AclBinding } from './acl-binding.ts';
+import type { QuotaEntity } from './client-quota-entity.ts';
+import type { DelegationToken, ScramCredential } from './credentials.ts';
+
+export interface BrokerImage {
+  readonly id: number;
+  /** The advertised host. */
+  readonly host: string;
+  readonly port: number;
+  readonly rack: string | null;
+  /**
+   * Endpoints by listener name. Set if the broker has several listeners or one not named PLAINTEXT. `host`
+   * and `port` are those of the first listener.
+   */
+  readonly endpoints?: Readonly<Record<string, { readonly host: string; readonly port: number }>>;
+}
+
+export interface PartitionImage {
+  /** The leader's broker id, or -1 if there is none. */
+  readonly leader: number;
+  /**
+   * Increases with each leader change. Batches, Metadata, Fetch and OffsetForLeaderEpoch all use this epoch.
+   */
+  readonly leaderEpoch: number;
+  readonly replicas: readonly number[];
+  readonly isr: readonly number[];
+}
+
+export interface TopicImage {
+  readonly name: string;
+  /** 16 bytes as base64url. Never reused for another topic. */
+  readonly id: string;
+  /** True for internal topics such as `__consumer_offsets`. */
+  readonly internal: boolean;
+  readonly partitions: readonly PartitionImage[];
+}
+
+/** The dynamic configs of one resource, by name. Defaults are not included. */
+export type ConfigOverrides = ReadonlyMap<string, string>;
+
+/** The quotas of one entity, keyed by quota name (`producer_byte_rate`, ...). */
+export interface EntityQuotas {
+  readonly entity: QuotaEntity;
+  readonly values: ReadonlyMap<string, number>;
+}
+
+export interface MetadataImage {
+  readonly version: number;
+  /** 16 bytes as base64url. */
+  readonly clusterId: string;
+  readonly brokers: ReadonlyMap<number, BrokerImage>;
+  readonly topics: ReadonlyMap<string, TopicImage>;
+  readonly topicNamesById: ReadonlyMap<string, string>;
+  /** Maps a unified name to its topic, for detecting name collisions (see `unifiedName`). */
+  readonly topicNamesByUnified: ReadonlyMap<string, string>;
+  /** Number of partitions per preferred leader. */
+  readonly partitionsByLeader: ReadonlyMap<number, number>;
+  readonly topicConfigs: ReadonlyMap<string, ConfigOverrides>;
+  /** Keyed by broker id. The key '' holds the cluster-wide default (KIP-226). */
+  readonly brokerConfigs: ReadonlyMap<string, ConfigOverrides>;
+  readonly groupConfigs: ReadonlyMap<string, ConfigOverrides>;
+  /** Client metrics subscriptions (KIP-714), keyed by subscription name. */
+  readonly clientMetricsConfigs: ReadonlyMap<string, ConfigOverrides>;
+  /** The finalized level of each feature (KIP-584). Features at level 0 are absent. */
+  readonly features: ReadonlyMap<string, number>;
+  /** Keyed by `quotaEntityKey`. Entities without quotas are absent. */
+  readonly clientQuotas: ReadonlyMap<string, EntityQuotas>;
+  /** Keyed by `aclKey`. */
+  readonly acls: ReadonlyMap<string, AclBinding>;
+  /** Keyed by `scramKey`. */
+  readonly scramCredentials: ReadonlyMap<string, ScramCredential>;
+  /** Keyed by token id. May include expired tokens. */
+  readonly delegationTokens: ReadonlyMap<string, DelegationToken>;
+  /**
+   * The number of times that the set of brokers has been replaced. DescribeQuorum reports it as the leader
+   * epoch.
+   */
+  readonly runs: number;
+  /** The first producer id that has not been allocated to a broker. */
+  readonly nextProducerId: number;
+}
+
+// Resolves the advertised endpoint of a broker for a listener.
+
+export interface Endpoint {
+  readonly host: string;
+  readonly port: number;
+}
+
+/**
+ * Returns undefined if the broker does not have this listener. Clients of that listener then do not see the
+ * broker.
+ */
+export function findEndpoint(broker: BrokerImage, listener: string): Endpoint | undefined {
+  return broker.endpoints === undefined ? broker : broker.endpoints[listener];
+}
+
+export interface BrokerNode extends Endpoint {
+  readonly id: number;
+  readonly rack: string | null;
+}
+
+/** Returns undefined if the broker does not exist or does not have this listener. */
+export function findBrokerNode(
+  brokers: ReadonlyMap<number, BrokerImage>,
+  id: number,
+  listener: string,
+): BrokerNode | undefined {
+  const broker = brokers.get(id);
+  const endpoint = broker && findEndpoint(broker, listener);
+  return broker === undefined || endpoint === undefined
+    ? undefined
+    : { id, rack: broker.rack, host: endpoint.host, port: endpoint.port };
+}
+
+/** Returns all brokers that have this listener. */
+export function listBrokerNodes(brokers: ReadonlyMap<number, BrokerImage>, listener: string): BrokerNode[] {
+  return [...brokers.keys()]
+    .map((id) => findBrokerNode(brokers, id, listener))
+    .filter((broker) => broker !== undefined);
+}

@@ -1,0 +1,230 @@
+// Encodes and decodes an image as JSON, the payload of a snapshot frame. Partitions make up most of it, so
+// each is a compact array:
+//
+//   [leader, leaderEpoch, replicas, isr]      `isr` is omitted if it equals `replicas`
+//
+// Invariants:
+// - decode(encode(image)) equals the image.
+// - Invalid input is rejected, never partially decoded.
+import assert from 'node:assert/strict';
+import { type AclBinding, aclKey } from './acl-binding.ts';
+import { buildTopicIndexes } from './apply-change.ts';
+import { type QuotaEntity, quotaEntityKey } from './client-quota-entity.ts';
+import { type DelegationToken, type ScramCredential, scramKey } from './credentials.ts';
+import { DEFAULT_FEATURES } from './features.ts';
+import type {
+  BrokerImage,
+  ConfigOverrides,
+  EntityQuotas,
+  MetadataImage,
+  PartitionImage,
+  TopicImage,
+} from './image.ts';
+
+// Lazy JSON encoding, one element at a time, so that the writer of a large document can yield to the event
+// loop.
+
+/** Fragments that form valid JSON when concatenated. */
+export type JsonFragments = Iterable<string>;
+
+export function jsonValue(small: unknown): JsonFragments {
+  return [JSON.stringify(small)];
+}
+
+export function* jsonArray(elements: Iterable<unknown>): JsonFragments {
+  yield '[';
+  let comma = '';
+  for (const element of elements) {
+    yield comma + JSON.stringify(element);
+    comma = ',';
+  }
+  yield ']';
+}
+
+export function* jsonObject(members: Iterable<readonly [string, JsonFragments]>): JsonFragments {
+  yield '{';
+  let comma = '';
+  for (const [name, fragments] of members) {
+    yield `${comma}${JSON.stringify(name)}:`;
+    yield* fragments;
+    comma = ',';
+  }
+  yield '}';
+}
+
+type PartitionRow = [
+  leader: number,
+  leaderEpoch: number,
+  replicas: readonly number[],
+  isr?: readonly number[],
+];
+
+interface TopicRow {
+  readonly name: string;
+  readonly id: string;
+  readonly internal?: true;
+  readonly partitions: readonly PartitionRow[];
+}
+
+interface QuotaRow {
+  readonly entity: QuotaEntity;
+  readonly values: Readonly<Record<string, number>>;
+}
+
+type ConfigRows = Readonly<Record<string, Readonly<Record<string, string>>>>;
+
+interface SnapshotDocument {
+  readonly version: number;
+  readonly clusterId: string;
+  readonly nextProducerId: number;
+  readonly brokers: readonly BrokerImage[];
+  readonly topics: readonly TopicRow[];
+  readonly configs: {
+    readonly topic: ConfigRows;
+    readonly broker: ConfigRows;
+    readonly group: ConfigRows;
+    /** Absent in older snapshots. */
+    readonly clientMetrics?: ConfigRows;
+  };
+  /** Absent in older snapshots, which use the default levels. */
+  readonly features?: Readonly<Record<string, number>>;
+  /** This and the following fields are absent in older snapshots. */
+  readonly runs?: number;
+  readonly clientQuotas?: readonly QuotaRow[];
+  readonly acls?: readonly AclBinding[];
+  readonly scramCredentials?: readonly ScramCredential[];
+  readonly delegationTokens?: readonly DelegationToken[];
+}
+
+export function encodeSnapshot(image: MetadataImage): Uint8Array {
+  return Buffer.concat([...encodeSnapshotChunks(image)]);
+}
+
+/** Encoding this many characters takes about 1 ms. */
+const CHUNK_LENGTH = 128 * 1024;
+
+/**
+ * Encodes the snapshot lazily in chunks. Encoding it in one step could block the event loop for half a
+ * second.
+ */
+export function* encodeSnapshotChunks(image: MetadataImage): Generator<Uint8Array> {
+  let chunk = '';
+  for (const text of encodeDocument(image)) {
+    chunk += text;
+    if (chunk.length < CHUNK_LENGTH) continue;
+    yield Buffer.from(chunk);
+    chunk = '';
+  }
+  yield Buffer.from(chunk);
+}
+
+function encodeDocument(image: MetadataImage): JsonFragments {
+  const quotas = image.clientQuotas.values();
+  const document: Record<keyof SnapshotDocument, JsonFragments> = {
+    version: jsonValue(image.version),
+    clusterId: jsonValue(image.clusterId),
+    nextProducerId: jsonValue(image.nextProducerId),
+    brokers: jsonArray(image.brokers.values()),
+    topics: jsonArray(image.topics.values().map(toTopicRow)),
+    configs: jsonObject([
+      ['topic', encodeConfigs(image.topicConfigs)],
+      ['broker', encodeConfigs(image.brokerConfigs)],
+      ['group', encodeConfigs(image.groupConfigs)],
+      ['clientMetrics', encodeConfigs(image.clientMetricsConfigs)],
+    ]),
+    runs: jsonValue(image.runs),
+    features: jsonValue(Object.fromEntries(image.features)),
+    acls: jsonArray(image.acls.values()),
+    scramCredentials: jsonArray(image.scramCredentials.values()),
+    delegationTokens: jsonArray(image.delegationTokens.values()),
+    clientQuotas: jsonArray(
+      quotas.map(({ entity, values }) => ({ entity, values: Object.fromEntries(values) })),
+    ),
+  };
+  return jsonObject(Object.entries(document));
+}
+
+/** @throws AssertionError or SyntaxError if the payload is not a valid snapshot */
+export function decodeSnapshot(payload: Uint8Array): MetadataImage {
+  const document = JSON.parse(Buffer.from(payload).toString('utf8')) as SnapshotDocument;
+  assert(Number.isSafeInteger(document.version) && document.version >= 0, 'the snapshot has no version');
+  assert(typeof document.clusterId === 'string', 'the snapshot has no cluster id');
+  assert(Number.isSafeInteger(document.nextProducerId), 'the snapshot has no next producer id');
+  assert(
+    Array.isArray(document.brokers) && Array.isArray(document.topics),
+    'the snapshot has no brokers or topics',
+  );
+  const topics = document.topics.map(toTopicImage);
+  return {
+    version: document.version,
+    clusterId: document.clusterId,
+    nextProducerId: document.nextProducerId,
+    brokers: new Map(document.brokers.map((broker) => [broker.id, broker])),
+    topics: new Map(topics.map((topic) => [topic.name, topic])),
+    topicNamesById: new Map(topics.map((topic) => [topic.id, topic.name])),
+    ...buildTopicIndexes(topics),
+    topicConfigs: decodeConfigs(document.configs.topic),
+    brokerConfigs: decodeConfigs(document.configs.broker),
+    groupConfigs: decodeConfigs(document.configs.group),
+    clientMetricsConfigs: decodeConfigs(document.configs.clientMetrics ?? {}),
+    runs: document.runs ?? 0,
+    features: document.features === undefined ? DEFAULT_FEATURES : new Map(Object.entries(document.features)),
+    scramCredentials: new Map(
+      (document.scramCredentials ?? []).map((credential) => [
+        scramKey(credential.user, credential.mechanism),
+        credential,
+      ]),
+    ),
+    delegationTokens: new Map((document.delegationTokens ?? []).map((token) => [token.id, token])),
+    acls: new Map((document.acls ?? []).map((acl) => [aclKey(acl), acl])),
+    clientQuotas: new Map(
+      (document.clientQuotas ?? []).map(({ entity, values }): [string, EntityQuotas] => [
+        quotaEntityKey(entity),
+        { entity, values: new Map(Object.entries(values)) },
+      ]),
+    ),
+  };
+}
+
+function toTopicRow(topic: TopicImage): TopicRow {
+  const partitions = topic.partitions.map(toPartitionRow);
+  const { name, id } = topic;
+  return topic.internal ? { name, id, internal: true, partitions } : { name, id, partitions };
+}
+
+function toTopicImage(row: TopicRow): TopicImage {
+  assert(
+    typeof row.name === 'string' && typeof row.id === 'string',
+    'a topic of the snapshot has no name or id',
+  );
+  return {
+    name: row.name,
+    id: row.id,
+    internal: row.internal === true,
+    partitions: row.partitions.map(toPartitionImage),
+  };
+}
+
+function toPartitionRow({ leader, leaderEpoch, replicas, isr }: PartitionImage): PartitionRow {
+  const same = replicas.length === isr.length && replicas.every((broker, index) => broker === isr[index]);
+  return same ? [leader, leaderEpoch, replicas] : [leader, leaderEpoch, replicas, isr];
+}
+
+function toPartitionImage([leader, leaderEpoch, replicas, isr]: PartitionRow): PartitionImage {
+  assert(
+    Number.isSafeInteger(leader) && Number.isSafeInteger(leaderEpoch),
+    'a partition of the snapshot has no leader or epoch',
+  );
+  assert(Array.isArray(replicas), 'a partition of the snapshot has no replicas');
+  return { leader, leaderEpoch, replicas, isr: isr ?? replicas };
+}
+
+function encodeConfigs(configs: ReadonlyMap<string, ConfigOverrides>): JsonFragments {
+  return jsonObject(
+    configs.entries().map(([name, overrides]) => [name, jsonValue(Object.fromEntries(overrides))] as const),
+  );
+}
+
+function decodeConfigs(rows: ConfigRows): ReadonlyMap<string, ConfigOverrides> {
+  return new Map(Object.entries(rows).map(([name, overrides]) => [name, new Map(Object.entries(overrides))]));
+}

@@ -1,0 +1,140 @@
+// Evaluates a batch of proposals for one metadata write. Each proposal sees the image produced by the earlier
+// ones, and is rejected if it would exceed the metadata size limit.
+import { applyChanges } from './image/apply-change.ts';
+import type { MetadataChange } from './image/change.ts';
+import type { MetadataImage } from './image/image.ts';
+import { MetadataError } from './metadata-store.ts';
+
+/**
+ * Returns true if the change is client-driven growth, which is rejected when the metadata is full. Removals
+ * and changes that the broker itself needs are always allowed.
+ */
+export function growsMetadata(change: MetadataChange): boolean {
+  switch (change.kind) {
+    case 'topic-created':
+      return !change.internal;
+    case 'partitions-added':
+      return true;
+    case 'configs-changed':
+      return Object.values(change.configs).some((value) => value !== null);
+    case 'client-quotas-changed':
+      return Object.values(change.values).some((value) => value !== null);
+    case 'acls-changed':
+    case 'scram-credentials-changed':
+    case 'delegation-tokens-changed':
+      return change.added.length > 0;
+    default:
+      return false;
+  }
+}
+
+/** The maximum numbers of partitions, ACLs and credentials, with typical names, use about half of this. */
+export const DEFAULT_MAX_BYTES = 64 << 20;
+
+/**
+ * Extra space for ACLs, credentials and quotas. A client that fills the metadata with topics or group configs must
+ * not be able to stop an administrator from locking it out.
+ */
+export const SECURITY_RESERVE_BYTES = 1 << 20;
+
+const restrictsClients = ({ kind }: MetadataChange): boolean =>
+  kind === 'acls-changed' || kind === 'scram-credentials-changed' || kind === 'client-quotas-changed';
+
+/** Creates the error for a proposal that exceeds the size limit. */
+export function metadataFullError(): MetadataError {
+  return new MetadataError(
+    'FULL',
+    'The metadata size limit is reached. Delete some topics, configs, quotas, ACLs or credentials first.',
+  );
+}
+
+export interface Proposal {
+  /**
+   * Returns the changes for `image`, or undefined if the proposal threw and has already failed. It is called
+   * again if another write wins.
+   */
+  decide(image: MetadataImage): readonly MetadataChange[] | undefined;
+  /** Completes the proposal after its latest changes have become durable. */
+  complete(): void;
+  fail(error: unknown): void;
+}
+
+/** Wraps the callback of `MetadataStore.propose` in a Proposal and a promise for its response. */
+export function createProposal<Response>(
+  decide: (image: MetadataImage) => {
+    readonly changes: readonly MetadataChange[];
+    readonly response: Response;
+  },
+): { readonly proposal: Proposal; readonly result: Promise<Response> } {
+  const { promise, resolve, reject } = Promise.withResolvers<Response>();
+  let decided: { readonly response: Response } | undefined;
+  const proposal: Proposal = {
+    decide(image) {
+      try {
+        const decision = decide(image);
+        decided = decision;
+        return decision.changes;
+      } catch (error) {
+        reject(error instanceof Error ? error : new Error(String(error)));
+        return undefined;
+      }
+    },
+    complete() {
+      if (decided !== undefined) resolve(decided.response);
+    },
+    fail: reject,
+  };
+  return { proposal, result: promise };
+}
+
+export interface ProposalBatch {
+  readonly accepted: readonly Proposal[];
+  readonly changes: readonly MetadataChange[];
+  /** The JSON encoding of each change. */
+  readonly encoded: readonly string[];
+  readonly image: MetadataImage;
+  /** Proposals that exceed the size limit. None of their changes were applied. */
+  readonly overLimit: readonly Proposal[];
+}
+
+/**
+ * Evaluates the proposals in order, each against the image that the previous ones produced. @param
+ * availableBytes how many bytes may be added
+ */
+export function evaluateProposals(
+  proposals: readonly Proposal[],
+  start: MetadataImage,
+  availableBytes: number,
+): ProposalBatch {
+  const accepted: Proposal[] = [];
+  const changes: MetadataChange[] = [];
+  const encoded: string[] = [];
+  const overLimit: Proposal[] = [];
+  let remainingBytes = availableBytes;
+  let image = start;
+  for (const proposal of proposals) {
+    const decided = proposal.decide(image);
+    if (decided === undefined) {
+      continue;
+    }
+    const encodedChanges = decided.map((change) => JSON.stringify(change));
+    const bytes = encodedChanges.reduce((sum, text) => sum + text.length, 0);
+    const reserve = decided.every(restrictsClients) ? SECURITY_RESERVE_BYTES : 0;
+    if (bytes > remainingBytes + reserve && decided.some(growsMetadata)) {
+      overLimit.push(proposal);
+      continue;
+    }
+    try {
+      image = applyChanges(image, decided);
+    } catch (error) {
+      proposal.fail(error);
+      continue;
+    }
+    remainingBytes -= bytes;
+    // Avoid `push(...)`, because one request can have more changes than the argument limit allows.
+    for (const change of decided) changes.push(change);
+    for (const text of encodedChanges) encoded.push(text);
+    accepted.push(proposal);
+  }
+  return { accepted, changes, encoded, image, overLimit };
+}

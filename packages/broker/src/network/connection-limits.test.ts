@@ -1,0 +1,87 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { parseBrokerConfig } from '../config/broker-config.ts';
+import { ConnectionLimits } from './connection-limits.ts';
+
+const LISTENERS = [
+  'listeners=CLIENTS://:1,BROKERS://:2',
+  'listener.security.protocol.map=CLIENTS:PLAINTEXT,BROKERS:PLAINTEXT',
+  'inter.broker.listener.name=BROKERS',
+];
+
+function createLimits(...overrides: string[]): ConnectionLimits {
+  const { config, errors } = parseBrokerConfig('', overrides);
+  assert.deepEqual(errors, []);
+  return new ConnectionLimits(() => config, Infinity);
+}
+
+/** Opens the connections in order and returns the limit that each one exceeded, if any. */
+const openAll = (limits: ConnectionLimits, origins: readonly (readonly [string, string])[]) =>
+  origins.map(([address, listener]) => {
+    const exceededLimit = limits.findExceededLimit({ address, listener });
+    if (exceededLimit === undefined) limits.opened({ address, listener });
+    return exceededLimit;
+  });
+
+test('max.connections.per.ip.overrides raises or lowers the limit for an address', () => {
+  const limits = createLimits(
+    'max.connections.per.ip=1',
+    'max.connections.per.ip.overrides=10.0.0.1:2, ::1:0',
+  );
+  const addresses = ['10.0.0.1', '10.0.0.1', '10.0.0.1', '::1', 'x', 'x'];
+  assert.deepEqual(
+    openAll(
+      limits,
+      addresses.map((address) => [address, 'PLAINTEXT']),
+    ),
+    [
+      undefined,
+      undefined,
+      'max.connections.per.ip.overrides=10.0.0.1:2',
+      'max.connections.per.ip.overrides=::1:0',
+      undefined,
+      'max.connections.per.ip=1',
+    ],
+  );
+  assert.match(parseBrokerConfig('', ['max.connections.per.ip.overrides=x']).errors[0]!, /address:number/);
+});
+
+test('a listener can have its own limit, and the inter-broker listener is exempt from max.connections', () => {
+  const limits = createLimits(...LISTENERS, 'max.connections=2', 'listener.name.brokers.max.connections=3');
+  const [clients, brokers] = [['a', 'CLIENTS'] as const, ['b', 'BROKERS'] as const];
+  assert.deepEqual(openAll(limits, [clients, brokers, clients, brokers, brokers, brokers]), [
+    undefined,
+    undefined,
+    'max.connections=2',
+    undefined,
+    undefined,
+    'listener.name.brokers.max.connections=3',
+  ]);
+  assert.equal(limits.exceeded, true);
+  for (let i = 0; i < 2; i++) limits.closed({ address: 'b', listener: 'BROKERS' });
+  assert.equal(limits.exceeded, false);
+  assert.deepEqual(openAll(limits, [brokers]), [undefined]);
+});
+
+test('connections above the creation rate are delayed in order', () => {
+  const limits = createLimits('max.connection.creation.rate=2');
+  const waits = [0, 0, 0, 0, 0].map((nowMs) => limits.delayMs('PLAINTEXT', nowMs));
+  assert.deepEqual(waits, [0, 0, 500, 1000, 1500]);
+  assert.equal(limits.delayMs('PLAINTEXT', 10_000), 0);
+  assert.equal(createLimits().delayMs('PLAINTEXT', 0), 0);
+  const perListener = createLimits(
+    ...LISTENERS,
+    'max.connection.creation.rate=1',
+    'listener.name.brokers.max.connection.creation.rate=2',
+  );
+  const [clients, brokers] = ['CLIENTS', 'BROKERS'].map((listener) =>
+    [0, 0, 0].map((nowMs) => perListener.delayMs(listener, nowMs)),
+  );
+  assert.deepEqual(
+    [clients, brokers],
+    [
+      [0, 1000, 2000],
+      [0, 0, 500],
+    ],
+  );
+});

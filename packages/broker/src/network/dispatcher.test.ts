@@ -1,0 +1,85 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import {
+  metadataRequest,
+  metadataResponse,
+  newMetadataResponse,
+  type MetadataRequest,
+  type MetadataResponse,
+} from '@moldau/protocol/generated/metadata.ts';
+import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { createAnonymousAuthenticator } from '../security/sasl/authenticator.ts';
+import { defineApi, type Services } from '../api/services.ts';
+import { InvalidRequestError, Dispatcher } from './dispatcher.ts';
+
+const services = { config: { maxArrayLength: 1000 }, quotas: { active: false } } as unknown as Services;
+
+/** Dispatches a frame. Returns the request that the handler saw, the response bytes, or the failure. */
+function dispatchFrame(frame: Buffer): { received?: MetadataRequest; response?: Buffer; failure?: Error } {
+  const outcome: ReturnType<typeof dispatchFrame> = {};
+  const api = defineApi<MetadataRequest, MetadataResponse>({
+    request: metadataRequest,
+    response: metadataResponse,
+    handle(_services, _context, request) {
+      outcome.received = request;
+      return newMetadataResponse({});
+    },
+  });
+  new Dispatcher(services, new Map([[metadataRequest.apiKey, api]])).dispatch(
+    { frame, memory: undefined },
+    {
+      clientHost: '/127.0.0.1',
+      connection: {
+        port: 1,
+        listener: 'PLAINTEXT',
+        authenticator: createAnonymousAuthenticator(new SimulatedClock()),
+        software: undefined,
+      },
+      principal: 'ANONYMOUS',
+      mute: () => {},
+      reserveResponseBytes: (requested: number) => requested,
+      onClosed: () => () => {},
+    },
+    (response) => (outcome.response = Buffer.concat(response?.chunks ?? [])),
+    (failure) => (outcome.failure = failure),
+  );
+  return outcome;
+}
+
+/** A Metadata v13 request with correlation ID 7, client ID `c` and the given body. */
+function metadataFrame(...body: number[]): Buffer {
+  return Buffer.from([0, 3, 0, 13, 0, 0, 0, 7, 0, 1, 'c'.charCodeAt(0), 0, ...body]);
+}
+
+test('decodes and handles a request, and responds with its correlation ID', () => {
+  const { received, response, failure } = dispatchFrame(metadataFrame(0, 1, 0, 0));
+  assert.equal(failure, undefined);
+  assert.equal(received?.topics, null);
+  assert.equal(received?.allowAutoTopicCreation, true);
+  assert.equal(response?.readInt32BE(0), (response?.length ?? 0) - 4);
+  assert.equal(response?.readInt32BE(4), 7);
+});
+
+test('ignores trailing bytes, which librdkafka sends when it requests all topics', () => {
+  const { received, response, failure } = dispatchFrame(metadataFrame(0, 0, 0, 0, 1, 0, 0));
+  assert.equal(failure, undefined);
+  assert.equal(received?.topics, null);
+  assert.ok(response !== undefined);
+});
+
+test('a truncated request closes the connection', () => {
+  const { received, response, failure } = dispatchFrame(metadataFrame(0, 1));
+  assert.ok(failure instanceof InvalidRequestError);
+  assert.match(failure.message, /^MetadataRequest version 13 is malformed: /);
+  assert.equal(received, undefined);
+  assert.equal(response, undefined);
+});
+
+test('an unsupported API, an unsupported version or a truncated header closes the connection', () => {
+  assert.match(String(dispatchFrame(Buffer.from([0, 99, 0, 0, 0, 0, 0, 1])).failure), /API key 99/);
+  assert.match(
+    String(dispatchFrame(Buffer.from([0, 3, 0, 99, 0, 0, 0, 1])).failure),
+    /unsupported version 99/,
+  );
+  assert.match(String(dispatchFrame(Buffer.from([0, 3, 0])).failure), /shorter than its header/);
+});

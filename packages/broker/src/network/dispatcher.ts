@@ -1,0 +1,590 @@
+// Turns a request frame into a response frame: reads the header, looks up the API, then decodes, handles and
+// encodes.
+//
+//   request:  [api key][version][correlation id][client id][tags] [body]
+//   response: [length][correlation id][tags] [body]
+//
+// A malformed request closes the connection, as in Kafka, because nothing after it can be trusted. The
+// exception is ApiVersions with an unknown version (KIP-511), which gets a v0 response with
+// UNSUPPORTED_VERSION and the supported versions.
+//
+// Trailing bytes after a request are ignored, as in Kafka. librdkafka sends three extra bytes when it
+// requests all topics with Metadata v9+, because it reserves four bytes for a one-byte null array length.
+//
+// Invariants:
+// - Every request completes exactly once.
+// - A bug in a handler closes one connection and does not crash the broker.
+import {
+  ApiKey,
+  type Codec,
+  DecodeError,
+  Reader,
+  requestHeaderVersion,
+  responseHeaderVersion,
+  TooManyElements,
+  Writer,
+} from '@moldau/protocol';
+import { apiVersionsResponse } from '@moldau/protocol/generated/api-versions.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { INCREMENTAL_CODECS } from '@moldau/protocol/generated/incremental-codecs.ts';
+import { requestHeader } from '@moldau/protocol/generated/request-header.ts';
+import { MAX_SYNC_ELEMENTS } from '@moldau/protocol/incremental.ts';
+import { withMessageName } from '@moldau/protocol/protocol-error.ts';
+import type { Clock } from '@moldau/runtime';
+import { buildApiVersionsResponse } from '../api/api-versions.ts';
+import type { AnyApi, ClientConnection, RequestContext, Services } from '../api/services.ts';
+import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
+import type { ClientQuotas } from '../security/quotas/client-quotas.ts';
+import type { PooledBuffer } from '../storage/buffer-pool.ts';
+import { LargeRequestLimiter } from './large-request-limiter.ts';
+import type { EncodedResponse, ReceivedFrame } from './request-pipeline.ts';
+
+// A test hook between the dispatcher and the handlers, used to inject errors, delays and disconnects.
+//
+//   dispatcher --message--> interceptor --handle()--> handler
+//
+// An interceptor may return its own response (or undefined for no response), delay the response, or throw to
+// close the connection. Production brokers have no interceptor.
+
+/** A decoded request that has not been handled yet. */
+export interface InterceptedRequest {
+  /** The broker that received it. */
+  readonly brokerId: number;
+  readonly apiKey: number;
+  readonly apiVersion: number;
+  readonly clientId: string;
+  /** True if the request comes from a broker in the same process. */
+  readonly fromBroker: boolean;
+  /** The decoded request body. */
+  readonly message: unknown;
+}
+
+/**
+ * Returns the response or a promise of it. Must call `handle` synchronously or not at all, because a
+ * connection's requests must be handled in order.
+ */
+export type RequestInterceptor = (request: InterceptedRequest, handle: () => unknown) => unknown;
+
+// Incremental decoding and encoding of messages with very many array elements. The incremental codecs are
+// loaded on first use.
+
+interface TimedResult<Result> {
+  readonly result: Result;
+  /** Excludes time spent yielding to other tasks. */
+  readonly workedMs: number;
+}
+
+/**
+ * Decodes the request at the reader's position.
+ *
+ * @throws DecodeError
+ */
+export async function decodeIncrementally(
+  codec: Codec<unknown>,
+  reader: Reader,
+  version: number,
+  services: Services,
+  owner: object,
+): Promise<TimedResult<unknown>> {
+  const incremental = await INCREMENTAL_CODECS[codec.apiKey]?.();
+  // An API without arrays has no incremental codec. Its normal codec rejects the oversized input.
+  if (incremental?.readRequest === undefined) return { result: codec.decode(reader, version), workedMs: 0 };
+  try {
+    return await runTimeSliced(incremental.readRequest(reader, version), services, owner);
+  } catch (error) {
+    throw withMessageName(error, codec.name, version);
+  }
+}
+
+/**
+ * Appends the response to the writer and returns the processing time in ms.
+ *
+ * @throws EncodeError
+ */
+export async function encodeIncrementally(
+  codec: Codec<unknown>,
+  writer: Writer,
+  message: unknown,
+  version: number,
+  services: Services,
+  owner: object,
+): Promise<number> {
+  const incremental = await INCREMENTAL_CODECS[codec.apiKey]?.();
+  if (incremental?.writeResponse === undefined) {
+    codec.encode(writer, message, version);
+    return 0;
+  }
+  try {
+    const steps = incremental.writeResponse(writer, message as never, version);
+    return (await runTimeSliced(steps, services, owner)).workedMs;
+  } catch (error) {
+    throw withMessageName(error, codec.name, version);
+  }
+}
+
+async function runTimeSliced<Result>(
+  steps: Generator<undefined, Result>,
+  { scheduler, clock }: Services,
+  owner: object,
+): Promise<TimedResult<Result>> {
+  let workedMs = 0;
+  let sinceMs = clock.monotonic();
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return { result: step.value, workedMs: workedMs + clock.monotonic() - sinceMs };
+    const yielded = scheduler.yieldIfNeeded(owner);
+    if (yielded === undefined) continue;
+    workedMs += clock.monotonic() - sinceMs;
+    await yielded;
+    sinceMs = clock.monotonic();
+  }
+}
+
+// The RequestContext of a request in progress. Also measures its event loop time for the request_percentage
+// quota.
+//
+//   [ decode, handler up to its first await ]   ...waiting...   [ encode response ]
+//   startWork                       pauseWork                   startWork  finishWork
+//
+// Nothing is measured while no quotas are defined.
+
+export class RunningRequest implements RequestContext {
+  readonly apiVersion: number;
+  readonly clientId: string;
+  readonly memory: PooledBuffer | undefined;
+  readonly requestBytes: number;
+  /** Callbacks to run once the response has been sent. */
+  readonly sentCallbacks: (() => void)[] = [];
+  /** Releases the large-request permit. Undefined if the request does not hold one. */
+  permit: (() => void) | undefined;
+  /** How long to mute the connection. */
+  throttleMs = 0;
+  readonly #channel: RequestChannel;
+  readonly #clock: Clock;
+  /** Undefined if no quotas apply. */
+  readonly #quotas: ClientQuotas | undefined;
+  /** The start of the current unrecorded work interval. Undefined while the request waits. */
+  #workingSinceMs: number | undefined;
+  #unrecordedMs = 0;
+  #quotaChecked = false;
+
+  /** @param quotas undefined if no quotas apply */
+  constructor(
+    { frame, memory }: ReceivedFrame,
+    channel: RequestChannel,
+    header: { readonly apiVersion: number; readonly clientId: string },
+    clock: Clock,
+    quotas: ClientQuotas | undefined,
+  ) {
+    this.apiVersion = header.apiVersion;
+    this.clientId = header.clientId;
+    this.memory = memory;
+    this.requestBytes = frame.length;
+    this.#channel = channel;
+    this.#clock = clock;
+    this.#quotas = quotas;
+  }
+
+  get principal(): string {
+    return this.#channel.principal;
+  }
+
+  get connection(): ClientConnection {
+    return this.#channel.connection;
+  }
+
+  get clientHost(): string {
+    return this.#channel.clientHost;
+  }
+
+  reserveResponseBytes(requestedBytes: number): number | Promise<number> {
+    if (requestedBytes === 0) this.releasePermit();
+    return this.#channel.reserveResponseBytes(requestedBytes, this.permit !== undefined);
+  }
+
+  releasePermit(): void {
+    this.permit?.();
+    this.permit = undefined;
+  }
+
+  onClosed(callback: () => void): () => void {
+    return this.#channel.onClosed(callback);
+  }
+
+  onSent(callback: () => void): void {
+    this.sentCallbacks.push(callback);
+  }
+
+  throttle(ms: number): void {
+    this.throttleMs = Math.max(this.throttleMs, ms);
+  }
+
+  throttleForWork(): number {
+    if (this.#quotas === undefined || this.#quotaChecked) return 0;
+    this.#quotaChecked = true;
+    this.#accumulate();
+    const ms = this.#quotas.recordRequestTime(this, this.#takeUnrecordedMs(), this.#clock.monotonic());
+    this.throttle(ms);
+    return ms;
+  }
+
+  /** @param sinceMs when the work began (default: now) */
+  startWork(sinceMs?: number): void {
+    if (this.#quotas !== undefined) this.#workingSinceMs = sinceMs ?? this.#clock.monotonic();
+  }
+
+  /** Called when the handler returns or starts waiting. */
+  pauseWork(): void {
+    this.#accumulate();
+    this.#workingSinceMs = undefined;
+  }
+
+  /**
+   * Called after encoding. The encoding time counts towards the client's next request. Requests without a
+   * response are exempt, as in Kafka.
+   */
+  finishWork(): void {
+    if (this.#quotas === undefined || !this.#quotaChecked) return;
+    this.pauseWork();
+    this.#quotas.recordRequestTimeUnthrottled(this, this.#takeUnrecordedMs(), this.#clock.monotonic());
+  }
+
+  #accumulate(): void {
+    if (this.#workingSinceMs === undefined) return;
+    const nowMs = this.#clock.monotonic();
+    this.#unrecordedMs += nowMs - this.#workingSinceMs;
+    this.#workingSinceMs = nowMs;
+  }
+
+  #takeUnrecordedMs(): number {
+    const ms = this.#unrecordedMs;
+    this.#unrecordedMs = 0;
+    return ms;
+  }
+}
+
+const LENGTH_SIZE = 4;
+/** The API key, version and correlation ID, which are the same in all header versions. */
+const FIXED_HEADER_SIZE = 8;
+
+/** The client sent an invalid request. The connection must be closed. */
+export class InvalidRequestError extends Error {
+  override readonly name = 'InvalidRequestError';
+}
+
+/** The connection that a request arrived on, as the dispatcher sees it. */
+export interface RequestChannel {
+  readonly clientHost: string;
+  readonly connection: ClientConnection;
+  /** The user name, or `ANONYMOUS` if the client has not authenticated. */
+  readonly principal: string;
+  /** Stops reading and starting requests for `ms`. Responses are still sent. */
+  mute(ms: number): void;
+  /** See RequestContext. With `force`, it never waits and may exceed the pool's limit. */
+  reserveResponseBytes(requestedBytes: number, force: boolean): number | Promise<number>;
+  onClosed(callback: () => void): () => void;
+}
+
+type Respond = (encoded: EncodedResponse | undefined) => void;
+export type Fail = (error: Error) => void;
+
+export class Dispatcher {
+  readonly #services: Services;
+  readonly #apis: ReadonlyMap<number, AnyApi>;
+  readonly #largeRequests: LargeRequestLimiter;
+  readonly #interceptor: RequestInterceptor | undefined;
+
+  /** @param largeRequests shared by all brokers of the process */
+  constructor(
+    services: Services,
+    apis: ReadonlyMap<number, AnyApi>,
+    largeRequests = new LargeRequestLimiter(),
+    interceptor?: RequestInterceptor,
+  ) {
+    this.#services = services;
+    this.#apis = apis;
+    this.#largeRequests = largeRequests;
+    this.#interceptor = interceptor;
+  }
+
+  /**
+   * Connections that are decoding a large request. Later requests wait, because requests must start in order.
+   */
+  readonly #decoding = new WeakMap<ClientConnection, Promise<void>>();
+
+  /**
+   * Handles a request. Calls exactly one of `respond` (with undefined if no response is expected) and `fail`
+   * (which closes the connection), exactly once.
+   */
+  dispatch(received: ReceivedFrame, channel: RequestChannel, respond: Respond, fail: Fail): void {
+    const { connection } = channel;
+    const earlier = this.#decoding.get(connection);
+    if (earlier !== undefined) {
+      void earlier.then(() => this.dispatch(received, channel, respond, fail));
+      return;
+    }
+    let handled: HandledRequest | Promise<HandledRequest>;
+    try {
+      handled = this.#decodeAndHandle(received, channel);
+    } catch (error) {
+      fail(error as Error);
+      return;
+    }
+    if (!(handled instanceof Promise)) {
+      this.#finish(handled, channel, respond, fail);
+      return;
+    }
+    const pending = handled
+      .then((decoded) => this.#finish(decoded, channel, respond, fail), fail)
+      .then(() => void this.#decoding.delete(connection));
+    this.#decoding.set(connection, pending);
+  }
+
+  #finish(handled: HandledRequest, channel: RequestChannel, respond: Respond, fail: Fail): void {
+    const { running, result } = handled;
+    const muteThrottled = (): void => {
+      if (running !== undefined && running.throttleMs > 0) channel.mute(running.throttleMs);
+    };
+    // If the request is already throttled, mute now so that the requests queued after it do not start.
+    muteThrottled();
+    const complete = (encoded: EncodedResponse | undefined): void => {
+      // The response is sent immediately. Throttling delays the client's next request (KIP-219).
+      muteThrottled();
+      running?.releasePermit();
+      respond(encoded);
+    };
+    const failed = (error: Error): void => {
+      running?.releasePermit();
+      fail(error);
+    };
+    const finish = (response: unknown): void => {
+      let encoded: EncodedResponse | undefined;
+      try {
+        encoded = response === undefined ? undefined : encodeResponse(handled, response);
+      } catch (error) {
+        if (error instanceof TooManyElements)
+          encodeLargeResponse(handled, response, this.#services, channel.connection).then(complete, failed);
+        else failed(error as Error);
+        return;
+      }
+      complete(encoded);
+    };
+    if (result instanceof Promise) result.then(finish, failed);
+    else finish(result);
+  }
+
+  #decodeAndHandle(
+    received: ReceivedFrame,
+    channel: RequestChannel,
+  ): HandledRequest | Promise<HandledRequest> {
+    const { frame } = received;
+    if (frame.length < FIXED_HEADER_SIZE)
+      throw new InvalidRequestError(`request of ${frame.length} bytes is shorter than its header`);
+    const key = frame.readInt16BE(0);
+    const version = frame.readInt16BE(2);
+    const correlationId = frame.readInt32BE(4);
+    const api = this.#apis.get(key);
+    if (api === undefined) throw new InvalidRequestError(`unsupported API key ${key}`);
+    if (version < api.request.lowestVersion || version > api.request.highestVersion) {
+      if (key === ApiKey.ApiVersions) return this.#handleUnsupportedApiVersions(api, correlationId);
+      throw new InvalidRequestError(
+        `${api.request.name} has unsupported version ${version} (supported: ` +
+          `${api.request.lowestVersion} to ${api.request.highestVersion})`,
+      );
+    }
+    const { quotas, clock } = this.#services;
+    // Client quotas do not apply to brokers.
+    const startedMs = quotas.active && channel.principal !== BROKER_PRINCIPAL ? clock.monotonic() : undefined;
+    const { maxArrayLength } = this.#services.config;
+    const reader = new Reader(frame, 0, frame.length, Math.min(maxArrayLength, MAX_SYNC_ELEMENTS));
+    try {
+      const { clientId } = requestHeader.decode(reader, requestHeaderVersion(key, version));
+      const request = api.request.decode(reader, version);
+      return this.#handle({ api, version, correlationId, clientId, startedMs }, request, received, channel);
+    } catch (error) {
+      if (error instanceof TooManyElements && maxArrayLength > MAX_SYNC_ELEMENTS)
+        return this.#decodeAndHandleLarge(
+          { api, version, correlationId, clientId: null, startedMs },
+          received,
+          channel,
+        );
+      throw wrapDecodeError(error, api, version);
+    }
+  }
+
+  async #decodeAndHandleLarge(
+    header: ParsedHeader,
+    received: ReceivedFrame,
+    channel: RequestChannel,
+  ): Promise<HandledRequest> {
+    const { api, version, startedMs } = header;
+    const { frame } = received;
+    const { maxArrayLength } = this.#services.config;
+    let closed = false;
+    const unsubscribe = channel.onClosed(() => (closed = true));
+    const decode = async (maxElements: number) => {
+      if (closed) throw new InvalidRequestError('connection closed before the request was decoded');
+      const reader = new Reader(frame, 0, frame.length, maxElements);
+      const { clientId } = requestHeader.decode(reader, requestHeaderVersion(api.request.apiKey, version));
+      const message = await decodeIncrementally(
+        api.request,
+        reader,
+        version,
+        this.#services,
+        channel.connection,
+      );
+      return { clientId, ...message };
+    };
+    try {
+      // An inter-broker request is made on behalf of a client request that already holds a permit. Waiting
+      // for another could deadlock.
+      const admitted =
+        channel.principal === BROKER_PRINCIPAL
+          ? { decoded: await decode(maxArrayLength), release: undefined }
+          : await this.#largeRequests.admit(channel.connection, maxArrayLength, decode);
+      const { clientId, result, workedMs } = admitted.decoded;
+      const adjustedStartMs =
+        startedMs === undefined ? undefined : this.#services.clock.monotonic() - workedMs;
+      try {
+        return this.#handle(
+          { ...header, clientId, startedMs: adjustedStartMs },
+          result,
+          received,
+          channel,
+          admitted.release,
+        );
+      } catch (error) {
+        admitted.release?.();
+        throw error;
+      }
+    } catch (error) {
+      throw wrapDecodeError(error, api, version);
+    } finally {
+      unsubscribe();
+    }
+  }
+
+  #handle(
+    header: ParsedHeader,
+    request: unknown,
+    received: ReceivedFrame,
+    channel: RequestChannel,
+    releasePermit?: () => void,
+  ): HandledRequest {
+    const { api, version, correlationId, startedMs } = header;
+    const { quotas, clock } = this.#services;
+    const clientId = header.clientId ?? '';
+    const activeQuotas = startedMs === undefined ? undefined : quotas;
+    const running = new RunningRequest(
+      received,
+      channel,
+      { apiVersion: version, clientId },
+      clock,
+      activeQuotas,
+    );
+    running.permit = releasePermit;
+    running.startWork(startedMs);
+    const result =
+      this.#interceptor === undefined
+        ? api.handle(this.#services, running, request)
+        : this.#interceptor(
+            {
+              brokerId: this.#services.brokerId,
+              apiKey: api.request.apiKey,
+              apiVersion: version,
+              clientId,
+              fromBroker: channel.principal === BROKER_PRINCIPAL,
+              message: request,
+            },
+            () => api.handle(this.#services, running, request),
+          );
+    running.pauseWork();
+    return { api, version, correlationId, running, result };
+  }
+
+  #handleUnsupportedApiVersions(api: AnyApi, correlationId: number): HandledRequest {
+    const result = buildApiVersionsResponse(this.#apis.values(), ErrorCode.UNSUPPORTED_VERSION);
+    return {
+      api: { ...api, response: apiVersionsResponse },
+      version: 0,
+      correlationId,
+      running: undefined,
+      result,
+    };
+  }
+}
+
+/** The header of a request whose API and version are supported. */
+interface ParsedHeader {
+  readonly api: AnyApi;
+  readonly version: number;
+  readonly correlationId: number;
+  readonly clientId: string | null;
+  /** When processing began. Undefined if request time is not measured. */
+  readonly startedMs: number | undefined;
+}
+
+interface HandledRequest {
+  readonly api: AnyApi;
+  readonly version: number;
+  readonly correlationId: number;
+  /** Undefined if the request could not be decoded. */
+  readonly running: RunningRequest | undefined;
+  readonly result: unknown;
+}
+
+function wrapDecodeError(error: unknown, { request }: AnyApi, version: number): unknown {
+  return error instanceof DecodeError
+    ? new InvalidRequestError(`${request.name} version ${version} is malformed: ${error.message}`, {
+        cause: error,
+      })
+    : error;
+}
+
+function encodeResponse(
+  { api, version, correlationId, running }: HandledRequest,
+  response: unknown,
+): EncodedResponse {
+  running?.startWork();
+  running?.throttleForWork();
+  if (running !== undefined && running.throttleMs > 0)
+    (response as { throttleTimeMs?: number }).throttleTimeMs = running.throttleMs;
+  const writer = createResponseWriter(api, version, correlationId, MAX_SYNC_ELEMENTS);
+  api.response.encode(writer, response, version);
+  return finishResponse(writer, running);
+}
+
+/** Encodes a large response incrementally. */
+async function encodeLargeResponse(
+  { api, version, correlationId, running }: HandledRequest,
+  response: unknown,
+  services: Services,
+  owner: object,
+): Promise<EncodedResponse> {
+  const writer = createResponseWriter(api, version, correlationId, Infinity);
+  const workedMs = await encodeIncrementally(api.response, writer, response, version, services, owner);
+  running?.startWork(services.clock.monotonic() - workedMs);
+  return finishResponse(writer, running);
+}
+
+/** Creates a writer that already contains the length placeholder and the response header. */
+function createResponseWriter(
+  api: AnyApi,
+  version: number,
+  correlationId: number,
+  maxElements: number,
+): Writer {
+  const writer = new Writer(undefined, maxElements);
+  writer.int32(0, 'length');
+  writer.int32(correlationId, 'correlationId');
+  if (responseHeaderVersion(api.request.apiKey, version) >= 1) writer.unknownTags(undefined);
+  return writer;
+}
+
+function finishResponse(writer: Writer, running: RunningRequest | undefined): EncodedResponse {
+  writer.patchInt32(0, writer.length - LENGTH_SIZE);
+  const chunks = writer.finish();
+  running?.finishWork();
+  const sent = running?.sentCallbacks ?? [];
+  return { chunks, onSent: sent.length === 0 ? undefined : () => sent.forEach((callback) => callback()) };
+}

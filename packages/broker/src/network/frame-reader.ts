@@ -1,0 +1,159 @@
+// Splits a connection's byte stream into frames. Each frame is an int32 length followed by that many bytes.
+//
+//   stream:  [len][ frame ..... ][len][ frame ][len][ fra     <- chunks end anywhere
+//
+// The network layer reuses its chunks, so each frame is copied once into its own buffer. Record batches are
+// later kept as views of that buffer. For a large frame only the start is copied, and the network layer reads
+// the rest directly into `receiveBuffer`.
+//
+// Only Produce requests use pooled buffers (storage/buffer-pool.ts), because only their lifetime is tracked. A
+// large frame's full buffer is allocated after its first megabytes arrive, so a client cannot force an
+// allocation just by announcing a size.
+//
+// Invariants: frames are delivered complete and in order, each in a buffer that nothing else uses.
+import { ApiKey } from '@moldau/protocol';
+import type { BufferPool, PoolAllocation } from '../storage/buffer-pool.ts';
+
+const LENGTH_SIZE = 4;
+
+/**
+ * The rest of a frame is read in place if at least this much remains. Smaller remainders are copied, so that
+ * one read can also include the following frames.
+ */
+const MIN_DIRECT_READ_BYTES = 32 * 1024;
+
+/**
+ * Frames up to this size are allocated immediately. Larger frames are fully allocated once this much has
+ * arrived.
+ */
+const MAX_EAGER_ALLOCATION_BYTES = 2 * 1024 * 1024;
+
+export interface FrameLimits {
+  readonly maxFrameBytes: number;
+  /** The config that sets the limit, for error messages. */
+  readonly configName?: string | undefined;
+}
+
+export class FrameTooLargeError extends Error {
+  override readonly name = 'FrameTooLargeError';
+  readonly size: number;
+  constructor(size: number, { maxFrameBytes, configName = 'socket.request.max.bytes' }: FrameLimits) {
+    super(
+      size < 0
+        ? `invalid frame size ${size}`
+        : `frame size ${size} exceeds the limit of ${maxFrameBytes} bytes (${configName})`,
+    );
+    this.size = size;
+  }
+}
+
+export class FrameReader {
+  readonly #limits: FrameLimits;
+  readonly #bufferPool: BufferPool;
+  readonly #onFrame: (frame: Buffer, pooled: PoolAllocation | undefined) => void;
+  readonly #length = Buffer.alloc(LENGTH_SIZE);
+  #lengthFilled = 0;
+  #frame: Buffer | undefined;
+  #pooled: PoolAllocation | undefined;
+  #frameSize = 0;
+  #filled = 0;
+
+  /**
+   * @param onFrame receives the frame and, if it is in a pooled buffer, that buffer, which it must release
+   */
+  constructor(
+    limits: FrameLimits,
+    bufferPool: BufferPool,
+    onFrame: (frame: Buffer, pooled: PoolAllocation | undefined) => void,
+  ) {
+    this.#limits = limits;
+    this.#bufferPool = bufferPool;
+    this.#onFrame = onFrame;
+  }
+
+  /** The size of the partly received frame, or 0 between frames. */
+  get partialFrameSize(): number {
+    return this.#frame === undefined ? 0 : this.#frameSize;
+  }
+
+  /**
+   * The unfilled part of a large frame. The caller may read into it and then push() a view of the filled
+   * part.
+   */
+  get receiveBuffer(): Uint8Array | undefined {
+    const frame = this.#frame;
+    if (frame === undefined || frame.length - this.#filled < MIN_DIRECT_READ_BYTES) return undefined;
+    return frame.subarray(this.#filled);
+  }
+
+  /**
+   * Consumes the next bytes of the stream and delivers every frame that they complete.
+   *
+   * @throws FrameTooLargeError after which the connection must be closed
+   */
+  push(chunk: Uint8Array): void {
+    let position = 0;
+    while (position < chunk.length) {
+      if (this.#frame === undefined) {
+        position = this.#readLength(chunk, position);
+        if (this.#lengthFilled < LENGTH_SIZE) return;
+        this.#startFrame(chunk, position);
+      }
+      position = this.#fill(chunk, position);
+      if (this.#filled < this.#frameSize) return;
+      const frame = this.#frame as unknown as Buffer;
+      const pooled = this.#pooled;
+      this.#frame = undefined;
+      this.#pooled = undefined;
+      this.#filled = 0;
+      this.#lengthFilled = 0;
+      this.#onFrame(frame, pooled);
+    }
+  }
+
+  #readLength(chunk: Uint8Array, start: number): number {
+    let position = start;
+    while (position < chunk.length && this.#lengthFilled < LENGTH_SIZE)
+      this.#length[this.#lengthFilled++] = chunk[position++] as number;
+    return position;
+  }
+
+  #startFrame(chunk: Uint8Array, position: number): void {
+    const size = this.#length.readInt32BE(0);
+    if (size < 0 || size > this.#limits.maxFrameBytes) throw new FrameTooLargeError(size, this.#limits);
+    this.#frameSize = size;
+    // The frame starts with the API key. If that has not arrived yet, use an ordinary buffer.
+    const isProduce =
+      position + 1 < chunk.length && chunk[position] === 0 && chunk[position + 1] === ApiKey.Produce;
+    this.#pooled = isProduce ? this.#bufferPool.allocate(size) : undefined;
+    if (this.#pooled !== undefined) {
+      this.#frame = this.#pooled.bytes;
+      return;
+    }
+    // A small frame may use Node's shared buffer pool. A large frame gets its own allocation, so that a view
+    // of it retains nothing else.
+    const initialSize = Math.min(size, MAX_EAGER_ALLOCATION_BYTES);
+    this.#frame = initialSize < 4096 ? Buffer.allocUnsafe(initialSize) : Buffer.allocUnsafeSlow(initialSize);
+  }
+
+  #fill(chunk: Uint8Array, start: number): number {
+    let frame = this.#frame as Buffer;
+    const count = Math.min(chunk.length - start, this.#frameSize - this.#filled);
+    if (this.#filled + count > frame.length) {
+      // The whole frame is already reserved (connection-memory-pools.ts), and the OS commits pages only on first
+      // write. Growing in steps would copy the data repeatedly, and a 100 MB copy blocks the event loop.
+      const grown = Buffer.allocUnsafeSlow(this.#frameSize);
+      frame.copy(grown, 0, 0, this.#filled);
+      frame = grown;
+      this.#frame = grown;
+    }
+    // Bytes that were read into `receiveBuffer` need no copy.
+    if (chunk.buffer !== frame.buffer || frame.length < MIN_DIRECT_READ_BYTES)
+      frame.set(
+        start === 0 && count === chunk.length ? chunk : chunk.subarray(start, start + count),
+        this.#filled,
+      );
+    this.#filled += count;
+    return start + count;
+  }
+}

@@ -1,0 +1,123 @@
+// Writes audit entries to the broker log, in a fixed format (see docs/operations/security.md#audit-logging):
+//
+//   {"audit":"topic.create","user":"alice","from":"10.0.0.7","what":"orders",...}
+//   {"audit":"denied","user":"bob","from":"10.0.0.9","what":"topic
+//   orders","operation":"write","times":41,...}
+//
+// Invariants:
+// - Callers pass only names, never config values or secrets.
+// - A repeated event produces at most one line per minute.
+import type { Clock } from '@moldau/runtime';
+import { FairPool } from '../resources/fair-pool.ts';
+import type { Logger } from './logger.ts';
+
+const PERIOD_MS = 60_000;
+/**
+ * The number of distinct rate-limited events that are tracked. Further events are only counted, in the
+ * `others` field.
+ */
+export const MAX_TRACKED_EVENTS = 1000;
+/** Limits on the entries per request and on the length of a name. */
+const MAX_ENTRIES_PER_REQUEST = 100;
+const MAX_NAME_LENGTH = 300;
+
+/** The client that performed an action. */
+export interface Actor {
+  readonly principal: string;
+  readonly clientHost: string;
+}
+
+export class AuditLog {
+  readonly #logger: Logger;
+  readonly #clock: Pick<Clock, 'monotonic'>;
+  /** Occurrences of each event since it was last logged. */
+  readonly #tracked = new Map<string, { readonly sinceMs: number; times: number }>();
+  /** Keeps a client that is denied on many resources from hiding the denials of other clients. */
+  readonly #pool = new FairPool<string>();
+  #untracked = 0;
+
+  constructor(logger: Logger, clock: Pick<Clock, 'monotonic'>) {
+    this.#logger = logger;
+    this.#clock = clock;
+  }
+
+  /**
+   * Logs a successful action, with one line per resource in `what`.
+   *
+   * @param action for example `topic.create`
+   */
+  record(actor: Actor, action: string, what: readonly string[]): void {
+    for (const name of what.slice(0, MAX_ENTRIES_PER_REQUEST))
+      this.#write(actor, action, { what: truncate(name) });
+    if (what.length > MAX_ENTRIES_PER_REQUEST)
+      this.#write(actor, action, { more: what.length - MAX_ENTRIES_PER_REQUEST });
+  }
+
+  /** Logs that an ACL check denied `operation` on the resource `what`. Rate-limited. */
+  denied(actor: Actor, operation: string, what: string): void {
+    this.#writeRateLimited(actor, 'denied', { operation }, what);
+  }
+
+  /** Like `record`, but rate-limited. For actions that clients may perform constantly. */
+  recordRateLimited(actor: Actor, action: string, what: readonly string[]): void {
+    for (const name of what.slice(0, MAX_ENTRIES_PER_REQUEST))
+      this.#writeRateLimited(actor, action, {}, name);
+  }
+
+  /** Logs a failed authentication attempt. Rate-limited. */
+  authenticationFailed(actor: Actor, what: string): void {
+    this.#writeRateLimited(actor, 'authentication.failed', {}, what);
+  }
+
+  #writeRateLimited(
+    actor: Actor,
+    action: string,
+    fields: { readonly operation?: string },
+    what: string,
+  ): void {
+    const nowMs = this.#clock.monotonic();
+    const key = [actor.principal, actor.clientHost, action, fields.operation, what].join('\0');
+    const previous = this.#tracked.get(key);
+    if (previous !== undefined && nowMs - previous.sinceMs < PERIOD_MS) {
+      previous.times += 1;
+      return;
+    }
+    if (previous === undefined && !this.#ensureCapacity(actor, nowMs)) {
+      this.#untracked += 1;
+      return;
+    }
+    this.#tracked.set(key, { sinceMs: nowMs, times: 0 });
+    this.#pool.set(key, [actor.principal, actor.clientHost]);
+    this.#write(actor, action, {
+      ...fields,
+      what: truncate(what),
+      ...(previous === undefined || previous.times === 0 ? {} : { times: previous.times + 1 }),
+      ...(this.#untracked === 0 ? {} : { others: this.#untracked }),
+    });
+    this.#untracked = 0;
+  }
+
+  #ensureCapacity({ principal, clientHost }: Actor, nowMs: number): boolean {
+    if (this.#tracked.size < MAX_TRACKED_EVENTS) return true;
+    for (const [key, { sinceMs }] of this.#tracked) {
+      // The map is in insertion order.
+      if (nowMs - sinceMs < PERIOD_MS) break;
+      this.#tracked.delete(key);
+      this.#pool.delete(key);
+    }
+    if (this.#tracked.size < MAX_TRACKED_EVENTS) return true;
+    const victim = this.#pool.victimFor([principal, clientHost]);
+    if (victim === undefined) return false;
+    this.#untracked += this.#tracked.get(victim)?.times ?? 0;
+    this.#tracked.delete(victim);
+    this.#pool.delete(victim);
+    return true;
+  }
+
+  #write({ principal, clientHost }: Actor, audit: string, fields: Readonly<Record<string, unknown>>): void {
+    this.#logger.info({ audit, user: principal, from: clientHost.replace(/^\//, ''), ...fields }, 'audit');
+  }
+}
+
+const truncate = (name: string): string =>
+  name.length > MAX_NAME_LENGTH ? `${name.slice(0, MAX_NAME_LENGTH)}…` : name;

@@ -1,0 +1,250 @@
+// Client telemetry (KIP-714): assigns subscriptions to clients and accepts their pushed metrics. There is one
+// instance per process, so a client may push to any of its brokers.
+//
+// Invariants:
+// - The number of client instances is bounded, and the address that holds the most is evicted first.
+// - Invalid pushed data fails only its own request.
+import { CODEC_NAMES, codecName, CompressionError } from '@moldau/protocol/compression/codec.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import type { Clock } from '@moldau/runtime';
+import type { Decompressor } from '../../resources/decompressor.ts';
+import { FairPool } from '../../resources/fair-pool.ts';
+import type { Logger } from '../logger.ts';
+import { RecentClientMetrics } from './client-metrics.ts';
+import { type DecodedMetrics, decodeMetrics, ProtobufError } from './otlp-metrics.ts';
+import {
+  type ClientIdentity,
+  type ClientMetricsSubscription,
+  type ResolvedSubscription,
+  resolveSubscription,
+} from './subscription.ts';
+
+// The rate limits for one telemetry client instance (KIP-714):
+//
+// - It may request its subscription once per interval, or immediately after a push failed because of a
+//   changed subscription or unsupported compression.
+// - It may push at any time after receiving its subscription, and then once per interval.
+// - After a terminating push, the next push is rejected.
+//
+// Invariants: a throttled request does not restart the interval.
+
+/** The metadata of a PushTelemetry request. */
+export interface PushInfo {
+  readonly subscriptionId: number;
+  readonly terminating: boolean;
+  readonly compressionType: number;
+  readonly bytes: number;
+}
+
+export interface PushLimits {
+  /** `telemetry.max.bytes`, which applies to the compressed size. */
+  readonly maxBytes: number;
+  readonly supportsCompression: (type: number) => boolean;
+}
+
+/** After these errors, the client may request its subscription again immediately. */
+const RESUBSCRIBE_ERRORS: ReadonlySet<ErrorCode> = new Set([
+  ErrorCode.UNKNOWN_SUBSCRIPTION_ID,
+  ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
+]);
+
+export class ClientInstance {
+  readonly subscription: ResolvedSubscription;
+  #lastGetMs = -Infinity;
+  #lastPushMs = -Infinity;
+  #lastError: ErrorCode = ErrorCode.NONE;
+  #terminating = false;
+
+  constructor(subscription: ResolvedSubscription) {
+    this.subscription = subscription;
+  }
+
+  /**
+   * Validates a GetTelemetrySubscriptions request.
+   *
+   * @param nowMs monotonic time
+   */
+  onGetSubscriptions(nowMs: number): ErrorCode {
+    const last = Math.max(this.#lastGetMs, this.#lastPushMs);
+    const due = nowMs - last >= this.subscription.pushIntervalMs;
+    if (!due && !RESUBSCRIBE_ERRORS.has(this.#lastError)) return ErrorCode.THROTTLING_QUOTA_EXCEEDED;
+    this.#lastGetMs = nowMs;
+    this.#lastError = ErrorCode.NONE;
+    return ErrorCode.NONE;
+  }
+
+  /** Validates a PushTelemetry request. */
+  onPush(onPush: PushInfo, nowMs: number, limits: PushLimits): ErrorCode {
+    this.#lastError = this.#pushError(onPush, nowMs, limits);
+    this.#terminating = onPush.terminating;
+    return this.#lastError;
+  }
+
+  #pushError(onPush: PushInfo, nowMs: number, { maxBytes, supportsCompression }: PushLimits): ErrorCode {
+    if (this.#terminating) return ErrorCode.INVALID_REQUEST;
+    // The first push may come at any time, because clients add jitter to it.
+    const due =
+      this.#lastGetMs > this.#lastPushMs || nowMs - this.#lastPushMs >= this.subscription.pushIntervalMs;
+    if (due) this.#lastPushMs = nowMs;
+    else if (!onPush.terminating) return ErrorCode.THROTTLING_QUOTA_EXCEEDED;
+    if (onPush.subscriptionId !== this.subscription.subscriptionId) return ErrorCode.UNKNOWN_SUBSCRIPTION_ID;
+    if (!supportsCompression(onPush.compressionType)) return ErrorCode.UNSUPPORTED_COMPRESSION_TYPE;
+    return onPush.bytes > maxBytes ? ErrorCode.TELEMETRY_TOO_LARGE : ErrorCode.NONE;
+  }
+}
+
+/** The memory used to track one client instance. */
+export const INSTANCE_BYTES = 600;
+export const MAX_DECOMPRESSED_PUSH_BYTES = 16 * 1024 * 1024;
+/** Further data points in a push are skipped. */
+export const MAX_POINTS_PER_PUSH = 10_000;
+/** Values become stale this many push intervals after the last push. */
+const STALE_AFTER_INTERVALS = 3;
+
+/** In Kafka's order of preference. `none` is always accepted and is not listed. */
+export const ACCEPTED_COMPRESSION_TYPES: readonly number[] = ['zstd', 'lz4', 'gzip', 'snappy'].map((name) =>
+  (CODEC_NAMES as readonly string[]).indexOf(name),
+);
+
+export interface ClientTelemetryOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Returns the current subscriptions. The same array is returned until one changes. */
+  readonly subscriptions: () => readonly ClientMetricsSubscription[];
+  /** The polling interval for clients that match no subscription. */
+  readonly defaultIntervalMs: number;
+  readonly decompression: Decompressor;
+  /** The memory limit. An eighth is for client instances, and the rest for their metrics. */
+  readonly maxBytes: number;
+}
+
+export interface PushedMetrics {
+  readonly subscriptionId: number;
+  readonly terminating: boolean;
+  readonly compressionType: number;
+  readonly metrics: Uint8Array;
+}
+
+/** A client instance and the subscriptions that it was computed from. */
+interface InstanceEntry {
+  readonly instance: ClientInstance;
+  readonly subscriptions: readonly ClientMetricsSubscription[];
+}
+
+export class ClientTelemetry {
+  readonly #options: ClientTelemetryOptions;
+  readonly #maxInstances: number;
+  /** Keyed by client instance ID. */
+  readonly #instances = new Map<string, InstanceEntry>();
+  readonly #pool = new FairPool<string>();
+  /** The client instance ID that each connection used last. */
+  readonly #instanceIdByConnection = new WeakMap<object, string>();
+  readonly metrics: RecentClientMetrics;
+
+  constructor(options: ClientTelemetryOptions) {
+    this.#options = options;
+    this.#maxInstances = Math.floor(options.maxBytes / 8 / INSTANCE_BYTES);
+    this.metrics = new RecentClientMetrics({ maxBytes: (options.maxBytes * 7) / 8 });
+  }
+
+  /** Returns the client's subscription, or an error. */
+  getSubscription(client: ClientIdentity): ResolvedSubscription | ErrorCode {
+    const instance = this.#instance(client);
+    const error = instance.onGetSubscriptions(this.#options.clock.monotonic());
+    return error === ErrorCode.NONE ? instance.subscription : error;
+  }
+
+  /**
+   * Validates and stores a push.
+   *
+   * @param maxBytes `telemetry.max.bytes`
+   */
+  async push(client: ClientIdentity, pushed: PushedMetrics, maxBytes: number): Promise<ErrorCode> {
+    const { clock, logger } = this.#options;
+    const instance = this.#instance(client);
+    const { metrics, compressionType } = pushed;
+    const error = instance.onPush({ ...pushed, bytes: metrics.length }, clock.monotonic(), {
+      maxBytes,
+      supportsCompression: (type) => codecName(type) !== undefined,
+    });
+    if (error !== ErrorCode.NONE || metrics.length === 0) return error;
+    const decoded = await this.#decode(client, metrics, compressionType);
+    if (decoded instanceof Error) {
+      logger.debug(
+        { event: 'telemetry.invalid_metrics', client, err: decoded },
+        'failed to decode client metrics',
+      );
+      return ErrorCode.INVALID_RECORD;
+    }
+    logger.debug(
+      {
+        event: 'telemetry.metrics_received',
+        client,
+        values: decoded.points.length,
+        skipped: decoded.skipped,
+      },
+      'client metrics received',
+    );
+    this.metrics.record(client, decoded.points, {
+      nowMs: clock.now(),
+      staleAfterMs: STALE_AFTER_INTERVALS * instance.subscription.pushIntervalMs,
+    });
+    return ErrorCode.NONE;
+  }
+
+  /**
+   * Associates the client instance with a connection. When the connection closes, the instance is removed, so
+   * the client may request its subscription again immediately. Its metrics remain until they are stale.
+   */
+  trackConnection(
+    connection: object,
+    client: ClientIdentity,
+    onClosed: (callback: () => void) => void,
+  ): void {
+    const isTracked = this.#instanceIdByConnection.has(connection);
+    this.#instanceIdByConnection.set(connection, client.client_instance_id ?? '');
+    if (isTracked) return;
+    onClosed(() => this.#remove(this.#instanceIdByConnection.get(connection) ?? ''));
+  }
+
+  #remove(id: string): void {
+    this.#instances.delete(id);
+    this.#pool.delete(id);
+  }
+
+  async #decode(
+    owner: object,
+    bytes: Uint8Array,
+    codec: number,
+  ): Promise<DecodedMetrics | CompressionError | ProtobufError> {
+    const compressed = { codec, bytes, maxSize: MAX_DECOMPRESSED_PUSH_BYTES };
+    try {
+      return await this.#options.decompression.withDecompressed(compressed, owner, (decompressed) =>
+        decodeMetrics(decompressed, MAX_POINTS_PER_PUSH),
+      );
+    } catch (error) {
+      if (error instanceof CompressionError || error instanceof ProtobufError) return error;
+      throw error;
+    }
+  }
+
+  /** Returns the client's instance. Creates a new one if it is unknown or the subscriptions have changed. */
+  #instance(client: ClientIdentity): ClientInstance {
+    const id = client.client_instance_id ?? '';
+    const subscriptions = this.#options.subscriptions();
+    const previous = this.#instances.get(id);
+    const entry =
+      previous?.subscriptions === subscriptions
+        ? previous
+        : {
+            instance: new ClientInstance(
+              resolveSubscription(client, subscriptions, this.#options.defaultIntervalMs),
+            ),
+            subscriptions,
+          };
+    this.#instances.set(id, entry);
+    this.#pool.set(id, [client.client_source_address]);
+    if (this.#instances.size > this.#maxInstances) this.#remove(this.#pool.cacheVictim as string);
+    return entry.instance;
+  }
+}

@@ -1,0 +1,237 @@
+// Validates produced batches, like Kafka's LogValidator. The header and size are checked first, and then the
+// records.
+import { codecId, type CodecName } from '@moldau/protocol/compression/codec.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  batchAttributes,
+  batchBaseOffset,
+  batchBaseSequence,
+  batchBaseTimestamp,
+  batchCodecId,
+  batchLastOffsetDelta,
+  batchLeaderEpoch,
+  batchProducerEpoch,
+  batchProducerId,
+  batchRecordCount,
+  batchSizeInBytes,
+  CODEC_MASK,
+  RECORD_BATCH_OVERHEAD,
+  writeBatchHeader,
+} from '@moldau/protocol/records/batch-header.ts';
+import { BATCH_FAILURE_ERRORS, type BatchFailure, checkBatch } from '@moldau/protocol/records/check-batch.ts';
+import {
+  type RecordRules,
+  RecordValidator,
+  type RecordViolation,
+} from '@moldau/protocol/records/record-validator.ts';
+import type { TopicConfig } from '../config/topic-config.ts';
+import type { BatchValidationError, InvalidRecord } from './append-result.ts';
+
+// Recompression applies when `compression.type` is not `producer`. Only the codec, size, max timestamp and
+// CRC in the header change. A batch that already uses the topic's codec is left as is, whatever its
+// compression level.
+
+export interface Recompression {
+  readonly codec: CodecName;
+  /** Undefined selects the codec's default. */
+  readonly level: number | undefined;
+}
+
+type Compression = Pick<TopicConfig, 'compressionType' | 'compressionGzipLevel' | 'compressionZstdLevel'>;
+
+/** Returns the codec and level that the topic requires, or undefined if the batch needs no recompression. */
+export function findRecompression(batch: Uint8Array, config: Compression): Recompression | undefined {
+  const { compressionType } = config;
+  if (compressionType === 'producer') return undefined;
+  const codec = compressionType === 'uncompressed' ? 'none' : compressionType;
+  if (batchCodecId(batch, 0) === codecId(codec)) return undefined;
+  return { codec, level: compressionLevel(codec, config) };
+}
+
+/** Snappy has no levels, and the LZ4 library does not expose them. */
+function compressionLevel(codec: CodecName, config: Compression): number | undefined {
+  if (codec === 'gzip') return config.compressionGzipLevel;
+  return codec === 'zstd' ? config.compressionZstdLevel : undefined;
+}
+
+/** Builds a copy of the batch around `records`, which are already compressed with `codec`. */
+export function rebuildBatch(
+  batch: Uint8Array,
+  codec: CodecName,
+  records: Uint8Array,
+  maxTimestamp: number,
+): Uint8Array {
+  const sizeInBytes = RECORD_BATCH_OVERHEAD + records.length;
+  const bytes = new Uint8Array(sizeInBytes);
+  bytes.set(records, RECORD_BATCH_OVERHEAD);
+  writeBatchHeader(bytes, 0, {
+    baseOffset: batchBaseOffset(batch, 0),
+    sizeInBytes,
+    leaderEpoch: batchLeaderEpoch(batch, 0),
+    attributes: (batchAttributes(batch, 0) & ~CODEC_MASK) | codecId(codec),
+    lastOffsetDelta: batchLastOffsetDelta(batch, 0),
+    baseTimestamp: batchBaseTimestamp(batch, 0),
+    maxTimestamp,
+    producerId: batchProducerId(batch, 0),
+    producerEpoch: batchProducerEpoch(batch, 0),
+    baseSequence: batchBaseSequence(batch, 0),
+    recordCount: batchRecordCount(batch, 0),
+  });
+  return bytes;
+}
+
+const FAILURE_MESSAGES: Readonly<Record<BatchFailure, string>> = {
+  'too-short': 'The record batch is shorter than its header says.',
+  'length-out-of-bounds': 'The length in the record batch header is smaller than the header itself.',
+  'old-magic':
+    'The record batch uses message format 0 or 1. This broker requires format 2 (Kafka 0.11 or later).',
+  'unknown-magic': 'The record batch uses an unknown message format. This broker requires format 2.',
+  'crc-mismatch': 'The record batch is corrupt: its CRC-32C does not match its contents.',
+  'unknown-codec': 'The record batch uses an unknown compression codec.',
+  'negative-record-count': 'The record batch has a negative number of records.',
+  'offset-range': 'The last offset delta of the record batch is inconsistent with its record count.',
+  'unsafe-int64': 'The producer id of the record batch exceeds 2^53.',
+  'no-records': 'The record batch has no records.',
+  'record-count-mismatch': 'The last offset delta of the record batch must be its record count minus one.',
+  'control-batch': 'Clients may not write control batches.',
+  'log-append-time': 'Clients may not write batches with the timestamp type LogAppendTime.',
+  'unsafe-timestamp': 'The base timestamp of the record batch exceeds 2^53 ms.',
+  'missing-sequence': 'The record batch has a producer id and no sequence.',
+  'missing-producer-epoch': 'The record batch has a producer id and no producer epoch.',
+  'missing-producer-id': 'The record batch is transactional and has no producer id.',
+};
+
+/** Validates the header and size of a batch. Returns undefined if they are valid. */
+export function validateProducedBatch(
+  records: Uint8Array,
+  config: TopicConfig,
+): BatchValidationError | undefined {
+  if (records.length === 0)
+    return {
+      error: ErrorCode.INVALID_RECORD,
+      message: 'The produce request contains no record batch for the partition.',
+    };
+  const failure = checkBatch(records, 0, records.length, 'producer');
+  if (failure !== undefined)
+    return { error: ErrorCode[BATCH_FAILURE_ERRORS[failure]], message: FAILURE_MESSAGES[failure] };
+  const size = batchSizeInBytes(records, 0);
+  if (size !== records.length) {
+    return {
+      error: ErrorCode.INVALID_RECORD,
+      message: 'A produce request may contain only one record batch per partition.',
+    };
+  }
+  const tooLarge = validateMessageSize(size, config);
+  if (tooLarge !== undefined) return tooLarge;
+  const baseOffset = batchBaseOffset(records, 0);
+  if (baseOffset !== 0) {
+    return {
+      error: ErrorCode.INVALID_RECORD,
+      message: `The base offset of the record batch should be 0, but it is ${baseOffset}. The broker assigns offsets.`,
+    };
+  }
+  // A batch that will be recompressed is checked afterwards.
+  if (findRecompression(records, config) === undefined) {
+    const tooLong = validateSegmentSize(size, config);
+    if (tooLong !== undefined) return tooLong;
+  }
+  return undefined;
+}
+
+/** Checks the batch against `max.message.bytes`. A recompressed batch is checked both before and after. */
+export function validateMessageSize(size: number, config: TopicConfig): BatchValidationError | undefined {
+  if (size <= config.maxMessageBytes) return undefined;
+  return {
+    error: ErrorCode.MESSAGE_TOO_LARGE,
+    message: `The record batch has ${size} bytes, more than the topic's max.message.bytes of ${config.maxMessageBytes}.`,
+  };
+}
+
+/** Checks that the batch fits in a segment. */
+export function validateSegmentSize(size: number, config: TopicConfig): BatchValidationError | undefined {
+  if (size <= config.log.segmentBytes) return undefined;
+  return {
+    error: ErrorCode.RECORD_LIST_TOO_LARGE,
+    message: `The record batch has ${size} bytes, more than the topic's segment.bytes of ${config.log.segmentBytes}.`,
+  };
+}
+
+// Record validation scans a batch without decoding it. The records must match the header, have keys if the
+// topic is compacted, and have timestamps within the topic's bounds. Invalid records are reported
+// individually (KIP-467).
+
+/** Maximum number of records listed in one error. A tiny compressed batch can hold millions. */
+export const MAX_RECORD_ERRORS = 10_000;
+
+/** Validates the decompressed records of one batch, which may arrive in several chunks. */
+export class BatchRecordValidator implements RecordRules {
+  readonly requiresKey: boolean;
+  readonly minAllowedTimestamp: number;
+  readonly maxAllowedTimestamp: number;
+  readonly maxRecordBytes: number;
+  readonly #config: TopicConfig;
+  readonly #scanner: RecordValidator;
+  #invalidCount = 0;
+  #hasTimestampError = false;
+  #errors: InvalidRecord[] | undefined;
+
+  /** The header of `batch` must already be validated. */
+  constructor(batch: Uint8Array, config: TopicConfig, nowMs: number) {
+    const createTime = config.messageTimestampType === 'CreateTime';
+    this.#config = config;
+    this.requiresKey = config.log.compacts;
+    this.minAllowedTimestamp = createTime
+      ? nowMs - config.messageTimestampBeforeMaxMs
+      : Number.NEGATIVE_INFINITY;
+    this.maxAllowedTimestamp = createTime
+      ? nowMs + config.messageTimestampAfterMaxMs
+      : Number.POSITIVE_INFINITY;
+    // As in Kafka, only max.message.bytes limits an uncompressed batch.
+    this.maxRecordBytes = batchCodecId(batch, 0) === 0 ? 2 ** 31 - 1 : config.maxDecompressedMessageBytes;
+    this.#scanner = new RecordValidator(batch, 0, this);
+  }
+
+  /** The largest record timestamp in milliseconds, or -1 if no record has one. */
+  get maxTimestamp(): number {
+    return this.#scanner.maxTimestamp;
+  }
+
+  /** @throws RecordError if the records do not match the header */
+  push(bytes: Uint8Array, start: number, end: number): void {
+    this.#scanner.push(bytes, start, end);
+  }
+
+  /**
+   * Call after the last chunk. Returns an error if any record is invalid. As in Kafka, INVALID_TIMESTAMP
+   * takes precedence over other errors.
+   * @throws RecordError if records are missing
+   */
+  finish(): BatchValidationError | undefined {
+    this.#scanner.finish();
+    const first = this.#errors?.[0];
+    if (first === undefined) return undefined;
+    return {
+      error: this.#hasTimestampError ? ErrorCode.INVALID_TIMESTAMP : ErrorCode.INVALID_RECORD,
+      message: `${this.#invalidCount} of the records in the batch are invalid. First error: ${first.message}`,
+      records: this.#errors,
+    };
+  }
+
+  onViolation(index: number, reason: RecordViolation, timestamp: number): void {
+    this.#invalidCount += 1;
+    if (reason !== 'no-key') this.#hasTimestampError = true;
+    this.#errors ??= [];
+    if (this.#errors.length < MAX_RECORD_ERRORS)
+      this.#errors.push({ index, message: this.#explain(reason, timestamp) });
+  }
+
+  #explain(reason: RecordViolation, timestamp: number): string {
+    const { messageTimestampBeforeMaxMs, messageTimestampAfterMaxMs } = this.#config;
+    if (reason === 'no-key') return 'A compacted topic accepts only records with a key.';
+    return reason === 'too-old'
+      ? `The timestamp ${timestamp} is more than ${messageTimestampBeforeMaxMs} ms ` +
+          '(message.timestamp.before.max.ms) in the past.'
+      : `The timestamp ${timestamp} is more than ${messageTimestampAfterMaxMs} ms ` +
+          '(message.timestamp.after.max.ms) in the future.';
+  }
+}

@@ -1,0 +1,180 @@
+// Tests which partitions a cluster process opens as leadership moves. A fake log store records the calls.
+import assert from 'node:assert/strict';
+import { beforeEach, test } from 'node:test';
+import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
+import type { MetadataChange } from '../metadata/image/change.ts';
+import { LogError, type PartitionLog, type SharedLogStore } from '../storage/partition-log.ts';
+import type { MetadataListener, MetadataStore } from '../metadata/metadata-store.ts';
+import { parseBrokerConfig } from '../config/broker-config.ts';
+import { recordingLogger } from '../../test-support/recording-logger.ts';
+import { BatchPreparer } from './batch-preparer.ts';
+import { PartitionManager } from './partition-manager.ts';
+import { ProducerMemory } from './producer-state-manager.ts';
+import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
+
+const LOCAL = 1;
+const REMOTE = 2;
+const TOPIC = 'clicks';
+const ID = 'AAAAAAAAAAAAAAAAAAAAAQ';
+
+let clock: SimulatedClock;
+let calls: string[];
+let failures: LogError[];
+let image = emptyImage();
+let listeners: MetadataListener[];
+let partitions: PartitionManager;
+
+const logs = {
+  listPartitions: async () => [],
+  open: async ({ partition }: { partition: number }, _config: unknown, _observer: unknown, epoch: number) => {
+    calls.push(`open ${partition} in epoch ${epoch}`);
+    const failure = failures.shift();
+    if (failure !== undefined) throw failure;
+    return { durableEndOffset: 0, recordAborted: () => {} } as unknown as PartitionLog;
+  },
+  release: async ({ partition }: { partition: number }) => void calls.push(`release ${partition}`),
+  remove: async ({ partition }: { partition: number }) => void calls.push(`remove ${partition}`),
+} as unknown as SharedLogStore;
+
+beforeEach(async () => {
+  clock = new SimulatedClock();
+  calls = [];
+  failures = [];
+  image = emptyImage();
+  await start();
+});
+
+function start(): Promise<void> {
+  listeners = [];
+  const { config } = parseBrokerConfig('', []);
+  partitions = new PartitionManager({
+    metadata: {
+      get image() {
+        return image;
+      },
+      subscribe: (listener: MetadataListener) => void listeners.push(listener),
+    } as unknown as MetadataStore,
+    logs,
+    shared: { logs, brokerIds: new Set([LOCAL]) },
+    config,
+    clock,
+    preparer: new BatchPreparer(new CooperativeScheduler(clock)),
+    producerMemory: new ProducerMemory(clock, 1 << 20),
+    logger: recordingLogger([]),
+  });
+  return partitions.start();
+}
+
+async function change(changes: readonly MetadataChange[]): Promise<void> {
+  const previous = image;
+  image = applyChanges(image, changes);
+  for (const listener of listeners) listener(image, previous, new Set([TOPIC]));
+  await partitions.whenIdle();
+}
+
+const state = (leader: number, leaderEpoch: number) => ({
+  leader,
+  leaderEpoch,
+  replicas: [LOCAL, REMOTE],
+  isr: [LOCAL, REMOTE],
+});
+
+const created = (...leaders: number[]): MetadataChange => ({
+  kind: 'topic-created',
+  name: TOPIC,
+  id: ID,
+  internal: false,
+  partitions: leaders.map((leader) => state(leader, 0)),
+  configs: {},
+});
+
+const leaderChanged = (leader: number, leaderEpoch: number): MetadataChange => ({
+  kind: 'partition-changed',
+  topic: TOPIC,
+  partition: 0,
+  state: state(leader, leaderEpoch),
+});
+
+test('opens only the partitions that this process leads', async () => {
+  await change([created(LOCAL, REMOTE, LOCAL)]);
+  assert.deepEqual(calls, ['open 0 in epoch 0', 'open 2 in epoch 0']);
+  assert.equal(partitions.get(ID, 1), undefined);
+});
+
+test('closes a partition immediately when leadership moves and releases its log', async () => {
+  await change([created(LOCAL)]);
+  const partition = partitions.get(ID, 0);
+  const moving = change([leaderChanged(REMOTE, 1)]);
+  assert.equal(partition?.closed, true);
+  await moving;
+  assert.deepEqual(calls, ['open 0 in epoch 0', 'release 0']);
+  assert.equal(partitions.get(ID, 0), undefined);
+});
+
+test('reopens a partition for a new leader epoch', async () => {
+  await change([created(LOCAL)]);
+  const before = partitions.get(ID, 0);
+  await change([leaderChanged(REMOTE, 1), leaderChanged(LOCAL, 2)]);
+  assert.deepEqual(calls, ['open 0 in epoch 0', 'release 0', 'open 0 in epoch 2']);
+  assert.notEqual(partitions.get(ID, 0), before);
+});
+
+test('retries a partition that failed to open', async () => {
+  failures = [new LogError('IO', 'object storage is unavailable')];
+  await change([created(LOCAL)]);
+  assert.equal(partitions.get(ID, 0), undefined);
+  clock.advance(1000);
+  await partitions.whenIdle();
+  assert.notEqual(partitions.get(ID, 0), undefined);
+});
+
+test('lists led partitions as unopened until they open or move', async () => {
+  const failure = new LogError('IO', 'object storage is unavailable');
+  failures = [failure, failure];
+  await change([created(LOCAL, LOCAL, LOCAL, REMOTE)]);
+  assert.deepEqual(partitions.unopened(), ['clicks-0', 'clicks-1']);
+  failures = [failure];
+  await change([leaderChanged(REMOTE, 1)]);
+  assert.deepEqual(partitions.unopened(), ['clicks-1']);
+  clock.advance(1000);
+  await partitions.whenIdle();
+  assert.deepEqual(partitions.unopened(), []);
+});
+
+for (const code of ['IO', 'CORRUPT'] as const) {
+  test(`an unreadable partition (${code}) does not block startup`, async () => {
+    image = applyChanges(image, [created(LOCAL, LOCAL)]);
+    failures = [new LogError(code, 'an object is lost')];
+    await start();
+    assert.equal(partitions.get(ID, 0), undefined);
+    assert.notEqual(partitions.get(ID, 1), undefined);
+    clock.advance(1000);
+    await partitions.whenIdle();
+    assert.notEqual(partitions.get(ID, 0), undefined);
+  });
+}
+
+test('startup fails if the whole log store has failed', async () => {
+  image = applyChanges(image, [created(LOCAL)]);
+  failures = [new LogError('FAILED', 'PostgreSQL went backwards')];
+  await assert.rejects(start(), { code: 'FAILED' });
+});
+
+test('does not retry a fenced partition until the next image', async () => {
+  failures = [new LogError('FENCED', 'epoch 0 is fenced')];
+  await change([created(LOCAL)]);
+  clock.advance(1000);
+  assert.deepEqual(calls, ['open 0 in epoch 0']);
+  await change([leaderChanged(LOCAL, 1)]);
+  assert.deepEqual(calls, ['open 0 in epoch 0', 'open 0 in epoch 1']);
+});
+
+test('removes and reopens a topic that is recreated with the same name', async () => {
+  await change([created(LOCAL)]);
+  await change([
+    { kind: 'topic-deleted', name: TOPIC, id: ID },
+    { ...created(LOCAL), id: `${ID.slice(1)}B` } as MetadataChange,
+  ]);
+  assert.deepEqual(calls, ['open 0 in epoch 0', 'remove 0', 'open 0 in epoch 0']);
+});

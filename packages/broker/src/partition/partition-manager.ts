@@ -1,0 +1,427 @@
+// Opens, configures and removes this process's partitions according to the metadata image.
+//
+// With the local engine, every partition is open, whichever of the process's brokers leads it. With the
+// cluster engine, only partitions led by this process are open. They are closed and reopened for each leader
+// epoch, because another process may have written in between.
+//
+// Work is serialized per topic and always uses the latest image, so intermediate changes cost nothing.
+//
+// Invariants:
+// - A partition is visible only after its log is open and recovered.
+// - A deleted topic's disk space is freed.
+// - A partition never has more than one open log.
+import type { Clock, Timer } from '@moldau/runtime';
+import { type BrokerConfig, withDynamicConfigs } from '../config/broker-config.ts';
+import { createTopicConfigLookup, getTopicConfig, type TopicConfig } from '../config/topic-config.ts';
+import type { MetadataImage, PartitionImage, TopicImage } from '../metadata/image/image.ts';
+import type { MetadataStore } from '../metadata/metadata-store.ts';
+import type { Logger } from '../observability/logger.ts';
+import {
+  type FollowedLogs,
+  LogError,
+  type LogStore,
+  type PartitionId,
+  type PartitionLog,
+  type SharedLogStore,
+} from '../storage/partition-log.ts';
+import type { BatchPreparer } from './batch-preparer.ts';
+import { Partition } from './partition.ts';
+import type { ProducerMemory } from './producer-state-manager.ts';
+
+// Read-only views of partitions that other processes lead, for clients that fetch from the nearest broker
+// (KIP-392).
+//
+// A partition is opened on the first fetch and then polled for new records. It is closed when it has been
+// idle for a while or can no longer catch up.
+//
+// Invariant: the database is not polled while there are no readers.
+
+/** The polling interval, which bounds how far a follower lags behind the leader. */
+const CATCH_UP_INTERVAL_MS = 20;
+/** Active readers fetch at least every `fetch.max.wait.ms`, which is 500 ms by default. */
+const IDLE_TIMEOUT_MS = 10_000;
+
+export interface FollowerPartitionsOptions {
+  readonly logs: FollowedLogs;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  getConfig(topic: string): TopicConfig;
+}
+
+interface FollowerEntry {
+  readonly partition: Partition;
+  /** Undefined while the log is being opened. */
+  log: PartitionLog | undefined;
+  lastUsedMs: number;
+}
+
+export class FollowerPartitions {
+  readonly #options: FollowerPartitionsOptions;
+  readonly #followed = new Map<string, FollowerEntry>();
+  #timer: Timer | undefined;
+  #closed = false;
+
+  constructor(options: FollowerPartitionsOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Returns the partition. Returns undefined while it is being opened or if opening failed, and the client
+   * retries.
+   */
+  get({ id: topicId, name }: TopicImage, index: number): Partition | undefined {
+    const key = `${index} ${topicId}`;
+    const nowMs = this.#options.clock.monotonic();
+    const existing = this.#followed.get(key);
+    if (existing !== undefined) {
+      existing.lastUsedMs = nowMs;
+      return existing.log === undefined ? undefined : existing.partition;
+    }
+    if (this.#closed) return undefined;
+    const id = { topic: name, topicId, partition: index };
+    const partition = new Partition(id, this.#options.getConfig(name), this.#options.clock);
+    const followed: FollowerEntry = { partition, log: undefined, lastUsedMs: nowMs };
+    this.#followed.set(key, followed);
+    void this.#open(key, followed);
+    return undefined;
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#timer?.cancel();
+    for (const key of this.#followed.keys()) this.#evict(key);
+  }
+
+  async #open(key: string, followed: FollowerEntry): Promise<void> {
+    const { logs, logger } = this.#options;
+    const { partition } = followed;
+    try {
+      const log = await logs.open(partition.id, partition.observer);
+      if (log === undefined) {
+        this.#followed.delete(key);
+        return;
+      }
+      partition.observer.attach(log);
+      followed.log = log;
+      if (this.#closed) this.#evict(key);
+      else this.#timer ??= this.#scheduleCatchUp();
+    } catch (error) {
+      this.#followed.delete(key);
+      const { topic, partition: index } = partition.id;
+      logger.warn(
+        { event: 'partition.follower_open_failed', topic, partition: index, err: error },
+        'failed to open a partition for follower fetching',
+      );
+    }
+  }
+
+  #scheduleCatchUp(): Timer {
+    return this.#options.clock.setTimer(CATCH_UP_INTERVAL_MS, () => void this.#catchUp());
+  }
+
+  async #catchUp(): Promise<void> {
+    const oldestMs = this.#options.clock.monotonic() - IDLE_TIMEOUT_MS;
+    for (const [key, { lastUsedMs }] of this.#followed) if (lastUsedMs < oldestMs) this.#evict(key);
+    const logs = [...this.#followed.values()].flatMap(({ log }) => (log === undefined ? [] : [log]));
+    if (logs.length > 0) {
+      // If the database is unavailable, keep serving the records that are already known.
+      const stale = new Set(await this.#options.logs.catchUp(logs).catch(() => []));
+      for (const [key, { log }] of this.#followed) if (log !== undefined && stale.has(log)) this.#evict(key);
+    }
+    this.#timer = this.#closed || this.#followed.size === 0 ? undefined : this.#scheduleCatchUp();
+  }
+
+  #evict(key: string): void {
+    const followed = this.#followed.get(key);
+    if (followed?.log === undefined) return;
+    this.#followed.delete(key);
+    followed.partition.close();
+    this.#options.logs.close(followed.log);
+  }
+}
+
+/** Delay before retrying a partition that failed to open. */
+const RETRY_MS = 500;
+
+export interface PartitionManagerOptions {
+  readonly metadata: MetadataStore;
+  readonly logs: LogStore;
+  /** Cluster engine only: the same log store, and the IDs of this process's brokers. */
+  readonly shared?: { readonly logs: SharedLogStore; readonly brokerIds: ReadonlySet<number> } | undefined;
+  readonly config: BrokerConfig;
+  readonly clock: Clock;
+  readonly preparer: BatchPreparer;
+  readonly producerMemory: ProducerMemory;
+  readonly logger: Logger;
+}
+
+/** A partition that has been opened. It may have been closed since. */
+interface OpenPartition {
+  readonly partition: Partition;
+  /** The leader epoch in which it was opened. */
+  readonly leaderEpoch: number;
+}
+
+/** The partitions of one topic in this process. */
+interface Topic {
+  readonly id: string;
+  readonly name: string;
+  /** By partition index. Undefined for partitions that are not open. */
+  readonly opened: (OpenPartition | undefined)[];
+}
+
+export class PartitionManager {
+  readonly #options: PartitionManagerOptions;
+  readonly #byId = new Map<string, Topic>();
+  readonly #byName = new Map<string, Topic>();
+  /** The tail of each topic's serialized work queue, by topic name. */
+  readonly #work = new Map<string, Promise<void>>();
+  readonly #followers: FollowerPartitions | undefined;
+  #unsubscribe: () => void = () => {};
+  #expiry: Timer | undefined;
+  readonly #retries = new Map<string, Timer>();
+
+  constructor(options: PartitionManagerOptions) {
+    this.#options = options;
+    const { metadata, shared, config, clock, logger } = options;
+    this.#followers =
+      shared &&
+      new FollowerPartitions({
+        logs: shared.logs.followed,
+        clock,
+        logger,
+        getConfig: (topic) => getTopicConfig(metadata.image, config, topic),
+      });
+  }
+
+  /**
+   * Removes stored logs that are not in the image, opens all partitions and subscribes to metadata changes.
+   * With the cluster engine, an unreadable partition is retried in the background and does not block startup.
+   */
+  async start(): Promise<void> {
+    const { metadata, logs, shared } = this.#options;
+    const image = metadata.image;
+    for (const id of await logs.listPartitions()) {
+      if (image.topicNamesById.get(id.topicId) !== id.topic) await logs.remove(id);
+    }
+    this.#unsubscribe = metadata.subscribe((next, previous, topics) =>
+      this.#onMetadataChange(next, previous, topics),
+    );
+    const reconcile = (name: string): Promise<void> =>
+      this.#enqueue(name, () => this.#reconcile(name)).catch((error: unknown) => {
+        if (shared === undefined || !isUnreadable(error)) throw error;
+        this.#onFailure(name, error);
+      });
+    await Promise.all([...image.topics.keys()].map(reconcile));
+    this.#scheduleExpiry();
+  }
+
+  /** The partition, if it exists and is open. */
+  get(topicId: string, index: number): Partition | undefined {
+    return this.#byId.get(topicId)?.opened[index]?.partition;
+  }
+
+  /** Whether partitions led by other processes can be read here. */
+  get supportsFollowerFetch(): boolean {
+    return this.#followers !== undefined;
+  }
+
+  /** Returns a read-only view of a partition that another process leads. See FollowerPartitions. */
+  getFollower(topic: TopicImage, index: number): Partition | undefined {
+    return this.#followers?.get(topic, index);
+  }
+
+  *all(): IterableIterator<Partition> {
+    for (const { opened } of this.#byId.values()) {
+      for (const entry of opened) if (entry !== undefined) yield entry.partition;
+    }
+  }
+
+  /** Lists the partitions that this process leads but has not opened yet, as `topic-index`. */
+  unopened(): string[] {
+    const { topics } = this.#options.metadata.image;
+    return [...new Set([...this.#work.keys(), ...this.#retries.keys()])].flatMap((name) => {
+      const { id = '', partitions = [] } = topics.get(name) ?? {};
+      const opened = this.#byId.get(id)?.opened;
+      return partitions.flatMap((partition, index) => {
+        const leaderEpoch = this.#localEpoch(partition);
+        const isOpen = leaderEpoch === opened?.[index]?.leaderEpoch;
+        return leaderEpoch === undefined || isOpen ? [] : [`${name}-${index}`];
+      });
+    });
+  }
+
+  /** Resolves when the queued work for one topic, or for all topics, has succeeded or failed. */
+  async whenIdle(topic?: string): Promise<void> {
+    await (topic === undefined ? Promise.all(this.#work.values()) : this.#work.get(topic));
+  }
+
+  /** Closes all partitions and wakes their waiters. The log store closes the logs. */
+  close(): void {
+    this.#unsubscribe();
+    this.#expiry?.cancel();
+    this.#followers?.close();
+    for (const timer of this.#retries.values()) timer.cancel();
+    for (const partition of this.all()) partition.close();
+  }
+
+  #onMetadataChange(image: MetadataImage, previous: MetadataImage, changed: ReadonlySet<string>): void {
+    for (const name of changed) {
+      const topic = image.topics.get(name);
+      const before = previous.topics.get(name);
+      if (topic === before) continue;
+      this.#closeMoved(topic, before);
+      this.#scheduleReconcile(name);
+    }
+    // Broker configs supply defaults for every topic.
+    const affectsAllTopics = image.brokerConfigs !== previous.brokerConfigs;
+    const getConfig = createTopicConfigLookup(image, this.#options.config);
+    for (const name of affectsAllTopics ? image.topics.keys() : changed) {
+      if (affectsAllTopics || image.topicConfigs.get(name) !== previous.topicConfigs.get(name))
+        this.#configure(image, name, getConfig);
+    }
+  }
+
+  /**
+   * Closes partitions whose leadership has moved and wakes waiting fetches, so that they fail now and not at
+   * their timeout.
+   */
+  #closeMoved(topic: TopicImage | undefined, before: TopicImage | undefined): void {
+    const opened = before === undefined ? undefined : this.#byId.get(before.id)?.opened;
+    for (const [index, entry] of (opened ?? []).entries()) {
+      if (entry === undefined || topic?.id !== before?.id) continue;
+      if (this.#localEpoch(topic?.partitions[index]) === entry.leaderEpoch) entry.partition.wake();
+      else entry.partition.close();
+    }
+  }
+
+  /**
+   * Returns the leader epoch in which the partition must be open here, or undefined if it must not be open.
+   */
+  #localEpoch(partition: PartitionImage | undefined): number | undefined {
+    const { shared } = this.#options;
+    if (partition === undefined) return undefined;
+    // The local engine has a single process, so a log never needs reopening for a new epoch.
+    if (shared === undefined) return 0;
+    return shared.brokerIds.has(partition.leader) ? partition.leaderEpoch : undefined;
+  }
+
+  #scheduleReconcile(name: string): void {
+    this.#enqueue(name, () => this.#reconcile(name)).catch((error: unknown) => this.#onFailure(name, error));
+  }
+
+  #onFailure(name: string, error: unknown): void {
+    const { logger, clock, shared } = this.#options;
+    logger.error(
+      { event: 'partition.reconcile_failed', topic: name, err: error },
+      'failed to apply a topic change to the partition logs',
+    );
+    if (shared === undefined || this.#retries.has(name)) return;
+    const retry = (): void => {
+      this.#retries.delete(name);
+      this.#scheduleReconcile(name);
+    };
+    this.#retries.set(name, clock.setTimer(RETRY_MS, retry));
+  }
+
+  /** Runs `work` after the topic's earlier work has succeeded or failed. */
+  #enqueue(name: string, work: () => Promise<void>): Promise<void> {
+    const done = (this.#work.get(name) ?? Promise.resolve()).then(work);
+    const tail = done
+      .catch(() => {})
+      .then(() => {
+        if (this.#work.get(name) === tail) this.#work.delete(name);
+      });
+    this.#work.set(name, tail);
+    return done;
+  }
+
+  /** Opens, closes and removes the topic's partitions to match the current image. */
+  async #reconcile(name: string): Promise<void> {
+    const image = this.#options.metadata.image;
+    const topic = image.topics.get(name);
+    const before = this.#byName.get(name);
+    if (before !== undefined && before.id !== topic?.id) await this.#remove(before);
+    if (topic === undefined) return;
+    const local = this.#byName.get(name) ?? { id: topic.id, name, opened: [] };
+    this.#byName.set(name, local);
+    this.#byId.set(topic.id, local);
+    const moved = topic.partitions.flatMap((partition, index) => {
+      const leaderEpoch = this.#localEpoch(partition);
+      return leaderEpoch === local.opened[index]?.leaderEpoch ? [] : [{ index, leaderEpoch }];
+    });
+    if (moved.length === 0) return;
+    const config = getTopicConfig(image, this.#options.config, name);
+    const results = await Promise.allSettled(
+      moved.map(({ index, leaderEpoch }) => this.#reopen(local, index, leaderEpoch, config)),
+    );
+    // Apply config changes that arrived while the logs were being opened.
+    const { metadata, config: configs } = this.#options;
+    if (metadata.image !== image)
+      this.#configure(metadata.image, name, createTopicConfigLookup(metadata.image, configs));
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+  }
+
+  async #reopen(
+    topic: Topic,
+    index: number,
+    leaderEpoch: number | undefined,
+    config: TopicConfig,
+  ): Promise<void> {
+    const { logs, shared, clock, preparer, producerMemory } = this.#options;
+    const id: PartitionId = { topic: topic.name, topicId: topic.id, partition: index };
+    const before = topic.opened[index]?.partition;
+    if (before !== undefined) {
+      before.close();
+      await shared?.logs.release(id);
+      releaseProducers(before);
+      topic.opened[index] = undefined;
+    }
+    if (leaderEpoch === undefined) return;
+    const partition = new Partition(id, config, clock, preparer, producerMemory);
+    try {
+      partition.observer.attach(await logs.open(id, config.log, partition.observer, leaderEpoch));
+    } catch (error) {
+      releaseProducers(partition);
+      // A later image will name the new leader.
+      if (error instanceof LogError && error.code === 'FENCED') return;
+      throw error;
+    }
+    topic.opened[index] = { partition, leaderEpoch };
+  }
+
+  async #remove(topic: Topic): Promise<void> {
+    this.#byId.delete(topic.id);
+    this.#byName.delete(topic.name);
+    for (const [index, entry] of topic.opened.entries()) {
+      entry?.partition.close();
+      await this.#options.logs.remove({ topic: topic.name, topicId: topic.id, partition: index });
+      if (entry !== undefined) releaseProducers(entry.partition);
+    }
+  }
+
+  #configure(image: MetadataImage, name: string, getConfig: (topic: string) => TopicConfig): void {
+    const topic = this.#byName.get(name);
+    if (topic === undefined || topic.id !== image.topics.get(name)?.id) return;
+    const config = getConfig(name);
+    for (const entry of topic.opened) entry?.partition.configure(config);
+  }
+
+  #scheduleExpiry(): void {
+    const { clock, config, metadata } = this.#options;
+    this.#expiry = clock.setTimer(config.producerIdExpirationCheckIntervalMs, () => {
+      const { producerIdExpirationMs } = withDynamicConfigs(config, metadata.image.brokerConfigs.get(''));
+      for (const partition of this.all()) partition.expireProducers(producerIdExpirationMs);
+      this.#scheduleExpiry();
+    });
+  }
+}
+
+const isUnreadable = (error: unknown): boolean =>
+  error instanceof LogError && (error.code === 'IO' || error.code === 'CORRUPT');
+
+/** Releases the memory charged for the partition's producers. */
+function releaseProducers({ producers, verifications }: Partition): void {
+  producers.clear();
+  verifications.release();
+}

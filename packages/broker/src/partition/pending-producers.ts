@@ -1,0 +1,100 @@
+// Limits the entries that partitions hold for producers that have not appended yet: rejected sequences
+// (RejectedSequences) and transaction verifications (TransactionVerifications).
+//
+// Each partition has its own lists. A list evicts its oldest entry to add a new one when:
+// - it has reached the per-partition limit; or
+// - the total limit is reached and the list has at least an equal share, so one client cannot evict the
+//   entries of others.
+//
+// After an eviction, the partition treats the producer like any unknown producer.
+//
+// Invariant: the counts equal the actual sizes of the lists.
+
+/** Maximum number of entries in one list. */
+export const MAX_PENDING_PER_PARTITION = 1000;
+/** Measured upper bound on the size of an entry. */
+export const PENDING_ENTRY_BYTES = 200;
+
+export class PendingProducerLimit {
+  readonly #max: number;
+  #entries = 0;
+  #lists = 0;
+
+  constructor(max: number) {
+    this.#max = max;
+  }
+
+  get size(): number {
+    return this.#entries;
+  }
+
+  /** Whether a list of this size must evict an entry before it adds another. */
+  isFull(size: number): boolean {
+    if (size === 0) return false;
+    return (
+      size >= MAX_PENDING_PER_PARTITION || (this.#entries >= this.#max && size * this.#lists >= this.#entries)
+    );
+  }
+
+  /** Must be called whenever the size of a list changes. */
+  onResize(before: number, after: number): void {
+    this.#entries += after - before;
+    this.#lists += (after > 0 ? 1 : 0) - (before > 0 ? 1 : 0);
+  }
+}
+
+// Remembers the first sequence of an unknown producer whose batch was rejected or discarded, for example on a
+// full disk.
+//
+// An unknown producer may start at any sequence. Without this, a later in-flight batch could be appended
+// before the retry of the first, which would then be lost.
+//
+// Invariant: memory is bounded. After an eviction, the producer is treated like any unknown producer.
+
+interface RejectedSequence {
+  readonly epoch: number;
+  readonly sequence: number;
+}
+
+export class RejectedSequences {
+  readonly #byProducer = new Map<number, RejectedSequence>();
+  readonly #limit: PendingProducerLimit;
+
+  /** @param limit the entry limit shared by all partitions */
+  constructor(limit = new PendingProducerLimit(Infinity)) {
+    this.#limit = limit;
+  }
+
+  /** Records a rejected sequence. Only the lowest sequence of the newest epoch is retained. */
+  record(producerId: number, epoch: number, sequence: number): void {
+    const existing = this.#byProducer.get(producerId);
+    if (
+      existing !== undefined &&
+      (existing.epoch > epoch || (existing.epoch === epoch && existing.sequence <= sequence))
+    )
+      return;
+    const before = this.#byProducer.size;
+    if (existing === undefined && this.#limit.isFull(before)) {
+      const [oldest] = this.#byProducer.keys();
+      this.#byProducer.delete(oldest as number);
+    }
+    this.#byProducer.set(producerId, { epoch, sequence });
+    this.#limit.onResize(before, this.#byProducer.size);
+  }
+
+  /** Returns the sequence that must be appended first, or undefined if any is allowed. */
+  lowest(producerId: number, epoch: number): number | undefined {
+    const existing = this.#byProducer.get(producerId);
+    return existing?.epoch === epoch ? existing.sequence : undefined;
+  }
+
+  remove(producerId: number): void {
+    const before = this.#byProducer.size;
+    if (before > 0 && this.#byProducer.delete(producerId)) this.#limit.onResize(before, before - 1);
+  }
+
+  clear(): void {
+    this.#limit.onResize(this.#byProducer.size, 0);
+    this.#byProducer.clear();
+  }
+}

@@ -1,0 +1,625 @@
+// The state of a partition's idempotent and transactional producers (KIP-98), used to detect duplicates and
+// sequence gaps.
+//
+// Each producer has an immutable entry with its epoch, its latest batches, the first offset of its open
+// transaction and the last coordinator epoch. An append replaces the entry and saves the previous one in an
+// undo list until the batch is durable.
+//
+// Invariants:
+// - Retries of a producer's latest `NUM_BATCHES_TO_RETAIN` batches are recognized, even after a restart.
+// - Sequences wrap from 2^31 - 1 to 0.
+// - A producer with an open transaction is never removed, because its marker must find it.
+// - Non-durable appends can be undone completely, in reverse order.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  addToSequence,
+  batchBaseSequence,
+  batchIsTransactional,
+  batchLastOffsetDelta,
+  batchProducerEpoch,
+  batchProducerId,
+} from '@moldau/protocol/records/batch-header.ts';
+import type { Clock } from '@moldau/runtime';
+import type { AbortedTransaction } from '../storage/aborted-transaction.ts';
+import type { LoggedMarker } from '../storage/batches.ts';
+import { OpenTransactions } from './open-transactions.ts';
+import { PENDING_ENTRY_BYTES, PendingProducerLimit, RejectedSequences } from './pending-producers.ts';
+import type { TransactionMarker } from './transaction-marker.ts';
+
+// Limits the memory used by the producer state of all partitions in the process.
+//
+// A client can create any number of producer IDs, and each is retained for a day in every partition that it
+// wrote to. Near the limit, the heaviest quarter of the entries is evicted, where
+//
+//   weight = idle time x number of entries owned by the same connection
+//
+// A client that creates thousands of producers therefore evicts its own entries, not those of others. An
+// entry with an open transaction or a non-durable append is never evicted. An evicted producer is treated as
+// after `producer.id.expiration.ms`, so any sequence is accepted.
+//
+// Eviction scans the entries round-robin, one slice at a time. The weight threshold comes from a sample of
+// the recently scanned entries, so a slice without heavy entries loses none.
+//
+// Invariants:
+// - The byte count equals the total of all producer states.
+// - One scan covers at most one slice, because it blocks the event loop.
+
+/** Measured heap sizes. */
+const ENTRY_BYTES = 350;
+const BATCH_BYTES = 150;
+/** The client of entries that were recovered from the log or written by a coordinator. */
+export const NO_CLIENT = 0;
+
+export function producerBytes(entry: ProducerStateEntry | undefined): number {
+  return entry === undefined ? 0 : ENTRY_BYTES + entry.batches.length * BATCH_BYTES;
+}
+
+/** The number of entries examined in one scan. */
+const SCAN_SLICE_ENTRIES = 1024;
+/**
+ * One in SAMPLE_INTERVAL scanned entries is sampled, and SAMPLE_COUNT samples are retained. Together they
+ * cover about as many entries as fit in memory.
+ */
+const SAMPLE_INTERVAL = 32;
+const SAMPLE_COUNT = 2048;
+/** Minimum growth between scans, which matters if a scan finds nothing to evict. */
+const SCAN_INTERVAL_BYTES = 8192;
+
+type ScannedEntry = readonly [state: ProducerStateManager, producerId: number, entry: ProducerStateEntry];
+
+export class ProducerMemory {
+  /** Gets one sixteenth of the memory, for producers that have not appended yet. */
+  readonly pendingLimit: PendingProducerLimit;
+  readonly #clock: Clock;
+  /** Eviction starts at this size, early enough to finish a full round before the limit. */
+  readonly #evictionThresholdBytes: number;
+  readonly #states = new Set<ProducerStateManager>();
+  readonly #clients = new WeakMap<object, number>();
+  #lastClient = NO_CLIENT;
+  /** The number of entries per client. */
+  readonly #entryCountByClient = new Map<number, number>();
+  #bytes = 0;
+  #nextScanBytes: number;
+  #round = this.#entries();
+  readonly #samples: number[] = [];
+  #scanned = 0;
+
+  constructor(clock: Clock, maxBytes: number) {
+    this.#clock = clock;
+    this.pendingLimit = new PendingProducerLimit(maxBytes / 16 / PENDING_ENTRY_BYTES);
+    this.#evictionThresholdBytes = maxBytes * (15 / 16) * (31 / 32);
+    this.#nextScanBytes = this.#evictionThresholdBytes;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Returns a numeric ID for the connection, so that entries do not keep the connection object alive. */
+  getClientId(connection: object): number {
+    let client = this.#clients.get(connection);
+    if (client === undefined) {
+      client = this.#lastClient += 1;
+      this.#clients.set(connection, client);
+    }
+    return client;
+  }
+
+  /** Called by ProducerStateManager whenever an entry is added, replaced or removed. */
+  onEntryChanged(
+    state: ProducerStateManager,
+    before: ProducerStateEntry | undefined,
+    after: ProducerStateEntry | undefined,
+  ): void {
+    if (before?.client !== after?.client) {
+      if (before !== undefined) this.#count(before.client, -1);
+      if (after !== undefined) this.#count(after.client, 1);
+    }
+    const bytes = producerBytes(after) - producerBytes(before);
+    if (bytes === 0) return;
+    this.#bytes += bytes;
+    if (state.size === 0) this.#states.delete(state);
+    else this.#states.add(state);
+    if (bytes > 0 && this.#bytes > this.#nextScanBytes) this.#evictSome();
+  }
+
+  #count(client: number, delta: number): void {
+    const count = (this.#entryCountByClient.get(client) ?? 0) + delta;
+    if (count === 0) this.#entryCountByClient.delete(client);
+    else this.#entryCountByClient.set(client, count);
+  }
+
+  /** Iterates once over all entries. Tolerates concurrent additions and removals. */
+  *#entries(): Generator<ScannedEntry, void> {
+    for (const state of this.#states)
+      for (const [producerId, entry] of state.entries()) yield [state, producerId, entry];
+  }
+
+  #evictSome(): void {
+    const nowMs = this.#clock.now();
+    const weight = ({ client, lastSeenMs }: ProducerStateEntry): number =>
+      Math.max(1, nowMs - lastSeenMs) *
+      (client === NO_CLIENT ? 1 : (this.#entryCountByClient.get(client) ?? 1));
+    const slice = this.#nextSlice();
+    for (const [, , entry] of slice) {
+      if (this.#scanned % SAMPLE_INTERVAL === 0)
+        this.#samples[(this.#scanned / SAMPLE_INTERVAL) % SAMPLE_COUNT] = weight(entry);
+      this.#scanned += 1;
+    }
+    const sorted = Float64Array.from(this.#samples).sort();
+    const weightThreshold = sorted[Math.floor(sorted.length * (3 / 4))] ?? 0;
+    const pending = new Map<ProducerStateManager, ReadonlySet<number>>();
+    for (const [state, producerId, entry] of slice) {
+      if (weight(entry) < weightThreshold || entry.transactionFirstOffset >= 0) continue;
+      let pendingIds = pending.get(state);
+      if (pendingIds === undefined) pending.set(state, (pendingIds = state.pendingProducerIds()));
+      if (!pendingIds.has(producerId)) state.remove(producerId);
+    }
+    this.#nextScanBytes = Math.max(this.#evictionThresholdBytes, this.#bytes + SCAN_INTERVAL_BYTES);
+  }
+
+  #nextSlice(): ScannedEntry[] {
+    const slice: ScannedEntry[] = [];
+    while (slice.length < SCAN_SLICE_ENTRIES) {
+      const { value } = this.#round.next();
+      if (value === undefined) {
+        this.#round = this.#entries();
+        break;
+      }
+      slice.push(value);
+    }
+    return slice;
+  }
+}
+
+/** The producer fields of a batch header. */
+export interface SequencedBatch {
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  /** -1 for a coordinator's batch of transactional offsets, of which only the epoch is checked. */
+  readonly baseSequence: number;
+  readonly lastOffsetDelta: number;
+  readonly transactional: boolean;
+}
+
+export function readSequencedBatch(bytes: Uint8Array, position: number): SequencedBatch {
+  return {
+    producerId: batchProducerId(bytes, position),
+    producerEpoch: batchProducerEpoch(bytes, position),
+    baseSequence: batchBaseSequence(bytes, position),
+    lastOffsetDelta: batchLastOffsetDelta(bytes, position),
+    transactional: batchIsTransactional(bytes, position),
+  };
+}
+
+// Validates batches and markers against a producer's state, as Kafka does (KIP-98, KIP-360, KIP-890).
+//
+//   batch    older epoch                              INVALID_PRODUCER_EPOCH
+//            duplicate (same epoch and sequences)     the original's result
+//            not the next sequence                    OUT_OF_ORDER_SEQUENCE_NUMBER
+//            non-transactional, transaction open      INVALID_TXN_STATE
+//   marker   older epoch (version 2: not newer)       INVALID_PRODUCER_EPOCH
+//            older coordinator epoch                  TRANSACTION_COORDINATOR_FENCED
+//
+// A new epoch starts at sequence 0. An unknown producer may start at any sequence.
+//
+// Invariants: a rejection changes no state, and a batch is never accepted after a sequence gap.
+
+export interface Rejection {
+  readonly kind: 'rejected';
+  readonly error: ErrorCode;
+  readonly message: string;
+}
+
+export type SequenceCheck =
+  | { readonly kind: 'next' }
+  | { readonly kind: 'duplicate'; readonly original: BatchMetadata }
+  | Rejection;
+
+const NEXT: SequenceCheck = { kind: 'next' };
+/** At this epoch, the coordinator can no longer bump the epoch for a marker. */
+const MAX_PRODUCER_EPOCH = 32_767;
+/** From this transaction version on, a marker has a higher epoch than the batches of its transaction. */
+const EPOCH_BUMPING_VERSION = 2;
+
+/** The state of a producer from its verification until its first append. */
+export interface Verification {
+  /** The lowest sequence that was submitted or rejected. A higher one must not be appended first. */
+  readonly lowestSequence: number;
+  /** True if the transaction uses version 2. */
+  readonly bumpsEpochs: boolean;
+}
+
+/**
+ * Validates a batch against the producer's entry. A coordinator's batch has no sequence, so only its epoch is
+ * checked.
+ */
+export function checkSequenced(
+  entry: ProducerStateEntry | undefined,
+  batch: SequencedBatch,
+  verification?: Verification,
+): SequenceCheck {
+  const fenced = checkEpoch(entry, batch);
+  if (fenced !== undefined) return fenced;
+  const result = batch.baseSequence < 0 ? NEXT : checkSequence(entry, batch, verification);
+  if (result.kind === 'next' && (entry?.transactionFirstOffset ?? -1) >= 0 && !batch.transactional) {
+    return rejection(
+      ErrorCode.INVALID_TXN_STATE,
+      `Producer ${batch.producerId} sent a non-transactional batch while it has an open transaction.`,
+    );
+  }
+  return result;
+}
+
+function checkSequence(
+  entry: ProducerStateEntry | undefined,
+  batch: SequencedBatch,
+  verification: Verification | undefined,
+): SequenceCheck {
+  const sameEpoch = entry?.epoch === batch.producerEpoch;
+  const repeated = sameEpoch ? findDuplicate(entry, batch) : undefined;
+  if (repeated !== undefined) return { kind: 'duplicate', original: repeated };
+  if (verification !== undefined) {
+    const { lowestSequence, bumpsEpochs } = verification;
+    if (bumpsEpochs && batch.baseSequence !== 0 && (entry?.batches.length ?? 0) === 0)
+      return outOfOrder(batch, 'its first batch in this partition must have sequence 0');
+    if (batch.baseSequence > lowestSequence)
+      return outOfOrder(batch, `the earlier sequence ${lowestSequence} was rejected and must be sent first`);
+  }
+  // Accept any sequence from an unknown producer, whose state may have been deleted or expired.
+  if (entry === undefined) return NEXT;
+  if (!sameEpoch)
+    return batch.baseSequence === 0 ? NEXT : outOfOrder(batch, 'a new epoch must start at sequence 0');
+  const last = entry.batches.at(-1);
+  const expected = last === undefined ? 0 : addToSequence(last.lastSequence, 1);
+  return batch.baseSequence === expected ? NEXT : outOfOrder(batch, `the expected sequence is ${expected}`);
+}
+
+function findDuplicate(entry: ProducerStateEntry, batch: SequencedBatch): BatchMetadata | undefined {
+  const lastSequence = addToSequence(batch.baseSequence, batch.lastOffsetDelta);
+  return entry.batches.find(
+    (stored) => stored.firstSequence === batch.baseSequence && stored.lastSequence === lastSequence,
+  );
+}
+
+/**
+ * Returns an error if the marker is fenced. A marker without an open transaction is valid, because its epoch
+ * still fences.
+ */
+export function checkMarker(
+  entry: ProducerStateEntry | undefined,
+  marker: TransactionMarker,
+): Rejection | undefined {
+  if (entry === undefined) return undefined;
+  const { producerId, producerEpoch, coordinatorEpoch, transactionVersion } = marker;
+  const bumped = transactionVersion >= EPOCH_BUMPING_VERSION;
+  // An equal epoch is valid for a retried marker (no open transaction) and when the epoch is exhausted.
+  const repeated =
+    producerEpoch === entry.epoch &&
+    (entry.transactionFirstOffset < 0 || producerEpoch === MAX_PRODUCER_EPOCH);
+  if (producerEpoch < entry.epoch || (bumped && producerEpoch === entry.epoch && !repeated)) {
+    return rejection(
+      ErrorCode.INVALID_PRODUCER_EPOCH,
+      `A marker with epoch ${producerEpoch} cannot end a transaction of producer ${producerId}, which has written with epoch ${entry.epoch}.`,
+    );
+  }
+  if (coordinatorEpoch < entry.coordinatorEpoch) {
+    return rejection(
+      ErrorCode.TRANSACTION_COORDINATOR_FENCED,
+      `The marker for producer ${producerId} has coordinator epoch ${coordinatorEpoch}, which is ` +
+        `older than the current coordinator epoch ${entry.coordinatorEpoch}.`,
+    );
+  }
+  return undefined;
+}
+
+/** Returns an error if the batch's epoch is older than the producer's current epoch. */
+export function checkEpoch(
+  entry: ProducerStateEntry | undefined,
+  batch: SequencedBatch,
+): Rejection | undefined {
+  if (entry === undefined || batch.producerEpoch >= entry.epoch) return undefined;
+  return rejection(
+    ErrorCode.INVALID_PRODUCER_EPOCH,
+    `Producer ${batch.producerId} sent epoch ${batch.producerEpoch}, which is older than the ` +
+      `current epoch ${entry.epoch}. Another instance has fenced it.`,
+  );
+}
+
+function outOfOrder(batch: SequencedBatch, reason: string): Rejection {
+  return rejection(
+    ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
+    `Producer ${batch.producerId} (epoch ${batch.producerEpoch}) sent sequence ${batch.baseSequence}, but ${reason}.`,
+  );
+}
+
+function rejection(error: ErrorCode, message: string): Rejection {
+  return { kind: 'rejected', error, message };
+}
+
+/** Matches the maximum `max.in.flight.requests.per.connection` of an idempotent producer. */
+export const NUM_BATCHES_TO_RETAIN = 5;
+
+export interface BatchMetadata {
+  readonly firstSequence: number;
+  readonly lastSequence: number;
+  readonly baseOffset: number;
+  readonly lastOffset: number;
+  readonly timestamp: number;
+}
+
+export interface ProducerStateEntry {
+  readonly epoch: number;
+  /** Oldest first, at most `NUM_BATCHES_TO_RETAIN`. */
+  readonly batches: readonly BatchMetadata[];
+  /** The broker time of the last append in milliseconds, for `producer.id.expiration.ms`. */
+  readonly lastSeenMs: number;
+  /** The max timestamp of the last batch or marker. */
+  readonly lastTimestamp: number;
+  /** The coordinator epoch of the last marker, or -1 if there was none. */
+  readonly coordinatorEpoch: number;
+  /** First offset of the open transaction, or -1. */
+  readonly transactionFirstOffset: number;
+  /** The connection that appended last, for ProducerMemory. Not persisted. */
+  readonly client: number;
+}
+
+interface UndoRecord {
+  readonly lastOffset: number;
+  readonly producerId: number;
+  readonly before: ProducerStateEntry | undefined;
+}
+
+export class ProducerStateManager {
+  readonly transactions = new OpenTransactions();
+  readonly #memory: ProducerMemory | undefined;
+  /** Modified only by #set. */
+  readonly #entries = new Map<number, ProducerStateEntry>();
+  readonly #rejectedSequences: RejectedSequences;
+  /** Non-durable appends, oldest first. Entries before `#undoStart` are already durable. */
+  #undo: UndoRecord[] = [];
+  #undoStart = 0;
+
+  /** @param memory the limit that entries are charged to. Without it, they are unlimited. */
+  constructor(memory?: ProducerMemory) {
+    this.#memory = memory;
+    this.#rejectedSequences = new RejectedSequences(memory?.pendingLimit);
+  }
+
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  get(producerId: number): ProducerStateEntry | undefined {
+    return this.#entries.get(producerId);
+  }
+
+  entries(): IterableIterator<[number, ProducerStateEntry]> {
+    return this.#entries.entries();
+  }
+
+  /** Validates the batch without changing any state. */
+  check(batch: SequencedBatch, verification?: Verification): SequenceCheck {
+    const entry = this.#entries.get(batch.producerId);
+    const lowestRejected =
+      entry === undefined ? this.#rejectedSequences.lowest(batch.producerId, batch.producerEpoch) : undefined;
+    if (lowestRejected === undefined) return checkSequenced(entry, batch, verification);
+    const lowestSequence = Math.min(lowestRejected, verification?.lowestSequence ?? lowestRejected);
+    return checkSequenced(entry, batch, { lowestSequence, bumpsEpochs: verification?.bumpsEpochs ?? false });
+  }
+
+  /**
+   * Records that the log rejected a valid batch, so that an unknown producer's later batches cannot overtake
+   * it.
+   */
+  onAppendRejected(batch: SequencedBatch): void {
+    if (batch.baseSequence >= 0 && !this.#entries.has(batch.producerId))
+      this.#rejectedSequences.record(batch.producerId, batch.producerEpoch, batch.baseSequence);
+  }
+
+  /** Returns an error if the batch's epoch is older than the producer's current epoch. */
+  checkEpoch(batch: SequencedBatch): Rejection | undefined {
+    return checkEpoch(this.#entries.get(batch.producerId), batch);
+  }
+
+  /** Validates the marker without changing any state. */
+  checkMarker(marker: TransactionMarker): Rejection | undefined {
+    return checkMarker(this.#entries.get(marker.producerId), marker);
+  }
+
+  /** Whether the producer has an open transaction with exactly this epoch. */
+  isInTransaction(producerId: number, producerEpoch: number): boolean {
+    const entry = this.#entries.get(producerId);
+    return entry !== undefined && entry.transactionFirstOffset >= 0 && entry.epoch === producerEpoch;
+  }
+
+  /**
+   * Records an append that `check` allowed. `nowMs` is the broker time. It can be undone until it is durable.
+   */
+  append(
+    batch: SequencedBatch,
+    baseOffset: number,
+    timestamp: number,
+    nowMs: number,
+    client = NO_CLIENT,
+  ): void {
+    const before = this.#entries.get(batch.producerId);
+    const lastOffset = baseOffset + batch.lastOffsetDelta;
+    this.#undo.push({ lastOffset, producerId: batch.producerId, before });
+    this.#put(batch, before, baseOffset, timestamp, nowMs, client);
+  }
+
+  /** Records a marker that `checkMarker` allowed. Returns the aborted transaction, if any. */
+  appendMarker(
+    marker: LoggedMarker,
+    offset: number,
+    timestamp: number,
+    nowMs: number,
+  ): AbortedTransaction | undefined {
+    this.#undo.push({
+      lastOffset: offset,
+      producerId: marker.producerId,
+      before: this.#entries.get(marker.producerId),
+    });
+    return this.replayMarker(marker, offset, timestamp, nowMs);
+  }
+
+  /** Applies a durable batch during recovery. */
+  replay(batch: SequencedBatch, baseOffset: number, timestamp: number, nowMs: number): void {
+    this.#put(batch, this.#entries.get(batch.producerId), baseOffset, timestamp, nowMs, NO_CLIENT);
+  }
+
+  /** Applies a durable marker during recovery. Returns the aborted transaction, if any. */
+  replayMarker(
+    marker: LoggedMarker,
+    offset: number,
+    timestamp: number,
+    nowMs: number,
+  ): AbortedTransaction | undefined {
+    const { producerId, producerEpoch, coordinatorEpoch } = marker;
+    const before = this.#entries.get(producerId);
+    const firstOffset = before?.transactionFirstOffset ?? -1;
+    this.#set(producerId, {
+      epoch: producerEpoch,
+      batches: before?.epoch === producerEpoch ? before.batches : [],
+      lastSeenMs: nowMs,
+      lastTimestamp: timestamp,
+      coordinatorEpoch,
+      transactionFirstOffset: -1,
+      client: before?.client ?? NO_CLIENT,
+    });
+    if (firstOffset < 0) return undefined;
+    this.transactions.end(producerId, firstOffset, offset);
+    if (marker.committed) return undefined;
+    const lastStableOffset = this.transactions.firstOpenOffset ?? offset + 1;
+    return { producerId, firstOffset, lastOffset: offset, lastStableOffset };
+  }
+
+  /** Restores an entry from a snapshot. */
+  load(producerId: number, entry: ProducerStateEntry): void {
+    this.#set(producerId, entry);
+    if (entry.transactionFirstOffset >= 0) this.transactions.begin(producerId, entry.transactionFirstOffset);
+  }
+
+  clear(): void {
+    for (const producerId of this.#entries.keys()) this.#set(producerId, undefined);
+    this.transactions.clear();
+    this.#rejectedSequences.clear();
+    this.#undo = [];
+    this.#undoStart = 0;
+  }
+
+  /** Drops the undo records before `endOffset`, which is now durable. */
+  onDurable(endOffset: number): void {
+    this.transactions.onDurable(endOffset);
+    while (
+      this.#undoStart < this.#undo.length &&
+      (this.#undo[this.#undoStart] as UndoRecord).lastOffset < endOffset
+    )
+      this.#undoStart += 1;
+    if (this.#undoStart === this.#undo.length) {
+      this.#undo.length = 0;
+      this.#undoStart = 0;
+    } else if (this.#undoStart > 1024) {
+      this.#undo = this.#undo.slice(this.#undoStart);
+      this.#undoStart = 0;
+    }
+  }
+
+  /** Undoes all appends from `endOffset` on. */
+  discard(endOffset: number): void {
+    this.transactions.discard(endOffset);
+    while (this.#undo.length > this.#undoStart) {
+      const undo = this.#undo.at(-1) as UndoRecord;
+      if (undo.lastOffset < endOffset) break;
+      this.#undo.pop();
+      if (undo.before === undefined) this.#removeDiscarded(undo.producerId);
+      else this.#set(undo.producerId, undo.before);
+    }
+  }
+
+  /**
+   * Removes producers that have been idle since `oldestMs` and have no open transaction or pending append.
+   * Returns their number.
+   */
+  expire(oldestMs: number): number {
+    const pendingIds = this.pendingProducerIds();
+    let count = 0;
+    for (const [producerId, entry] of this.#entries) {
+      if (entry.lastSeenMs >= oldestMs || entry.transactionFirstOffset >= 0 || pendingIds.has(producerId))
+        continue;
+      this.remove(producerId);
+      count += 1;
+    }
+    return count;
+  }
+
+  /** Returns the IDs of the producers that have non-durable appends. */
+  pendingProducerIds(): ReadonlySet<number> {
+    const pendingIds = new Set<number>();
+    for (let i = this.#undoStart; i < this.#undo.length; i++)
+      pendingIds.add((this.#undo[i] as UndoRecord).producerId);
+    return pendingIds;
+  }
+
+  /** The producer must have no open transaction and no pending append. */
+  remove(producerId: number): void {
+    this.#set(producerId, undefined);
+  }
+
+  #set(producerId: number, entry: ProducerStateEntry | undefined): void {
+    const before = this.#entries.get(producerId);
+    if (entry === undefined) this.#entries.delete(producerId);
+    else this.#entries.set(producerId, entry);
+    this.#memory?.onEntryChanged(this, before, entry);
+  }
+
+  /** Removes a producer whose first batch was discarded, and records that batch's sequence. */
+  #removeDiscarded(producerId: number): void {
+    const lost = this.#entries.get(producerId);
+    this.#set(producerId, undefined);
+    const first = lost?.batches[0];
+    if (lost !== undefined && first !== undefined)
+      this.#rejectedSequences.record(producerId, lost.epoch, first.firstSequence);
+  }
+
+  #put(
+    batch: SequencedBatch,
+    before: ProducerStateEntry | undefined,
+    baseOffset: number,
+    timestamp: number,
+    nowMs: number,
+    client: number,
+  ): void {
+    if (before === undefined) this.#rejectedSequences.remove(batch.producerId);
+    const sameEpoch = before !== undefined && before.epoch === batch.producerEpoch;
+    const retained = sameEpoch ? before.batches : [];
+    let transactionFirstOffset = before?.transactionFirstOffset ?? -1;
+    if (batch.transactional && transactionFirstOffset < 0) {
+      transactionFirstOffset = baseOffset;
+      this.transactions.begin(batch.producerId, baseOffset);
+    }
+    this.#set(batch.producerId, {
+      epoch: batch.producerEpoch,
+      batches:
+        batch.baseSequence < 0
+          ? retained
+          : [...retained.slice(-(NUM_BATCHES_TO_RETAIN - 1)), toBatchMetadata(batch, baseOffset, timestamp)],
+      lastSeenMs: nowMs,
+      lastTimestamp: timestamp,
+      coordinatorEpoch: before?.coordinatorEpoch ?? -1,
+      transactionFirstOffset,
+      client,
+    });
+  }
+}
+
+function toBatchMetadata(batch: SequencedBatch, baseOffset: number, timestamp: number): BatchMetadata {
+  return {
+    firstSequence: batch.baseSequence,
+    lastSequence: addToSequence(batch.baseSequence, batch.lastOffsetDelta),
+    baseOffset,
+    lastOffset: baseOffset + batch.lastOffsetDelta,
+    timestamp,
+  };
+}

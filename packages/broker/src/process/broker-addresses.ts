@@ -1,0 +1,68 @@
+// Computes the bind, advertised and inter-broker addresses of a process's brokers. Each broker uses the ports
+// after those of the previous one, one per listener:
+//
+//   broker 0    9092 9093        a broker takes the ports behind those of the one before, one for each of its
+//                                listeners
+//   broker 1    9094 9095
+import type { Address } from '@moldau/runtime';
+import type { BrokerConfig } from '../config/broker-config.ts';
+import type { ListenerAddress, ListenerConfig } from '../config/listeners.ts';
+import { type BrokerImage, findEndpoint, type MetadataImage } from '../metadata/image/image.ts';
+
+const WILDCARD_HOSTS: readonly string[] = ['', '0.0.0.0', '::'];
+
+/** Shifts the first broker's address to that of the broker with this index. */
+export function addressForBroker({ host, port }: Address, index: number, listeners: number): Address {
+  return { host, port: port === 0 ? 0 : port + index * listeners };
+}
+
+export function toBindAddress({ host, port }: ListenerAddress): Address {
+  return { host: host === '' ? '0.0.0.0' : host, port };
+}
+
+/** Replaces a wildcard bind address with the loopback address. */
+export function toLocalAddress({ host, port }: Address): Address {
+  if (host === '0.0.0.0') return { host: '127.0.0.1', port };
+  return host === '::' || host === '' ? { host: '::1', port } : { host, port };
+}
+
+/**
+ * A TLS listener advertises its configured host name instead of the resolved address, because the certificate
+ * is issued for the name.
+ */
+function defaultAdvertisedAddress({ address, tls }: ListenerConfig, bound: Address): Address {
+  const isName = tls !== undefined && address !== undefined && !WILDCARD_HOSTS.includes(address.host);
+  return isName ? { host: address.host, port: bound.port } : bound;
+}
+
+/** Returns the inter-broker address of a broker in another process. */
+export function findPeerAddress(
+  { brokers }: MetadataImage,
+  id: number,
+  { peerListener }: BrokerConfig,
+): Address | undefined {
+  const broker = brokers.get(id);
+  return broker && findEndpoint(broker, peerListener.name);
+}
+
+/**
+ * Builds the broker registrations for the metadata, with their advertised addresses.
+ *
+ * @param addresses the bound addresses of each broker, in the order of `listeners`
+ */
+export function buildBrokerRegistrations(
+  { listeners, brokerRack: rack }: BrokerConfig,
+  brokers: readonly { readonly id: number }[],
+  addresses: readonly (readonly Address[])[],
+): BrokerImage[] {
+  return brokers.map(({ id }, index) => {
+    const advertised = listeners.map((listener, i) =>
+      listener.advertised === undefined
+        ? defaultAdvertisedAddress(listener, addresses[index]![i] as Address)
+        : addressForBroker(listener.advertised, index, listeners.length),
+    );
+    const { host, port } = advertised[0] as Address;
+    const endpoints = Object.fromEntries(listeners.map(({ name }, i) => [name, advertised[i] as Address]));
+    return { id, host, port, rack, ...(listeners.length === 1 ? {} : { endpoints }) };
+  });
+}

@@ -1,0 +1,61 @@
+// Connects a broker process or a migration to bucket ownership (log/cluster/ownership/).
+import type { Clock, ObjectStore, Random } from '@moldau/runtime';
+import type { Database } from '../storage/postgres/database.ts';
+import { probeObjectStore } from '../storage/cluster/object-store-probe.ts';
+import { BucketOwnership } from '../storage/cluster/ownership/bucket-ownership.ts';
+import { Generations } from '../storage/cluster/ownership/generations.ts';
+import { OwnershipError } from '../storage/cluster/ownership/ownership-error.ts';
+import { PostgresOwnership } from '../storage/cluster/ownership/postgres-ownership.ts';
+import { checkStoreIdentity, hasStore } from '../storage/cluster/store-identity.ts';
+import { LogError } from '../storage/partition-log.ts';
+import { ClusterError } from '../metadata/postgres/cluster.ts';
+import type { Logger } from '../observability/logger.ts';
+import { waitForService } from './wait-for-service.ts';
+
+export interface AdmissionOptions {
+  readonly database: Database;
+  readonly objects: ObjectStore;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  /** How often the generation advances, in ms. */
+  readonly intervalMs: number;
+  readonly readOnly: boolean;
+}
+
+/**
+ * Resolves when the database may use the bucket, or in read-only mode, when it is known to be a copy. A copy
+ * writes nothing to the bucket here, not even the probe.
+ *
+ * @throws OwnershipError, DatabaseError, ObjectStoreError (rejects)
+ */
+export async function admitToBucket(options: AdmissionOptions): Promise<BucketOwnership> {
+  const { database, objects, logger, readOnly } = options;
+  const isNew = !(await hasStore(database));
+  if (isNew && readOnly) throw new OwnershipError('empty', database.name, objects.name);
+  const probe = (): Promise<void> => waitForService(options, () => probeObjectStore(objects, options));
+  if (isNew) await probe();
+  const storeId = await waitForService(options, () => checkStoreIdentity(database, objects));
+  const tables = new PostgresOwnership(database);
+  const generations = new Generations(objects, storeId);
+  const ownership = new BucketOwnership({ ...options, tables, generations, databaseName: database.name });
+  await waitForService(options, () => (readOnly ? ownership.admitReadOnly() : ownership.admit()));
+  if (readOnly) {
+    logger.warn({ event: 'cluster.read_only' }, 'broker runs in read-only mode on a copy of the database');
+    return ownership;
+  }
+  if (!isNew) await probe();
+  if (!(await tables.read()).server.synchronous)
+    logger.warn(
+      { event: 'cluster.no_synchronous_standby', postgres: database.name },
+      'PostgreSQL has no synchronous standby, a failover can lose acknowledged records',
+    );
+  return ownership;
+}
+
+/** Returns true if the error or one of its causes means that PostgreSQL has lost acknowledged data. */
+export function isDataLoss(error: unknown): boolean {
+  if (error instanceof ClusterError) return error.code === 'LOST';
+  if (error instanceof LogError) return error.code === 'FAILED';
+  return error instanceof Error && isDataLoss(error.cause);
+}

@@ -1,0 +1,161 @@
+// Opens the cluster storage engine: PostgreSQL for metadata and sequencing, and object storage for records.
+// The data directory holds only the process's identity.
+//
+// This module is loaded only in cluster mode.
+import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
+import { admitToBucket, isDataLoss } from './bucket-admission.ts';
+import { openDataDirectory } from './data-directory.ts';
+import { checkPostgresConnections, openPostgres } from '../storage/postgres/postgres-database.ts';
+import { migrate } from '../storage/postgres/migrate.ts';
+import { DynamicBrokerConfig } from '../config/dynamic-broker-config.ts';
+import { readOnlyStore } from '../storage/cluster/ownership/read-only-store.ts';
+import { openClusterLogStore } from '../storage/cluster/cluster-log-store.ts';
+import { hasStore } from '../storage/cluster/store-identity.ts';
+import { serveHealthRequests } from '../metadata/postgres/health-requests.ts';
+import { decryptionProblems, openConfigCipher } from '../metadata/postgres/config-cipher.ts';
+import { openCluster } from '../metadata/postgres/open-cluster.ts';
+import { startServerMonitor, warnOfConnectionLimit } from '../metadata/postgres/server-monitor.ts';
+import type { OpenStorage, Storage, StorageOptions } from './storage.ts';
+import { CleanupStack } from './cleanup-stack.ts';
+import { waitForService } from './wait-for-service.ts';
+
+export interface ClusterStorageOptions {
+  /** `postgres://user@host/database`. List several hosts to allow failover to a standby. */
+  readonly postgres: string;
+  /** `s3://name` or `s3://name/prefix`. */
+  readonly bucket: string;
+  /** The endpoint of an S3-compatible service other than AWS. */
+  readonly endpoint: string | undefined;
+  /** How long a process may be unresponsive before its partitions fail over. */
+  readonly leaseMs: number;
+  /** The software version, shown in the cluster status. */
+  readonly program: string;
+  /** Serves a copy of the database without ever changing the bucket. Default false. */
+  readonly readOnly?: boolean | undefined;
+}
+
+/**
+ * @throws DataDirectoryError, DatabaseError, ObjectStoreError, MetadataError, LogError or OwnershipError when
+ *   the storage is opened
+ */
+export const clusterStorageEngine =
+  (clusterOptions: ClusterStorageOptions): OpenStorage =>
+  (options) =>
+    openClusterStorage(clusterOptions, options);
+
+async function openClusterStorage(
+  clusterOptions: ClusterStorageOptions,
+  options: StorageOptions,
+): Promise<Storage> {
+  const { random, disk, config, logger } = options;
+  const cleanup = new CleanupStack(logger);
+  return cleanup.cleanUpOnError(async () => {
+    const directory = await openDataDirectory(disk, options.dir, true);
+    cleanup.push(() => directory.release());
+    const postgres = { url: clusterOptions.postgres, clock: options.clock };
+    const connectionLimit = await waitForService(options, () => checkPostgresConnections(postgres));
+    const database = await waitForService(options, () => openPostgres(postgres));
+    cleanup.push(() => database.close());
+    const monitor = await startServerMonitor({ ...options, database, limits: config.clockJump });
+    cleanup.push(async () => monitor.close());
+    const { clock } = monitor;
+    await migrate(database);
+    const { bucket, endpoint, leaseMs, readOnly = false } = clusterOptions;
+    const mustExist = await hasStore(database);
+    const opened = await waitForService(options, () =>
+      openBucket({ bucket, endpoint, clock, random, mustExist }),
+    );
+    cleanup.push(async () => opened.close());
+    const objects = readOnly ? readOnlyStore(opened) : opened;
+    const intervalMs = leaseMs;
+    const ownership = await admitToBucket({ database, objects, clock, random, logger, intervalMs, readOnly });
+    cleanup.push(() => ownership.close());
+    // The loss is recorded first, so that no broker starts on this database, whatever its data directory.
+    const recordLoss = async (error: unknown): Promise<void> => {
+      if (isDataLoss(error)) await ownership.reportLoss();
+    };
+    const onFatal = (reason: Error): void => void recordLoss(reason).then(() => options.onFatal(reason));
+    const cipher = await waitForService(options, () =>
+      openConfigCipher({ database, objects, random, readOnly }),
+    );
+    const cluster = await openCluster({
+      database,
+      cipher,
+      disk,
+      directory: directory.metadata,
+      clock,
+      random,
+      logger,
+      config,
+      leaseMs,
+      takeover: ownership.takeover,
+      readOnly,
+      program: clusterOptions.program,
+      brokers: options.brokers,
+      brokerIds: config.nodeIdIsSet ? config.nodeId : undefined,
+      onFatal,
+    }).catch(async (error: unknown) => {
+      await recordLoss(error);
+      throw error;
+    });
+    cleanup.push(() => cluster.close());
+    await warnOfConnectionLimit(database, connectionLimit, logger);
+    const effectiveConfig = new DynamicBrokerConfig(
+      config,
+      () => cluster.metadata.image,
+      cluster.brokerIds[0]!,
+    );
+    const logs = await openClusterLogStore({
+      database,
+      objects,
+      clock,
+      random,
+      config: {
+        retentionCheckIntervalMs: config.logRetentionCheckIntervalMs,
+        gcIntervalMs: config.clusterGcIntervalMs,
+      },
+      cleaner: () => effectiveConfig.current.cleaner,
+      deletion: {
+        graceMs: () => effectiveConfig.current.clusterDeletionGraceMs,
+        authorize: (candidates) => ownership.authorizeDeletion(candidates),
+      },
+      readOnly,
+      logger,
+      onFatal,
+    });
+    cleanup.push(() => logs.close());
+    const broker = {
+      session: () => cluster.members.id,
+      acknowledged: () => logs.acknowledged(),
+      topicName: (topicId: string) => cluster.metadata.image.topicNamesById.get(topicId),
+      onFatal,
+    };
+    if (!readOnly) await waitForService(options, () => ownership.start(broker));
+    const stopHealthRequests = serveHealthRequests({
+      database,
+      clock,
+      session: () => cluster.members.id,
+      check: async () => [
+        ...((await logs.checkHealth?.()) ?? []).map(({ message }) => message),
+        ...decryptionProblems(cluster.metadata.image),
+      ],
+    });
+    cleanup.push(async () => stopHealthRequests());
+    return {
+      clock,
+      metadata: cluster.metadata,
+      logs,
+      shared: logs,
+      membership: cluster.members,
+      brokerIds: cluster.brokerIds,
+      logDir: clusterOptions.bucket,
+      join: (brokers) => cluster.join(brokers),
+      ready: () => cluster.ready(),
+      onClusterUnreachable: (callback) => cluster.onClusterUnreachable(callback),
+      holdsLease: () => cluster.holdsLease,
+      reportUnopened: (partitions) => cluster.reportUnopened(partitions),
+      leave: () => cluster.leave(),
+      close: () => cleanup.run(),
+    };
+  });
+}

@@ -1,0 +1,171 @@
+// Notifies the coordinators when they gain or lose a partition. The leader of a partition of
+// `__consumer_offsets`, `__transaction_state` or `__share_group_state` is the coordinator for the keys that
+// hash to it.
+import type { Clock } from '@moldau/runtime';
+import {
+  GROUP_METADATA_TOPIC,
+  SHARE_STATE_TOPIC,
+  TRANSACTION_STATE_TOPIC,
+} from '../config/internal-topics.ts';
+import type { CoordinatorLog } from '../coordinator/runtime/coordinator-log.ts';
+import {
+  OpeningCoordinatorLog,
+  PartitionCoordinatorLog,
+} from '../coordinator/runtime/partition-coordinator-log.ts';
+import type { MetadataImage } from '../metadata/image/image.ts';
+import type { MetadataStore } from '../metadata/metadata-store.ts';
+import type { Logger } from '../observability/logger.ts';
+import type { PartitionManager } from '../partition/partition-manager.ts';
+import type { Broker } from './broker.ts';
+
+/** The delay before checking again for a partition that is not open yet. */
+const RETRY_MS = 200;
+
+/** The notifications that a coordinator receives. */
+interface Coordinator {
+  onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void>;
+  onResignation(partition: number): void;
+}
+
+interface CoordinatorType {
+  readonly topic: string;
+  getCoordinator(broker: Broker): Coordinator;
+  /** Logged when a partition cannot be loaded. */
+  readonly loadFailureMessage: string;
+}
+
+const COORDINATOR_TYPES: readonly CoordinatorType[] = [
+  {
+    topic: GROUP_METADATA_TOPIC,
+    getCoordinator: (broker) => broker.groups,
+    loadFailureMessage: 'failed to load group state from __consumer_offsets',
+  },
+  {
+    topic: TRANSACTION_STATE_TOPIC,
+    getCoordinator: (broker) => broker.transactions,
+    loadFailureMessage: 'failed to load transaction state from __transaction_state',
+  },
+  {
+    topic: SHARE_STATE_TOPIC,
+    getCoordinator: (broker) => broker.shares.coordinator,
+    loadFailureMessage: 'failed to load share group state from __share_group_state',
+  },
+];
+
+/** The leadership of one coordinator partition. */
+interface Leadership {
+  readonly topicId: string;
+  readonly leader: number;
+  readonly leaderEpoch: number;
+}
+
+export class CoordinatorPlacement {
+  readonly #brokers: ReadonlyMap<number, Broker>;
+  readonly #partitions: PartitionManager;
+  readonly #logger: Logger;
+  /** The leadership that was last reported to the coordinators, by coordinator type and partition. */
+  readonly #reported = new Map<CoordinatorType, Map<number, Leadership>>(
+    COORDINATOR_TYPES.map((type) => [type, new Map<number, Leadership>()]),
+  );
+  readonly #clock: Clock;
+  readonly #unsubscribe: () => void;
+  #closed = false;
+
+  constructor(
+    brokers: readonly Broker[],
+    metadata: MetadataStore,
+    partitions: PartitionManager,
+    clock: Clock,
+    logger: Logger,
+  ) {
+    this.#clock = clock;
+    this.#logger = logger;
+    this.#brokers = new Map(brokers.map((broker) => [broker.id, broker]));
+    this.#partitions = partitions;
+    this.#unsubscribe = metadata.subscribe((image, previous, topics) =>
+      this.#onMetadataChange(image, previous, topics),
+    );
+    for (const type of COORDINATOR_TYPES) this.#updateLeadership(type, metadata.image);
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#unsubscribe();
+  }
+
+  #onMetadataChange(image: MetadataImage, previous: MetadataImage, changed: ReadonlySet<string>): void {
+    for (const type of COORDINATOR_TYPES)
+      if (image.topics.get(type.topic) !== previous.topics.get(type.topic))
+        this.#updateLeadership(type, image);
+    const deleted = [...changed].flatMap((name) => {
+      const topic = previous.topics.get(name);
+      return topic === undefined || image.topics.get(name)?.id === topic.id ? [] : [topic];
+    });
+    if (deleted.length === 0) return;
+    for (const broker of this.#brokers.values())
+      void broker.groups.onTopicsDeleted(deleted.map(({ name, id }) => ({ name, id })));
+  }
+
+  #updateLeadership(type: CoordinatorType, image: MetadataImage): void {
+    const topic = image.topics.get(type.topic);
+    const reported = this.#reportedFor(type);
+    for (const [index, { topicId, leader }] of reported) {
+      if (topic?.id === topicId) continue;
+      reported.delete(index);
+      this.#resign(type, index, leader);
+    }
+    if (topic === undefined) return;
+    for (const [index, partition] of topic.partitions.entries()) {
+      const before = reported.get(index);
+      if (before?.leader === partition.leader && before.leaderEpoch === partition.leaderEpoch) continue;
+      const { leader, leaderEpoch } = partition;
+      const current: Leadership = { topicId: topic.id, leader, leaderEpoch };
+      reported.set(index, current);
+      if (before !== undefined) this.#resign(type, index, before.leader);
+      this.#becomeLeader(type, index, current);
+    }
+  }
+
+  #reportedFor(type: CoordinatorType): Map<number, Leadership> {
+    return this.#reported.get(type) as Map<number, Leadership>;
+  }
+
+  #resign(type: CoordinatorType, index: number, leader: number): void {
+    const broker = this.#brokers.get(leader);
+    if (broker !== undefined) type.getCoordinator(broker).onResignation(index);
+  }
+
+  /** Notifies the coordinator immediately. Its requests wait until the partition is open and loaded. */
+  #becomeLeader(type: CoordinatorType, index: number, reported: Leadership): void {
+    const broker = this.#brokers.get(reported.leader);
+    if (broker === undefined) return;
+    type
+      .getCoordinator(broker)
+      .onElection(
+        index,
+        reported.leaderEpoch,
+        new OpeningCoordinatorLog(this.#waitForLog(type, index, reported)),
+      )
+      .catch((error: unknown) =>
+        this.#logger.error(
+          { event: 'coordinator.load_failed', partition: index, err: error },
+          type.loadFailureMessage,
+        ),
+      );
+  }
+
+  /**
+   * Waits for the partition to open. Never resolves if leadership moves first, because nothing waits for it
+   * then.
+   */
+  async #waitForLog(type: CoordinatorType, index: number, reported: Leadership): Promise<CoordinatorLog> {
+    for (;;) {
+      await this.#partitions.whenIdle(type.topic);
+      if (this.#closed || this.#reportedFor(type).get(index) !== reported) return new Promise(() => {});
+      const partition = this.#partitions.get(reported.topicId, index);
+      if (partition !== undefined)
+        return new PartitionCoordinatorLog(partition, reported.leaderEpoch, this.#clock);
+      await new Promise<void>((resolve) => this.#clock.setTimer(RETRY_MS, resolve));
+    }
+  }
+}

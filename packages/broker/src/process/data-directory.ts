@@ -1,0 +1,145 @@
+// Locks the data directory and checks its format version and storage engine.
+//
+//   <data>/.lock        held while a broker runs
+//   <data>/moldau.json  { "format": 1 }, written on first use
+//   <data>/clock.json   the wall clock at the last checkpoint (time/local-clock.ts)
+//   <data>/metadata/    the metadata log
+//   <data>/logs/        the partitions and the write-ahead log
+//   <data>/adopting/    staging area of `moldau adopt`; leftovers are removed on open
+//
+// Invariants: no data is read or written before the lock is held and the version has been checked.
+import { DiskError, type Disk, type DiskLock } from '@moldau/runtime';
+import { makeDurableDirectory, replaceFileAtomically } from '@moldau/runtime/small-files.ts';
+
+/** The format version of the data directory. Increase it for changes that older releases cannot read. */
+export const DATA_FORMAT = 1;
+
+const MAX_VERSION_FILE_BYTES = 4096;
+
+/**
+ * - `LOCKED`: another process holds the directory.
+ * - `FORMAT`: the format version is unsupported or unreadable.
+ * - `ENGINE`: the directory belongs to the other storage engine.
+ */
+export class DataDirectoryError extends Error {
+  override readonly name = 'DataDirectoryError';
+  readonly code: 'LOCKED' | 'FORMAT' | 'ENGINE';
+  constructor(code: 'LOCKED' | 'FORMAT' | 'ENGINE', message: string, options?: { cause?: unknown }) {
+    super(message, options);
+    this.code = code;
+  }
+}
+
+export interface DataDirectory {
+  readonly metadata: string;
+  readonly logs: string;
+  /** Releases the lock. */
+  release(): Promise<void>;
+}
+
+/**
+ * Locks the data directory, creating it if it is missing.
+ *
+ * @param isCluster true if the process uses the cluster engine
+ * @throws DataDirectoryError, DiskError
+ */
+export async function openDataDirectory(
+  disk: Disk,
+  directory: string,
+  isCluster = false,
+): Promise<DataDirectory> {
+  // Sync the parent directories too. If their entries were lost, all acknowledged data would be lost with
+  // them.
+  await makeDurableDirectory(disk, directory);
+  const lock = await acquireLock(disk, directory);
+  try {
+    await checkVersion(disk, directory);
+    await checkEngine(disk, directory, isCluster);
+    await disk.removeTree(`${directory}/adopting`);
+    return { metadata: `${directory}/metadata`, logs: `${directory}/logs`, release: () => lock.release() };
+  } catch (error) {
+    await lock.release();
+    throw error;
+  }
+}
+
+async function acquireLock(disk: Disk, directory: string): Promise<DiskLock> {
+  try {
+    return await disk.lock(`${directory}/.lock`);
+  } catch (error) {
+    if (!(error instanceof DiskError) || error.code !== 'LOCKED') throw error;
+    throw new DataDirectoryError(
+      'LOCKED',
+      `the data directory ${directory} belongs to another process (${error.message}). Stop that ` +
+        'process, or choose another directory with --data.',
+      { cause: error },
+    );
+  }
+}
+
+async function checkVersion(disk: Disk, directory: string): Promise<void> {
+  const path = `${directory}/moldau.json`;
+  if (!(await disk.exists(path))) {
+    if (await disk.exists(`${directory}/meta.properties`)) {
+      throw new DataDirectoryError(
+        'FORMAT',
+        `the data directory ${directory} contains Apache Kafka data (meta.properties), which Moldau ` +
+          'cannot use directly. Nothing was changed. Stop Kafka and import its topics with "moldau adopt ' +
+          `--from ${directory} --data <dir>", or use another directory.`,
+      );
+    }
+    await writeVersion(disk, directory, path);
+    return;
+  }
+  const found = await readVersion(disk, path);
+  if (found === DATA_FORMAT) return;
+  const detail =
+    found === undefined
+      ? 'cannot be read'
+      : `has format ${found}, but this release supports format ${DATA_FORMAT}`;
+  throw new DataDirectoryError(
+    'FORMAT',
+    `${path} ${detail}. Nothing was changed. Use the Moldau release that wrote this directory, or ` +
+      'another directory.',
+  );
+}
+
+/**
+ * Without this check, a forgotten --cluster flag would start an empty broker, and clients would recreate
+ * their topics in it.
+ */
+async function checkEngine(disk: Disk, directory: string, isCluster: boolean): Promise<void> {
+  const otherEnginePath = isCluster ? 'logs' : 'metadata/cluster.json';
+  if (!(await disk.exists(`${directory}/${otherEnginePath}`))) return;
+  throw new DataDirectoryError(
+    'ENGINE',
+    isCluster
+      ? `the data directory ${directory} contains topics of a standalone broker, which would not be ` +
+          'served in cluster mode. Nothing was changed. Choose another directory with --data, or copy ' +
+          `the topics into a new cluster with "moldau migrate --from ${directory} --to <postgres://...> ` +
+          '--bucket <s3://...>".'
+      : `the data directory ${directory} belongs to a cluster member, but no cluster was specified. ` +
+          'Nothing was changed. Start with --cluster and --bucket (or MOLDAU_CLUSTER and MOLDAU_BUCKET), ' +
+          'or use another directory.',
+  );
+}
+
+async function readVersion(disk: Disk, path: string): Promise<number | undefined> {
+  const file = await disk.open(path, { mode: 'read' });
+  try {
+    const bytes = Buffer.alloc(MAX_VERSION_FILE_BYTES);
+    const content: unknown = JSON.parse(bytes.toString('utf8', 0, await file.read(bytes, 0)));
+    const format = (content as { format?: unknown } | null)?.format;
+    return typeof format === 'number' ? format : undefined;
+  } catch (error) {
+    if (error instanceof SyntaxError) return undefined;
+    throw error;
+  } finally {
+    await file.close();
+  }
+}
+
+async function writeVersion(disk: Disk, directory: string, path: string): Promise<void> {
+  await replaceFileAtomically(disk, path, Buffer.from(`${JSON.stringify({ format: DATA_FORMAT })}\n`));
+  await disk.syncDirectory(directory);
+}

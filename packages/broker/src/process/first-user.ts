@@ -1,0 +1,45 @@
+// Creates the first administrator of a secured broker, before any client could do so.
+import { randomBytes } from 'node:crypto';
+import { type ScramCredential, scramKey, ScramMechanism } from '../metadata/image/credentials.ts';
+import type { MetadataImage } from '../metadata/image/image.ts';
+import { saltedPassword, toScramCredential } from '../security/scram-credentials.ts';
+import type { Broker } from './broker.ts';
+
+const ITERATIONS = 8192;
+const SALT_BYTES = 24;
+const MECHANISMS = Object.values(ScramMechanism);
+
+/**
+ * Creates a user with credentials for both SCRAM mechanisms. Returns false, and keeps the password, if the
+ * user already exists.
+ */
+export async function ensureUser(
+  { services: { metadata } }: Broker,
+  name: string,
+  password: string,
+): Promise<boolean> {
+  const userExists = ({ scramCredentials }: MetadataImage): boolean =>
+    MECHANISMS.some((mechanism) => scramCredentials.has(scramKey(name, mechanism)));
+  if (userExists(metadata.image)) return false;
+  const added: ScramCredential[] = [];
+  for (const mechanism of MECHANISMS) {
+    const salting = { mechanism, iterations: ITERATIONS, salt: randomBytes(SALT_BYTES) };
+    const salted = await saltedPassword(password, salting, true);
+    added.push(toScramCredential({ name, ...salting, saltedPassword: salted }));
+  }
+  // Another process of the cluster may have created the user in the meantime.
+  return await metadata.propose((image) =>
+    userExists(image)
+      ? { changes: [], response: false }
+      : {
+          changes: [
+            {
+              kind: 'scram-credentials-changed',
+              added: added.map((credential) => ({ ...credential, createdVersion: image.version })),
+              removed: [],
+            },
+          ],
+          response: true,
+        },
+  );
+}

@@ -1,0 +1,100 @@
+// Opens the local storage engine: the metadata log and the partitions in a data directory that this process
+// owns.
+import { openDataDirectory } from './data-directory.ts';
+import { openLocalLogStore } from '../storage/local/local-log-store.ts';
+import { planMembershipChange } from '../metadata/controller/membership.ts';
+import { openLocalMetadataStore } from '../metadata/local/local-metadata-store.ts';
+import { planClusterCreation } from '../metadata/ids.ts';
+import { MetadataError, type MetadataStore } from '../metadata/metadata-store.ts';
+import { DynamicBrokerConfig } from '../config/dynamic-broker-config.ts';
+import type { OpenStorage, Storage, StorageOptions } from './storage.ts';
+import { openLocalClock } from '../storage/time/local-clock.ts';
+import { CleanupStack } from './cleanup-stack.ts';
+
+/**
+ * @param durability with `fsync`, records are synced before they are acknowledged. With `os`, they are only
+ *   written to the page cache.
+ * @throws DataDirectoryError, MetadataError, LogError or DiskError when the storage is opened
+ */
+export const localStorageEngine =
+  (durability: 'fsync' | 'os'): OpenStorage =>
+  (options) =>
+    openLocalStorage(options, durability);
+
+async function openLocalStorage(options: StorageOptions, durability: 'fsync' | 'os'): Promise<Storage> {
+  const { disk, config, logger, onFatal } = options;
+  const cleanup = new CleanupStack(logger);
+  return cleanup.cleanUpOnError(async () => {
+    const directory = await openDataDirectory(disk, options.dir);
+    cleanup.push(() => directory.release());
+    const metadata = await openLocalMetadataStore({
+      disk,
+      directory: directory.metadata,
+      logger,
+      onFatal,
+      snapshotAfterBytes: config.metadataSnapshotAfterBytes,
+    });
+    cleanup.push(() => metadata.close());
+    const localClock = await openLocalClock({
+      ...options,
+      directory: options.dir,
+      limits: config.clockJump,
+    });
+    cleanup.push(() => localClock.close());
+    const { clock } = localClock;
+    const effectiveConfig = new DynamicBrokerConfig(config, () => metadata.image, config.nodeId);
+    const logs = await openLocalLogStore({
+      disk,
+      clock,
+      directory: directory.logs,
+      config: {
+        durability,
+        maxOpenFiles: options.maxOpenFiles,
+        retentionCheckIntervalMs: config.logRetentionCheckIntervalMs,
+      },
+      cleaner: () => effectiveConfig.current.cleaner,
+      logger,
+      onFatal,
+    });
+    cleanup.push(() => logs.close());
+    return {
+      clock,
+      metadata,
+      logs,
+      shared: undefined,
+      membership: undefined,
+      brokerIds: Array.from({ length: options.brokers }, (_, i) => config.nodeId + i),
+      logDir: directory.logs,
+      join: (brokers) => registerBrokers(options, metadata, brokers),
+      onClusterUnreachable: () => {},
+      holdsLease: () => true,
+      ready: () => localClock.startSaving(),
+      leave: async () => {},
+      close: () => cleanup.run(),
+    };
+  });
+}
+
+/** Creates the cluster on first start, and registers this run's brokers in the metadata. */
+async function registerBrokers(
+  { config, random }: StorageOptions,
+  metadata: MetadataStore,
+  brokers: Parameters<Storage['join']>[0],
+): Promise<void> {
+  let isUnchanged = false;
+  try {
+    await metadata.propose((image) => {
+      const changes = [
+        ...planClusterCreation(image, random),
+        ...planMembershipChange(image, brokers, { rebalance: config.autoLeaderRebalanceEnable }),
+      ];
+      isUnchanged =
+        changes.length === 1 && JSON.stringify(brokers) === JSON.stringify([...image.brokers.values()]);
+      return { changes, response: undefined };
+    });
+  } catch (error) {
+    // The disk is full. If the brokers are unchanged, only the run counter is lost, so start anyway and serve
+    // reads.
+    if (!(isUnchanged && error instanceof MetadataError && error.code === 'UNAVAILABLE')) throw error;
+  }
+}

@@ -1,0 +1,332 @@
+// The composition root. Starts the components of a broker process in dependency order, and stops them in
+// reverse order so that no acknowledged data is lost.
+//
+//   storage -> bind ports -> register brokers -> open partitions -> coordinators -> serve -> take over
+//   leadership
+//
+// Invariants:
+// - No request is served before recovery is complete.
+// - A failed startup releases everything that it had acquired.
+import type { Address, Clock, Disk, Network, Random } from '@moldau/runtime';
+import { applyDynamicConfigs, type BrokerConfig } from '../config/broker-config.ts';
+import { ClientMetricsSubscriptions, defaultPushIntervalMs } from '../config/client-metrics-config.ts';
+import { DynamicBrokerConfig, isSaslError } from '../config/dynamic-broker-config.ts';
+import { ReplicaHealer } from '../metadata/controller/replica-healer.ts';
+import type { MetadataImage } from '../metadata/image/image.ts';
+import { logLeaderChanges } from '../metadata/leader-change-log.ts';
+import type { MetadataStore } from '../metadata/metadata-store.ts';
+import { ConnectionMemoryPools } from '../network/connection-memory-pools.ts';
+import type { RequestInterceptor } from '../network/dispatcher.ts';
+import type { ListenerTlsContext } from '../network/listener-context.ts';
+import type { ClientMetrics } from '../observability/client-metrics/client-metrics.ts';
+import { ClientTelemetry } from '../observability/client-metrics/client-telemetry.ts';
+import type { Logger } from '../observability/logger.ts';
+import { BatchPreparer } from '../partition/batch-preparer.ts';
+import { PartitionManager } from '../partition/partition-manager.ts';
+import { ProducerMemory } from '../partition/producer-state-manager.ts';
+import { InProcessConnections } from '../peers/peers.ts';
+import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
+import { Decompressor } from '../resources/decompressor.ts';
+import { createMemoryBudget, perBrokerBudget } from '../resources/memory-budget.ts';
+import { QUOTA_TYPE_COUNT } from '../security/quotas/client-quotas.ts';
+import { MutationQuotas } from '../security/quotas/mutation-quotas.ts';
+import { BufferPool } from '../storage/buffer-pool.ts';
+import {
+  addressForBroker,
+  buildBrokerRegistrations,
+  findPeerAddress,
+  toBindAddress,
+  toLocalAddress,
+} from './broker-addresses.ts';
+import { Broker } from './broker.ts';
+import { CleanupStack } from './cleanup-stack.ts';
+import { CoordinatorPlacement } from './coordinator-placement.ts';
+import { allocateFileDescriptors } from './file-descriptor-budget.ts';
+import type { openListenersTls } from './listener-tls.ts';
+import { localStorageEngine } from './local-storage.ts';
+import { StepDown } from './step-down.ts';
+import type { OpenStorage, Storage } from './storage.ts';
+
+// Checks that this process can apply the stored dynamic broker configs. Another process may have accepted them,
+// with different environment variables and files.
+//
+// Invariants: an unresolved placeholder or an invalid SASL config stops startup. While the broker is running,
+// an unresolved placeholder is logged and the config keeps its weaker (static or default) value.
+
+/**
+ * Returns a function that stops watching.
+ * @throws Error if the current dynamic configs cannot be applied
+ */
+export function watchDynamicConfigs(
+  { metadata, brokerIds }: Pick<Storage, 'metadata' | 'brokerIds'>,
+  config: BrokerConfig,
+  logger: Logger,
+): () => Promise<void> {
+  const findProblems = ({ brokerConfigs }: MetadataImage): string[] => {
+    const problems = brokerIds.flatMap((id) => {
+      const layers = ['', String(id)]
+        .map((name) => brokerConfigs.get(name))
+        .filter((layer) => layer !== undefined);
+      if (layers.length === 0) return [];
+      return [
+        ...layers.flatMap((layer) => config.placeholders.resolve(layer).errors),
+        ...applyDynamicConfigs(config, layers).errors.filter(isSaslError),
+      ];
+    });
+    return [...new Set(problems)];
+  };
+  const atStartup = findProblems(metadata.image);
+  if (atStartup.length > 0)
+    throw new Error(`A dynamic broker config cannot be applied. ${atStartup.join(' ')}`);
+  const unsubscribe = metadata.subscribe((image, previous) => {
+    if (image.brokerConfigs === previous.brokerConfigs) return;
+    for (const problem of findProblems(image))
+      logger.error({ event: 'config.dynamic_ignored', problem }, 'dynamic broker config cannot be applied');
+  });
+  return async () => unsubscribe();
+}
+
+/** The idle memory that the Produce buffer pool keeps. */
+const MAX_IDLE_BUFFER_BYTES = 16 * 1024 * 1024;
+
+export interface StartOptions {
+  readonly runtime: {
+    readonly clock: Clock;
+    readonly random: Random;
+    readonly disk: Disk;
+    readonly network: Network;
+    /** Fetches the text at a URL or file path. Used for the JWKS. */
+    readonly readUrl?: (url: string) => Promise<string>;
+    /** Set to false to run all compression and hashing on the event loop, as simulations require. */
+    readonly threads?: false;
+    /** The process's limit on open files and sockets. Undefined means no limit. */
+    readonly openFiles?: number | undefined;
+  };
+  /** The data directory, which is created if it is missing. It holds all data unless `storage` is set. */
+  readonly dir: string;
+  /** The storage engine. Default: the local engine. */
+  readonly storage?: OpenStorage | undefined;
+  /**
+   * The address of the first broker's first listener. Further brokers use the following ports, or any free
+   * ports if the port is 0.
+   */
+  readonly listen: Address;
+  readonly brokers: number;
+  /**
+   * For the local engine. With `fsync`, records are synced before they are acknowledged. With `os`, they are
+   * only written to the page cache.
+   */
+  readonly durability: 'fsync' | 'os';
+  readonly config: BrokerConfig;
+  readonly logger: Logger;
+  /** Called on a fatal storage error. The process must exit, and recovers at its next startup. */
+  readonly onFatal: (reason: Error) => void;
+  /** For tests. Sees every request before its handler does. */
+  readonly interceptor?: RequestInterceptor;
+}
+
+export interface RunningBrokers {
+  /** The address of each broker's first listener, in broker ID order. */
+  readonly addresses: readonly Address[];
+  readonly brokers: readonly Broker[];
+  /** The metrics that clients have pushed (KIP-714). */
+  readonly clientMetrics: ClientMetrics;
+  /**
+   * Shuts down gracefully: stops serving, commits appended records, closes files and unlocks the data
+   * directory.
+   */
+  stop(): Promise<void>;
+}
+
+/**
+ * Starts the brokers of a process. Resolves when all of them are serving.
+ *
+ * @throws DataDirectoryError, MetadataError, LogError, DiskError, or an error from binding a port. Nothing is
+ *   left running.
+ */
+export async function startBrokers(startOptions: StartOptions): Promise<RunningBrokers> {
+  const { config, logger } = startOptions;
+  const cleanup = new CleanupStack(logger);
+  const fileBudget = allocateFileDescriptors(startOptions.runtime.openFiles, startOptions.brokers);
+  return cleanup.cleanUpOnError(async () => {
+    const open = startOptions.storage ?? localStorageEngine(startOptions.durability);
+    const storage = await open({
+      ...startOptions.runtime,
+      ...startOptions,
+      maxOpenFiles: fileBudget.segments,
+    });
+    cleanup.push(() => storage.close());
+    const { metadata, logs } = storage;
+    const runtime = { ...startOptions.runtime, clock: storage.clock };
+    const options = { ...startOptions, runtime };
+    cleanup.push(watchDynamicConfigs(storage, config, logger));
+    const scheduler = new CooperativeScheduler(runtime.clock);
+    const maxInlineBytes = runtime.threads === false ? Infinity : undefined;
+    const decompression = new Decompressor(maxInlineBytes);
+    const partitions = new PartitionManager({
+      metadata,
+      logs,
+      shared: storage.shared && { logs: storage.shared, brokerIds: new Set(storage.brokerIds) },
+      config,
+      clock: runtime.clock,
+      preparer: new BatchPreparer(scheduler, maxInlineBytes, decompression),
+      producerMemory: new ProducerMemory(runtime.clock, createMemoryBudget(config).producers),
+      logger,
+    });
+    cleanup.push(async () => partitions.close());
+    storage.reportUnopened?.(() => partitions.unopened());
+    const effective = new DynamicBrokerConfig(config, () => metadata.image, storage.brokerIds[0] as number);
+    const tls = config.listeners.some((listener) => listener.tls !== undefined)
+      ? await openTls(config, () => effective.current, { ...runtime, logger })
+      : undefined;
+    cleanup.push(async () => tls?.close());
+    const telemetry = createClientTelemetry(options, metadata, decompression);
+    const localAddresses = new Map<number, Address>();
+    const brokers = createBrokers(
+      options,
+      fileBudget.connections,
+      storage,
+      partitions,
+      scheduler,
+      decompression,
+      telemetry,
+      localAddresses,
+      tls?.byListener ?? new Map<string, ListenerTlsContext>(),
+    );
+    const listeners = await listen(brokers, options, cleanup);
+    const addresses = listeners.map(([first]) => first as Address);
+    const peerListenerIndex = config.listeners.indexOf(config.peerListener);
+    for (const [i, broker] of brokers.entries())
+      localAddresses.set(broker.id, toLocalAddress(listeners[i]![peerListenerIndex] as Address));
+    const stopLeaderLog = logLeaderChanges(metadata, storage.brokerIds, logger);
+    cleanup.push(async () => stopLeaderLog());
+    await storage.join(buildBrokerRegistrations(config, brokers, listeners));
+    await partitions.start();
+    const placement = new CoordinatorPlacement(brokers, metadata, partitions, runtime.clock, logger);
+    cleanup.push(async () => placement.close());
+    for (const broker of brokers) broker.open();
+    const stepDown = new StepDown(brokers, runtime.clock, logger);
+    cleanup.push(async () => stepDown.close());
+    storage.onClusterUnreachable((unreachable) => stepDown.setUnreachable(unreachable));
+    // This runs first at shutdown, so that clients are redirected to the new leaders.
+    cleanup.push(() => storage.leave().then(() => partitions.whenIdle()));
+    await storage.ready();
+    const healer = new ReplicaHealer({
+      metadata,
+      clock: runtime.clock,
+      logger,
+      delayMs: config.replicaReplaceDelayMs,
+    });
+    cleanup.push(async () => healer.close());
+    await partitions.whenIdle();
+    return { addresses, brokers, clientMetrics: telemetry.metrics, stop: () => cleanup.run() };
+  });
+}
+
+/** The TLS code is loaded only if a listener needs it. */
+async function openTls(...options: Parameters<typeof openListenersTls>): ReturnType<typeof openListenersTls> {
+  const tls = await import('./listener-tls.ts');
+  return await tls.openListenersTls(...options);
+}
+
+function createBrokers(
+  options: StartOptions,
+  maxSockets: number,
+  { metadata, logs, brokerIds, logDir, membership, holdsLease }: Storage,
+  partitions: PartitionManager,
+  scheduler: CooperativeScheduler,
+  decompression: Decompressor,
+  telemetry: ClientTelemetry,
+  localAddresses: ReadonlyMap<number, Address>,
+  tls: ReadonlyMap<string, ListenerTlsContext>,
+): Broker[] {
+  const { clock, random, network } = options.runtime;
+  const { config, logger } = options;
+  const peerTls = tls.get(config.peerListener.name)?.listener;
+  const peerDialer = peerTls === undefined ? network : (network.tlsDialer?.(peerTls.context) ?? network);
+  const memoryBudget = createMemoryBudget(config);
+  const memoryPools = new ConnectionMemoryPools(clock, memoryBudget);
+  const bufferPool = new BufferPool(MAX_IDLE_BUFFER_BYTES);
+  const mutationWindows = {
+    count: config.controllerQuotaWindowNum,
+    sizeMs: config.controllerQuotaWindowSizeSeconds * 1000,
+  };
+  const ownConnections = new InProcessConnections();
+  const mutationQuotas = new MutationQuotas(
+    () => metadata.image,
+    mutationWindows,
+    clock,
+    memoryBudget.rates / QUOTA_TYPE_COUNT,
+  );
+  return brokerIds.map(
+    (brokerId) =>
+      new Broker({
+        brokerId,
+        clock,
+        random,
+        network,
+        config,
+        metadata,
+        partitions,
+        logs,
+        dataDirectory: logDir,
+        maxSockets,
+        mutationQuotas,
+        ownConnections,
+        memoryPools,
+        memoryBudget: perBrokerBudget(memoryBudget, options.brokers),
+        bufferPool,
+        scheduler,
+        decompression,
+        telemetry,
+        peerDialer,
+        readUrl: options.runtime.readUrl ?? rejectUrlRead,
+        membership,
+        holdsLease,
+        isInThisProcess: (id) => localAddresses.has(id),
+        findAddress: (id) => localAddresses.get(id) ?? findPeerAddress(metadata.image, id, config),
+        tls,
+        useThreads: options.runtime.threads !== false,
+        logger,
+        interceptor: options.interceptor,
+      }),
+  );
+}
+
+function createClientTelemetry(
+  { runtime, config, logger }: StartOptions,
+  metadata: MetadataStore,
+  decompression: Decompressor,
+): ClientTelemetry {
+  const subscriptions = new ClientMetricsSubscriptions(() => metadata.image);
+  return new ClientTelemetry({
+    clock: runtime.clock,
+    logger,
+    subscriptions: () => subscriptions.current,
+    defaultIntervalMs: defaultPushIntervalMs(),
+    decompression,
+    maxBytes: createMemoryBudget(config).metrics,
+  });
+}
+
+const rejectUrlRead = (url: string): Promise<never> =>
+  Promise.reject(new Error(`cannot fetch ${url}: the runtime has no readUrl function`));
+
+/** Binds all listeners. Returns each broker's addresses, in the order of `listeners`. */
+async function listen(
+  brokers: readonly Broker[],
+  { listen: first, config: { listeners } }: StartOptions,
+  cleanup: CleanupStack,
+): Promise<Address[][]> {
+  const bindAddresses = listeners.map(({ address }, i) =>
+    i === 0 || address === undefined ? first : toBindAddress(address),
+  );
+  const listening: Address[][] = [];
+  for (const [i, broker] of brokers.entries()) {
+    cleanup.push(() => broker.close());
+    listening.push(
+      await broker.listen(bindAddresses.map((address) => addressForBroker(address, i, listeners.length))),
+    );
+  }
+  return listening;
+}

@@ -1,0 +1,61 @@
+// Stops serving clients if this process has been removed from the cluster without noticing.
+//
+// A process that cannot reach PostgreSQL may have lost its partitions. Its clients would not find the new
+// leaders, because it can still respond to their heartbeats, fetches and metadata requests. So while
+// PostgreSQL is unreachable, it polls the other brokers. If one reports that it has been removed, it closes
+// all connections until it has rejoined.
+//
+// Otherwise it keeps serving. If the database is down for all processes, no failover can have happened.
+import type { Clock, Timer } from '@moldau/runtime';
+import type { Broker } from './broker.ts';
+import type { Logger } from '../observability/logger.ts';
+
+const POLL_INTERVAL_MS = 1_000;
+
+export class StepDown {
+  readonly #brokers: readonly Broker[];
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  #unreachable = false;
+  #suspended = false;
+  #timer: Timer | undefined;
+
+  constructor(brokers: readonly Broker[], clock: Clock, logger: Logger) {
+    this.#brokers = brokers;
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  setUnreachable(unreachable: boolean): void {
+    if (unreachable === this.#unreachable) return;
+    this.#unreachable = unreachable;
+    this.#timer?.cancel();
+    if (unreachable) void this.#pollPeers();
+    else if (this.#suspended) {
+      this.#suspended = false;
+      for (const broker of this.#brokers) broker.open();
+      this.#logger.info({ event: 'cluster.serving_resumed' }, 'rejoined the cluster, serving clients again');
+    }
+  }
+
+  close(): void {
+    this.#unreachable = false;
+    this.#timer?.cancel();
+  }
+
+  async #pollPeers(): Promise<void> {
+    const [first] = this.#brokers;
+    const isRemoved = await first!.isRemovedFromCluster();
+    if (!this.#unreachable) return;
+    if (!isRemoved) {
+      this.#timer = this.#clock.setTimer(POLL_INTERVAL_MS, () => void this.#pollPeers());
+      return;
+    }
+    this.#suspended = true;
+    for (const broker of this.#brokers) broker.suspend();
+    this.#logger.warn(
+      { event: 'cluster.serving_suspended' },
+      'removed from the cluster, rejecting clients until rejoined',
+    );
+  }
+}

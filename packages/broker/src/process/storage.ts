@@ -1,0 +1,71 @@
+// The interface between a broker process and its storage engine: metadata, logs and cluster membership. Code
+// above this interface is the same for the local and cluster engines.
+import type { Clock, Disk, Random } from '@moldau/runtime';
+import type { BrokerImage } from '../metadata/image/image.ts';
+import type { LogStore, SharedLogStore } from '../storage/partition-log.ts';
+import type { MetadataStore } from '../metadata/metadata-store.ts';
+import type { Membership } from '../security/sasl/peer-authentication.ts';
+import type { BrokerConfig } from '../config/broker-config.ts';
+import type { Logger } from '../observability/logger.ts';
+
+export interface Storage {
+  /**
+   * The clock for everything above the storage layer. It is guarded against jumps, and follows PostgreSQL's
+   * clock in a cluster.
+   */
+  readonly clock: Clock;
+  readonly metadata: MetadataStore;
+  readonly logs: LogStore;
+  /** The same log store with its cluster-only operations. Undefined for the local engine. */
+  readonly shared: SharedLogStore | undefined;
+  /** Authenticates the processes of a cluster to each other. Undefined for the local engine. */
+  readonly membership: Membership | undefined;
+  /** The IDs of this process's brokers. */
+  readonly brokerIds: readonly number[];
+  /** The log directory that DescribeLogDirs reports. */
+  readonly logDir: string;
+  /**
+   * Registers the brokers in the metadata once they are listening. They take over any leaderless partitions.
+   */
+  join(brokers: readonly BrokerImage[]): Promise<void>;
+  /** Called once the brokers are serving. They then receive their share of partition leadership. */
+  ready(): Promise<void>;
+  /**
+   * Calls back with true when the process may have been replaced without noticing, and with false once its
+   * metadata is current again. The local engine never calls back.
+   */
+  onClusterUnreachable(callback: (unreachable: boolean) => void): void;
+  /** Returns true if the process's lease is valid now, so it cannot have been replaced. */
+  readonly holdsLease: () => boolean;
+  /**
+   * Registers a function that is polled for the partitions which this process leads but has not opened. They
+   * appear in the cluster status.
+   */
+  reportUnopened?(partitions: () => readonly string[]): void;
+  /**
+   * Hands leadership to other brokers, if any, during a graceful shutdown. Requests are still served
+   * meanwhile.
+   */
+  leave(): Promise<void>;
+  /** Commits appended records and releases all resources. */
+  close(): Promise<void>;
+}
+
+export interface StorageOptions {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly disk: Disk;
+  /** The data directory. In a cluster, it holds only the process's identity. */
+  readonly dir: string;
+  /** The number of brokers in the process. */
+  readonly brokers: number;
+  /** The maximum number of open segment files. */
+  readonly maxOpenFiles: number;
+  readonly config: BrokerConfig;
+  readonly logger: Logger;
+  /** Called on a fatal storage error. The process must exit, and recovers at its next startup. */
+  readonly onFatal: (reason: Error) => void;
+}
+
+/** Opens a storage engine. If it rejects, no resources are held. */
+export type OpenStorage = (options: StorageOptions) => Promise<Storage>;

@@ -1,0 +1,103 @@
+// Assembles a broker's transaction coordinator and partition verifier.
+import {
+  addPartitionsToTxnRequest,
+  addPartitionsToTxnResponse,
+} from '@moldau/protocol/generated/add-partitions-to-txn.ts';
+import {
+  writeTxnMarkersRequest,
+  writeTxnMarkersResponse,
+} from '@moldau/protocol/generated/write-txn-markers.ts';
+import type { Clock, Random } from '@moldau/runtime';
+import { coordinatorPartition } from '../coordinator/runtime/coordinator-partition.ts';
+import type { MarkerLeader } from '../coordinator/transaction/marker-sender.ts';
+import { AddPartitionsToTxnManager } from '../coordinator/transaction/add-partitions-to-txn-manager.ts';
+import type { PartitionVerifier } from '../coordinator/transaction/partition-verifier.ts';
+import { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts';
+import { createTransactionCoordinatorConfig } from '../coordinator/transaction/transaction-coordinator-config.ts';
+import { TRANSACTION_VERSION } from '../metadata/image/features.ts';
+import type { MetadataImage } from '../metadata/image/image.ts';
+import { GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC } from '../config/internal-topics.ts';
+import type { MetadataStore } from '../metadata/metadata-store.ts';
+import { ProducerIdManager } from '../metadata/controller/producer-ids.ts';
+import type { Peers } from '../peers/peers.ts';
+import type { BrokerConfig } from '../config/broker-config.ts';
+import type { Logger } from '../observability/logger.ts';
+
+const WRITE_MARKERS = { request: writeTxnMarkersRequest, response: writeTxnMarkersResponse };
+const ADD_PARTITIONS = { request: addPartitionsToTxnRequest, response: addPartitionsToTxnResponse };
+
+export interface TransactionsOptions {
+  readonly brokerId: number;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly config: BrokerConfig;
+  readonly metadata: MetadataStore;
+  readonly peers: Peers;
+  /** Returns the group's partition of `__consumer_offsets`. */
+  groupPartition(groupId: string): number;
+  readonly logger: Logger;
+}
+
+export function createTransactionCoordinator(options: TransactionsOptions): TransactionCoordinator {
+  const { clock, random, config, metadata, peers, logger } = options;
+  return new TransactionCoordinator({
+    clock,
+    random,
+    config: createTransactionCoordinatorConfig(config),
+    partitions: () => transactionPartitionCount(metadata.image, config),
+    transactionVersion: () => metadata.image.features.get(TRANSACTION_VERSION) ?? 0,
+    catalog: {
+      hasPartition: (topic, partition) =>
+        metadata.image.topics.get(topic)?.partitions[partition] !== undefined,
+      groupPartition: (groupId) => ({
+        name: GROUP_METADATA_TOPIC,
+        partitions: [options.groupPartition(groupId)],
+      }),
+    },
+    producerIds: new ProducerIdManager(metadata),
+    findLeader: (topic, partition) => findMarkerLeader(metadata.image, topic, partition),
+    writeTxnMarkers: (brokerId, request) => peers.send(brokerId, WRITE_MARKERS, request),
+    onMarkerDelay: (delay) =>
+      logger.warn(
+        { event: 'transaction.marker_delayed', ...delay },
+        'transaction marker cannot be written yet, will retry',
+      ),
+    onError: (error) =>
+      logger.error(
+        { event: 'transaction.write_failed', err: error },
+        'transaction coordinator failed to store its state',
+      ),
+  });
+}
+
+export function createPartitionVerifier(
+  options: Pick<TransactionsOptions, 'brokerId' | 'clock' | 'config' | 'metadata' | 'peers'>,
+): PartitionVerifier {
+  const { clock, brokerId, config, metadata, peers } = options;
+  return new AddPartitionsToTxnManager({
+    clock,
+    brokerId,
+    findCoordinator: (transactionalId) => {
+      const { image } = metadata;
+      const index = coordinatorPartition(transactionalId, transactionPartitionCount(image, config));
+      const leader = image.topics.get(TRANSACTION_STATE_TOPIC)?.partitions[index]?.leader;
+      return leader === undefined || !image.brokers.has(leader) ? undefined : leader;
+    },
+    addPartitionsToTxn: (id, request) => peers.send(id, ADD_PARTITIONS, request),
+  });
+}
+
+/** Returns the partition count of `__transaction_state`, or the configured count if it does not exist yet. */
+function transactionPartitionCount(image: MetadataImage, config: BrokerConfig): number {
+  return image.topics.get(TRANSACTION_STATE_TOPIC)?.partitions.length ?? config.transactionTopicNumPartitions;
+}
+
+/**
+ * A partition that is missing from the metadata has been deleted, because the metadata is durable and
+ * authoritative.
+ */
+function findMarkerLeader(image: MetadataImage, topic: string, partition: number): MarkerLeader {
+  const found = image.topics.get(topic)?.partitions[partition];
+  if (found === undefined) return { kind: 'gone' };
+  return image.brokers.has(found.leader) ? { kind: 'leader', brokerId: found.leader } : { kind: 'none' };
+}

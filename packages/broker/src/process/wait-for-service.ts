@@ -1,0 +1,33 @@
+// Waits for PostgreSQL or object storage during startup. After a power failure, brokers often start before
+// the database does. Exiting instead could make a service manager stop restarting the broker.
+import type { Clock } from '@moldau/runtime';
+import type { Logger } from '../observability/logger.ts';
+
+const STARTUP_TIMEOUT_MS = 60_000;
+const RETRY_INTERVAL_MS = 1000;
+
+/**
+ * Retries `work` while it fails with the code UNAVAILABLE.
+ *
+ * @throws any other error, or the last error after the timeout
+ */
+export async function waitForService<Result>(
+  { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
+  work: () => Promise<Result>,
+): Promise<Result> {
+  const deadlineMs = clock.monotonic() + STARTUP_TIMEOUT_MS;
+  for (let logged = false; ; logged = true) {
+    try {
+      return await work();
+    } catch (error) {
+      if ((error as { code?: unknown }).code !== 'UNAVAILABLE' || clock.monotonic() >= deadlineMs)
+        throw error;
+      if (!logged)
+        logger.warn(
+          { event: 'process.waiting_for_service', err: error },
+          'startup is waiting for an unavailable service',
+        );
+    }
+    await new Promise<void>((resolve) => clock.setTimer(RETRY_INTERVAL_MS, resolve));
+  }
+}

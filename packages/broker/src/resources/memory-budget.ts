@@ -1,0 +1,125 @@
+// Divides the memory that clients may cause the process to hold (`moldau.memory.max.bytes`) into categories.
+// Each category is enforced separately, by delaying or evicting its largest user, so one category cannot
+// starve another.
+//
+//   requests   3/8   requests being received, queued or processed   network/connection-memory-pools.ts
+//   responses  2/8   responses that clients have not read           network/unsent-responses.ts
+//   fetches    1/8   fetch sessions and delayed fetches             api/fetch/
+//   groups     1/8   members and their protocol metadata            coordinator/group/member-memory.ts
+//   producers  1/16  idempotent producer state                      partition/producer-state-manager.ts
+//   rates      1/32  quota rates                                    security/quotas/tracked-clients.ts
+//   metrics    1/32  pushed client metrics                          observability/client-metrics/
+//
+// `maxResidentBytes` is the limit on the resident set size that docs/operations/README.md documents and that tests
+// verify.
+import { totalmem } from 'node:os';
+import { getHeapStatistics } from 'node:v8';
+
+const MB = 1024 * 1024;
+
+/** Code, threads and the young generation of the heap. */
+const PROCESS_BYTES = 130 * MB;
+/** Fixed storage overhead: log tails, the read cache, data awaiting a checkpoint, and the buffer pool. */
+const LOG_BYTES = 110 * MB;
+/** Uncollected garbage per live byte. */
+const GARBAGE_RATIO = 0.5;
+
+const MIN_BYTES = 64 * MB;
+const MAX_BYTES = 512 * MB;
+
+/** The limit for each category, in bytes. */
+export interface MemoryBudget {
+  readonly requests: number;
+  readonly responses: number;
+  readonly fetches: number;
+  readonly groups: number;
+  readonly producers: number;
+  readonly rates: number;
+  readonly metrics: number;
+}
+
+export interface MemoryConfig {
+  /** `moldau.memory.max.bytes`. -1 derives the limit from the machine's memory. */
+  readonly memoryMaxBytes: number;
+  /** `queued.max.request.bytes`. -1 uses the default fraction of the budget. */
+  readonly queuedMaxRequestBytes: number;
+  readonly socketRequestMaxBytes: number;
+}
+
+export function createMemoryBudget(config: MemoryConfig): MemoryBudget {
+  const eighth = Math.floor(memoryMaxBytes(config) / 8);
+  const queued = config.queuedMaxRequestBytes;
+  return {
+    requests: queued > 0 ? queued : 3 * eighth,
+    responses: 2 * eighth,
+    fetches: eighth,
+    groups: eighth,
+    producers: eighth / 2,
+    rates: eighth / 4,
+    metrics: eighth / 4,
+  };
+}
+
+/** Divides a budget equally among the brokers of a process. */
+export function perBrokerBudget(budget: MemoryBudget, brokers: number): MemoryBudget {
+  const { requests, responses, fetches, groups, producers, rates, metrics } = budget;
+  return {
+    requests: requests / brokers,
+    responses: responses / brokers,
+    fetches: fetches / brokers,
+    groups: groups / brokers,
+    producers: producers / brokers,
+    rates: rates / brokers,
+    metrics: metrics / brokers,
+  };
+}
+
+/**
+ * Returns an upper bound for the resident set size, in bytes, regardless of client behaviour. It allows for
+ * one request of the maximum size, even if the pool for large requests is smaller.
+ */
+export function maxResidentBytes(config: MemoryConfig): number {
+  const { requests, responses, fetches, groups, producers, rates, metrics } = createMemoryBudget(config);
+  const large = Math.max(requests / 3, config.socketRequestMaxBytes);
+  const clients = (requests * 2) / 3 + large + responses + fetches + groups + producers + rates + metrics;
+  return PROCESS_BYTES + LOG_BYTES + Math.ceil(clients * (1 + GARBAGE_RATIO));
+}
+
+/**
+ * Returns the limits on persistent coordinator state, across all brokers and partitions of the process. They
+ * depend on the heap size, because all of that state is loaded at startup. Groups and their committed offsets
+ * get 1/8 of the heap, and transactional IDs 1/16.
+ */
+export function coordinatorStateLimits(heapBytes: number = getHeapStatistics().heap_size_limit): {
+  readonly offsets: number;
+  readonly transactions: number;
+} {
+  return { offsets: Math.floor(heapBytes / 8), transactions: Math.floor(heapBytes / 16) };
+}
+
+/** Memory used by an open, empty partition that this process leads. */
+const PARTITION_BYTES = 4096;
+
+/**
+ * Returns how many partitions fit in a quarter of the heap. With more, the process could run out of memory,
+ * and would do so again on every restart.
+ */
+export function maxPartitionsForHeap(heapBytes: number = getHeapStatistics().heap_size_limit): number {
+  return Math.floor(heapBytes / 4 / PARTITION_BYTES);
+}
+
+/** Returns `moldau.memory.max.bytes`, or the default for this machine if it is not set. */
+function memoryMaxBytes({ memoryMaxBytes: configured }: MemoryConfig): number {
+  if (configured > 0) return configured;
+  const container = process.constrainedMemory();
+  const memory = container > 0 ? Math.min(container, totalmem()) : totalmem();
+  return defaultMemoryLimit(memory, getHeapStatistics().heap_size_limit);
+}
+
+/**
+ * Returns a quarter of the machine's or container's memory or half of the heap, whichever is less, clamped to
+ * between 64 and 512 MB.
+ */
+export function defaultMemoryLimit(machineBytes: number, heapBytes: number): number {
+  return Math.max(MIN_BYTES, Math.min(MAX_BYTES, Math.floor(machineBytes / 4), Math.floor(heapBytes / 2)));
+}

@@ -1,0 +1,202 @@
+// Accounts for one category of memory that clients cause the process to hold (memory-budget.ts lists the
+// categories).
+//
+// Reservations succeed immediately while the pool has capacity. When it is full, they wait in FIFO order.
+// While any are waiting, a check every 250 ms evicts clients that have not sent or read for a second,
+// starting with the one that has held the most memory for the longest time.
+//
+// A slow client is never evicted while the pool has capacity, or while it is waiting for the broker.
+//
+// Invariants:
+// - Reserved bytes are released exactly once.
+// - A waiting reservation is granted exactly once, unless it is cancelled.
+// - A reservation larger than the whole pool is granted when the pool is empty.
+import type { Clock, Timer } from '@moldau/runtime';
+
+const STALL_CHECK_INTERVAL_MS = 250;
+/** A client that makes no progress for this long may be evicted. */
+export const STALLED_MS = 1000;
+/**
+ * The fraction of its reservation that a client must transfer to count as making progress. This defeats
+ * slowloris clients. At this rate the transfer takes about a minute.
+ */
+const MIN_PROGRESS_FRACTION = 1 / 64;
+
+/** The client on whose behalf memory is reserved. */
+export interface MemoryOwner {
+  /**
+   * Returns the total bytes that the client has sent or read, or undefined while it is waiting for the
+   * broker.
+   */
+  transferredBytes(): number | undefined;
+  /** Must release all of the client's memory immediately. */
+  evict(): void;
+}
+
+interface PendingReservation {
+  readonly bytes: number;
+  readonly onGranted: () => void;
+}
+
+export class MemoryPool {
+  readonly maxBytes: number;
+  readonly #clock: Clock;
+  #used = 0;
+  /**
+   * The non-empty reservations. An array, because a Set would be rehashed every few requests as entries come
+   * and go.
+   */
+  readonly #reservations: MemoryReservation[] = [];
+  readonly #pending = new Map<MemoryReservation, PendingReservation>();
+  #timer: Timer | undefined;
+
+  constructor(clock: Clock, maxBytes: number) {
+    this.#clock = clock;
+    this.maxBytes = maxBytes;
+  }
+
+  get used(): number {
+    return this.#used;
+  }
+
+  get full(): boolean {
+    return this.#used >= this.maxBytes;
+  }
+
+  /** Creates an empty reservation. */
+  createReservation(owner: MemoryOwner): MemoryReservation {
+    return new MemoryReservation(this, owner);
+  }
+
+  /** Internal: called by MemoryReservation. */
+  adjust(reservation: MemoryReservation, bytes: number): void {
+    if (bytes === 0) return;
+    if (reservation.bytes === 0) reservation.activate(this.#reservations.push(reservation) - 1);
+    reservation.bytes += bytes;
+    this.#used += bytes;
+    if (reservation.bytes === 0) this.#remove(reservation);
+    if (bytes < 0 && this.#pending.size > 0) this.#grantPending();
+    else if (bytes > 0 && this.#used > this.maxBytes) this.#scheduleStallCheck();
+  }
+
+  #remove({ index }: MemoryReservation): void {
+    const last = this.#reservations.pop()!;
+    if (last.index === index) return;
+    last.index = index;
+    this.#reservations[index] = last;
+  }
+
+  /** Internal: called by MemoryReservation. */
+  reserve(reservation: MemoryReservation, pending: PendingReservation): boolean {
+    if (this.#pending.size === 0 && this.#fits(pending.bytes)) {
+      this.adjust(reservation, pending.bytes);
+      return true;
+    }
+    this.#pending.set(reservation, pending);
+    this.#scheduleStallCheck();
+    return false;
+  }
+
+  /** Internal: called by MemoryReservation. */
+  cancelPending(reservation: MemoryReservation): void {
+    if (this.#pending.delete(reservation)) this.#grantPending();
+  }
+
+  #fits(bytes: number): boolean {
+    return this.#used === 0 || (!this.full && this.#used + bytes <= this.maxBytes);
+  }
+
+  #grantPending(): void {
+    for (const [reservation, { bytes, onGranted }] of this.#pending) {
+      if (!this.#fits(bytes)) return;
+      this.#pending.delete(reservation);
+      this.adjust(reservation, bytes);
+      onGranted();
+    }
+  }
+
+  get #isExhausted(): boolean {
+    return this.#pending.size > 0 || this.#used > this.maxBytes;
+  }
+
+  #scheduleStallCheck(): void {
+    if (this.#timer !== undefined) return;
+    this.#timer = this.#clock.setTimer(STALL_CHECK_INTERVAL_MS, () => {
+      this.#timer = undefined;
+      this.#evictStalled();
+      if (this.#isExhausted) this.#scheduleStallCheck();
+    });
+  }
+
+  #evictStalled(): void {
+    const nowMs = this.#clock.monotonic();
+    const stalled: MemoryReservation[] = [];
+    for (const reservation of this.#reservations)
+      if (reservation.stalledMs(nowMs) >= STALLED_MS) stalled.push(reservation);
+    const cost = (reservation: MemoryReservation): number => reservation.bytes * reservation.stalledMs(nowMs);
+    stalled.sort((a, b) => cost(b) - cost(a));
+    for (const reservation of stalled) {
+      if (!this.#isExhausted) return;
+      reservation.owner.evict();
+    }
+  }
+}
+
+/** The memory that one client holds in a pool. */
+export class MemoryReservation {
+  readonly pool: MemoryPool;
+  readonly owner: MemoryOwner;
+  /** Modified only by the pool. */
+  bytes = 0;
+  /** Position in the pool's array while the reservation is non-empty. Modified only by the pool. */
+  index = 0;
+  #transferredBytes = -1;
+  #lastProgressMs = 0;
+
+  constructor(pool: MemoryPool, owner: MemoryOwner) {
+    this.pool = pool;
+    this.owner = owner;
+  }
+
+  /** Internal: the pool calls this when the reservation becomes non-empty. */
+  activate(index: number): void {
+    this.index = index;
+    this.#transferredBytes = -1;
+  }
+
+  /** Accounts for memory that is already allocated, even if the pool is full. */
+  forceReserve(bytes: number): void {
+    this.pool.adjust(this, bytes);
+  }
+
+  release(bytes: number): void {
+    this.pool.adjust(this, -bytes);
+  }
+
+  /**
+   * Reserves more bytes and returns true if the pool has capacity. Otherwise returns false and calls
+   * `onGranted` once they are reserved. Only one call may be pending at a time.
+   */
+  reserve(bytes: number, onGranted: () => void): boolean {
+    return this.pool.reserve(this, { bytes, onGranted });
+  }
+
+  /** Cancels the pending reserve() call, if any. */
+  cancelPending(): void {
+    this.pool.cancelPending(this);
+  }
+
+  /** Returns how long the client has made no progress, measured between stall checks. */
+  stalledMs(nowMs: number): number {
+    const transferredBytes = this.owner.transferredBytes();
+    if (
+      transferredBytes === undefined ||
+      this.#transferredBytes < 0 ||
+      transferredBytes - this.#transferredBytes >= this.bytes * MIN_PROGRESS_FRACTION
+    ) {
+      this.#transferredBytes = transferredBytes ?? -1;
+      this.#lastProgressMs = nowMs;
+    }
+    return nowMs - this.#lastProgressMs;
+  }
+}

@@ -1,0 +1,81 @@
+// The handlers' entry point for ACL checks, always against the latest metadata. Without an authorizer
+// (`authorizer.class.name` is empty by default) everything is allowed, as in Kafka.
+import {
+  AclOperation,
+  CLUSTER_NAME,
+  ResourceType,
+  type AclBinding,
+} from '../../metadata/image/acl-binding.ts';
+import { Authorizer, type Subject } from './authorizer.ts';
+
+export interface AccessConfig {
+  readonly authorizerEnabled: boolean;
+  /** Entries have the form `User:name`. */
+  readonly superUsers: ReadonlySet<string>;
+  readonly allowEveryoneIfNoAclFound: boolean;
+}
+
+/**
+ * The principal of this cluster's brokers, which bypasses ACLs. No user can have it, because user names
+ * cannot be empty.
+ */
+export const BROKER_PRINCIPAL = '';
+
+/** The client that is being authorized. RequestContext satisfies this interface. */
+export interface Client {
+  /** The user name, without the `User:` prefix. */
+  readonly principal: string;
+  /** The client's address in Kafka's format, such as `/127.0.0.1`. */
+  readonly clientHost: string;
+}
+
+export class AccessControl {
+  readonly #config: AccessConfig;
+  readonly #acls: () => ReadonlyMap<string, AclBinding>;
+  #authorizer: Authorizer | undefined;
+
+  /** @param acls returns the current ACLs */
+  constructor(config: AccessConfig, acls: () => ReadonlyMap<string, AclBinding>) {
+    this.#config = config;
+    this.#acls = acls;
+  }
+
+  /** True if an authorizer is configured. */
+  get enabled(): boolean {
+    return this.#config.authorizerEnabled;
+  }
+
+  /** Returns true if the client may perform `operation` (an AclOperation) on the resource. */
+  isAllowed(client: Client, operation: number, resourceType: number, name: string): boolean {
+    if (!this.enabled || client.principal === BROKER_PRINCIPAL) return true;
+    return this.#current.isAllowed(toSubject(client), operation, resourceType, name);
+  }
+
+  /** Creating a topic needs CREATE on the cluster or on the topic. */
+  canCreateTopic(client: Client, name: string): boolean {
+    return (
+      this.isAllowed(client, AclOperation.CREATE, ResourceType.CLUSTER, CLUSTER_NAME) ||
+      this.isAllowed(client, AclOperation.CREATE, ResourceType.TOPIC, name)
+    );
+  }
+
+  /** Returns true if the client may perform `operation` on at least one resource of the type. */
+  isAllowedOnAnyResource(client: Client, operation: number, resourceType: number): boolean {
+    if (!this.enabled || client.principal === BROKER_PRINCIPAL) return true;
+    return this.#current.isAllowedOnAnyResource(toSubject(client), operation, resourceType);
+  }
+
+  get #current(): Authorizer {
+    const acls = this.#acls();
+    if (this.#authorizer?.config.acls !== acls) {
+      const { superUsers, allowEveryoneIfNoAclFound } = this.#config;
+      this.#authorizer = new Authorizer({ acls, superUsers, allowEveryoneIfNoAclFound });
+    }
+    return this.#authorizer;
+  }
+}
+
+function toSubject({ principal, clientHost }: Client): Subject {
+  const host = clientHost.startsWith('/') ? clientHost.slice(1) : clientHost;
+  return { principal: `User:${principal}`, host };
+}

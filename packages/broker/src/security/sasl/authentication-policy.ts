@@ -1,0 +1,104 @@
+// Builds a listener's SASL mechanisms from its config and the stored credentials.
+import type { Clock } from '@moldau/runtime';
+import type { MechanismConfig, OauthConfig, SaslConfig } from '../../config/sasl-config.ts';
+import { scramKey, ScramMechanism } from '../../metadata/image/credentials.ts';
+import type { Logger } from '../../observability/logger.ts';
+import { saltedPassword } from '../scram-credentials.ts';
+import { type TokenCredentialDeps, TokenCredentials } from '../tokens/token-credentials.ts';
+import type { AuthenticationPolicy, EnabledMechanism } from './authenticator.ts';
+import type { ReadUrl } from './jwt-validator.ts';
+import { oauthBearerExchange } from './oauth-bearer.ts';
+import { type Membership, PEER_MECHANISM } from './peer-authentication.ts';
+import { peerExchange } from './peer-exchange.ts';
+import {
+  createStaticPasswordCheck,
+  plainExchange,
+  type SaltPassword,
+  StoredPasswordVerifier,
+} from './plain.ts';
+import { scramExchange, type ScramHash } from './scram.ts';
+
+const NONCE_BYTES = 24;
+/** A fake SCRAM credential for an unknown user is modelled on one of this many real users. */
+const MODEL_USERS = 32;
+
+export interface AuthenticationDeps extends TokenCredentialDeps {
+  readonly clock: Clock;
+  readonly failureDelayMs: () => number;
+  /** Fetches the JWKS. */
+  readonly readUrl: ReadUrl;
+  readonly logger: Logger;
+  /** Undefined unless the broker runs in cluster mode. */
+  readonly membership: Membership | undefined;
+}
+
+/** @param sasl undefined if the listener does not require SASL */
+export function createAuthenticationPolicy(
+  sasl: SaslConfig | undefined,
+  deps: AuthenticationDeps,
+): AuthenticationPolicy {
+  const { clock, failureDelayMs, image, membership, random } = deps;
+  const mechanisms = new Map(
+    sasl?.mechanisms.map((mechanism): [string, EnabledMechanism] => [
+      mechanism.name,
+      { maxReauthMs: mechanism.maxReauthMs, createExchange: createExchangeFactory(mechanism, sasl, deps) },
+    ]),
+  );
+  if (membership !== undefined)
+    mechanisms.set(PEER_MECHANISM, {
+      maxReauthMs: 0,
+      createExchange: (client) => peerExchange(membership, random, client.binding),
+    });
+  return { allowsAnonymous: sasl === undefined, mechanisms, clock, failureDelayMs, image };
+}
+
+function createExchangeFactory(
+  { name }: MechanismConfig,
+  { plainUsers, oauth }: SaslConfig,
+  deps: AuthenticationDeps,
+): EnabledMechanism['createExchange'] {
+  const { image, random, useThreads } = deps;
+  if (name === 'PLAIN') {
+    if (plainUsers !== undefined) {
+      const check = createStaticPasswordCheck(plainUsers);
+      return () => plainExchange(check);
+    }
+    const salt: SaltPassword = (password, salting) => saltedPassword(password, salting, useThreads);
+    const passwords = new StoredPasswordVerifier(image, salt, random);
+    return ({ address }) =>
+      plainExchange(async (user, password) => {
+        // Look the credential up first. If it changes during the check, SaslAuthenticator rejects the
+        // outdated one.
+        const credential = passwords.find(user);
+        return (await passwords.check(user, password, address)) && (credential ?? false);
+      });
+  }
+  if (name === 'OAUTHBEARER') {
+    // Loaded only if OAUTHBEARER is enabled.
+    const tokens = import('./jwt-validator.ts').then(
+      ({ JwtValidator }) => new JwtValidator(oauth as OauthConfig, deps),
+    );
+    return () => oauthBearerExchange(async (token) => (await tokens).validate(token));
+  }
+  const pepper = random.bytes(32);
+  const [hash, mechanism] = (
+    name === 'SCRAM-SHA-256'
+      ? ['sha256', ScramMechanism.SCRAM_SHA_256]
+      : ['sha512', ScramMechanism.SCRAM_SHA_512]
+  ) as [ScramHash, number];
+  const tokens = new TokenCredentials(mechanism, deps);
+  const users = {
+    pepper,
+    sampleCredential(number: number) {
+      const all = image().scramCredentials.values();
+      const models = all
+        .filter((each) => each.mechanism === mechanism)
+        .take(MODEL_USERS)
+        .toArray();
+      return models[number % models.length];
+    },
+    findToken: (id: string) => tokens.find(id),
+    findCredential: (user: string) => image().scramCredentials.get(scramKey(user, mechanism)),
+  };
+  return () => scramExchange(hash, users, Buffer.from(random.bytes(NONCE_BYTES)).toString('base64url'));
+}

@@ -1,0 +1,158 @@
+// Authenticates one connection by driving the state machine (sasl-state.ts) and the current SASL exchange.
+//
+// Invariants: the response to a failed attempt is delayed, which slows password guessing and masks timing
+// differences.
+import type { Clock } from '@moldau/runtime';
+import { emptyImage } from '../../metadata/image/apply-change.ts';
+import type { MetadataImage } from '../../metadata/image/image.ts';
+import { canAuthenticate, validUntilMs, type StoredCredential } from '../revocation.ts';
+import { rejected, type SaslExchange } from './exchange.ts';
+import {
+  isApiAllowed,
+  transition,
+  SASL_NOT_REQUIRED,
+  type SaslResponse,
+  type SaslEvent,
+  type SaslState,
+} from './sasl-state.ts';
+import { PEER_MECHANISM } from './peer-authentication.ts';
+
+/** The remote end of a connection. */
+export interface SaslClient {
+  readonly address: string;
+  /** The TLS channel binding (see `TlsPeer`). Empty without TLS. */
+  readonly binding: () => Uint8Array;
+}
+
+/** A mechanism that is enabled on a listener. */
+export interface EnabledMechanism {
+  /** `connections.max.reauth.ms`. 0 means no limit. */
+  readonly maxReauthMs: number;
+  createExchange(client: SaslClient): SaslExchange;
+}
+
+/** How clients authenticate on a listener. */
+export interface AuthenticationPolicy {
+  /** True if the listener does not require SASL. */
+  readonly allowsAnonymous: boolean;
+  /** Keyed by name, in the order in which they are advertised. */
+  readonly mechanisms: ReadonlyMap<string, EnabledMechanism>;
+  /** `connection.failed.authentication.delay.ms` */
+  readonly failureDelayMs: () => number;
+  readonly clock: Clock;
+  /** The current metadata, which holds the credentials that can be revoked. */
+  readonly image: () => MetadataImage;
+}
+
+/** Kafka's user name for an unauthenticated client. */
+export const ANONYMOUS = 'ANONYMOUS';
+
+const UNKNOWN_CLIENT: SaslClient = { address: '', binding: () => Buffer.alloc(0) };
+
+export class SaslAuthenticator {
+  readonly #policy: AuthenticationPolicy;
+  readonly #client: SaslClient;
+  #state: SaslState;
+  #exchange: SaslExchange | undefined;
+  /** From the last successful authentication. */
+  #credential: StoredCredential | undefined;
+
+  constructor(policy: AuthenticationPolicy, client: SaslClient) {
+    this.#policy = policy;
+    this.#client = client;
+    this.#state = policy.allowsAnonymous ? SASL_NOT_REQUIRED : { phase: 'handshake' };
+  }
+
+  /** The user name, or undefined before the first successful authentication. */
+  get user(): string | undefined {
+    const state = this.#state;
+    if (state.phase === 'authenticated') return state.session.user;
+    return state.phase === 'exchange' ? state.previous?.user : undefined;
+  }
+
+  /** True if the client authenticated with a delegation token. */
+  get usesDelegationToken(): boolean {
+    return this.#state.phase === 'authenticated' && this.#state.session.usesDelegationToken;
+  }
+
+  /**
+   * When the credential stops being valid, in ms since the Unix epoch. See `validUntilMs`.
+   * @param image pass the image of a metadata proposal to check the credential atomically with it
+   */
+  credentialValidUntilMs(image?: MetadataImage): number {
+    if (this.#credential === undefined) return Infinity;
+    return validUntilMs(image ?? this.#policy.image(), this.#credential);
+  }
+
+  /** True if the client has authenticated, or the listener does not require it. */
+  get isAuthenticated(): boolean {
+    return this.#state.phase === 'authenticated';
+  }
+
+  /** True if authentication failed. The connection must be closed. */
+  get hasFailed(): boolean {
+    return this.#state.phase === 'failed';
+  }
+
+  /** True if the next frame is a raw SASL token without a Kafka header. */
+  get expectsRawToken(): boolean {
+    return this.#state.phase === 'exchange' && !this.#state.framed;
+  }
+
+  /** The mechanisms that are advertised to clients. */
+  get advertisedMechanisms(): string[] {
+    return [...this.#policy.mechanisms.keys()].filter((name) => name !== PEER_MECHANISM);
+  }
+
+  /** Returns true if the API is allowed in the current state. */
+  allowsApi(apiKey: number): boolean {
+    return isApiAllowed(this.#state, apiKey, this.#policy.clock.monotonic());
+  }
+
+  /** Fails a SASL exchange that is in progress, which closes the connection. Returns whether there was one. */
+  abortExchange(): boolean {
+    if (this.#state.phase !== 'exchange') return false;
+    this.#state = { phase: 'failed' };
+    this.#exchange = undefined;
+    return true;
+  }
+
+  /** @param framed true if tokens will be wrapped in SaslAuthenticate requests */
+  async handshake(mechanism: string, framed: boolean): Promise<SaslResponse> {
+    const response = await this.#advance({ kind: 'handshake', mechanism, framed });
+    if (this.#state.phase === 'exchange')
+      this.#exchange = this.#policy.mechanisms.get(mechanism)?.createExchange(this.#client);
+    return response;
+  }
+
+  async authenticate(message: Uint8Array): Promise<SaslResponse> {
+    const step = (await this.#exchange?.next(message)) ?? rejected();
+    if (step.kind === 'accepted') {
+      const { image, clock } = this.#policy;
+      // The exchange read the credential at its start, which can be many seconds ago.
+      if (step.credential !== undefined && !canAuthenticate(image(), step.credential, clock.now()))
+        return this.#advance({ kind: 'step', step: rejected() });
+      this.#credential = step.credential;
+    }
+    return this.#advance({ kind: 'step', step });
+  }
+
+  async #advance(event: SaslEvent): Promise<SaslResponse> {
+    const { clock, failureDelayMs } = this.#policy;
+    const time = { monotonicMs: clock.monotonic(), nowMs: clock.now() };
+    const { state, response } = transition(this.#state, event, this.#policy, time);
+    this.#state = state;
+    if (state.phase === 'exchange') return response;
+    this.#exchange = undefined;
+    if (state.phase === 'failed')
+      await new Promise<void>((resolve) => clock.setTimer(failureDelayMs(), resolve));
+    return response;
+  }
+}
+
+/** Creates an authenticator for a listener that does not require SASL. */
+export const createAnonymousAuthenticator = (clock: Clock): SaslAuthenticator =>
+  new SaslAuthenticator(
+    { allowsAnonymous: true, mechanisms: new Map(), clock, failureDelayMs: () => 0, image: emptyImage },
+    UNKNOWN_CLIENT,
+  );

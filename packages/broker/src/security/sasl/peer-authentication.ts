@@ -1,0 +1,60 @@
+// Mutual authentication between the processes of a cluster, with no configured password. Each process has its
+// own secret, which only cluster members can look up (metadata/postgres/sessions.ts).
+//
+//   initiator:  ID NONCE
+//   responder:  NONCE PROOF("asked")
+//   initiator:  PROOF("asks")
+//
+//   PROOF(role) = HMAC(secret, role + both nonces + TLS channel binding)
+//
+// Invariants:
+// - The secret is never sent, and both sides prove that they know it.
+// - Over TLS, a proof is valid only on its own connection, so brokers need not verify each other's
+//   certificates.
+import { createHmac, timingSafeEqual } from 'node:crypto';
+import type { Random } from '@moldau/runtime';
+
+/** The SASL mechanism name. It is not advertised to clients. */
+export const PEER_MECHANISM = 'MOLDAU-PEER';
+const NONCE_BYTES = 24;
+
+/** This process's identity in the cluster. */
+export interface Membership {
+  /** Changes each time the process joins. */
+  readonly id: string;
+  readonly secret: string;
+  /** Looks up another process's secret. Resolves to undefined if the ID is unknown or the lookup fails. */
+  readonly findSecret: (id: string) => Promise<string | undefined>;
+}
+
+export const newNonce = (random: Random): string =>
+  Buffer.from(random.bytes(NONCE_BYTES)).toString('base64url');
+
+export interface PeerHandshake {
+  /** The initiator's nonce, then the responder's. */
+  readonly nonces: readonly [string, string];
+  /** The TLS channel binding (see `TlsPeer`). Empty without TLS. */
+  readonly binding: Uint8Array;
+}
+
+/** The role strings are part of the wire protocol: `asks` is the initiator and `asked` the responder. */
+export function computePeerProof(
+  role: 'asks' | 'asked',
+  secret: string,
+  { nonces, binding }: PeerHandshake,
+): string {
+  return createHmac('sha256', secret)
+    .update([role, ...nonces, ''].join(' '))
+    .update(binding)
+    .digest('base64url');
+}
+
+export function verifyPeerProof(
+  proof: string,
+  role: 'asks' | 'asked',
+  secret: string,
+  handshake: PeerHandshake,
+): boolean {
+  const [actual, expected] = [Buffer.from(proof), Buffer.from(computePeerProof(role, secret, handshake))];
+  return actual.length === expected.length && timingSafeEqual(actual, expected);
+}

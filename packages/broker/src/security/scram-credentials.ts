@@ -1,0 +1,232 @@
+// Stored SCRAM credentials (KIP-554): altering them, describing them and deriving them from passwords. Error
+// codes and messages follow Kafka.
+//
+// Invariants: deleting a user's last credential removes the user's delegation tokens in the same commit. A
+// password can be changed even when the credential pool is full.
+import { createHash, createHmac, pbkdf2, pbkdf2Sync } from 'node:crypto';
+import { promisify } from 'node:util';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { errorOutcome, type Outcome, SUCCESS } from '../config/outcome.ts';
+import type { MetadataChange } from '../metadata/image/change.ts';
+import { type ScramCredential, scramKey, ScramMechanism } from '../metadata/image/credentials.ts';
+import type { MetadataImage } from '../metadata/image/image.ts';
+import { removeTokensOfUsers } from './tokens/delegation-tokens.ts';
+
+export interface CredentialDeletion {
+  readonly name: string;
+  readonly mechanism: number;
+}
+
+export interface CredentialUpsertion extends CredentialDeletion {
+  readonly iterations: number;
+  readonly salt: Uint8Array;
+  readonly saltedPassword: Uint8Array;
+}
+
+export interface AlteredCredential extends Outcome {
+  readonly user: string;
+}
+
+/**
+ * Kafka's limits. Fewer iterations are too weak, and more would make authentication too expensive for the
+ * broker.
+ */
+const MIN_ITERATIONS = 4096;
+const MAX_ITERATIONS = 16_384;
+/** Per cluster. Every credential is held in memory and in metadata snapshots. */
+export const MAX_CREDENTIALS = 100_000;
+/** Without these limits a single credential could fill the metadata. Kafka's clients send a 26-byte salt. */
+const MAX_NAME_LENGTH = 1024;
+const MAX_SALT_BYTES = 1024;
+
+const HASHES: Readonly<Record<number, 'sha256' | 'sha512'>> = {
+  [ScramMechanism.SCRAM_SHA_256]: 'sha256',
+  [ScramMechanism.SCRAM_SHA_512]: 'sha512',
+};
+
+/** The maximum number of deletions and upsertions per request, as in Kafka. */
+export const MAX_ALTERATIONS = 10_000;
+
+/**
+ * For `MetadataStore.propose`. Returns one result per user.
+ *
+ * @param hashed converts an upsertion to a stored credential. Callers can precompute this for large requests.
+ */
+export function alterCredentials(
+  image: MetadataImage,
+  deletions: readonly CredentialDeletion[],
+  upsertions: readonly CredentialUpsertion[],
+  hashed: (upsertion: CredentialUpsertion) => ScramCredential = toScramCredential,
+): { readonly changes: readonly MetadataChange[]; readonly response: readonly AlteredCredential[] } {
+  const seen = new Set<string>();
+  const duplicates = new Set<string>();
+  for (const { name } of [...deletions, ...upsertions]) (seen.has(name) ? duplicates : seen).add(name);
+  const outcomes = new Map<string, Outcome>();
+  const removed: string[] = [];
+  const deletedUsers = new Set<string>();
+  const added: ScramCredential[] = [];
+  for (const name of duplicates)
+    outcomes.set(
+      name,
+      errorOutcome(
+        ErrorCode.DUPLICATE_RESOURCE,
+        'A user credential cannot be altered twice in the same request',
+      ),
+    );
+  for (const { name, mechanism } of deletions) {
+    if (duplicates.has(name)) continue;
+    const key = scramKey(name, mechanism);
+    const error =
+      validateUser(name, mechanism) ?? (image.scramCredentials.has(key) ? undefined : CREDENTIAL_NOT_FOUND);
+    outcomes.set(name, error ?? SUCCESS);
+    if (error !== undefined) continue;
+    removed.push(key);
+    const hasOther = Object.values(ScramMechanism).some(
+      (other) => other !== mechanism && image.scramCredentials.has(scramKey(name, other)),
+    );
+    if (!hasOther) deletedUsers.add(name);
+  }
+  let count = image.scramCredentials.size - removed.length;
+  for (const upsertion of upsertions) {
+    if (duplicates.has(upsertion.name)) continue;
+    const previous = image.scramCredentials.get(scramKey(upsertion.name, upsertion.mechanism));
+    const error = validateUpsertion(upsertion) ?? (previous === undefined ? checkCapacity(count) : undefined);
+    outcomes.set(upsertion.name, error ?? SUCCESS);
+    if (error !== undefined) continue;
+    if (previous === undefined) count += 1;
+    const createdVersion = previous === undefined ? image.version : previous.createdVersion;
+    added.push({ ...hashed(upsertion), ...(createdVersion === undefined ? {} : { createdVersion }) });
+  }
+  const changed = added.length + removed.length > 0;
+  return {
+    changes: changed
+      ? [{ kind: 'scram-credentials-changed', added, removed }, ...removeTokensOfUsers(image, deletedUsers)]
+      : [],
+    response: [...outcomes].map(([user, outcome]) => ({ user, ...outcome })),
+  };
+}
+
+const CREDENTIAL_NOT_FOUND = errorOutcome(
+  ErrorCode.RESOURCE_NOT_FOUND,
+  'Attempt to delete a user credential that does not exist',
+);
+
+function validateUser(user: string, mechanism: number): Outcome | undefined {
+  if (user === '') return errorOutcome(ErrorCode.UNACCEPTABLE_CREDENTIAL, 'Username must not be empty');
+  if (HASHES[mechanism] === undefined)
+    return errorOutcome(ErrorCode.UNSUPPORTED_SASL_MECHANISM, 'Unknown SCRAM mechanism');
+  return undefined;
+}
+
+function validateUpsertion({ name, mechanism, iterations, salt }: CredentialUpsertion): Outcome | undefined {
+  const error = validateUser(name, mechanism);
+  if (error !== undefined) return error;
+  if (iterations < MIN_ITERATIONS)
+    return errorOutcome(ErrorCode.UNACCEPTABLE_CREDENTIAL, 'Too few iterations');
+  if (iterations > MAX_ITERATIONS)
+    return errorOutcome(ErrorCode.UNACCEPTABLE_CREDENTIAL, 'Too many iterations');
+  if (name.length > MAX_NAME_LENGTH || salt.length > MAX_SALT_BYTES)
+    return errorOutcome(
+      ErrorCode.UNACCEPTABLE_CREDENTIAL,
+      `The user name has ${name.length} characters and the salt ${salt.length} bytes. The limits are ${MAX_NAME_LENGTH} and ${MAX_SALT_BYTES}.`,
+    );
+  return undefined;
+}
+
+function checkCapacity(credentials: number): Outcome | undefined {
+  return credentials < MAX_CREDENTIALS
+    ? undefined
+    : errorOutcome(
+        ErrorCode.POLICY_VIOLATION,
+        `Cannot create the credential: the cluster has reached its limit of ${MAX_CREDENTIALS} credentials.`,
+      );
+}
+
+/** Derives StoredKey and ServerKey from the salted password (RFC 5802, section 3). */
+export function toScramCredential(upsertion: CredentialUpsertion): ScramCredential {
+  const { name, mechanism, iterations, salt, saltedPassword } = upsertion;
+  const hash = HASHES[mechanism] ?? 'sha256';
+  const hmac = (text: string): Buffer => createHmac(hash, saltedPassword).update(text).digest();
+  return {
+    user: name,
+    mechanism,
+    iterations,
+    salt: Buffer.from(salt).toString('base64'),
+    storedKey: createHash(hash).update(hmac('Client Key')).digest('base64'),
+    serverKey: hmac('Server Key').toString('base64'),
+  };
+}
+
+export interface DescribedUser extends Outcome {
+  readonly user: string;
+  readonly credentials: readonly { readonly mechanism: number; readonly iterations: number }[];
+}
+
+/**
+ * Describes the given users in order, or all users if none are given. The response must expose only
+ * mechanisms and iteration counts.
+ */
+export function describeCredentials(
+  image: MetadataImage,
+  users: readonly string[] | null,
+): readonly DescribedUser[] {
+  const requested =
+    users === null || users.length === 0
+      ? new Set(image.scramCredentials.values().map(({ user }) => user))
+      : new Set(users);
+  const seen = new Set<string>();
+  const duplicates = new Set<string>();
+  for (const user of users ?? []) (seen.has(user) ? duplicates : seen).add(user);
+  return [...requested].map((user) => {
+    if (duplicates.has(user))
+      return {
+        user,
+        credentials: [],
+        ...errorOutcome(
+          ErrorCode.DUPLICATE_RESOURCE,
+          `Cannot describe SCRAM credentials for the same user twice in a single request: ${user}`,
+        ),
+      };
+    const credentials = Object.values(ScramMechanism)
+      .map((mechanism) => image.scramCredentials.get(scramKey(user, mechanism)))
+      .filter((credential) => credential !== undefined);
+    if (credentials.length > 0) return { user, credentials, ...SUCCESS };
+    return {
+      user,
+      credentials: [],
+      ...errorOutcome(
+        ErrorCode.RESOURCE_NOT_FOUND,
+        `Attempt to describe a user credential that does not exist: ${user}`,
+      ),
+    };
+  });
+}
+
+export interface Salting {
+  readonly mechanism: number;
+  readonly iterations: number;
+  readonly salt: Uint8Array;
+}
+
+/** Returns the salting parameters of a credential. */
+export const toSalting = ({ mechanism, iterations, salt }: ScramCredential): Salting => ({
+  mechanism,
+  iterations,
+  salt: Buffer.from(salt, 'base64'),
+});
+
+/**
+ * Computes SCRAM's SaltedPassword (`Hi` in RFC 5802), which is deliberately expensive.
+ *
+ * @param useThreads if false, runs synchronously on the event loop
+ */
+export async function saltedPassword(
+  password: string,
+  salting: Salting,
+  useThreads: boolean,
+): Promise<Buffer> {
+  const { mechanism, iterations, salt } = salting;
+  const [hash, size] = mechanism === ScramMechanism.SCRAM_SHA_256 ? ['sha256', 32] : ['sha512', 64];
+  const args = [password, salt, iterations, size, hash] as Parameters<typeof pbkdf2Sync>;
+  return useThreads ? await promisify(pbkdf2)(...args) : pbkdf2Sync(...args);
+}

@@ -1,0 +1,146 @@
+// Decides the creation, renewal and expiry of delegation tokens (KIP-48). Error codes are Kafka's.
+//
+//   created --renewed, up to `maxMs`--> ... --not renewed in time, or expired by request--> expired
+//
+// An expired token is invalid immediately. The next token creation removes it from the metadata.
+//
+// Invariants: an administrator can shorten another user's token but never extend it. No small set of
+// principals can use up the token pool.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import type { MetadataChange } from '../../metadata/image/change.ts';
+import type { DelegationToken } from '../../metadata/image/credentials.ts';
+import type { MetadataImage } from '../../metadata/image/image.ts';
+import type { DelegationTokenConfig } from '../../config/broker-config.ts';
+
+/** Size of the cluster's token pool, in slots. A token with names of usual length takes one slot. */
+export const MAX_TOKENS = 10_000;
+/** Slots that one requester may hold. */
+export const MAX_SLOTS_PER_REQUESTER = 1000;
+/** Valid tokens cannot be evicted, so the end of the pool is reserved for requesters that hold few slots. */
+export const RESERVED_TOKENS = 2000;
+export const MAX_RESERVED_SLOTS_PER_REQUESTER = 5;
+export const MAX_RENEWERS = 100;
+/** A token takes one slot for every so many characters in the names of its principals. */
+const SLOT_CHARACTERS = 512;
+/** Total length of the owner's and the renewers' names. */
+const MAX_NAMES_LENGTH = 32_767;
+
+export interface TokenDecision {
+  readonly changes: readonly MetadataChange[];
+  /** The token after the change, or the error. */
+  readonly response: DelegationToken | ErrorCode;
+}
+
+export type Lifetimes = Pick<DelegationTokenConfig, 'maxLifetimeMs' | 'expiryMs'>;
+
+type TokenRequest = Pick<DelegationToken, 'id' | 'owner' | 'requester' | 'renewers'>;
+
+/**
+ * @param maxLifetimeMs 0 or less selects `delegation.token.max.lifetime.ms`
+ * @param expiryNowMs tokens that have expired by this time are removed (see `expiryNow`)
+ */
+export function createToken(
+  image: MetadataImage,
+  request: TokenRequest,
+  maxLifetimeMs: number,
+  lifetimes: Lifetimes,
+  nowMs: number,
+  expiryNowMs: number = nowMs,
+): TokenDecision {
+  const all = [...image.delegationTokens.values()];
+  const valid = all.filter((token) => isValid(token, expiryNowMs));
+  if (!fits(request, valid)) return { changes: [], response: ErrorCode.POLICY_VIOLATION };
+  const maxMs = addSaturating(nowMs, capPeriod(maxLifetimeMs, lifetimes.maxLifetimeMs));
+  const expiresMs = Math.min(maxMs, addSaturating(nowMs, lifetimes.expiryMs));
+  const token = { ...request, issuedMs: nowMs, expiresMs, maxMs };
+  const removed = all.filter((each) => !isValid(each, expiryNowMs)).map(({ id }) => id);
+  return { changes: [{ kind: 'delegation-tokens-changed', added: [token], removed }], response: token };
+}
+
+function fits(request: TokenRequest, valid: readonly DelegationToken[]): boolean {
+  if (request.renewers.length > MAX_RENEWERS || namesLength(request) > MAX_NAMES_LENGTH) return false;
+  const total = slots([request, ...valid]);
+  const own = slots([request, ...valid.filter(({ requester }) => requester === request.requester)]);
+  const ownLimit =
+    total > MAX_TOKENS - RESERVED_TOKENS ? MAX_RESERVED_SLOTS_PER_REQUESTER : MAX_SLOTS_PER_REQUESTER;
+  return total <= MAX_TOKENS && own <= ownLimit;
+}
+
+const namesLength = ({ owner, renewers }: TokenRequest): number =>
+  renewers.reduce((sum, name) => sum + name.length, owner.length);
+
+const slots = (tokens: readonly TokenRequest[]): number =>
+  tokens.reduce((sum, token) => sum + Math.ceil(namesLength(token) / SLOT_CHARACTERS), 0);
+
+/** @param periodMs 0 or less selects `delegation.token.expiry.time.ms` */
+export function renewToken(
+  image: MetadataImage,
+  id: string | undefined,
+  principal: string,
+  periodMs: number,
+  { expiryMs }: Lifetimes,
+  nowMs: number,
+): TokenDecision {
+  const token = id === undefined ? undefined : image.delegationTokens.get(id);
+  if (token === undefined) return failed(ErrorCode.DELEGATION_TOKEN_NOT_FOUND);
+  if (!isOwnerOrRenewer(token, principal)) return failed(ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH);
+  return setExpiry(token, addSaturating(nowMs, capPeriod(periodMs, expiryMs)), nowMs);
+}
+
+/**
+ * @param periodMs the remaining lifetime; a negative value removes the token
+ * @param isAdministrator the principal may expire tokens that it neither owns nor renews (not in Kafka)
+ */
+export function expireToken(
+  image: MetadataImage,
+  id: string | undefined,
+  principal: string,
+  periodMs: number,
+  nowMs: number,
+  isAdministrator = false,
+): TokenDecision {
+  const token = id === undefined ? undefined : image.delegationTokens.get(id);
+  if (token === undefined) return failed(ErrorCode.DELEGATION_TOKEN_NOT_FOUND);
+  const mayExtend = isOwnerOrRenewer(token, principal);
+  if (!mayExtend && !isAdministrator) return failed(ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH);
+  if (periodMs >= 0)
+    return setExpiry(
+      token,
+      Math.min(addSaturating(nowMs, periodMs), mayExtend ? Infinity : token.expiresMs),
+      nowMs,
+    );
+  return {
+    changes: [{ kind: 'delegation-tokens-changed', added: [], removed: [token.id] }],
+    response: { ...token, expiresMs: nowMs },
+  };
+}
+
+/**
+ * Removes the tokens of deleted users. That includes tokens they requested for another owner, because the
+ * requester received the token's secret.
+ */
+export function removeTokensOfUsers(image: MetadataImage, users: ReadonlySet<string>): MetadataChange[] {
+  const removed = [...image.delegationTokens.values()]
+    .filter(({ owner, requester }) => users.has(owner) || users.has(requester))
+    .map(({ id }) => id);
+  return removed.length === 0 ? [] : [{ kind: 'delegation-tokens-changed', added: [], removed }];
+}
+
+export const isValid = ({ expiresMs }: DelegationToken, nowMs: number): boolean => expiresMs > nowMs;
+
+function setExpiry(token: DelegationToken, expiresMs: number, nowMs: number): TokenDecision {
+  if (!isValid(token, nowMs)) return failed(ErrorCode.DELEGATION_TOKEN_EXPIRED);
+  const next = { ...token, expiresMs: Math.min(token.maxMs, expiresMs) };
+  return { changes: [{ kind: 'delegation-tokens-changed', added: [next], removed: [] }], response: next };
+}
+
+const failed = (error: ErrorCode): TokenDecision => ({ changes: [], response: error });
+
+const isOwnerOrRenewer = ({ owner, renewers }: DelegationToken, principal: string): boolean =>
+  principal === owner || renewers.includes(principal);
+
+const capPeriod = (requestedMs: number, maxMs: number): number =>
+  requestedMs > 0 ? Math.min(requestedMs, maxMs) : maxMs;
+
+/** Saturates, because the configs are 64-bit values. */
+const addSaturating = (nowMs: number, ms: number): number => Math.min(nowMs + ms, Number.MAX_SAFE_INTEGER);

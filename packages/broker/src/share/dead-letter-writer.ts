@@ -1,0 +1,233 @@
+// Writes the records that a share group has archived to its dead-letter topic (KIP-1191, Kafka 4.4). Headers
+// identify the source record and the reason.
+//
+//   rejected or delivery limit reached --> copy from the log (optional) --> produce --> store as archived
+//
+// Invariants:
+// - A record is stored as archived only after its dead letter has been written. A crash in between causes a
+//   duplicate, never a loss.
+// - Retries are limited. If they all fail, the loss is reported and the record is archived anyway.
+import { CompressionError } from '@moldau/protocol/compression/codec.ts';
+import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
+import {
+  batchCodecId,
+  batchIsControl,
+  batchNextOffset,
+  batchSizeInBytes,
+  RECORD_BATCH_OVERHEAD,
+} from '@moldau/protocol/records/batch-header.ts';
+import { RecordError } from '@moldau/protocol/records/record-error.ts';
+import { MAX_RECORD_HEADERS } from '@moldau/protocol/records/record-headers.ts';
+import { RecordCursor } from '@moldau/protocol/records/record-reader.ts';
+import { BatchBuilder, type RecordHeader } from '@moldau/protocol/records/record-writer.ts';
+import type { Clock } from '@moldau/runtime';
+import type { SharePartitionId } from '../coordinator/share/share-records.ts';
+import type { Decompressor } from '../resources/decompressor.ts';
+import { LogError } from '../storage/partition-log.ts';
+import type { Partition } from '../partition/partition.ts';
+import type { ArchivedRange } from './delivery.ts';
+
+export interface DeadLetterTopic {
+  readonly name: string;
+  readonly partitions: number;
+  /** Whether dead letters include the original key, value and headers. */
+  readonly copiesRecords: boolean;
+}
+
+export interface DeadLetterWriterOptions {
+  readonly clock: Clock;
+  readonly decompression: Decompressor;
+  /**
+   * Returns the group's dead-letter topic, undefined if it has none, or a string that explains why the topic
+   * is unusable.
+   */
+  findTopic(groupId: string, sourceTopic: string): Promise<DeadLetterTopic | string | undefined>;
+  produce(topic: string, partition: number, records: Uint8Array): Promise<ErrorCode>;
+  readonly onLost: (id: SharePartitionId, archived: readonly ArchivedRange[], reason: string) => void;
+}
+
+/** Approximate size of a produced batch and of one log read. */
+const BATCH_BYTES = 512 * 1024;
+const MAX_ATTEMPTS = 5;
+const INITIAL_BACKOFF_MS = 100;
+
+/** These texts match Kafka's. */
+const REASONS = {
+  rejected: 'Offset rejected by client.',
+  exhausted: 'Offset delivery count exceeded the threshold.',
+} as const;
+
+export class DeadLetterWriter {
+  readonly #options: DeadLetterWriterOptions;
+
+  constructor(options: DeadLetterWriterOptions) {
+    this.#options = options;
+  }
+
+  /** Resolves when the dead letters are written or their loss has been reported. */
+  async write(id: SharePartitionId, source: Partition, archived: readonly ArchivedRange[]): Promise<void> {
+    const topic = await this.#options.findTopic(id.groupId, source.id.topic);
+    if (topic === undefined) return;
+    const failure = typeof topic === 'string' ? topic : await this.#writeTo(topic, id, source, archived);
+    if (failure !== undefined) this.#options.onLost(id, archived, failure);
+  }
+
+  async #writeTo(
+    topic: DeadLetterTopic,
+    { groupId, partition }: SharePartitionId,
+    source: Partition,
+    archived: readonly ArchivedRange[],
+  ): Promise<string | undefined> {
+    for (const range of archived) {
+      const headers = contextHeaders(groupId, source, range);
+      for (let next = range.firstOffset; next <= range.lastOffset;) {
+        const batch = new DeadLetterBatch(this.#options.clock.now(), headers);
+        next = topic.copiesRecords
+          ? await this.#copy(batch, source, range, next)
+          : batch.addWithoutContent(range, next);
+        const error = await this.#produce(topic.name, partition % topic.partitions, batch);
+        if (error !== ErrorCode.NONE)
+          return `failed to produce to dead-letter topic ${topic.name}: ${errorName(error)}`;
+      }
+    }
+    return undefined;
+  }
+
+  /**
+   * Adds dead letters that contain the original records, starting at `from`. Returns the next offset to
+   * process.
+   */
+  async #copy(
+    batch: DeadLetterBatch,
+    source: Partition,
+    range: ArchivedRange,
+    from: number,
+  ): Promise<number> {
+    const limits = { maxBytes: BATCH_BYTES, atLeastOneBatch: true, upToOffset: range.lastOffset + 1 };
+    let next = from;
+    try {
+      const slice = await source.read(from, limits);
+      try {
+        for (const buffer of slice.buffers) {
+          for (
+            let position = 0;
+            position < buffer.length && !batch.isFull;
+            position += batchSizeInBytes(buffer, position)
+          )
+            next = await this.#copyBatch(batch, range, next, buffer, position);
+        }
+        // An empty read means that the records have been deleted.
+        return slice.byteLength === 0 ? range.lastOffset + 1 : next;
+      } finally {
+        for (const memory of slice.memory ?? []) memory.release();
+      }
+    } catch (error) {
+      const isUnreadable =
+        error instanceof LogError || error instanceof RecordError || error instanceof CompressionError;
+      if (!isUnreadable) throw error;
+      return batch.addWithoutContent(range, next);
+    }
+  }
+
+  async #copyBatch(
+    batch: DeadLetterBatch,
+    range: ArchivedRange,
+    from: number,
+    buffer: Uint8Array,
+    position: number,
+  ): Promise<number> {
+    const end = batchNextOffset(buffer, position);
+    if (batchIsControl(buffer, position)) return end;
+    const bytes = buffer.subarray(
+      position + RECORD_BATCH_OVERHEAD,
+      position + batchSizeInBytes(buffer, position),
+    );
+    const compressed = { codec: batchCodecId(buffer, position), bytes };
+    return this.#options.decompression.withDecompressed(compressed, this, (records) => {
+      const cursor = new RecordCursor(buffer, position, records, 0, records.length);
+      while (cursor.next()) {
+        if (cursor.offset < from || cursor.offset > range.lastOffset) continue;
+        if (batch.isFull) return cursor.offset;
+        // The added context headers must not push the dead letter over the limit on headers.
+        const headers = cursor.headerCount > MAX_RECORD_HEADERS - 16 ? [] : cursor.headers;
+        batch.add(cursor.offset, { key: cursor.key, value: cursor.value, headers });
+      }
+      return end;
+    });
+  }
+
+  async #produce(topic: string, partition: number, batch: DeadLetterBatch): Promise<ErrorCode> {
+    const records = batch.build();
+    if (records === undefined) return ErrorCode.NONE;
+    let error = await this.#options.produce(topic, partition, records);
+    for (let attempt = 1; attempt < MAX_ATTEMPTS && error !== ErrorCode.NONE; attempt++) {
+      await new Promise<void>((resolve) =>
+        this.#options.clock.setTimer(INITIAL_BACKOFF_MS * 2 ** (attempt - 1), resolve),
+      );
+      error = await this.#options.produce(topic, partition, batch.build() as Uint8Array);
+    }
+    return error;
+  }
+}
+
+type Content = Pick<RecordCursor, 'key' | 'value' | 'headers'>;
+const NO_CONTENT: Content = { key: null, value: null, headers: [] };
+
+const header = (name: string, value: string | number): RecordHeader => ({
+  key: `__dlq.errors.${name}`,
+  value: Buffer.from(String(value)),
+});
+
+/** Builds the headers shared by all dead letters of the range. */
+const contextHeaders = (
+  groupId: string,
+  { id }: Partition,
+  range: ArchivedRange,
+): readonly RecordHeader[] => [
+  header('topic', id.topic),
+  header('partition', id.partition),
+  header('group', groupId),
+  header('delivery.count', range.deliveryCount),
+  header('message', REASONS[range.reason]),
+];
+
+/** Builds one batch of dead letters. */
+class DeadLetterBatch {
+  readonly #timestamp: number;
+  readonly #context: readonly RecordHeader[];
+  readonly #builder = new BatchBuilder();
+  #built: Uint8Array | undefined;
+
+  constructor(timestamp: number, context: readonly RecordHeader[]) {
+    this.#timestamp = timestamp;
+    this.#context = context;
+  }
+
+  get isFull(): boolean {
+    return this.#builder.sizeInBytes >= BATCH_BYTES;
+  }
+
+  add(offset: number, { key, value, headers }: Content): void {
+    const context = [...this.#context, header('offset', offset)];
+    // If the record is itself a dead letter, replace its old context headers.
+    const original = headers.filter((existing) => !context.some((added) => added.key === existing.key));
+    this.#builder.append(this.#timestamp, key, value, [...original, ...context]);
+  }
+
+  /** Adds dead letters without the original content. Returns the next offset to process. */
+  addWithoutContent({ lastOffset }: ArchivedRange, from: number): number {
+    let offset = from;
+    for (; offset <= lastOffset && !this.isFull; offset++) this.add(offset, NO_CONTENT);
+    return offset;
+  }
+
+  /**
+   * Returns a fresh copy on every call, because the log writes offsets into it. Undefined if the batch is
+   * empty.
+   */
+  build(): Uint8Array | undefined {
+    if (this.#builder.recordCount === 0) return undefined;
+    this.#built ??= this.#builder.build();
+    return this.#built.slice();
+  }
+}

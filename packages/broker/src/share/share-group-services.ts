@@ -1,0 +1,17 @@
+import type { Persister } from '../coordinator/group/share/persister.ts';
+import type { ShareCoordinator } from '../coordinator/share/share-coordinator.ts';
+import type { ShareGroupConfig } from '../config/share-group-config.ts';
+import type { SharePartitionManager } from './share-partition-manager.ts';
+import type { ShareSessionCache } from './share-session-cache.ts';
+
+/** The share group (KIP-932) components that API handlers use. */
+export interface ShareGroupServices {
+  /** Persists share partition state for the partition leaders. */
+  readonly coordinator: ShareCoordinator;
+  /** The share partitions that this broker leads. */
+  readonly partitions: SharePartitionManager;
+  readonly sessions: ShareSessionCache;
+  /** The group coordinator's client for the share coordinators. */
+  readonly persister: Persister;
+  getConfig(groupId: string): ShareGroupConfig;
+}

@@ -1,0 +1,165 @@
+// Manages the share partitions that this broker leads.
+//
+// A share partition is loaded from the share coordinator on first use. It is closed when its group's last
+// session on this broker ends. Its state is persisted, and an administrator may reset the group's offsets
+// while it is closed.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import type { Clock } from '@moldau/runtime';
+import type { ShareGroupConfig } from '../config/share-group-config.ts';
+import { shareKey, type SharePartitionId } from '../coordinator/share/share-records.ts';
+import { EARLIEST_TIMESTAMP, findOffset, LATEST_TIMESTAMP } from '../partition/find-offset.ts';
+import type { Partition } from '../partition/partition.ts';
+import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
+import type { Decompressor } from '../resources/decompressor.ts';
+import { SharePartition, type SharePartitionOptions, toMemberError } from './share-partition.ts';
+import type { ShareStateStore } from './share-state-store.ts';
+
+const ISO_DURATION =
+  /^([-+]?)P(?:([-+]?\d+)D)?(?:T(?:([-+]?\d+)H)?(?:([-+]?\d+)M)?(?:([-+]?\d+(?:[.,]\d*)?)S)?)?$/i;
+
+/**
+ * Parses an ISO 8601 duration as Java does (PnDTnHnMn.nS, with optional signs) and returns milliseconds.
+ * Returns 0 for invalid text, which config validation has already excluded.
+ */
+export function parseIsoDurationMs(text: string): number {
+  const [, sign, days = '0', hours = '0', minutes = '0', seconds = '0'] = ISO_DURATION.exec(text) ?? [];
+  const total =
+    ((Number(days) * 24 + Number(hours)) * 60 + Number(minutes)) * 60 + Number(seconds.replace(',', '.'));
+  return Math.round(total * 1000) * (sign === '-' ? -1 : 1);
+}
+
+export interface SharePartitionManagerOptions {
+  readonly clock: Clock;
+  readonly store: ShareStateStore;
+  readonly getConfig: (groupId: string) => ShareGroupConfig;
+  readonly deadLetters: SharePartitionOptions['deadLetters'];
+  readonly onExhausted: SharePartitionOptions['onExhausted'];
+  readonly scheduler: CooperativeScheduler;
+  readonly decompression: Decompressor;
+}
+
+/** A partition that this broker leads, and its leader epoch. */
+export interface LeaderPartition {
+  readonly partition: Partition;
+  readonly leaderEpoch: number;
+}
+
+const BY_DURATION = 'by_duration:';
+
+export class SharePartitionManager {
+  readonly #options: SharePartitionManagerOptions;
+  readonly #open = new Map<string, SharePartition>();
+  readonly #opening = new Map<string, Promise<SharePartition | ErrorCode>>();
+  /** Closed partitions that still have writes in flight. */
+  readonly #closing = new Map<string, Promise<void>>();
+  readonly #groups = new Map<string, Set<string>>();
+  #closed = false;
+
+  constructor(options: SharePartitionManagerOptions) {
+    this.#options = options;
+  }
+
+  get size(): number {
+    return this.#open.size;
+  }
+
+  /** Returns the share partition if it is open. */
+  find(id: SharePartitionId): SharePartition | undefined {
+    const found = this.#open.get(shareKey(id));
+    return found?.closed === true ? undefined : found;
+  }
+
+  /** Returns the share partition, loading it if necessary. Resolves with an error code if loading fails. */
+  get(id: SharePartitionId, leader: LeaderPartition): SharePartition | Promise<SharePartition | ErrorCode> {
+    const key = shareKey(id);
+    const open = this.#open.get(key);
+    if (open !== undefined) {
+      if (!open.closed && open.partition === leader.partition && open.leaderEpoch === leader.leaderEpoch)
+        return open;
+      this.#drop(id.groupId, key);
+    }
+    let opening = this.#opening.get(key);
+    if (opening === undefined) {
+      opening = this.#load(id, leader).finally(() => this.#opening.delete(key));
+      this.#opening.set(key, opening);
+    }
+    return opening;
+  }
+
+  /** Closes the partitions of a group that has no more sessions on this broker. */
+  closeGroup(groupId: string): void {
+    for (const key of this.#groups.get(groupId) ?? []) this.#drop(groupId, key);
+  }
+
+  close(): void {
+    this.#closed = true;
+    for (const groupId of this.#groups.keys()) this.closeGroup(groupId);
+  }
+
+  #drop(groupId: string, key: string): void {
+    const open = this.#open.get(key);
+    if (open !== undefined) {
+      open.close();
+      const closing = open.flushed().then(() => {
+        if (this.#closing.get(key) === closing) this.#closing.delete(key);
+      });
+      this.#closing.set(key, closing);
+    }
+    this.#open.delete(key);
+    const keys = this.#groups.get(groupId);
+    keys?.delete(key);
+    if (keys?.size === 0) this.#groups.delete(groupId);
+  }
+
+  async #load(
+    id: SharePartitionId,
+    { partition, leaderEpoch }: LeaderPartition,
+  ): Promise<SharePartition | ErrorCode> {
+    const { clock, store, getConfig, deadLetters, onExhausted } = this.#options;
+    // Wait for the previous instance's in-flight writes.
+    await this.#closing.get(shareKey(id));
+    const state = await store.read(id, leaderEpoch);
+    if (state.errorCode !== ErrorCode.NONE) return toMemberError(state.errorCode);
+    const isNew = state.startOffset < 0;
+    const startOffset = isNew
+      ? await this.#resolveStartOffset(partition, getConfig(id.groupId))
+      : state.startOffset;
+    if (this.#closed) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
+    const config = (): ShareGroupConfig => getConfig(id.groupId);
+    const opened = new SharePartition(
+      { id, partition, leaderEpoch, clock, store, config, deadLetters, onExhausted },
+      { ...state, startOffset },
+    );
+    if (isNew) {
+      const error = await opened.storeStart();
+      if (error !== ErrorCode.NONE) {
+        opened.close();
+        return toMemberError(error);
+      }
+    }
+    const key = shareKey(id);
+    this.#open.set(key, opened);
+    const keys = this.#groups.get(id.groupId) ?? new Set();
+    this.#groups.set(id.groupId, keys.add(key));
+    return opened;
+  }
+
+  /** Resolves `share.auto.offset.reset` for a group that has no start offset yet. */
+  async #resolveStartOffset(
+    partition: Partition,
+    { autoOffsetReset, readCommitted }: ShareGroupConfig,
+  ): Promise<number> {
+    const { clock } = this.#options;
+    const timestamp = autoOffsetReset.startsWith(BY_DURATION)
+      ? Math.max(0, clock.now() - parseIsoDurationMs(autoOffsetReset.slice(BY_DURATION.length)))
+      : autoOffsetReset === 'earliest'
+        ? EARLIEST_TIMESTAMP
+        : LATEST_TIMESTAMP;
+    const { offset } = await findOffset(partition, timestamp, readCommitted, -1, {
+      ...this.#options,
+      owner: this,
+    });
+    // A negative offset means that no record is that recent.
+    return offset < 0 ? partition.highWatermark : offset;
+  }
+}

@@ -1,0 +1,163 @@
+// Share sessions (KIP-932) cache the partitions that a member fetches from this broker, so that requests
+// carry only changes.
+//
+// Epoch 0 creates a session, and each later request increments the epoch. Epoch -1 or a disconnect closes the
+// session and releases the member's records.
+//
+// Invariants:
+// - A member has at most one session on this broker, and a session never outlives its connection.
+// - There are at most `maxSessions` sessions with `maxPartitions` partitions in total. At either limit, the
+//   client that holds the most loses a session (resources/fair-pool.ts).
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { FairPool, toHolderPath, type HolderPath, type PoolClient } from '../resources/fair-pool.ts';
+
+export const FINAL_EPOCH = -1;
+export const INITIAL_EPOCH = 0;
+const LAST_EPOCH = 2_147_483_647;
+
+export interface SessionPartition {
+  readonly topicId: string;
+  readonly partition: number;
+}
+
+export interface SessionConnection extends PoolClient {
+  onClosed(callback: () => void): () => void;
+}
+
+export interface ShareSessionLimits {
+  /** `group.share.max.share.sessions` */
+  readonly maxSessions: number;
+  /** Total over all sessions. */
+  readonly maxPartitions: number;
+}
+
+export class ShareSession {
+  readonly groupId: string;
+  readonly memberId: string;
+  /** Keyed by topic ID and partition, in the order of the next fetch. */
+  readonly partitions = new Map<string, SessionPartition>();
+  /** The epoch expected in the next request. */
+  epoch = 1;
+  /** True once the member has closed the session or disconnected. */
+  ended = false;
+  /** Set when the session ends. Resolves once its records are released. */
+  released: Promise<void> | undefined;
+  /** The client that the session is charged to. */
+  holder: HolderPath = [];
+  unsubscribeFromClose: () => void = () => {};
+
+  constructor(groupId: string, memberId: string) {
+    this.groupId = groupId;
+    this.memberId = memberId;
+  }
+
+  has(partition: SessionPartition): boolean {
+    return this.partitions.has(partitionKey(partition));
+  }
+
+  /** Moves the partition to the end of the fetch order. */
+  rotate(partition: SessionPartition): void {
+    const key = partitionKey(partition);
+    if (this.partitions.delete(key)) this.partitions.set(key, partition);
+  }
+}
+
+const partitionKey = ({ topicId, partition }: SessionPartition): string => `${topicId}:${partition}`;
+
+export class ShareSessionCache {
+  readonly #limits: ShareSessionLimits;
+  /** By group, then by member. */
+  readonly #sessions = new Map<string, Map<string, ShareSession>>();
+  readonly #onEnd: (session: ShareSession) => void;
+  readonly #slots = new FairPool<ShareSession>();
+  /** Weighted by the number of partitions. */
+  readonly #partitions = new FairPool<ShareSession>();
+
+  /** @param onEnd called when a member closes its session or disconnects */
+  constructor(limits: ShareSessionLimits, onEnd: (session: ShareSession) => void) {
+    this.#limits = limits;
+    this.#onEnd = onEnd;
+  }
+
+  get size(): number {
+    return this.#slots.weight;
+  }
+
+  hasGroup(groupId: string): boolean {
+    return this.#sessions.has(groupId);
+  }
+
+  /** Creates a session and replaces the member's previous one. The member keeps its acquired records. */
+  create(groupId: string, memberId: string, connection: SessionConnection): ShareSession | ErrorCode {
+    const before = this.#sessions.get(groupId)?.get(memberId);
+    if (before !== undefined) this.#remove(before);
+    const holder = toHolderPath(connection);
+    if (this.size >= this.#limits.maxSessions && !this.#evict(this.#slots.victimFor(holder)))
+      return ErrorCode.SHARE_SESSION_LIMIT_REACHED;
+    const session = new ShareSession(groupId, memberId);
+    const members = this.#sessions.get(groupId) ?? new Map<string, ShareSession>();
+    this.#sessions.set(groupId, members.set(memberId, session));
+    session.holder = holder;
+    this.#slots.set(session, holder);
+    session.unsubscribeFromClose = connection.onClosed(() => this.end(session));
+    return session;
+  }
+
+  /** Returns the session for a follow-up request and advances its epoch. FINAL_EPOCH is always accepted. */
+  advance(groupId: string, memberId: string, epoch: number): ShareSession | ErrorCode {
+    const session = this.#sessions.get(groupId)?.get(memberId);
+    if (session === undefined) return ErrorCode.SHARE_SESSION_NOT_FOUND;
+    if (epoch === FINAL_EPOCH) return session;
+    if (epoch !== session.epoch) return ErrorCode.INVALID_SHARE_SESSION_EPOCH;
+    session.epoch = session.epoch === LAST_EPOCH ? 1 : session.epoch + 1;
+    return session;
+  }
+
+  /** Adds a partition to the session. Returns false if the total partition limit has been reached. */
+  add(session: ShareSession, partition: SessionPartition): boolean {
+    const key = partitionKey(partition);
+    // An ended session no longer counts towards the limit.
+    if (session.ended || session.partitions.has(key)) return true;
+    if (this.#partitions.weight >= this.#limits.maxPartitions && !this.#evictFor(session)) return false;
+    session.partitions.set(key, partition);
+    this.#countPartitions(session);
+    return true;
+  }
+
+  removePartition(session: ShareSession, partition: SessionPartition): void {
+    if (session.partitions.delete(partitionKey(partition)) && !session.ended) this.#countPartitions(session);
+  }
+
+  /** Ends the session, which releases the member's records. */
+  end(session: ShareSession): void {
+    if (this.#sessions.get(session.groupId)?.get(session.memberId) !== session) return;
+    this.#remove(session);
+    this.#onEnd(session);
+  }
+
+  /** Evicting removes a whole session to gain one partition, so the victim must be much larger. */
+  #evictFor(session: ShareSession): boolean {
+    const exceeds = (other: number, current: number): boolean => other > 2 * (current + 1);
+    return this.#evict(this.#partitions.victimFor([...session.holder, session], exceeds));
+  }
+
+  #evict(victim: ShareSession | undefined): boolean {
+    if (victim !== undefined) this.end(victim);
+    return victim !== undefined;
+  }
+
+  #countPartitions(session: ShareSession): void {
+    this.#partitions.set(session, [...session.holder, session], session.partitions.size);
+  }
+
+  #remove(session: ShareSession): void {
+    const { groupId, memberId } = session;
+    session.ended = true;
+    session.unsubscribeFromClose();
+    const members = this.#sessions.get(groupId);
+    members?.delete(memberId);
+    if (members?.size === 0) this.#sessions.delete(groupId);
+    this.#slots.delete(session);
+    this.#partitions.delete(session);
+  }
+}

@@ -1,0 +1,51 @@
+// Aborted transactions, which the log tracks for read_committed consumers.
+
+/**
+ * One `.txnindex` entry. The transaction's records are in [firstOffset, lastOffset), interleaved with other
+ * records.
+ */
+export interface AbortedTransaction {
+  readonly producerId: number;
+  readonly firstOffset: number;
+  /** The offset of the abort marker. */
+  readonly lastOffset: number;
+  /** The last stable offset immediately after the abort. */
+  readonly lastStableOffset: number;
+}
+
+// Finds the aborted transactions that overlap an offset range.
+
+/**
+ * Collects the aborted transactions that have records in the range. Entries must be visited in marker order.
+ */
+export class AbortedTransactionSearch {
+  readonly found: AbortedTransaction[] = [];
+  readonly fromOffset: number;
+  readonly #upToOffset: number;
+  /** True once no later marker can belong to a transaction that overlaps the range. */
+  complete = false;
+
+  constructor(fromOffset: number, upToOffset: number) {
+    this.fromOffset = fromOffset;
+    this.#upToOffset = upToOffset;
+  }
+
+  /** Returns false if the search is complete after this entry. */
+  visit(entry: AbortedTransaction): boolean {
+    if (entry.firstOffset < this.#upToOffset) this.found.push(entry);
+    this.complete = entry.lastStableOffset >= this.#upToOffset;
+    return !this.complete;
+  }
+
+  /** Visits the relevant entries of an array that is sorted by marker offset. */
+  visitAll(entries: readonly AbortedTransaction[]): void {
+    let low = 0;
+    let high = entries.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (entries[middle]!.lastOffset < this.fromOffset) low = middle + 1;
+      else high = middle;
+    }
+    for (let i = low; i < entries.length && !this.complete; i++) this.visit(entries[i]!);
+  }
+}

@@ -1,0 +1,131 @@
+// Helpers that validate and inspect stored record batches.
+import { CompressionError } from '@moldau/protocol/compression/codec.ts';
+import {
+  BATCH_MAGIC,
+  batchBaseOffset,
+  batchComputedCrc,
+  batchCrc,
+  batchLastOffset,
+  batchMagic,
+  batchMaxTimestamp,
+  batchProducerEpoch,
+  batchProducerId,
+  batchRecordCount,
+  batchSizeInBytes,
+  LOG_OVERHEAD,
+  NO_PRODUCER_EPOCH,
+  NO_PRODUCER_ID,
+  NO_SEQUENCE,
+  NO_TIMESTAMP,
+  RECORD_BATCH_OVERHEAD,
+  writeBatchHeader,
+} from '@moldau/protocol/records/batch-header.ts';
+import { readEndTransactionMarker } from '@moldau/protocol/records/control-record.ts';
+import { RecordError } from '@moldau/protocol/records/record-error.ts';
+import { openBatch } from '@moldau/protocol/records/record-reader.ts';
+import type { AppendedBatch } from './partition-log.ts';
+
+/**
+ * Returns the size of the batch at `at`, or undefined if its header is invalid or its base offset is below
+ * `minOffset`.
+ */
+export function plausibleBatchSize(bytes: Uint8Array, at: number, minOffset: number): number | undefined {
+  if (at + RECORD_BATCH_OVERHEAD > bytes.length) {
+    return undefined;
+  }
+  const size = batchSizeInBytes(bytes, at);
+  const base = batchBaseOffset(bytes, at);
+  if (
+    size < RECORD_BATCH_OVERHEAD ||
+    size > LOG_OVERHEAD + 0x7fffffff ||
+    batchMagic(bytes, at) !== BATCH_MAGIC ||
+    base < minOffset ||
+    batchLastOffset(bytes, at) < base
+  ) {
+    return undefined;
+  }
+  return size;
+}
+
+/** Verifies the CRC of the batch at `at`. `bytes` must contain the entire batch. */
+export function hasValidCrc(bytes: Uint8Array, at: number): boolean {
+  return batchCrc(bytes, at) === batchComputedCrc(bytes, at);
+}
+
+/**
+ * Returns the largest record timestamp in the batch at `at`. Returns -1 if compaction has emptied the batch,
+ * even though the header keeps the old timestamp.
+ */
+export function recordsMaxTimestamp(bytes: Uint8Array, at: number): number {
+  return batchRecordCount(bytes, at) === 0 ? -1 : batchMaxTimestamp(bytes, at);
+}
+
+// Empty batches fill offset ranges that were lost or compacted away, so that the log has no gaps. Consumers
+// skip them.
+
+/** The largest number of offsets that one batch can span. */
+const MAX_OFFSETS = 0x7fffffff;
+
+/** Yields empty batches that cover the offsets [from, to). */
+export function* emptyBatches(from: number, to: number, leaderEpoch: number): Generator<AppendedBatch> {
+  for (let baseOffset = from; baseOffset < to; baseOffset += MAX_OFFSETS) {
+    const lastOffsetDelta = Math.min(to - baseOffset, MAX_OFFSETS) - 1;
+    const bytes = new Uint8Array(RECORD_BATCH_OVERHEAD);
+    writeBatchHeader(bytes, 0, {
+      baseOffset,
+      lastOffsetDelta,
+      leaderEpoch,
+      sizeInBytes: bytes.length,
+      attributes: 0,
+      baseTimestamp: NO_TIMESTAMP,
+      maxTimestamp: NO_TIMESTAMP,
+      producerId: NO_PRODUCER_ID,
+      producerEpoch: NO_PRODUCER_EPOCH,
+      baseSequence: NO_SEQUENCE,
+      recordCount: 0,
+    });
+    const lastOffset = baseOffset + lastOffsetDelta;
+    yield { bytes, baseOffset, lastOffset, leaderEpoch, maxTimestamp: NO_TIMESTAMP };
+  }
+}
+
+/**
+ * Returns true for a filler batch. Returns false for the empty batches that compaction keeps to preserve
+ * producer state.
+ */
+export function isEmptyBatch(bytes: Uint8Array, at: number): boolean {
+  return batchRecordCount(bytes, at) === 0 && batchProducerId(bytes, at) === NO_PRODUCER_ID;
+}
+
+// Reads transaction markers from control batches.
+
+export interface LoggedMarker {
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  readonly coordinatorEpoch: number;
+  readonly committed: boolean;
+}
+
+/**
+ * Returns the marker in the control batch at `at`. Returns undefined if compaction has removed the marker
+ * record, or if the batch holds another type of control record.
+ */
+export function readMarker(bytes: Uint8Array, at: number): LoggedMarker | undefined {
+  try {
+    const cursor = openBatch(bytes, at);
+    if (!cursor.next()) return undefined;
+    const marker = readEndTransactionMarker(cursor.key, cursor.value);
+    if (marker === undefined) return undefined;
+    return {
+      producerId: batchProducerId(bytes, at),
+      producerEpoch: batchProducerEpoch(bytes, at),
+      coordinatorEpoch: marker.coordinatorEpoch,
+      committed: marker.type === 'commit',
+    };
+  } catch (error) {
+    // The checksum is valid but the marker is unreadable. Leave the transaction open, so that its records are
+    // never treated as committed.
+    if (!(error instanceof RecordError || error instanceof CompressionError)) throw error;
+    return undefined;
+  }
+}

@@ -1,0 +1,119 @@
+// A pool of large buffers, used for produce request frames and segment reads.
+//
+//   size classes: 4 KB, 5, 6, 7, 8, 10, 12, 14, 16, 20 ... 2 MB
+//
+// There are four classes per doubling, so at most a fifth of a buffer is unused. When idle buffers exceed the
+// limit, the pool drops buffers of the least recently used class. This lets it adapt to a changed workload.
+import assert from 'node:assert';
+
+// A reference-counted buffer that holds record batches and returns to its pool after the last release.
+//
+// Allocating a buffer per request is the largest cost on a busy broker. The kernel zeroes every new page, and
+// the garbage collector frees the memory late.
+//
+//   request received -> +1 (request)      response sent     -> -1
+//   batch appended   -> +1 (log tail)     evicted from tail -> -1      at 0: back to the pool
+//   batch read       -> +1 (reader)       response sent     -> -1
+//
+// Invariants:
+// - Code that stores or passes on a view of the buffer holds a reference.
+// - Each reference is released once, after its last use. A missed release is harmless, because the buffer is
+//   garbage collected. An early release corrupts data.
+
+export interface PooledBuffer {
+  /** Adds a reference. The reference count must be above zero. */
+  retain(): void;
+  /** Drops a reference. The caller must not access the bytes afterwards. */
+  release(): void;
+}
+
+/** Node's own Buffer pool serves smaller allocations. */
+export const MIN_POOLED_BYTES = 4 * 1024;
+export const MAX_POOLED_BYTES = 2 * 1024 * 1024;
+const CLASSES_PER_DOUBLING = 4;
+
+interface SizeClass {
+  readonly idle: Buffer[];
+  /** The value of the allocation counter when this class was last used. */
+  lastUsed: number;
+}
+
+export class BufferPool {
+  readonly #maxIdleBytes: number;
+  readonly #classes = new Map<number, SizeClass>();
+  #allocationCount = 0;
+  #idleBytes = 0;
+
+  /** @param maxIdleBytes limit on the total size of idle buffers */
+  constructor(maxIdleBytes: number) {
+    this.#maxIdleBytes = maxIdleBytes;
+  }
+
+  get idleBytes(): number {
+    return this.#idleBytes;
+  }
+
+  /**
+   * Returns a buffer of `size` bytes with one reference, or undefined if the size is outside the pooled
+   * range.
+   */
+  allocate(size: number): PoolAllocation | undefined {
+    if (size < MIN_POOLED_BYTES || size > MAX_POOLED_BYTES) return undefined;
+    const classSize = roundToSizeClass(size);
+    let sizeClass = this.#classes.get(classSize);
+    if (sizeClass === undefined) this.#classes.set(classSize, (sizeClass = { idle: [], lastUsed: 0 }));
+    sizeClass.lastUsed = ++this.#allocationCount;
+    const idle = sizeClass.idle.pop();
+    if (idle !== undefined) this.#idleBytes -= classSize;
+    return new PoolAllocation(this, idle ?? Buffer.allocUnsafeSlow(classSize), size);
+  }
+
+  /** Called only by `PoolAllocation`. */
+  recycle(bytes: Buffer): void {
+    this.#classes.get(bytes.length)!.idle.push(bytes);
+    this.#idleBytes += bytes.length;
+    while (this.#idleBytes > this.#maxIdleBytes)
+      this.#idleBytes -= this.#leastRecentlyUsedClass().idle.pop()!.length;
+  }
+
+  #leastRecentlyUsedClass(): SizeClass {
+    let oldest: SizeClass | undefined;
+    for (const sizeClass of this.#classes.values())
+      if (sizeClass.idle.length > 0 && sizeClass.lastUsed < (oldest?.lastUsed ?? Infinity))
+        oldest = sizeClass;
+    return oldest!;
+  }
+}
+
+/** Rounds `size` up to its size class. */
+export function roundToSizeClass(size: number): number {
+  const power = 2 ** Math.floor(Math.log2(size));
+  const step = power / CLASSES_PER_DOUBLING;
+  return Math.ceil(size / step) * step;
+}
+
+/** A buffer from the pool, with its reference count. */
+export class PoolAllocation implements PooledBuffer {
+  /** A view with exactly the requested length. */
+  readonly bytes: Buffer;
+  readonly #backing: Buffer;
+  readonly #pool: BufferPool;
+  #refCount = 1;
+
+  constructor(pool: BufferPool, backing: Buffer, size: number) {
+    this.#pool = pool;
+    this.#backing = backing;
+    this.bytes = backing.subarray(0, size);
+  }
+
+  retain(): void {
+    assert(this.#refCount > 0, 'retain() called on a released buffer');
+    this.#refCount += 1;
+  }
+
+  release(): void {
+    assert(this.#refCount > 0, 'release() called on a released buffer');
+    this.#refCount -= 1;
+    if (this.#refCount === 0) this.#pool.recycle(this.#backing);
+  }
+}

@@ -1,0 +1,425 @@
+// The log store of the cluster engine. It holds the partitions that this process leads and stores them in
+// PostgreSQL and object storage.
+//
+//   partitions   leader epoch, claim, start offset and next offset of each partition
+//   batches      one row per run of batches, with the bytes or their location in an object
+//   objects      the state of each `log/<id>` object, which holds batches of many partitions
+//   snapshots    producer state for the next leader
+//
+// Invariants:
+// - A process has at most one open log per partition.
+// - Every append ends in `durable` or `discarded`, whatever happens to the partition.
+import { type Clock, expiryNow, type ObjectStore, type Random, type Timer } from '@moldau/runtime';
+import { type CleanerConfig, Compactor, DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
+import { forEachConcurrent } from '../concurrency.ts';
+import {
+  type LogConfig,
+  LogError,
+  type LogObserver,
+  type PartitionId,
+  type PartitionLog,
+  type SharedLogStore,
+  type StorageLogger,
+  type StorageProblem,
+} from '../partition-log.ts';
+import { type Database, DatabaseError } from '../postgres/database.ts';
+import { lockOutOlder } from '../postgres/migrate.ts';
+import { HEALTH_VERSION } from '../postgres/schema.ts';
+import { TailMemory } from '../tail.ts';
+import type { PartitionBatches } from './bound-checksum.ts';
+import { type ClusterLogContext, ClusterPartitionLog } from './cluster-partition-log.ts';
+import { type ClusterLogConfig, DEFAULT_CLUSTER_LOG_CONFIG } from './config.ts';
+import { Followers } from './followers.ts';
+import { GroupCommit } from './group-commit.ts';
+import { type DeletionPolicy, GarbageCollector } from './maintenance/garbage-collector.ts';
+import { type Maintenance, PostgresMaintenance } from './maintenance/maintenance.ts';
+import { Merger } from './maintenance/merger.ts';
+import { newObjectId, ObjectIdAllocator, writeObject } from './object-ids.ts';
+import { OutageTracker } from './outage-tracker.ts';
+import type { LogEnd } from './ownership/ownership-tables.ts';
+import { ReadCache } from './read-cache.ts';
+import { FencedSequencer } from './sequencer/fenced-sequencer.ts';
+import { PostgresSequencer } from './sequencer/postgres-sequencer.ts';
+import type { SequencerTables } from './sequencer/sequencer-tables.ts';
+import type { OpenedPartition, PartitionToOpen, Sequencer } from './sequencer/sequencer.ts';
+import { SnapshotManager } from './snapshots.ts';
+import { StorageHealth } from './storage-health.ts';
+import { replay, StoredBatches } from './stored-batches.ts';
+import { UploadQueue } from './uploads.ts';
+
+// Batches concurrent requests to open partitions into one statement. After a broker fails, this process may
+// take over thousands of partitions.
+
+interface OpenRequest {
+  readonly requested: PartitionToOpen;
+  readonly resolve: (opened: OpenedPartition | undefined) => void;
+  readonly reject: (reason: unknown) => void;
+}
+
+export interface OpenBatcherDeps {
+  readonly clock: Clock;
+  readonly sequencer: Sequencer;
+  readonly database: OutageTracker;
+}
+
+const MAX_PARTITIONS_PER_STATEMENT = 1000;
+
+export class OpenBatcher {
+  readonly #deps: OpenBatcherDeps;
+  #requests: OpenRequest[] = [];
+  #running = false;
+  #stopped = false;
+
+  constructor(deps: OpenBatcherDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Retries for as long as PostgreSQL is unavailable.
+   * @throws LogError `CLOSED`
+   */
+  enqueue(requested: PartitionToOpen): Promise<OpenedPartition | undefined> {
+    return new Promise((resolve, reject) => {
+      this.#requests.push({ requested, resolve, reject });
+      if (this.#running) return;
+      this.#running = true;
+      this.#deps.clock.defer(() => void this.#run());
+    });
+  }
+
+  stop(): void {
+    this.#stopped = true;
+  }
+
+  async #run(): Promise<void> {
+    while (this.#requests.length > 0) {
+      const requests = this.#requests.splice(0, MAX_PARTITIONS_PER_STATEMENT);
+      try {
+        const opened = await this.#open(requests.map(({ requested }) => requested));
+        for (const [i, { resolve }] of requests.entries()) resolve(opened[i]);
+      } catch (error) {
+        for (const { reject } of requests) reject(error);
+      }
+    }
+    this.#running = false;
+  }
+
+  async #open(requested: readonly PartitionToOpen[]): Promise<readonly (OpenedPartition | undefined)[]> {
+    const { sequencer, database } = this.#deps;
+    for (let attempt = 1; !this.#stopped; attempt++) {
+      try {
+        const opened = await sequencer.open(requested);
+        database.recordSuccess();
+        return opened;
+      } catch (error) {
+        if (!(error instanceof DatabaseError)) throw error;
+        await database.backOff(attempt, error);
+      }
+    }
+    throw new LogError('CLOSED', 'The log store is closed.');
+  }
+}
+
+const RETENTION_CONCURRENCY = 4;
+
+export interface ClusterLogStoreOptions {
+  readonly objects: ObjectStore;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly config?: Partial<ClusterLogConfig>;
+  /** Returns the log cleaner config. Called on each use, so changes take effect immediately. */
+  readonly cleaner?: () => Partial<CleanerConfig>;
+  readonly logger?: StorageLogger;
+  /** Without it, no object is ever deleted. */
+  readonly deletion?: DeletionPolicy | undefined;
+  /** Turns off merging, compaction, retention and garbage collection. Default false. */
+  readonly readOnly?: boolean;
+  /** Called once if PostgreSQL has lost data that it had confirmed. The process must stop. */
+  readonly onFatal: (reason: LogError) => void;
+}
+
+/**
+ * The schema must already exist. The caller closes the database and the object store after closing the log
+ * store.
+ */
+export async function openClusterLogStore(
+  options: ClusterLogStoreOptions & { readonly database: Database },
+): Promise<ClusterLogStore> {
+  const { database } = options;
+  const sequencer = new PostgresSequencer(database);
+  return new ClusterLogStore(options, {
+    sequencer,
+    maintenance: new PostgresMaintenance(database),
+    database,
+    mayBind: () => lockOutOlder(database, HEALTH_VERSION),
+    close: () => sequencer.close(),
+  });
+}
+
+/** The database interfaces that the store uses. */
+export interface ClusterLogTables {
+  readonly sequencer: SequencerTables;
+  readonly maintenance: Maintenance;
+  /** For health checks. Simulations have none. */
+  readonly database?: Database;
+  /** See `ObjectIdAllocatorDeps.mayBind`. */
+  readonly mayBind?: (() => Promise<boolean>) | undefined;
+  close?(): void;
+}
+
+export class ClusterLogStore implements SharedLogStore {
+  readonly #clock: Clock;
+  readonly #config: ClusterLogConfig;
+  readonly #logger: StorageLogger | undefined;
+  readonly #tables: ClusterLogTables;
+  readonly #memory: TailMemory<ClusterPartitionLog>;
+  readonly #uploads: UploadQueue;
+  readonly #commit: GroupCommit;
+  readonly #snapshots: SnapshotManager;
+  readonly #openBatcher: OpenBatcher;
+  readonly #stored: StoredBatches;
+  readonly #context: ClusterLogContext;
+  readonly #merger: Merger;
+  readonly #compactor: Compactor;
+  readonly #garbageCollector: GarbageCollector;
+  readonly #health: StorageHealth | undefined;
+  readonly #open = new Map<string, ClusterPartitionLog>();
+  readonly followed: Followers;
+  readonly readOnly: boolean;
+  #retention: Timer | undefined;
+  #failure: LogError | undefined;
+  #closing: Promise<void> | undefined;
+
+  constructor(options: ClusterLogStoreOptions, tables: ClusterLogTables) {
+    const { clock, random, objects, logger, deletion, readOnly = false } = options;
+    const { maintenance } = tables;
+    const config = { ...DEFAULT_CLUSTER_LOG_CONFIG, ...options.config };
+    const upload = async (body: readonly PartitionBatches[]): Promise<string> => {
+      const id = await ids.allocate();
+      // With a snapshot, the next leader need not read this object. Failover then works during an object
+      // storage outage.
+      await this.#snapshots.saveAfter(() => writeObject(objects, ids, id, body));
+      return id.id;
+    };
+    const sequencer = new FencedSequencer(tables.sequencer, newObjectId(random), { config, upload });
+    const { materializer } = sequencer;
+    this.#clock = clock;
+    this.#config = config;
+    this.#tables = tables;
+    this.#memory = new TailMemory(config);
+    const database = new OutageTracker('postgres', { clock, logger, config });
+    const store = new OutageTracker('object_store', { clock, logger, config });
+    const ids = new ObjectIdAllocator({ sequencer, clock, random, config, mayBind: tables.mayBind });
+    const outages = { database, store };
+    this.#health =
+      tables.database &&
+      new StorageHealth({ database: tables.database, objects, clock, random, readOnly, outages });
+    const onFinished = (): void => this.#commit.schedule();
+    this.#uploads = new UploadQueue({ objects, ids, database, store, onFinished });
+    const onFatal = (reason: LogError): void => {
+      this.#fail(reason);
+      options.onFatal(reason);
+    };
+    this.#commit = new GroupCommit({ clock, sequencer, uploads: this.#uploads, database, config, onFatal });
+    this.#snapshots = new SnapshotManager({ clock, sequencer, config });
+    this.#openBatcher = new OpenBatcher({ clock, sequencer, database });
+    this.#stored = new StoredBatches({ sequencer, objects, config, logger, outage: store });
+    const cleaner = (): CleanerConfig => ({ ...DEFAULT_CLEANER_CONFIG, ...options.cleaner?.() });
+    this.#context = {
+      clock,
+      sequencer,
+      maintenance,
+      database,
+      objects,
+      ids,
+      stored: this.#stored,
+      config,
+      logger,
+      cleaner,
+      memory: this.#memory,
+      commit: this.#commit,
+      snapshots: this.#snapshots,
+      cache: new ReadCache(this.#stored, config),
+      appendError: () => this.#appendError(),
+    };
+    this.followed = new Followers(this.#context);
+    this.#logger = logger;
+    const members = (): Iterable<ClusterPartitionLog> => this.#open.values();
+    this.#merger = new Merger({ clock, materializer, maintenance, objects, ids, logger, config, members });
+    this.#compactor = new Compactor({ clock, logger, cleaner, logs: members });
+    this.#garbageCollector = new GarbageCollector({
+      clock,
+      random,
+      materializer,
+      maintenance,
+      objects,
+      deletion,
+      logger,
+      config,
+    });
+    this.readOnly = readOnly;
+    if (readOnly) void this.#stopMaintenance();
+    else this.#scheduleRetention();
+  }
+
+  /** The committed end offsets of the partitions that are open here. */
+  acknowledged(): LogEnd[] {
+    return Array.from(this.#open.values(), ({ id, leaderEpoch, durableEndOffset }) => ({
+      ...id,
+      leaderEpoch,
+      endOffset: durableEndOffset,
+    }));
+  }
+
+  get pressure(): boolean {
+    return this.#memory.pressure;
+  }
+
+  onPressure(listener: (pressure: boolean) => void): () => void {
+    return this.#memory.onPressure(listener);
+  }
+
+  /** The number of group commits since startup. */
+  get commits(): number {
+    return this.#commit.count;
+  }
+
+  async open(
+    id: PartitionId,
+    config: LogConfig,
+    observer: LogObserver,
+    leaderEpoch: number,
+  ): Promise<PartitionLog> {
+    this.#throwIfClosed();
+    const { topicId, partition } = id;
+    const opened = await this.#openBatcher.enqueue({ topicId, partition, leaderEpoch });
+    this.#throwIfClosed();
+    if (opened === undefined)
+      throw new LogError(
+        'FENCED',
+        `This broker is no longer the leader of ${id.topic}-${partition} in epoch ${leaderEpoch}.`,
+      );
+    const log = new ClusterPartitionLog(this.#context, id, leaderEpoch, opened, config, observer);
+    const replayed = await replay(this.#stored, log, opened, observer).catch((cause: unknown) => {
+      if (!(cause instanceof LogError)) throw cause;
+      throw new LogError(
+        cause.code,
+        `Cannot become leader of ${id.topic}-${partition} (log ${opened.logId} in PostgreSQL). ${cause.message}`,
+        { cause },
+      );
+    });
+    this.#throwIfClosed();
+    if (replayed > 0) this.#snapshots.appended(log, replayed);
+    const key = partitionKey(id);
+    this.#open.get(key)?.release();
+    this.#open.set(key, log);
+    return log;
+  }
+
+  async release(id: PartitionId): Promise<void> {
+    const key = partitionKey(id);
+    this.#open.get(key)?.release();
+    this.#open.delete(key);
+  }
+
+  /**
+   * The metadata has already marked the partition as deleted. The garbage collector removes its rows and
+   * objects.
+   */
+  remove(id: PartitionId): Promise<void> {
+    return this.release(id);
+  }
+
+  /** Returns nothing, because the metadata tracks deleted partitions in this engine. */
+  async listPartitions(): Promise<readonly PartitionId[]> {
+    return [];
+  }
+
+  /** Object storage does not report a capacity. */
+  async space(): Promise<{ readonly free: number; readonly total: number }> {
+    return { free: -1, total: -1 };
+  }
+
+  async checkHealth(): Promise<readonly StorageProblem[]> {
+    return this.#health?.check() ?? [];
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  async #close(): Promise<void> {
+    const end = this.#clock.monotonic() + this.#config.closeTimeoutMs;
+    const timeout = this.#clock.setTimer(this.#config.closeTimeoutMs, () => this.#commit.stop());
+    while (!this.#commit.idle && this.#failure === undefined && this.#clock.monotonic() < end)
+      await this.#commit.next();
+    timeout.cancel();
+    this.#retention?.cancel();
+    this.#openBatcher.stop();
+    this.#uploads.stop();
+    this.#commit.stop();
+    this.#snapshots.stop();
+    const maintenance = this.#stopMaintenance();
+    // If this fails, the next leader replays more of the log.
+    if (this.#failure === undefined) await this.#snapshots.saveAll().catch(() => {});
+    for (const log of this.#open.values()) log.terminate(new LogError('CLOSED', 'The log store is closed.'));
+    await maintenance;
+    this.#tables.close?.();
+  }
+
+  async #stopMaintenance(): Promise<void> {
+    await Promise.all([this.#merger.stop(), this.#compactor.stop(), this.#garbageCollector.stop()]);
+  }
+
+  #scheduleRetention(): void {
+    this.#retention = this.#clock.setTimer(this.#config.retentionCheckIntervalMs, () => {
+      void this.#applyRetention().finally(() => {
+        if (this.#closing === undefined && this.#failure === undefined) this.#scheduleRetention();
+      });
+    });
+  }
+
+  async #applyRetention(): Promise<void> {
+    const logs = [...this.#open.values()];
+    await forEachConcurrent(logs, RETENTION_CONCURRENCY, async (log) => {
+      await log.applyRetention(expiryNow(this.#clock)).catch((error: unknown) => {
+        if (log.inactive) return;
+        const { topic, partition } = log.id;
+        this.#logger?.warn(
+          { event: 'storage.retention_failed', topic, partition, err: error },
+          'log retention failed',
+        );
+      });
+    });
+  }
+
+  #fail(reason: LogError): void {
+    this.#failure = reason;
+    void this.#stopMaintenance();
+    this.#uploads.stop();
+    this.#snapshots.stop();
+    for (const log of this.#open.values()) log.terminate(reason);
+  }
+
+  #appendError(): LogError | undefined {
+    if (this.#failure !== undefined) return this.#failure;
+    if (this.#closing !== undefined) return new LogError('CLOSED', 'The log store is closed.');
+    return this.#memory.exhausted
+      ? new LogError(
+          'UNAVAILABLE',
+          `${this.#memory.unwrittenBytes} bytes are waiting for PostgreSQL or object storage, which is ` +
+            'unavailable or too slow',
+        )
+      : undefined;
+  }
+
+  #throwIfClosed(): void {
+    if (this.#failure !== undefined) throw this.#failure;
+    if (this.#closing !== undefined) throw new LogError('CLOSED', 'The log store is closed.');
+  }
+}
+
+function partitionKey({ topicId, partition }: PartitionId): string {
+  return `${partition} ${topicId}`;
+}

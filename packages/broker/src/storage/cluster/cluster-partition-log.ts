@@ -1,0 +1,509 @@
+// The leader's log of one partition in the cluster engine. Committed batches are in rows and objects. The
+// newest batches are also in memory.
+//
+//        rows and objects                     memory (the tail)
+//   [row][row][row in an object][row][row] ....[ committed ][ pending or in flight )
+//   startOffset                                             durableEndOffset       endOffset
+//
+// Invariants:
+// - Only `committed` advances `durableEndOffset`.
+// - Once fenced, the log rejects appends and discards all uncommitted batches.
+import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
+import { ObjectStoreError } from '@moldau/runtime';
+import type { AbortedTransaction } from '../aborted-transaction.ts';
+import { recordsMaxTimestamp } from '../batches.ts';
+import { EMPTY_SLICE } from '../chunk.ts';
+import type { CompactableLog, Dirtiness } from '../compaction/compactor.ts';
+import { Mutex } from '../concurrency.ts';
+import { LeaderEpochCache } from '../leader-epoch-cache.ts';
+import {
+  type AppendedBatch,
+  type CompactionResult,
+  type FoundBatch,
+  type LogConfig,
+  LogError,
+  type LogObserver,
+  type LogSlice,
+  type PartitionId,
+  type PartitionLog,
+  type ProducerLastRecord,
+  type ReadLimits,
+} from '../partition-log.ts';
+import { DatabaseError } from '../postgres/database.ts';
+import { readTail, Tail, type TailMemory } from '../tail.ts';
+import { AbortedTransactions } from './aborted-transactions.ts';
+import {
+  type CompactableRows,
+  type CompactionDeps,
+  compactRows,
+  findCleanableRows,
+} from './maintenance/compact-rows.ts';
+import type { MergeMember } from './maintenance/merger.ts';
+import { prefetchStored, type ReadCache, readStored, type StoredLog } from './read-cache.ts';
+import type { MoveStartResult, OpenedPartition, Sequencer, Span } from './sequencer/sequencer.ts';
+import type { SnapshotManager, SnapshotMember } from './snapshots.ts';
+import type { StoredBatches, StoredChunk } from './stored-batches.ts';
+import type { CommitMember } from './uploads.ts';
+
+// Applies Kafka's segment retention rules to rows. The oldest row is deleted if the rest of the log is still
+// at least `retention.bytes`, or if all of its records are older than `retention.ms`.
+
+/** The maximum number of rows examined per retention check. */
+const MAX_RETENTION_ROWS = 10_000;
+
+export interface RetainedLog {
+  readonly logId: number;
+  readonly startOffset: number;
+  readonly durableEndOffset: number;
+  readonly sizeInBytes: number;
+  /** Used as the timestamp of rows that have none. */
+  readonly openedMs: number;
+}
+
+/**
+ * Returns the new log start offset and the number of rows before it.
+ * @throws DatabaseError
+ */
+export async function findRetentionStart(
+  sequencer: Pick<Sequencer, 'spans'>,
+  log: RetainedLog,
+  { retentionBytes, retentionMs }: Pick<LogConfig, 'retentionBytes' | 'retentionMs'>,
+  nowMs: number,
+): Promise<{ readonly startOffset: number; readonly rows: number }> {
+  let excess = retentionBytes < 0 ? -1 : log.sizeInBytes - retentionBytes;
+  const isExpired = ({ maxTimestamp }: Span): boolean =>
+    retentionMs >= 0 && nowMs - (maxTimestamp >= 0 ? maxTimestamp : log.openedMs) > retentionMs;
+  let startOffset = log.startOffset;
+  let rows = 0;
+  if (excess < 0 && retentionMs < 0) return { startOffset, rows };
+  for (let limit = 1; rows < MAX_RETENTION_ROWS; limit = MAX_RETENTION_ROWS) {
+    // Query a single row first, because most logs have nothing to delete.
+    const spans = await sequencer.spans(log.logId, startOffset, limit);
+    for (const span of spans) {
+      excess -= span.length;
+      if ((excess < 0 && !isExpired(span)) || span.nextOffset > log.durableEndOffset)
+        return { startOffset, rows };
+      startOffset = span.nextOffset;
+      rows += 1;
+    }
+    if (spans.length < limit) break;
+  }
+  return { startOffset, rows };
+}
+
+// Timestamp lookups. A query finds the row by its max timestamp, then the batch headers identify the batch.
+
+export interface TimeSearchDeps {
+  readonly sequencer: Pick<Sequencer, 'findByTimestamp' | 'findMaxTimestamp'>;
+  readonly stored: StoredBatches;
+}
+
+export interface SearchedLog {
+  readonly logId: number;
+  readonly startOffset: number;
+  readonly durableEndOffset: number;
+}
+
+/**
+ * Returns the first batch at or after `fromOffset` that has a record with at least this timestamp.
+ * @throws LogError or DatabaseError
+ */
+export async function findByTimestamp(
+  { sequencer, stored }: TimeSearchDeps,
+  log: SearchedLog,
+  timestamp: number,
+  fromOffset: number,
+): Promise<FoundBatch | undefined> {
+  for (let from = Math.max(log.startOffset, fromOffset); from < log.durableEndOffset;) {
+    const row = await sequencer.findByTimestamp(log.logId, from, timestamp);
+    if (row === undefined) return undefined;
+    const found = await findInRow(
+      stored,
+      log.logId,
+      Math.max(from, row.baseOffset),
+      row.nextOffset,
+      timestamp,
+    );
+    if (found !== undefined) return found;
+    from = row.nextOffset;
+  }
+  return undefined;
+}
+
+/**
+ * Returns the first batch with the largest timestamp.
+ * @throws LogError or DatabaseError
+ */
+export async function findMaxTimestamp(
+  { sequencer, stored }: TimeSearchDeps,
+  log: SearchedLog,
+  fromOffset: number,
+): Promise<FoundBatch | undefined> {
+  const start = Math.max(log.startOffset, fromOffset);
+  const row = await sequencer.findMaxTimestamp(log.logId, start);
+  if (row === undefined || row.maxTimestamp < 0) return undefined;
+  const from = Math.max(start, row.baseOffset);
+  const found = await findInRow(stored, log.logId, from, row.nextOffset, row.maxTimestamp);
+  if (found !== undefined) return found;
+  // The row's max timestamp belongs to a batch before the start offset. Search the rest of the row and the
+  // later rows.
+  let largest = (await sequencer.findMaxTimestamp(log.logId, row.nextOffset))?.maxTimestamp ?? -1;
+  for await (const { bytes, starts } of readChunks(stored, log.logId, from, row.nextOffset))
+    for (const at of starts) largest = Math.max(largest, recordsMaxTimestamp(bytes, at));
+  return largest < 0 ? undefined : findByTimestamp({ sequencer, stored }, log, largest, start);
+}
+
+async function findInRow(
+  stored: StoredBatches,
+  partition: number,
+  from: number,
+  end: number,
+  timestamp: number,
+): Promise<FoundBatch | undefined> {
+  for await (const { bytes, starts, byteLength } of readChunks(stored, partition, from, end)) {
+    const index = starts.findIndex(
+      (at) => recordsMaxTimestamp(bytes, at) >= timestamp && batchLastOffset(bytes, at) >= from,
+    );
+    if (index >= 0) {
+      const batch = bytes.subarray(starts[index], starts[index + 1] ?? byteLength);
+      return { bytes: batch, baseOffset: batchBaseOffset(batch, 0) };
+    }
+  }
+  return undefined;
+}
+
+async function* readChunks(
+  stored: StoredBatches,
+  partition: number,
+  from: number,
+  end: number,
+): AsyncGenerator<StoredChunk> {
+  let chunk: StoredChunk | undefined;
+  for (let offset = from; offset < end; offset = chunk.toOffset) {
+    chunk = await stored.read(partition, offset, chunk);
+    if (chunk === undefined) return;
+    yield chunk;
+  }
+}
+
+/** The components shared by all logs of a store. */
+export interface ClusterLogContext extends CompactionDeps {
+  readonly memory: TailMemory<ClusterPartitionLog>;
+  readonly commit: { add(member: CommitMember): void; next(): Promise<void> };
+  readonly snapshots: Pick<SnapshotManager, 'appended' | 'saveNow'>;
+  readonly cache: ReadCache;
+  /** Returns an error if appends must be rejected now, for example because too much data is pending. */
+  appendError(): LogError | undefined;
+}
+
+export class ClusterPartitionLog
+  implements
+    PartitionLog,
+    StoredLog,
+    CommitMember,
+    SnapshotMember,
+    MergeMember,
+    CompactableLog,
+    CompactableRows
+{
+  readonly id: PartitionId;
+  readonly logId: number;
+  readonly leaderEpoch: number;
+  readonly epochs: LeaderEpochCache;
+  readonly aborted: AbortedTransactions;
+  readonly tail = new Tail();
+  readonly openedMs: number;
+  readonly offlineError = undefined;
+  config: LogConfig;
+  claim: number;
+  untakenBytes = 0;
+  waiting = false;
+  uploads = 0;
+  /** Starts at Infinity, so that the merger checks the previous leader's rows once. */
+  unmergedRows = Infinity;
+  bytesSinceIdleMerge = 0;
+  startOffset: number;
+  endOffset: number;
+  durableEndOffset: number;
+  sizeInBytes: number;
+  /** The offset of the latest saved snapshot, where the next leader starts its replay. */
+  #snapshotOffset: number;
+  /** Serializes compactions. */
+  readonly #compactionMutex = new Mutex();
+  /**
+   * The log start offset, including an advance that is still in progress. Offsets below it are no longer
+   * read.
+   */
+  #pendingStartOffset: number;
+  /** True if the start offset has advanced since the last `#dropLeftovers`. */
+  #startMoved = false;
+  /** Set once the log is fenced or closed. */
+  #endReason: LogError | undefined;
+  readonly #observer: LogObserver;
+  readonly #context: ClusterLogContext;
+
+  constructor(
+    context: ClusterLogContext,
+    id: PartitionId,
+    leaderEpoch: number,
+    opened: OpenedPartition,
+    config: LogConfig,
+    observer: LogObserver,
+  ) {
+    this.#context = context;
+    this.config = config;
+    this.#observer = observer;
+    this.id = id;
+    this.leaderEpoch = leaderEpoch;
+    this.logId = opened.logId;
+    this.claim = opened.claim;
+    this.#snapshotOffset = opened.snapshot?.offset ?? 0;
+    this.openedMs = context.clock.now();
+    this.startOffset = opened.startOffset;
+    this.#pendingStartOffset = opened.startOffset;
+    this.endOffset = opened.nextOffset;
+    this.durableEndOffset = opened.nextOffset;
+    this.sizeInBytes = opened.sizeInBytes;
+    this.epochs = new LeaderEpochCache(opened.snapshot?.epochs);
+    this.aborted = new AbortedTransactions(context.sequencer, opened);
+  }
+
+  get inactive(): boolean {
+    return this.#endReason !== undefined;
+  }
+
+  get latestEpoch(): number | undefined {
+    return this.epochs.latest;
+  }
+
+  configure(config: LogConfig): void {
+    this.config = config;
+  }
+
+  append(batches: readonly AppendedBatch[]): void {
+    if (batches.some(({ leaderEpoch }) => leaderEpoch !== this.leaderEpoch))
+      throw this.#endReason ?? this.#fencedError();
+    this.importBatches(batches);
+  }
+
+  importBatches(batches: readonly AppendedBatch[]): void {
+    const error = this.#endReason ?? this.#context.appendError();
+    if (error !== undefined) throw error;
+    if (batches.length === 0) return;
+    let bytes = 0;
+    for (const batch of batches) {
+      this.tail.push(batch);
+      this.epochs.assign(batch.leaderEpoch, batch.baseOffset);
+      bytes += batch.bytes.length;
+    }
+    this.endOffset = batches.at(-1)!.lastOffset + 1;
+    this.untakenBytes += bytes;
+    this.sizeInBytes += bytes;
+    this.#context.memory.appended(bytes);
+    this.#context.commit.add(this);
+    this.#context.snapshots.appended(this, bytes);
+  }
+
+  async confirmLeadership(): Promise<void> {
+    if (!(await this.#wrapReadErrors(() => this.#context.sequencer.isLeader(this)))) this.fenced();
+    if (this.#endReason !== undefined) throw this.#endReason;
+  }
+
+  committed(upTo: number): void {
+    const { tail } = this;
+    let bytes = 0;
+    for (let i = tail.durable; i < upTo; i++) bytes += tail.at(i).bytes.length;
+    this.durableEndOffset = tail.at(upTo - 1).lastOffset + 1;
+    tail.durable = upTo;
+    tail.written = upTo;
+    this.unmergedRows += 1;
+    this.bytesSinceIdleMerge += bytes;
+    this.#context.memory.committed(this, upTo);
+    this.#context.memory.written(bytes);
+    this.#observer.durable(this.durableEndOffset);
+  }
+
+  fenced(): void {
+    this.terminate(this.#fencedError());
+  }
+
+  /** Stops accepting appends and discards the uncommitted batches. */
+  terminate(reason: LogError): void {
+    if (this.#endReason !== undefined) return;
+    this.#endReason = reason;
+    const { tail } = this;
+    if (tail.end > tail.durable) {
+      const bytes = tail.discard();
+      this.#context.memory.discarded(bytes);
+      this.sizeInBytes -= bytes;
+      this.endOffset = this.durableEndOffset;
+      this.epochs.truncateFromEnd(this.endOffset);
+      this.#observer.discarded(this.endOffset, reason);
+    }
+  }
+
+  /** Fences the log and frees its memory. */
+  release(): void {
+    this.terminate(this.#fencedError());
+    const { held, unwritten } = this.tail.bytes();
+    this.tail.abandon();
+    this.#context.memory.released(held, unwritten);
+    this.#context.cache.invalidate(this);
+  }
+
+  takeSnapshot(): Uint8Array | undefined {
+    return this.#observer.takeSnapshot(this.endOffset);
+  }
+
+  snapshotSaved(offset: number): void {
+    this.aborted.stored(offset);
+    this.#snapshotOffset = Math.max(this.#snapshotOffset, offset);
+  }
+
+  read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice> {
+    const upToOffset = Math.min(limits.upToOffset, this.durableEndOffset);
+    if (offset >= upToOffset || offset < this.#pendingStartOffset) return EMPTY_SLICE;
+    const bounded = { ...limits, upToOffset };
+    const index = this.tail.find(offset);
+    if (index !== undefined) return readTail(this.tail, index, bounded);
+    return readStored(this.#context.cache, this, offset, bounded);
+  }
+
+  prefetch(offset: number): boolean {
+    return prefetchStored(this.#context.cache, this, offset);
+  }
+
+  get firstOffset(): number {
+    return this.#pendingStartOffset;
+  }
+
+  /** The first offset in the in-memory tail. */
+  get storedEnd(): number {
+    const { tail } = this;
+    return tail.evicted < tail.end ? tail.at(tail.evicted).baseOffset : this.durableEndOffset;
+  }
+
+  findByTimestamp(timestamp: number, fromOffset = 0): Promise<FoundBatch | undefined> {
+    return this.#wrapReadErrors(() => findByTimestamp(this.#context, this, timestamp, fromOffset));
+  }
+
+  findMaxTimestamp(fromOffset = 0): Promise<FoundBatch | undefined> {
+    return this.#wrapReadErrors(() => findMaxTimestamp(this.#context, this, fromOffset));
+  }
+
+  endOffsetForEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined {
+    return this.epochs.endOffsetFor(epoch, this.durableEndOffset);
+  }
+
+  recordAborted(transaction: AbortedTransaction): void {
+    this.aborted.add(transaction);
+  }
+
+  abortedTransactions(
+    fromOffset: number,
+    upToOffset: number,
+  ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]> {
+    const found = this.aborted.find(fromOffset, upToOffset);
+    return found instanceof Promise ? this.#wrapReadErrors(() => found) : found;
+  }
+
+  async deleteBefore(offset: number): Promise<void> {
+    if (offset <= this.startOffset) return;
+    if (offset > this.durableEndOffset)
+      throw new RangeError(
+        `Cannot delete records before offset ${offset}: the log end offset is ${this.durableEndOffset}.`,
+      );
+    this.#pendingStartOffset = Math.max(this.#pendingStartOffset, offset);
+    const start = await this.#moveStart(offset);
+    if (start === undefined) this.fenced();
+    if (this.#endReason !== undefined) throw this.#endReason;
+    this.sizeInBytes -= start!.freedBytes;
+    if (start!.startOffset <= this.startOffset) return;
+    this.#startMoved = true;
+    this.startOffset = start!.startOffset;
+    this.epochs.truncateFromStart(this.startOffset);
+    this.#observer.startMoved(this.startOffset);
+  }
+
+  /** A merge that overlapped a start offset change may have left a row below the start offset. */
+  async #dropLeftovers(): Promise<void> {
+    if (!this.#startMoved) return;
+    this.#startMoved = false;
+    const start = await this.#moveStart(this.startOffset);
+    this.sizeInBytes -= start?.freedBytes ?? 0;
+  }
+
+  /** Retries until the outcome is known. Otherwise consumers could find a gap after the start offset. */
+  async #moveStart(offset: number): Promise<MoveStartResult | undefined> {
+    const { sequencer, database, snapshots, commit } = this.#context;
+    for (let attempt = 1; this.#endReason === undefined; attempt++) {
+      try {
+        // The next leader replays from the snapshot. If a marker after the snapshot were deleted, its
+        // transaction would stay open forever.
+        if (offset > this.#snapshotOffset) await snapshots.saveNow(this, () => commit.next());
+        if (!this.inactive) return await sequencer.moveStart(this, offset);
+      } catch (error) {
+        await database.backOff(attempt, error);
+      }
+    }
+    throw this.#endReason;
+  }
+
+  async applyRetention(nowMs: number): Promise<number> {
+    if (this.#endReason !== undefined) return 0;
+    await this.#dropLeftovers();
+    if (!this.config.deletes) return 0;
+    const found = await findRetentionStart(this.#context.sequencer, this, this.config, nowMs);
+    await this.deleteBefore(found.startOffset);
+    return found.rows;
+  }
+
+  get name(): string {
+    return `${this.id.topic}-${this.id.partition}`;
+  }
+
+  get closed(): boolean {
+    return this.inactive;
+  }
+
+  get compactableEnd(): number {
+    return Math.min(this.#observer.stableEndOffset(), this.durableEndOffset, this.#snapshotOffset);
+  }
+
+  lastOfProducer(producerId: number): ProducerLastRecord | undefined {
+    return this.#observer.lastRecordForProducer(producerId);
+  }
+
+  dirtiness(nowMs: number): Promise<Dirtiness> {
+    return this.#wrapReadErrors(() => findCleanableRows(this.#context, this, nowMs));
+  }
+
+  compact(nowMs: number): Promise<CompactionResult> {
+    return this.#wrapReadErrors(() =>
+      this.#compactionMutex.run(() => compactRows(this.#context, this, nowMs)),
+    );
+  }
+
+  onCompacted(from: number, to: number, markers: readonly number[], bytes: number): void {
+    const { cache, memory } = this.#context;
+    this.aborted.compacted(from, to, markers);
+    this.sizeInBytes += bytes;
+    // Drop cached copies, which may contain aborted records whose aborted-transaction entries were just
+    // removed.
+    cache.invalidate(this);
+    memory.released(this.tail.evictTo(this.tail.writtenBelow(to)), 0);
+  }
+
+  async #wrapReadErrors<T>(work: () => Promise<T>): Promise<T> {
+    try {
+      return await work();
+    } catch (error) {
+      if (!(error instanceof DatabaseError || error instanceof ObjectStoreError)) throw error;
+      throw new LogError('IO', `Cannot read ${this.name}: ${error.message}`, { cause: error });
+    }
+  }
+
+  #fencedError(): LogError {
+    return new LogError('FENCED', `This broker is no longer the leader of ${this.name} in this epoch.`);
+  }
+}

@@ -1,0 +1,121 @@
+// Tuning options of the cluster engine and their defaults. Sizes are in bytes and times in milliseconds.
+import type { TailLimits } from '../tail.ts';
+
+export interface ClusterLogConfig extends TailLimits {
+  /**
+   * The maximum inline bytes per commit, doubled while object storage is stalled. The rest is uploaded to an
+   * object.
+   */
+  readonly inlineMaxBytes: number;
+  /** The maximum inline bytes per partition and commit. */
+  readonly inlinePartitionMaxBytes: number;
+  /** The sustained rate limit for inline bytes. Each commit may still carry a small minimum. */
+  readonly inlineBytesPerSecond: number;
+  /**
+   * Journal entries are kept in memory and materialized once they reach this size. At three times this size,
+   * commits wait.
+   */
+  readonly materializeBytes: number;
+  /** Materialization writes an object only if it has at least this many bytes. */
+  readonly materializedObjectMinBytes: number;
+  /** An upload starts once this many bytes are pending. */
+  readonly objectBytes: number;
+  /** An upload also starts if no new batch has arrived for this long. */
+  readonly uploadIdleMs: number;
+  /** An upload also starts this long after the previous upload finished. */
+  readonly uploadWaitMs: number;
+  /**
+   * Object storage is considered stalled if no upload finishes for this long. Batches are then committed
+   * inline where possible.
+   */
+  readonly uploadStalledMs: number;
+  /** The maximum size of an uploaded object. A single batch is never split. */
+  readonly objectMaxBytes: number;
+  /** The maximum number of concurrent uploads. */
+  readonly maxUploads: number;
+  /** The number of object IDs to reserve in PostgreSQL at a time. */
+  readonly reservedObjects: number;
+  /** A reserved ID must be used within this time. The garbage collector removes much older reservations. */
+  readonly reservationMs: number;
+  /** The initial backoff after a PostgreSQL or object storage failure. It doubles up to `maxRetryMs`. */
+  readonly retryMs: number;
+  readonly maxRetryMs: number;
+  /** A producer snapshot is saved after this many new bytes. */
+  readonly snapshotBytes: number;
+  /** A producer snapshot is also saved after this interval, if the log has changed. */
+  readonly snapshotIntervalMs: number;
+  /** The size of the read cache. */
+  readonly readCacheBytes: number;
+  /** The size of the object block cache. */
+  readonly objectBlockBytes: number;
+  /** The size of the first read at a new position. */
+  readonly firstReadBytes: number;
+  /** The size of subsequent sequential reads. */
+  readonly readAheadBytes: number;
+  /** Attempts for a read that fails verification, or whose object a merge has replaced. */
+  readonly readAttempts: number;
+  /** The interval between merge runs. */
+  readonly mergeIntervalMs: number;
+  /** The number of unmerged rows that triggers a merge. */
+  readonly mergeMinRows: number;
+  /** The maximum size of a merged row. A merge holds the entire row in memory. */
+  readonly mergedMaxBytes: number;
+  /** Materialized and merged rows up to this size stay inline, because an object would cost more. */
+  readonly mergedInlineMaxBytes: number;
+  /** Background compaction skips logs with fewer dirty bytes. */
+  readonly compactMinBytes: number;
+  /** The average interval between garbage collection runs in each process. */
+  readonly gcIntervalMs: number;
+  /** A reserved object that is still uncommitted after this time is marked for deletion. */
+  readonly intentMs: number;
+  /** How long an unreferenced object is kept for in-flight reads. */
+  readonly graceMs: number;
+  /** A deleted object is deleted again after this time, in case an upload was still in flight. */
+  readonly redeleteMs: number;
+  /** `log.retention.check.interval.ms`. */
+  readonly retentionCheckIntervalMs: number;
+  /** The maximum time that shutdown waits for in-flight commits. */
+  readonly closeTimeoutMs: number;
+}
+
+const KB = 1024;
+const MB = 1024 * KB;
+
+export const DEFAULT_CLUSTER_LOG_CONFIG: ClusterLogConfig = {
+  tailMaxBytes: 64 * MB,
+  pressureBytes: 64 * MB,
+  unwrittenMaxBytes: 256 * MB,
+  inlineMaxBytes: 512 * KB,
+  inlinePartitionMaxBytes: 512 * KB,
+  inlineBytesPerSecond: 16 * MB,
+  materializeBytes: 8 * MB,
+  materializedObjectMinBytes: 1 * MB,
+  objectBytes: 4 * MB,
+  uploadIdleMs: 10,
+  uploadWaitMs: 100,
+  uploadStalledMs: 2_000,
+  objectMaxBytes: 16 * MB,
+  maxUploads: 4,
+  reservedObjects: 64,
+  reservationMs: 600_000,
+  retryMs: 20,
+  maxRetryMs: 1_000,
+  snapshotBytes: 4 * MB,
+  snapshotIntervalMs: 10_000,
+  readCacheBytes: 64 * MB,
+  objectBlockBytes: 32 * MB,
+  firstReadBytes: 1 * MB,
+  readAheadBytes: 2 * MB,
+  readAttempts: 5,
+  mergeIntervalMs: 5_000,
+  mergeMinRows: 32,
+  mergedMaxBytes: 32 * MB,
+  mergedInlineMaxBytes: 16 * KB,
+  compactMinBytes: 1 * MB,
+  gcIntervalMs: 60_000,
+  intentMs: 3_600_000,
+  graceMs: 60_000,
+  redeleteMs: 3_600_000,
+  retentionCheckIntervalMs: 300_000,
+  closeTimeoutMs: 5_000,
+};

@@ -1,0 +1,223 @@
+// Manages the partitions that this process follows. They are opened without a claim and updated together by
+// one query.
+import { batchBaseOffset, batchLeaderEpoch } from '@moldau/protocol/records/batch-header.ts';
+import type { AbortedTransaction } from '../aborted-transaction.ts';
+import { EMPTY_SLICE } from '../chunk.ts';
+import { LeaderEpochCache } from '../leader-epoch-cache.ts';
+import {
+  type FollowedLogs,
+  type FoundBatch,
+  LogError,
+  type LogObserver,
+  type LogSlice,
+  type PartitionId,
+  type PartitionLog,
+  type ReadLimits,
+} from '../partition-log.ts';
+import { DatabaseError } from '../postgres/database.ts';
+import { AbortedTransactions } from './aborted-transactions.ts';
+import { prefetchStored, type ReadCache, readStored, type StoredLog } from './read-cache.ts';
+import type { FollowedPartition, OffsetRange, Sequencer } from './sequencer/sequencer.ts';
+import { replay, type StoredBatches } from './stored-batches.ts';
+
+// A read-only log in a process that does not lead the partition, used for follower fetching (KIP-392). It
+// replays the leader's commits to its observer, which tracks producers, transactions and the high watermark.
+//
+// Invariants:
+// - It never writes.
+// - `endOffset` advances only over replayed batches, so the last stable offset is correct for everything
+//   below it.
+
+/**
+ * Reopen the log once it holds this many aborted transactions in memory. The leader has saved the older ones
+ * in PostgreSQL.
+ */
+const MAX_ABORTED_IN_MEMORY = 10_000;
+
+export interface FollowedLogDeps {
+  readonly sequencer: Sequencer;
+  readonly cache: ReadCache;
+}
+
+export class FollowedPartitionLog implements PartitionLog, StoredLog {
+  readonly id: PartitionId;
+  readonly logId: number;
+  readonly offlineError = undefined;
+  readonly epochs: LeaderEpochCache;
+  readonly aborted: AbortedTransactions;
+  readonly sizeInBytes: number;
+  startOffset: number;
+  endOffset: number;
+  readonly #deps: FollowedLogDeps;
+  readonly #observer: LogObserver;
+
+  /** The caller must replay the batches between the snapshot and `found.nextOffset`. */
+  constructor(deps: FollowedLogDeps, id: PartitionId, found: FollowedPartition, observer: LogObserver) {
+    this.#deps = deps;
+    this.#observer = observer;
+    this.id = id;
+    this.logId = found.logId;
+    this.startOffset = found.startOffset;
+    this.endOffset = found.nextOffset;
+    this.sizeInBytes = found.sizeInBytes;
+    this.epochs = new LeaderEpochCache(found.snapshot?.epochs);
+    this.aborted = new AbortedTransactions(deps.sequencer, found);
+  }
+
+  /** True if the log should be reopened to free memory. */
+  get needsReopen(): boolean {
+    return this.aborted.recent > MAX_ABORTED_IN_MEMORY;
+  }
+
+  get durableEndOffset(): number {
+    return this.endOffset;
+  }
+
+  get firstOffset(): number {
+    return this.startOffset;
+  }
+
+  get storedEnd(): number {
+    return this.endOffset;
+  }
+
+  get latestEpoch(): number | undefined {
+    return this.epochs.latest;
+  }
+
+  /**
+   * Replays the committed batches up to `nextOffset`.
+   * @throws LogError. Batches replayed before the error remain applied.
+   */
+  async follow({ startOffset, nextOffset }: OffsetRange): Promise<void> {
+    const { cache } = this.#deps;
+    while (this.endOffset < nextOffset) {
+      const cached = cache.find(this, this.endOffset);
+      const chunk = cached ?? (await cache.load(this, this.endOffset));
+      if (chunk === undefined) break;
+      for (const [i, at] of chunk.starts.entries()) {
+        // Batches at or after `nextOffset` may not be confirmed as durable yet.
+        if (chunk.baseOffsets[i]! < this.endOffset || chunk.baseOffsets[i]! >= nextOffset) continue;
+        this.epochs.assign(batchLeaderEpoch(chunk.bytes, at), batchBaseOffset(chunk.bytes, at));
+        this.#observer.replay(chunk.bytes, at);
+      }
+      if (cached === undefined) chunk.memory?.release();
+      this.endOffset = Math.min(chunk.toOffset, nextOffset);
+      this.#observer.durable(this.endOffset);
+    }
+    if (startOffset <= this.startOffset) return;
+    this.startOffset = startOffset;
+    this.epochs.truncateFromStart(startOffset);
+    this.#observer.startMoved(startOffset);
+  }
+
+  read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice> {
+    const upToOffset = Math.min(limits.upToOffset, this.endOffset);
+    if (offset >= upToOffset || offset < this.startOffset) return EMPTY_SLICE;
+    return readStored(this.#deps.cache, this, offset, { ...limits, upToOffset });
+  }
+
+  prefetch(offset: number): boolean {
+    return prefetchStored(this.#deps.cache, this, offset);
+  }
+
+  endOffsetForEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined {
+    return this.epochs.endOffsetFor(epoch, this.endOffset);
+  }
+
+  recordAborted(transaction: AbortedTransaction): void {
+    this.aborted.add(transaction);
+  }
+
+  abortedTransactions(
+    fromOffset: number,
+    upToOffset: number,
+  ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]> {
+    const found = this.aborted.find(fromOffset, upToOffset);
+    return found instanceof Promise ? wrapDatabaseErrors(() => found) : found;
+  }
+
+  append(): void {
+    throw this.#notLeaderError();
+  }
+
+  importBatches(): void {
+    throw this.#notLeaderError();
+  }
+
+  findByTimestamp(): Promise<FoundBatch | undefined> {
+    return Promise.reject(this.#notLeaderError());
+  }
+
+  findMaxTimestamp(): Promise<FoundBatch | undefined> {
+    return Promise.reject(this.#notLeaderError());
+  }
+
+  deleteBefore(): Promise<void> {
+    return Promise.reject(this.#notLeaderError());
+  }
+
+  applyRetention(): Promise<number> {
+    return Promise.reject(this.#notLeaderError());
+  }
+
+  compact(): Promise<never> {
+    return Promise.reject(this.#notLeaderError());
+  }
+
+  configure(): void {}
+
+  #notLeaderError(): LogError {
+    return new LogError(
+      'FENCED',
+      `${this.id.topic}-${this.id.partition} is read-only on this broker, which is not its leader.`,
+    );
+  }
+}
+
+export async function wrapDatabaseErrors<Result>(work: () => Promise<Result>): Promise<Result> {
+  try {
+    return await work();
+  } catch (error) {
+    if (!(error instanceof DatabaseError)) throw error;
+    throw new LogError('IO', `Cannot read the leader's commits from PostgreSQL: ${error.message}`, {
+      cause: error,
+    });
+  }
+}
+
+export interface FollowersDeps extends FollowedLogDeps {
+  readonly stored: StoredBatches;
+}
+
+export class Followers implements FollowedLogs<FollowedPartitionLog> {
+  readonly #deps: FollowersDeps;
+
+  constructor(deps: FollowersDeps) {
+    this.#deps = deps;
+  }
+
+  async open(id: PartitionId, observer: LogObserver): Promise<FollowedPartitionLog | undefined> {
+    const { sequencer, stored } = this.#deps;
+    const [found] = await wrapDatabaseErrors(() => sequencer.describe([id]));
+    if (found === undefined) return undefined;
+    const log = new FollowedPartitionLog(this.#deps, id, found, observer);
+    await replay(stored, log, { ...found, claim: 0 }, observer);
+    return log;
+  }
+
+  async catchUp(logs: readonly FollowedPartitionLog[]): Promise<readonly FollowedPartitionLog[]> {
+    const ends = await wrapDatabaseErrors(() => this.#deps.sequencer.follow(logs.map(({ logId }) => logId)));
+    const stale = logs.filter((log) => log.needsReopen || !ends.has(log.logId));
+    const changed = logs.filter(({ logId, startOffset, endOffset }) => {
+      const end = ends.get(logId);
+      return end !== undefined && (end.nextOffset > endOffset || end.startOffset > startOffset);
+    });
+    const results = await Promise.allSettled(changed.map((log) => log.follow(ends.get(log.logId)!)));
+    return [...stale, ...changed.filter((_, i) => results[i]!.status === 'rejected')];
+  }
+
+  close(log: FollowedPartitionLog): void {
+    this.#deps.cache.invalidate(log);
+  }
+}

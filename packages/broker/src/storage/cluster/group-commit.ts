@@ -1,0 +1,457 @@
+// Group commit for the cluster engine. One SQL statement commits the pending batches of all partitions.
+//
+//   append -> pending -+- small ------------------------+-> in flight -+-> committed
+//                      +- large, or after -> upload ----+              +-> rejected ------+
+//                         an upload                     ^              +-> no response ---+-> claim
+//                                                       +------ not committed <-----------------+
+//                                                                       committed or fenced <---+
+//
+// A statement whose response was lost may still be in a network buffer or running on the server. A new claim
+// resolves this. The server rejects commits with an older claim, and it responds only once it has locked the
+// partition's row. The end offset that it returns is therefore final.
+//
+// While object storage is stalled, batches that are stuck in an upload are committed inline if they fit.
+//
+// Only one statement is in flight at a time. A second one would block anyway, because it needs the same rows
+// and connection.
+//
+// Invariants:
+// - A partition's batches are committed in order. Batches appended after an upload wait for it.
+// - No observer is notified before the outcome is known.
+// - A commit is retried only once it is known to have failed.
+import assert from 'node:assert';
+import type { Clock, Timer } from '@moldau/runtime';
+import { LogError } from '../partition-log.ts';
+import { DatabaseError } from '../postgres/database.ts';
+import type { ClusterLogConfig } from './config.ts';
+import type { OutageTracker } from './outage-tracker.ts';
+import type { CommitGroup, CommitRow, Sequencer } from './sequencer/sequencer.ts';
+import { type CommitMember, type Section, takeSection, type Upload, type UploadQueue } from './uploads.ts';
+
+// A token bucket that limits how many batch bytes are stored inline in PostgreSQL. Inline commits have the
+// lowest latency, but they load PostgreSQL's disk, WAL and standby.
+//
+// Invariants: every commit may carry a minimum number of bytes, so small writes never wait for an upload
+// because of large ones.
+
+const GUARANTEED_BYTES = 64 * 1024;
+/** The capacity of the bucket, in seconds of the configured rate. */
+const BURST_SECONDS = 0.5;
+
+type InlineBudgetConfig = Pick<ClusterLogConfig, 'inlineMaxBytes' | 'inlineBytesPerSecond'>;
+
+export class InlineBudget {
+  readonly #clock: Clock;
+  readonly #config: InlineBudgetConfig;
+  #bytes: number;
+  #lastRefillMs: number;
+
+  constructor(clock: Clock, config: InlineBudgetConfig) {
+    this.#clock = clock;
+    this.#config = config;
+    this.#bytes = config.inlineBytesPerSecond * BURST_SECONDS;
+    this.#lastRefillMs = clock.monotonic();
+  }
+
+  /** The number of bytes that the next commit may carry inline. */
+  get availableBytes(): number {
+    const { inlineMaxBytes, inlineBytesPerSecond } = this.#config;
+    const now = this.#clock.monotonic();
+    const refilled = this.#bytes + ((now - this.#lastRefillMs) / 1000) * inlineBytesPerSecond;
+    this.#bytes = Math.min(refilled, inlineBytesPerSecond * BURST_SECONDS);
+    this.#lastRefillMs = now;
+    return Math.min(inlineMaxBytes, Math.max(this.#bytes, GUARANTEED_BYTES));
+  }
+
+  spend(bytes: number): void {
+    this.#bytes -= bytes;
+  }
+}
+
+// Decides when to upload pending batches to object storage.
+//
+// Each object costs one PUT, so the pacer lingers while more batches keep arriving, for at most
+// `uploadWaitMs`. It stops lingering once they stop, because a producer at its in-flight limit sends nothing
+// until it gets a response. Acknowledging an upload triggers the next produce requests, so the pacer waits
+// for that burst. Otherwise each request would end up in its own object.
+//
+// An upload starts immediately if enough bytes are pending, if object storage is stalled, or after an idle
+// period.
+
+type UploadPacerConfig = Pick<
+  ClusterLogConfig,
+  'objectBytes' | 'uploadIdleMs' | 'uploadWaitMs' | 'uploadStalledMs'
+>;
+
+export class UploadPacer {
+  readonly #clock: Clock;
+  readonly #config: UploadPacerConfig;
+  #inFlight = 0;
+  /** When the last upload finished, or when the first in-flight upload started. */
+  #sinceMs = -Infinity;
+  #nextCheckMs = 0;
+  /** The pending bytes at the last check. */
+  #seenBytes = 0;
+
+  constructor(clock: Clock, config: UploadPacerConfig) {
+    this.#clock = clock;
+    this.#config = config;
+  }
+
+  /** The time in ms until object storage is considered stalled, or 0 if it already is. */
+  get stalledInMs(): number {
+    if (this.#inFlight === 0) return Infinity;
+    return Math.max(0, this.#sinceMs + this.#config.uploadStalledMs - this.#clock.monotonic());
+  }
+
+  onUploadStarted(): void {
+    if (this.#inFlight === 0) this.#sinceMs = this.#clock.monotonic();
+    this.#inFlight += 1;
+  }
+
+  /** Records that `count` uploads have been acknowledged. */
+  onUploadsFinished(count: number): void {
+    if (count === 0) return;
+    this.#inFlight -= count;
+    this.#sinceMs = this.#clock.monotonic();
+    this.#nextCheckMs = this.#sinceMs + this.#config.uploadIdleMs;
+    this.#seenBytes = 0;
+  }
+
+  /** Returns how many ms to linger with this many pending bytes. 0 means upload now. */
+  lingerMs(bytes: number): number {
+    const { objectBytes, uploadIdleMs, uploadWaitMs } = this.#config;
+    if (bytes >= objectBytes) return 0;
+    if (this.#inFlight > 0) return this.stalledInMs;
+    const now = this.#clock.monotonic();
+    if (now >= this.#sinceMs + uploadWaitMs) return 0;
+    if (now < this.#nextCheckMs) return this.#nextCheckMs - now;
+    if (bytes <= this.#seenBytes) return 0;
+    this.#seenBytes = bytes;
+    this.#nextCheckMs = now + uploadIdleMs;
+    return uploadIdleMs;
+  }
+}
+
+/**
+ * Under load, writes up to this size (offset commits, markers, single records) are still committed inline.
+ */
+const CONGESTED_INLINE_BYTES = 4 * 1024;
+
+export interface GroupCommitDeps {
+  readonly clock: Clock;
+  readonly sequencer: Sequencer;
+  readonly uploads: UploadQueue;
+  readonly database: OutageTracker;
+  readonly config: ClusterLogConfig;
+  /** Called if PostgreSQL has lost data that it had confirmed. The process must stop. */
+  readonly onFatal: (reason: LogError) => void;
+}
+
+export class GroupCommit {
+  readonly #deps: GroupCommitDeps;
+  readonly #budget: InlineBudget;
+  readonly #pacer: UploadPacer;
+  #pending: CommitMember[] = [];
+  #scheduled = false;
+  #running = false;
+  /** True if more work arrived during the current run. */
+  #rerun = false;
+  #stopped = false;
+  #uploadTimer: Timer | undefined;
+  #waiters: (() => void)[] = [];
+  /** The number of commits since startup. */
+  count = 0;
+
+  constructor(deps: GroupCommitDeps) {
+    this.#deps = deps;
+    this.#budget = new InlineBudget(deps.clock, deps.config);
+    this.#pacer = new UploadPacer(deps.clock, deps.config);
+  }
+
+  /** True if every appended batch has been committed or discarded. */
+  get idle(): boolean {
+    return !this.#running && this.#pending.length === 0 && this.#deps.uploads.count === 0;
+  }
+
+  add(member: CommitMember): void {
+    if (!member.waiting) {
+      member.waiting = true;
+      this.#pending.push(member);
+    }
+    this.schedule();
+  }
+
+  /** Schedules a commit for after the currently ready I/O has been handled. */
+  schedule(): void {
+    if (this.#running) this.#rerun = true;
+    if (this.#scheduled || this.#running || this.#stopped) return;
+    this.#scheduled = true;
+    this.#deps.clock.defer(() => {
+      this.#scheduled = false;
+      void this.#run();
+    });
+  }
+
+  /** Resolves when the in-flight commit finishes, or the next one if none is in flight. */
+  next(): Promise<void> {
+    return new Promise((resolve) => this.#waiters.push(resolve));
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#uploadTimer?.cancel();
+    this.#wake();
+  }
+
+  async #run(): Promise<void> {
+    if (this.#stopped) return;
+    this.#running = true;
+    try {
+      const maxPartitionBytes = this.#inlineLimit();
+      const inline = this.#takeInline(maxPartitionBytes);
+      this.#scheduleRecheck(this.#upload(maxPartitionBytes));
+      const finished = this.#deps.uploads.takeFinished();
+      if (this.#pacer.stalledInMs === 0) inline.push(...this.#takeStuck(maxPartitionBytes));
+      if (inline.length > 0 || finished.length > 0) {
+        await this.#commit(inline, finished);
+        this.count += 1;
+        this.#rerun = true;
+      }
+    } catch (error) {
+      if (!(error instanceof LogError)) throw error;
+      this.stop();
+      this.#deps.onFatal(error);
+    } finally {
+      this.#running = false;
+      this.#wake();
+    }
+    // Batches that wait for an upload are reconsidered when an upload finishes or the upload timer fires.
+    if (this.#rerun) this.schedule();
+    this.#rerun = false;
+  }
+
+  /** Takes the pending batches of the partitions that fit inline. Other partitions stay pending. */
+  #takeInline(maxPartitionBytes: number): Section[] {
+    const { availableBytes } = this.#budget;
+    const sections: Section[] = [];
+    const remaining: CommitMember[] = [];
+    let bytes = 0;
+    for (const member of this.#pending) {
+      const { untakenBytes } = member;
+      if (member.inactive || untakenBytes === 0) {
+        member.waiting = false;
+      } else if (
+        member.uploads === 0 &&
+        untakenBytes <= maxPartitionBytes &&
+        bytes + untakenBytes <= availableBytes
+      ) {
+        member.waiting = false;
+        bytes += untakenBytes;
+        sections.push(takeSection(member, Infinity));
+      } else {
+        remaining.push(member);
+      }
+    }
+    this.#pending = remaining;
+    this.#budget.spend(bytes);
+    return sections;
+  }
+
+  /**
+   * Returns how many bytes one partition may commit inline. If the pending batches exceed the budget, an
+   * object will be written anyway. A request completes only with its last batch, so inlining some of its
+   * batches would load PostgreSQL for no benefit. The limit is not lowered while object storage is stalled.
+   */
+  #inlineLimit(): number {
+    const { inlinePartitionMaxBytes } = this.#deps.config;
+    let bytes = 0;
+    for (const { untakenBytes } of this.#pending)
+      if (untakenBytes <= inlinePartitionMaxBytes) bytes += untakenBytes;
+    const isCongested = bytes > this.#budget.availableBytes && this.#pacer.stalledInMs > 0;
+    return isCongested ? Math.min(inlinePartitionMaxBytes, CONGESTED_INLINE_BYTES) : inlinePartitionMaxBytes;
+  }
+
+  /**
+   * Starts uploading the batches that do not fit inline, unless it is better to linger. Returns the linger
+   * time in ms.
+   */
+  #upload(maxPartitionBytes: number): number {
+    const { config, uploads } = this.#deps;
+    // A small write that follows an upload is committed inline once that upload finishes.
+    const bulk = this.#pending.filter(
+      (member) => member.uploads === 0 || member.untakenBytes > maxPartitionBytes,
+    );
+    if (bulk.length === 0 || uploads.count >= config.maxUploads) return Infinity;
+    const waitMs = this.#pacer.lingerMs(bulk.reduce((sum, member) => sum + member.untakenBytes, 0));
+    if (waitMs > 0) return waitMs;
+    this.#pacer.onUploadStarted();
+    uploads.begin(takeSections(bulk, config.objectMaxBytes));
+    return Infinity;
+  }
+
+  /**
+   * Schedules a run after `waitMs`, or when object storage would be considered stalled. During a stall, it
+   * polls for inline budget.
+   */
+  #scheduleRecheck(waitMs: number): void {
+    const { clock, config } = this.#deps;
+    const ms = Math.min(waitMs, Math.max(this.#pacer.stalledInMs, config.uploadWaitMs));
+    this.#uploadTimer?.cancel();
+    this.#uploadTimer = ms === Infinity ? undefined : clock.setTimer(ms, () => this.schedule());
+  }
+
+  #takeStuck(maxPartitionBytes: number): Section[] {
+    const sections = this.#deps.uploads.takeStuck(this.#budget.availableBytes, maxPartitionBytes);
+    for (const { length } of sections) this.#budget.spend(length);
+    return sections;
+  }
+
+  /** Retries until each section is committed, fenced or requeued for another upload. */
+  async #commit(inline: readonly Section[], uploads: readonly Upload[]): Promise<void> {
+    const { sequencer, database } = this.#deps;
+    let finished = uploads;
+    let mayBeCommitted = false;
+    let failures = 0;
+    while (!this.#stopped) {
+      const remaining = unresolvedSections([...inline, ...finished.flatMap(({ sections }) => sections)]);
+      if (remaining.size === 0) {
+        this.#deps.uploads.done(finished);
+        this.#pacer.onUploadsFinished(finished.length);
+        return;
+      }
+      try {
+        if (mayBeCommitted) {
+          await this.#resolveOutcome(remaining);
+          mayBeCommitted = false;
+          continue;
+        }
+        const { lostObjects, rejected } = await sequencer.commit(buildCommitGroup(remaining, finished));
+        database.recordSuccess();
+        if (lostObjects.length > 0) {
+          this.#deps.uploads.requeue(finished, new Set(lostObjects));
+          finished = [];
+          continue;
+        }
+        notifyCommitted(remaining, new Set(rejected));
+        mayBeCommitted = rejected.length > 0;
+      } catch (error) {
+        if (!(error instanceof DatabaseError)) throw error;
+        mayBeCommitted ||= error.code === 'UNKNOWN';
+        failures += 1;
+        await database.backOff(failures, error);
+      }
+    }
+  }
+
+  /**
+   * Determines definitively whether these sections were committed.
+   * @throws DatabaseError, after which the caller retries
+   */
+  async #resolveOutcome(sections: ReadonlySet<Section>): Promise<void> {
+    const members = new Map(Array.from(sections, (section) => [section.member, section]));
+    const claims = await this.#deps.sequencer.claim([...members.keys()]);
+    this.#deps.database.recordSuccess();
+    for (const [member, last] of members) {
+      const found = claims.get(member.logId);
+      if (found === undefined) {
+        member.fenced();
+        continue;
+      }
+      member.claim = found.claim;
+      if (found.nextOffset === last.nextOffset) member.committed(last.upTo);
+      else this.#expectEnd(member, found.nextOffset);
+    }
+  }
+
+  /** Checks that the end offset is unchanged, as no other process may write in this epoch. */
+  #expectEnd({ tail, logId, leaderEpoch }: CommitMember, nextOffset: number): void {
+    const expected = tail.at(tail.durable).baseOffset;
+    if (nextOffset === expected) return;
+    throw new LogError(
+      'FAILED',
+      `PostgreSQL reports end offset ${nextOffset} for log ${logId}, but this process is the only writer in epoch ${leaderEpoch} and expected ` +
+        `${expected}. The database was restored from an older backup, or failed over to a standby that lacked the latest commits.`,
+    );
+  }
+
+  #wake(): void {
+    const waiters = this.#waiters;
+    this.#waiters = [];
+    for (const wake of waiters) wake();
+  }
+}
+
+/**
+ * Takes up to `maxBytes` of pending batches, sorted by log ID. A consumer that reads many partitions then
+ * finds them adjacent in each object.
+ */
+function takeSections(members: readonly CommitMember[], maxBytes: number): Section[] {
+  const sections: Section[] = [];
+  let bytes = 0;
+  for (const member of members) {
+    if (bytes >= maxBytes) break;
+    const section = takeSection(member, maxBytes - bytes);
+    sections.push(section);
+    bytes += section.length;
+  }
+  return sections.sort((a, b) => a.member.logId - b.member.logId);
+}
+
+/** Returns the sections that are neither committed nor discarded. */
+function unresolvedSections(sections: readonly Section[]): Set<Section> {
+  return new Set(sections.filter(({ member, upTo }) => !member.inactive && member.tail.durable < upTo));
+}
+
+/** Notifies every partition of the commit, except the rejected ones. */
+function notifyCommitted(sections: ReadonlySet<Section>, rejected: ReadonlySet<number>): void {
+  for (const { member, upTo } of sections) {
+    if (!member.inactive && !rejected.has(member.logId)) member.committed(upTo);
+  }
+}
+
+function buildCommitGroup(sections: ReadonlySet<Section>, uploads: readonly Upload[]): CommitGroup {
+  const needed = uploads.filter((upload) => upload.sections.some((section) => sections.has(section)));
+  const locations = locateSections(needed);
+  const heads = new Map<number, CommitGroup['heads'][number]>();
+  const rows: CommitRow[] = [];
+  const inline: Uint8Array[] = [];
+  let inlineBytes = 0;
+  for (const section of sections) {
+    const { member, baseOffset, nextOffset, maxTimestamp, length } = section;
+    const { logId, leaderEpoch, claim } = member;
+    const location = locations.get(section) ?? { object: undefined, position: inlineBytes };
+    if (location.object === undefined) {
+      inline.push(...section.buffers);
+      inlineBytes += length;
+    }
+    rows.push({ logId, baseOffset, nextOffset, maxTimestamp, length, ...location });
+    const head = heads.get(logId);
+    assert(
+      head === undefined || head.nextOffset === baseOffset,
+      'the sections of a partition must be contiguous',
+    );
+    heads.set(logId, {
+      logId,
+      leaderEpoch,
+      claim,
+      baseOffset: head?.baseOffset ?? baseOffset,
+      nextOffset,
+      length: (head?.length ?? 0) + length,
+    });
+  }
+  const objects = needed.map(({ id }) => id!.id);
+  return { heads: [...heads.values()].sort((a, b) => a.logId - b.logId), rows, inline, objects };
+}
+
+function locateSections(uploads: readonly Upload[]): Map<Section, { object: string; position: number }> {
+  const locations = new Map<Section, { object: string; position: number }>();
+  for (const { id, sections } of uploads) {
+    let position = 0;
+    for (const section of sections) {
+      locations.set(section, { object: id!.id, position });
+      position += section.length;
+    }
+  }
+  return locations;
+}

@@ -1,0 +1,397 @@
+// Compacts one partition in the cluster engine. Builds a key map from the dirty rows, then rewrites all rows
+// up to that point without the superseded records. The local engine does the same with segments.
+//
+//   | clean ... | dirty, fits the key map | dirty, next run | uncleanable |
+//   ^------------- rewritten -------------^
+//
+// Rows are uncleanable if they hold open transactions or recent records, or are not covered by a snapshot.
+//
+// Invariants:
+// - Only offsets below a saved producer snapshot are compacted, so a new leader never has to replay them.
+// - Memory use is the key map plus one new row (`mergedMaxBytes`). A failed replacement leaves the log
+//   unchanged.
+// - Consumers never receive aborted records without the matching aborted-transaction entry. Cached copies of
+//   replaced rows are therefore dropped.
+import assert from 'node:assert';
+import { batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
+import type { Clock, ObjectStore } from '@moldau/runtime';
+import { BatchCleaner, TransactionOutcomes } from '../../compaction/batch-cleaner.ts';
+import { type FilterRules, ScratchBuffer } from '../../compaction/batch-filter.ts';
+import type { CleanerConfig, Dirtiness } from '../../compaction/compactor.ts';
+import { KeyMap } from '../../compaction/key-map.ts';
+import { TimeSlicer } from '../../compaction/time-slicer.ts';
+import {
+  type CompactionResult,
+  type LogConfig,
+  LogError,
+  type ProducerLastRecord,
+  type StorageLogger,
+} from '../../partition-log.ts';
+import { DatabaseError } from '../../postgres/database.ts';
+import type { AbortedTransactions } from '../aborted-transactions.ts';
+import type { ClusterLogConfig } from '../config.ts';
+import { type ObjectIdAllocator, writeObject } from '../object-ids.ts';
+import type { OutageTracker } from '../outage-tracker.ts';
+import { RowPartsBuilder } from '../row-parts.ts';
+import type { OwnedPartition, Sequencer, Span } from '../sequencer/sequencer.ts';
+import type { StoredBatches, StoredChunk } from '../stored-batches.ts';
+import type { Maintenance, Replacement } from './maintenance.ts';
+
+// Builds the compacted row that replaces one or more rows.
+
+export class CompactedRow {
+  readonly baseOffset: number;
+  nextOffset: number;
+  /** True if a batch was removed or rewritten. */
+  changed = false;
+  /** The number of rows that this row replaces. */
+  replaces = 0;
+  lengthBefore = 0;
+  length = 0;
+  /** Offsets of the abort markers that consumers still need. */
+  readonly abortMarkers: number[] = [];
+  readonly buffers: Uint8Array[] = [];
+  readonly #parts = new RowPartsBuilder();
+  #wasCompacted = true;
+
+  constructor(baseOffset: number) {
+    this.baseOffset = baseOffset;
+    this.nextOffset = baseOffset;
+  }
+
+  /** Appends a copy of the batch. */
+  add(batch: Uint8Array): void {
+    this.#parts.add(batch, 0, batch.length);
+    this.buffers.push(new Uint8Array(batch));
+    this.length += batch.length;
+  }
+
+  /** Records that all surviving batches of the span have been added. */
+  finishSpan({ nextOffset, length, level }: Span): void {
+    this.nextOffset = nextOffset;
+    this.lengthBefore += length;
+    this.replaces += 1;
+    this.#wasCompacted &&= level === 2;
+  }
+
+  /** False if this row is identical to the single, already compacted row that it would replace. */
+  get needsWrite(): boolean {
+    return this.changed || this.replaces > 1 || !this.#wasCompacted;
+  }
+
+  replacement({ logId, leaderEpoch }: OwnedPartition, object: string | undefined): Replacement {
+    const { baseOffset, nextOffset, length, replaces, abortMarkers } = this;
+    const row = {
+      logId,
+      leaderEpoch,
+      baseOffset,
+      nextOffset,
+      maxTimestamp: this.#parts.maxTimestamp,
+      length,
+      replaces,
+      level: 2,
+      object,
+      position: 0,
+      parts: this.#parts.encode(),
+    } as const;
+    return { rows: [row], inline: object === undefined ? this.buffers : [], object, abortMarkers };
+  }
+}
+
+export interface CompactionDeps {
+  readonly clock: Clock;
+  readonly sequencer: Sequencer;
+  readonly maintenance: Maintenance;
+  readonly database: OutageTracker;
+  readonly objects: ObjectStore;
+  readonly ids: ObjectIdAllocator;
+  readonly stored: StoredBatches;
+  readonly config: Pick<ClusterLogConfig, 'mergedMaxBytes' | 'mergedInlineMaxBytes' | 'compactMinBytes'>;
+  readonly logger: StorageLogger | undefined;
+  cleaner(): CleanerConfig;
+}
+
+/** The view of a log that compaction needs. */
+export interface CompactableRows extends OwnedPartition {
+  readonly name: string;
+  readonly config: LogConfig;
+  readonly closed: boolean;
+  readonly startOffset: number;
+  /** The log start offset, including an advance that is still in progress. */
+  readonly firstOffset: number;
+  readonly openedMs: number;
+  /**
+   * Offsets from here on may belong to an open transaction or are not covered by a snapshot. They are not
+   * compacted.
+   */
+  readonly compactableEnd: number;
+  readonly aborted: AbortedTransactions;
+  lastOfProducer(producerId: number): ProducerLastRecord | undefined;
+  /**
+   * Called after the rows in [from, to) were replaced. `markers` lists the surviving abort markers, and
+   * `bytes` is the change in size.
+   */
+  onCompacted(from: number, to: number, markers: readonly number[], bytes: number): void;
+}
+
+const MAX_SPANS = 100_000;
+/** To fit the keys of a single row, the key map may grow to this multiple of its configured size. */
+const MAX_GROWTH = 8;
+/**
+ * A merge can replace rows while they are being compacted. Both run on timers, so without immediate retries
+ * they could collide every time.
+ */
+const ATTEMPTS = 3;
+
+interface CleanableRows extends Dirtiness {
+  readonly spans: readonly Span[];
+  readonly firstDirty: number;
+  readonly endOffset: number;
+}
+
+/**
+ * Finds the cleanable rows and decides whether compaction is due.
+ * @throws DatabaseError
+ */
+export async function findCleanableRows(
+  { sequencer, config: configs }: Pick<CompactionDeps, 'sequencer' | 'config'>,
+  log: CompactableRows,
+  nowMs: number,
+): Promise<CleanableRows> {
+  const { config, startOffset, compactableEnd } = log;
+  const spans = await sequencer.spans(log.logId, startOffset, MAX_SPANS);
+  const clean = spans.findLastIndex(({ level }) => level === 2) + 1;
+  const isTooRecent = ({ maxTimestamp }: Span): boolean =>
+    config.minCompactionLagMs > 0 &&
+    (maxTimestamp >= 0 ? maxTimestamp : log.openedMs) > nowMs - config.minCompactionLagMs;
+  let end = clean;
+  while (end < spans.length && spans[end]!.nextOffset <= compactableEnd && !isTooRecent(spans[end]!))
+    end += 1;
+  const totalBytes = (list: readonly Span[]): number => list.reduce((sum, { length }) => sum + length, 0);
+  const dirtyBytes = totalBytes(spans.slice(clean, end));
+  const firstDirty = spans[clean - 1]?.nextOffset ?? startOffset;
+  const ratio = dirtyBytes === 0 ? 0 : dirtyBytes / (dirtyBytes + totalBytes(spans.slice(0, clean)));
+  const oldest =
+    spans.slice(clean, end).find(({ maxTimestamp }) => maxTimestamp >= 0)?.maxTimestamp ?? Infinity;
+  const isTooOld = oldest < nowMs - Math.max(0, config.maxCompactionLagMs);
+  const isLargeEnough = dirtyBytes >= Math.min(configs.compactMinBytes, config.segmentBytes);
+  return {
+    isDue: dirtyBytes > 0 && (isTooOld || (isLargeEnough && ratio > config.minCleanableDirtyRatio)),
+    ratio,
+    spans: spans.slice(0, end),
+    firstDirty,
+    endOffset: spans[end - 1]?.nextOffset ?? startOffset,
+  };
+}
+
+/** Thrown to stop a compaction when the log is closed or compaction is disabled. */
+class CompactionAbortedError extends Error {}
+
+/** @throws LogError, DatabaseError or ObjectStoreError. The log is then unchanged or partially compacted. */
+export async function compactRows(
+  deps: CompactionDeps,
+  log: CompactableRows,
+  nowMs: number,
+  attempts = ATTEMPTS,
+): Promise<CompactionResult> {
+  const { startOffset } = log;
+  const cleanable = await findCleanableRows(deps, log, nowMs);
+  const compaction = new RowCompaction(deps, log, nowMs);
+  let foundRows = true;
+  try {
+    foundRows = await compaction.run(cleanable);
+  } catch (error) {
+    // Retention may have deleted rows during the compaction. Real corruption will be reported by the next
+    // run.
+    const startAdvanced = error instanceof LogError && log.firstOffset > startOffset;
+    if (!(error instanceof CompactionAbortedError) && !log.closed && !startAdvanced) throw error;
+  }
+  if (!foundRows && attempts > 1) return compactRows(deps, log, nowMs, attempts - 1);
+  return compaction.result(cleanable.firstDirty);
+}
+
+class RowCompaction {
+  readonly #deps: CompactionDeps;
+  readonly #log: CompactableRows;
+  readonly #nowMs: number;
+  readonly #cleaner: BatchCleaner;
+  readonly #scratch = new ScratchBuffer();
+  #bytesBefore = 0;
+  #bytesAfter = 0;
+  #passes = 0;
+  #cleanedTo: number | undefined;
+
+  constructor(deps: CompactionDeps, log: CompactableRows, nowMs: number) {
+    this.#deps = deps;
+    this.#log = log;
+    this.#nowMs = nowMs;
+    this.#cleaner = new BatchCleaner({
+      slicer: new TimeSlicer(deps.clock, () => deps.cleaner().ioBytesPerSecond),
+      throwIfAborted: () => this.#throwIfAborted(),
+      onUnreadable: ({ message }) =>
+        deps.logger?.warn(
+          { event: 'compaction.batch_unreadable', partition: log.name, reason: message },
+          'compaction skipped a batch with unreadable records',
+        ),
+    });
+  }
+
+  result(firstDirty: number): CompactionResult {
+    return {
+      compacted: this.#cleanedTo !== undefined,
+      cleanedTo: this.#cleanedTo ?? firstDirty,
+      bytesBefore: this.#bytesBefore,
+      bytesAfter: this.#bytesAfter,
+      passes: this.#passes,
+    };
+  }
+
+  /** Returns false if the rows were replaced concurrently. */
+  async run({ spans, firstDirty, endOffset }: CleanableRows): Promise<boolean> {
+    if (firstDirty >= endOffset) return true;
+    const { keys, upTo } = await this.#buildKeyMap(spans, firstDirty, endOffset);
+    const rules = {
+      keys,
+      mappedTo: upTo,
+      endOffset: upTo,
+      nowMs: this.#nowMs,
+      // A delete horizon is a timestamp, so it counts from the real wall clock even while deletion lags.
+      deleteRetentionMs:
+        Math.max(0, this.#log.config.deleteRetentionMs) + (this.#deps.clock.expiryLagMs?.() ?? 0),
+      lastOfProducer: (producerId: number) => this.#log.lastOfProducer(producerId),
+      scratch: this.#scratch,
+    };
+    if (!(await this.#rewrite(spans, upTo, rules))) return false;
+    this.#cleanedTo = upTo;
+    return true;
+  }
+
+  /**
+   * Maps the keys of as many complete rows as fit. A row is either clean or dirty as a whole, and a tombstone
+   * must not be removed before the records that it deletes.
+   * @throws LogError `NO_SPACE`
+   */
+  async #buildKeyMap(
+    spans: readonly Span[],
+    from: number,
+    endOffset: number,
+  ): Promise<{ readonly keys: KeyMap; readonly upTo: number }> {
+    const { dedupeBufferBytes, dedupeLoadFactor } = this.#deps.cleaner();
+    let upTo = endOffset;
+    let maxBytes = dedupeBufferBytes;
+    for (;;) {
+      this.#passes += 1;
+      const keys = new KeyMap(maxBytes, dedupeLoadFactor, upTo - from);
+      const mappedTo = await this.#fillKeyMap(keys, from, upTo);
+      if (mappedTo >= upTo) return { keys, upTo };
+      const fitting = spans.findLast(({ nextOffset }) => nextOffset > from && nextOffset <= mappedTo);
+      if (fitting === undefined) maxBytes *= 2;
+      if (maxBytes > dedupeBufferBytes * MAX_GROWTH) {
+        throw new LogError(
+          'NO_SPACE',
+          `Cannot compact ${this.#log.name}: the keys from offset ${from} do not fit in the key map. ` +
+            'Increase log.cleaner.dedupe.buffer.size.',
+        );
+      }
+      upTo = (fitting ?? spans.find(({ nextOffset }) => nextOffset > from)!).nextOffset;
+    }
+  }
+
+  /**
+   * Adds the keys from `from` on to the map. Returns the offset at which the map filled up, or `endOffset`.
+   */
+  async #fillKeyMap(keys: KeyMap, from: number, endOffset: number): Promise<number> {
+    const outcomes = new TransactionOutcomes(await this.#log.aborted.find(from, endOffset));
+    let fullAt: number | undefined;
+    await this.#read(from, endOffset, async (bytes, at, size) => {
+      fullAt = await this.#cleaner.mapKeys(bytes, at, size, from, keys, outcomes);
+      return fullAt === undefined;
+    });
+    return fullAt ?? endOffset;
+  }
+
+  /** Rewrites all rows below `upTo`. Returns false if they were replaced concurrently. */
+  async #rewrite(spans: readonly Span[], upTo: number, rules: FilterRules): Promise<boolean> {
+    const { mergedMaxBytes } = this.#deps.config;
+    const [first] = spans;
+    assert(first !== undefined, 'expected at least one row to compact');
+    const outcomes = new TransactionOutcomes(await this.#log.aborted.find(first.baseOffset, upTo));
+    let row = new CompactedRow(first.baseOffset);
+    for (const span of spans) {
+      if (span.baseOffset >= upTo) break;
+      if (row.replaces > 0 && row.length + span.length > mergedMaxBytes) {
+        if (!(await this.#replace(row))) return false;
+        row = new CompactedRow(span.baseOffset);
+      }
+      await this.#read(span.baseOffset, span.nextOffset, async (bytes, at, size) => {
+        const { filtered, aborted } = await this.#cleaner.filter(bytes, at, size, rules, outcomes);
+        if (aborted !== undefined) row.abortMarkers.push(aborted.lastOffset);
+        if (filtered === 'keep') row.add(bytes.subarray(at, at + size));
+        else row.changed = true;
+        if (typeof filtered !== 'string') row.add(filtered);
+        return true;
+      });
+      row.finishSpan(span);
+    }
+    return this.#replace(row);
+  }
+
+  async #replace(row: CompactedRow): Promise<boolean> {
+    this.#bytesBefore += row.lengthBefore;
+    this.#bytesAfter += row.length;
+    if (!row.needsWrite) return true;
+    const { objects, ids, config } = this.#deps;
+    const id = row.length > config.mergedInlineMaxBytes ? await ids.allocate() : undefined;
+    if (id !== undefined)
+      await writeObject(objects, ids, id, [{ partition: this.#log.logId, buffers: row.buffers }]);
+    this.#throwIfAborted();
+    if (!(await this.#replaceInTables(row, id?.id))) return false;
+    this.#log.onCompacted(row.baseOffset, row.nextOffset, row.abortMarkers, row.length - row.lengthBefore);
+    return true;
+  }
+
+  /**
+   * Retries until the outcome is known, because it determines which aborted transactions consumers are sent.
+   */
+  async #replaceInTables(row: CompactedRow, object: string | undefined): Promise<boolean> {
+    const { maintenance, sequencer, database } = this.#deps;
+    const replacement = row.replacement(this.#log, object);
+    for (let attempt = 1; !this.#log.closed; attempt++) {
+      try {
+        if ((await maintenance.replace(replacement)) === 'done') return true;
+        // An earlier attempt may have succeeded without its response arriving.
+        const [found] = await sequencer.spans(this.#log.logId, row.baseOffset, 1);
+        return attempt > 1 && found?.level === 2 && found.nextOffset === row.nextOffset;
+      } catch (error) {
+        if (!(error instanceof DatabaseError)) throw error;
+        await database.backOff(attempt, error);
+      }
+    }
+    throw new CompactionAbortedError();
+  }
+
+  /** Visits the batches in [from, to) until the visitor returns false. */
+  async #read(
+    from: number,
+    to: number,
+    visit: (bytes: Uint8Array, at: number, size: number) => Promise<boolean>,
+  ): Promise<void> {
+    let previous: StoredChunk | undefined;
+    for (let offset = from; offset < to;) {
+      const chunk = await this.#deps.stored.read(this.#log.logId, offset, previous);
+      this.#throwIfAborted();
+      if (chunk === undefined) return;
+      for (const [i, at] of chunk.starts.entries()) {
+        if (chunk.baseOffsets[i]! >= to) return;
+        if (!(await visit(chunk.bytes, at, batchSizeInBytes(chunk.bytes, at)))) return;
+      }
+      offset = chunk.toOffset;
+      previous = chunk;
+    }
+  }
+
+  #throwIfAborted(): void {
+    if (this.#log.closed || !this.#log.config.compacts || !this.#deps.cleaner().enabled)
+      throw new CompactionAbortedError();
+  }
+}

@@ -1,0 +1,183 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+
+import { KB, appendMany, range, readAll } from '../../../../test-support/storage/log-fixture.ts';
+import { rowsToMerge } from './merger.ts';
+import { ClusterFixture } from '../../../../test-support/storage/cluster/cluster-fixture.ts';
+import { MAX_UNMERGED, type UnmergedRow } from './maintenance.ts';
+
+function rows(merged: readonly number[], unmerged: readonly number[]): UnmergedRow[] {
+  let next = 0;
+  return [...merged, ...unmerged].map((length, i) => ({
+    logId: 1,
+    baseOffset: next++,
+    nextOffset: next,
+    maxTimestamp: 0,
+    length,
+    object: undefined,
+    position: 0,
+    level: i < merged.length ? 1 : 0,
+  }));
+}
+
+describe('rowsToMerge', () => {
+  const merged = (old: readonly number[], fresh: readonly number[]): number[] | undefined =>
+    rowsToMerge(rows(old, fresh), { mergeMinRows: 3, mergedMaxBytes: 100, mergedInlineMaxBytes: 100 })?.map(
+      ({ length }) => length,
+    );
+
+  it('selects all unmerged rows, plus preceding merged rows that are no larger', () => {
+    assert.equal(merged([50], [1, 1]), undefined);
+    assert.deepEqual(merged([50], [1, 1, 1]), [1, 1, 1]);
+    assert.deepEqual(merged([50, 9, 3], [1, 1, 1]), [3, 1, 1, 1]);
+    assert.deepEqual(merged([50, 6, 3], [1, 1, 1]), [6, 3, 1, 1, 1]);
+    assert.deepEqual(merged([90, 12], [4, 4, 4]), [12, 4, 4, 4]);
+  });
+
+  it('selects the oldest rows that fit, and leaves short runs of large rows alone', () => {
+    assert.deepEqual(merged([], [40, 40, 10, 10, 30, 5]), [40, 40, 10, 10]);
+    assert.deepEqual(merged([], [60, 60, 60, 60]), undefined);
+    assert.deepEqual(merged([], [90, 60, 1, 1, 1]), [60, 1, 1, 1]);
+  });
+});
+
+describe('merging', () => {
+  it('keeps the row count low and preserves every batch', async () => {
+    const fixture = new ClusterFixture({
+      mergeMinRows: 8,
+      mergeIntervalMs: 500,
+      mergedInlineMaxBytes: 2 * KB,
+    });
+    const process = fixture.start({ mergedMaxBytes: 64 * KB });
+    const logs = [await process.lead(0), await process.lead(1)];
+    let peakRows = 0;
+    for (let commit = 0; commit < 1000; commit++) {
+      for (const log of logs) appendMany(log, 1, { size: 100 + (commit % 7) * 50 });
+      await fixture.runFor(60);
+      peakRows = Math.max(peakRows, fixture.sequencer.partitions[0]!.rows.length);
+    }
+    await fixture.runFor(2000);
+    const { rows: remaining, bytes } = fixture.sequencer.partitions[0]!;
+    // 250 KB gives four full rows, followed by rows of decreasing size.
+    assert(remaining.length < 20, `${remaining.length} rows are left`);
+    assert(peakRows < 120, `the row count peaked at ${peakRows}`);
+    assert.equal(bytes, logs[0]!.sizeInBytes);
+    for (const partition of [0, 1]) {
+      const next = await fixture.start().lead(partition, 1);
+      assert.deepEqual(await readAll(fixture, next), range(0, 1000));
+      assert.deepEqual(await readAll(fixture, next, 777), range(777, 1000));
+      assert.equal((await fixture.run(next.findByTimestamp(1500)))?.baseOffset, 500);
+    }
+  });
+
+  it('merges fewer rows than the minimum once a partition is idle', async () => {
+    const fixture = new ClusterFixture({ mergeIntervalMs: 500 });
+    const log = await fixture.start().lead(0);
+    const stored = () => fixture.sequencer.partitions[0]!.rows;
+    for (let commit = 0; commit < 10; commit++) {
+      appendMany(log, 1, { size: 30 * KB });
+      await fixture.runFor(500);
+    }
+    assert(stored().every(({ level }) => level === 0));
+    await fixture.runFor(2000);
+    assert.deepEqual(
+      stored().map(({ length, object }) => [length, object !== undefined]),
+      [[300 * KB, true]],
+    );
+    assert.deepEqual(await readAll(fixture, await fixture.start().lead(0, 1)), range(0, 10));
+  });
+
+  it('starts reading a large row near the requested offset', async () => {
+    const fixture = new ClusterFixture({
+      mergeMinRows: 4,
+      mergeIntervalMs: 500,
+      firstReadBytes: 64 * KB,
+      materializedObjectMinBytes: Infinity,
+    });
+    const log = await fixture.start().lead(0);
+    for (let commit = 0; commit < 40; commit++) {
+      appendMany(log, 4, { size: 20 * KB });
+      await fixture.runFor(40);
+    }
+    await fixture.runFor(5000);
+    const [row] = fixture.sequencer.partitions[0]!.rows;
+    assert(row!.length > 1024 * KB && row!.nextOffset > 80);
+    const next = await fixture.start().lead(0, 1);
+    const gets = fixture.objects.requests.get;
+    await fixture.run(Promise.resolve(next.read(75, { maxBytes: 1, atLeastOneBatch: true, upToOffset: 76 })));
+    assert(fixture.objects.requests.get - gets <= 6, `${fixture.objects.requests.get - gets} requests`);
+  });
+
+  it('leaves no unreferenced objects', async () => {
+    const fixture = new ClusterFixture({
+      mergeMinRows: 4,
+      mergeIntervalMs: 500,
+      gcIntervalMs: 1000,
+      graceMs: 2000,
+      intentMs: 10_000,
+      redeleteMs: 5000,
+      reservedObjects: 2,
+      inlineMaxBytes: 64 * KB,
+    });
+    const process = fixture.start();
+    const log = await process.lead(0);
+    for (let commit = 0; commit < 20; commit++) {
+      appendMany(log, 4, { size: 40 * KB });
+      await fixture.runFor(100);
+    }
+    assert(fixture.objects.objects.size > 10);
+    await fixture.run(process.store.close());
+    const next = await fixture.start().lead(0, 1);
+    await fixture.runFor(60_000);
+    const referenced = fixture.sequencer.partitions[0]!.rows.map(({ object }) => `log/${object}`);
+    assert(referenced.length < 8);
+    assert.deepEqual([...fixture.objects.objects.keys()].toSorted(), referenced.toSorted());
+    assert.deepEqual(await readAll(fixture, next), range(0, 80));
+  });
+});
+
+describe('moving inline bytes out of PostgreSQL', () => {
+  const inlineBytes = (fixture: ClusterFixture, partition = 0): number =>
+    fixture.sequencer.partitions[partition]!.rows.reduce((sum, { bytes }) => sum + (bytes?.length ?? 0), 0);
+
+  it('moves inline rows that are between large rows', async () => {
+    const fixture = new ClusterFixture({ mergedMaxBytes: 4096 * KB });
+    const log = await fixture.start().lead(0);
+    for (const commit of range(0, 12)) {
+      appendMany(log, 1, { size: (commit % 2 === 0 ? 1500 : 100) * KB });
+      await fixture.runFor(400);
+    }
+    await fixture.runFor(20_000);
+    assert.equal(inlineBytes(fixture), 0);
+    assert.deepEqual(await readAll(fixture, await fixture.start().lead(0, 1)), range(0, 12));
+  });
+
+  it('moves inline rows that follow more large rows than one query returns', async () => {
+    const fixture = new ClusterFixture({
+      mergedMaxBytes: 8 * KB,
+      inlineMaxBytes: 500,
+      mergedInlineMaxBytes: 0,
+    });
+    const log = await fixture.start().lead(0);
+    for (const commit of range(0, MAX_UNMERGED + 200)) {
+      appendMany(log, 1, { size: commit <= MAX_UNMERGED ? 4 * KB : 100 });
+      await fixture.runFor(commit <= MAX_UNMERGED ? 200 : 5000);
+    }
+    assert(inlineBytes(fixture) <= 64 * 100, `${inlineBytes(fixture)} bytes`);
+  });
+
+  it('continues after a missing object, and for other partitions', async () => {
+    const fixture = new ClusterFixture({ mergeMinRows: 4 });
+    const process = fixture.start();
+    const logs = [await process.lead(0), await process.lead(1)];
+    appendMany(logs[0]!, 1, { size: 600 * KB });
+    await fixture.runFor(300);
+    await fixture.run(fixture.objects.remove([...fixture.objects.objects.keys()]));
+    for (let commit = 0; commit < 40; commit++) {
+      for (const log of logs) appendMany(log, 1, { size: 10 * KB });
+      await fixture.runFor(5000);
+    }
+    for (const partition of [0, 1]) assert(inlineBytes(fixture, partition) < 120 * KB);
+    assert.equal(process.warnings.length, 1);
+  });
+});

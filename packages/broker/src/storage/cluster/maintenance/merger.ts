@@ -1,0 +1,403 @@
+// Merges the many small rows that commits create into a few large rows per partition, in the background.
+//
+//   before:  object a: [p1][p2][p3]   object b: [p1][p3]   inline: [p2][p2]
+//   after:   one object: [p1 p1][p2 p2 p2][p3 p3], with one row per partition
+//
+// An active partition is merged once it has enough small rows. An idle partition is merged with fewer,
+// because they would otherwise stay scattered forever.
+//
+// Input is read per object, not per row. A crash leaves the log unchanged, plus an orphaned object for the
+// garbage collector.
+//
+// Invariants:
+// - Memory use is limited to one merge: `mergedMaxBytes` plus the gaps read between rows.
+// - Every batch is verified before its source row is deleted.
+import { batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
+import { type Clock, type ObjectStore, ObjectStoreError, type Timer } from '@moldau/runtime';
+import { TimeSlicer } from '../../compaction/time-slicer.ts';
+import { forEachConcurrent } from '../../concurrency.ts';
+import { LogError, type StorageLogger } from '../../partition-log.ts';
+import type { PartitionBatches } from '../bound-checksum.ts';
+import { type ObjectIdAllocator, objectKey, writeObject } from '../object-ids.ts';
+import { RowPartsBuilder } from '../row-parts.ts';
+import { fetchVerifiedRow } from '../stored-batches.ts';
+import { type Maintenance, MAX_UNMERGED, type ReplacingRow, type UnmergedRow } from './maintenance.ts';
+
+// Chooses the rows of a partition to merge. A merge takes the small rows from recent commits, plus each
+// preceding merged row that is no larger than everything selected after it. Data is therefore rewritten only
+// when its row at least doubles, and a partition has few rows that are not full.
+//
+//   [32 MB][32 MB][ 9 MB ][2 MB][30 KB][1][1][1][1][1]...     1 = a row from one commit
+//                               ^------ merged into one ----^
+
+const IDLE_MIN_ROWS = 4;
+/** Rows above this size are already efficient to read. */
+const SMALL_ROW_BYTES = 1024 * 1024;
+
+export interface MergeLimits {
+  /** The maximum size of a merged row. */
+  readonly mergedMaxBytes: number;
+  /** The minimum number of rows that triggers a merge. */
+  readonly mergeMinRows: number;
+  /** Merged rows up to this size stay in PostgreSQL. */
+  readonly mergedInlineMaxBytes: number;
+}
+
+type Rows = readonly UnmergedRow[];
+
+/**
+ * Returns the next rows of one partition to merge, or undefined if there are none.
+ * @param rows in offset order, so merged rows come first
+ * @param isIdle true if the partition is no longer being written, so waiting for more rows is pointless
+ */
+export function rowsToMerge(rows: Rows, limits: MergeLimits, isIdle = false): Rows | undefined {
+  const firstUnmerged = rows.findLastIndex(({ level }) => level > 0) + 1;
+  for (let from = firstUnmerged; from < rows.length; from++) {
+    const fitting = fittingFrom(rows, from, limits);
+    const hasEnoughRows = fitting.length >= limits.mergeMinRows;
+    const mayGrow = !isIdle && from + fitting.length === rows.length;
+    if (!hasEnoughRows && mayGrow) return undefined;
+    const chosen = hasEnoughRows ? fitting : chooseFromShortRun(fitting, limits, isIdle);
+    if (chosen === undefined) continue;
+    return from === firstUnmerged ? includeEarlierRows(rows.slice(0, from), chosen, limits) : chosen;
+  }
+  return undefined;
+}
+
+function fittingFrom(rows: Rows, from: number, { mergedMaxBytes }: MergeLimits): Rows {
+  let to = from;
+  for (let bytes = 0; to < rows.length && bytes + rows[to]!.length <= mergedMaxBytes; to++)
+    bytes += rows[to]!.length;
+  return rows.slice(from, to);
+}
+
+/**
+ * Chooses from a run that will never reach `mergeMinRows`. Large rows stay, but inline rows between them must
+ * be moved out of PostgreSQL.
+ */
+function chooseFromShortRun(
+  rows: Rows,
+  { mergedInlineMaxBytes }: MergeLimits,
+  isIdle: boolean,
+): Rows | undefined {
+  const firstLarge = rows.findIndex(({ length }) => length > SMALL_ROW_BYTES);
+  const small = firstLarge === -1 ? rows : rows.slice(0, firstLarge);
+  const inlineBytes = totalRowBytes(small.filter(({ object }) => object === undefined));
+  return inlineBytes > mergedInlineMaxBytes || (isIdle && small.length >= IDLE_MIN_ROWS) ? small : undefined;
+}
+
+function includeEarlierRows(earlier: Rows, chosen: Rows, { mergedMaxBytes }: MergeLimits): Rows {
+  let bytes = totalRowBytes(chosen);
+  let first = earlier.length;
+  for (; first > 0; first--) {
+    const { length, level } = earlier[first - 1]!;
+    // Never merge compacted rows with uncompacted ones.
+    if (level === 2 || length > bytes || bytes + length > mergedMaxBytes) break;
+    bytes += length;
+  }
+  return [...earlier.slice(first), ...chosen];
+}
+
+export const totalRowBytes = (rows: Rows): number => rows.reduce((sum, { length }) => sum + length, 0);
+
+/** Splits `runs` into consecutive groups of at most `maxBytes`. A larger run forms its own group. */
+export function packBySize<Item extends { readonly length: number }>(
+  runs: readonly Item[],
+  maxBytes: number,
+): Item[][] {
+  const packs: Item[][] = [];
+  let bytes = Infinity;
+  for (const run of runs) {
+    if (bytes + run.length > maxBytes) {
+      packs.push([]);
+      bytes = 0;
+    }
+    packs.at(-1)!.push(run);
+    bytes += run.length;
+  }
+  return packs;
+}
+
+// Reads the input rows of a merge from PostgreSQL and object storage. Nearby rows of one object share a
+// request.
+
+/** Reading through a gap of up to this size is cheaper than another request. */
+const GAP_BYTES = 128 * 1024;
+const READ_CONCURRENCY = 4;
+/** A PostgreSQL response is parsed without yielding. Keeping it small lets commits run between responses. */
+const INLINE_BYTES_PER_QUERY = 512 * 1024;
+
+interface Range {
+  readonly object: string;
+  readonly start: number;
+  end: number;
+  readonly rows: UnmergedRow[];
+}
+
+/**
+ * Returns the bytes of each row, or undefined if a row was replaced concurrently.
+ * @throws DatabaseError or ObjectStoreError
+ */
+export async function readSources(
+  rows: readonly UnmergedRow[],
+  { maintenance, objects }: { readonly maintenance: Maintenance; readonly objects: ObjectStore },
+): Promise<ReadonlyMap<UnmergedRow, Uint8Array> | undefined> {
+  const found = new Map<UnmergedRow, Uint8Array>();
+  const inline = rows.filter(({ object }) => object === undefined);
+  for (const group of packBySize(inline, INLINE_BYTES_PER_QUERY)) {
+    const bytes = await maintenance.inlineBytes(group);
+    if (group.some(({ length }, i) => bytes[i]?.length !== length)) return undefined;
+    for (const [i, row] of group.entries()) found.set(row, bytes[i]!);
+  }
+  await forEachConcurrent(
+    coalesceRanges(rows),
+    READ_CONCURRENCY,
+    async ({ object, start, end, rows: rangeRows }) => {
+      const range = await objects.get(objectKey(object), { start, length: end - start });
+      for (const row of rangeRows)
+        found.set(row, range.subarray(row.position - start, row.position - start + row.length));
+    },
+  );
+  return found;
+}
+
+function coalesceRanges(rows: readonly UnmergedRow[]): Range[] {
+  const ranges: Range[] = [];
+  const inObjects = rows.flatMap((row) => (row.object === undefined ? [] : [{ row, object: row.object }]));
+  inObjects.sort((a, b) =>
+    a.object === b.object ? a.row.position - b.row.position : a.object < b.object ? -1 : 1,
+  );
+  for (const { row, object } of inObjects) {
+    const last = ranges.at(-1);
+    const end = row.position + row.length;
+    if (last?.object === object && row.position - last.end <= GAP_BYTES) {
+      last.end = end;
+      last.rows.push(row);
+    } else {
+      ranges.push({ object, start: row.position, end, rows: [row] });
+    }
+  }
+  return ranges;
+}
+
+export interface MergeMember {
+  readonly logId: number;
+  readonly leaderEpoch: number;
+  readonly name: string;
+  readonly firstOffset: number;
+  readonly inactive: boolean;
+  /** An estimate of the rows committed since the last merge. */
+  unmergedRows: number;
+  /** Bytes committed since the last idle merge. */
+  bytesSinceIdleMerge: number;
+}
+
+export interface MergerDeps {
+  readonly clock: Clock;
+  /** The journal is materialized before each merge run. */
+  readonly materializer: { materializeInBackground(): Promise<void>; stop(): void };
+  readonly maintenance: Maintenance;
+  readonly objects: ObjectStore;
+  readonly ids: ObjectIdAllocator;
+  readonly logger: StorageLogger | undefined;
+  readonly config: MergeLimits & { readonly mergeIntervalMs: number };
+  members(): Iterable<MergeMember>;
+}
+
+const PARTITIONS_PER_QUERY = 100;
+/** Limits the rounds per group of partitions, so that busy partitions cannot starve the others. */
+const MAX_ROUNDS = 100;
+/** A partition with fewer new bytes is treated as low-traffic rather than idle. */
+const IDLE_MIN_BYTES = 128 * 1024;
+
+/** The rows of one partition that are merged into one row. */
+interface MergeRun {
+  readonly member: MergeMember;
+  readonly rows: readonly UnmergedRow[];
+  readonly length: number;
+}
+
+export class Merger {
+  readonly #deps: MergerDeps;
+  #timer: Timer | undefined;
+  #running: Promise<void> | undefined;
+  /** Each partition's `bytesSinceIdleMerge` at the previous run. */
+  readonly #lastSeenBytes = new WeakMap<MergeMember, number>();
+  /** Rows before this offset are no longer considered for merging. */
+  readonly #skipBefore = new WeakMap<MergeMember, number>();
+  #stopped = false;
+  /** The number of rows eliminated, for tests and metrics. */
+  mergedRows = 0;
+
+  constructor(deps: MergerDeps) {
+    this.#deps = deps;
+    this.#schedule();
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#timer?.cancel();
+    this.#deps.materializer.stop();
+    await this.#running;
+  }
+
+  #schedule(): void {
+    this.#timer = this.#deps.clock.setTimer(this.#deps.config.mergeIntervalMs, () => {
+      this.#running = this.run()
+        .catch((error: unknown) => {
+          this.#deps.logger?.warn(
+            { event: 'storage.merge_failed', err: error },
+            'row merge failed, will retry',
+          );
+        })
+        .finally(() => {
+          this.#running = undefined;
+          if (!this.#stopped) this.#schedule();
+        });
+    });
+  }
+
+  /**
+   * Merges until no partition qualifies.
+   * @throws DatabaseError, ObjectStoreError or LogError. No data is lost.
+   */
+  async run(): Promise<void> {
+    const { materializer, config } = this.#deps;
+    await materializer.materializeInBackground();
+    // Sort by log ID, which is the order within objects.
+    const all = [...this.#deps.members()].sort((a, b) => a.logId - b.logId);
+    const idle = all.filter((member) => this.#hasBecomeIdle(member));
+    await this.#mergeAll(idle, true);
+    for (const member of idle) member.bytesSinceIdleMerge -= this.#lastSeenBytes.get(member)!;
+    const due = all.filter(({ unmergedRows }) => unmergedRows >= config.mergeMinRows);
+    await this.#mergeAll(due, false);
+  }
+
+  #hasBecomeIdle(member: MergeMember): boolean {
+    const before = this.#lastSeenBytes.get(member);
+    this.#lastSeenBytes.set(member, member.bytesSinceIdleMerge);
+    return before === member.bytesSinceIdleMerge && before >= IDLE_MIN_BYTES;
+  }
+
+  async #mergeAll(due: readonly MergeMember[], areIdle: boolean): Promise<void> {
+    for (let from = 0; from < due.length; from += PARTITIONS_PER_QUERY) {
+      let members = due.slice(from, from + PARTITIONS_PER_QUERY);
+      const attempted = new Map<MergeMember, number>();
+      for (let round = 0; round < MAX_ROUNDS && members.length > 0 && !this.#stopped; round++) {
+        const { runs, revisit } = await this.#plan(members, areIdle);
+        // Getting the same rows again means that the merge had no effect. The leader may have changed.
+        const stuck = new Set(
+          runs.filter((run) => attempted.get(run.member) === runEndOffset(run)).map(({ member }) => member),
+        );
+        for (const run of runs) attempted.set(run.member, runEndOffset(run));
+        members = revisit.filter((member) => !stuck.has(member));
+        const fresh = runs.filter(({ member }) => !stuck.has(member));
+        for (const group of packBySize(fresh, this.#deps.config.mergedMaxBytes))
+          await this.#mergeIntactRuns(group);
+      }
+    }
+  }
+
+  /** `revisit` lists the partitions that may have more rows to merge. */
+  async #plan(
+    members: readonly MergeMember[],
+    areIdle: boolean,
+  ): Promise<{ runs: MergeRun[]; revisit: MergeMember[] }> {
+    const { maintenance, config } = this.#deps;
+    const requested = members.map((member) => ({
+      logId: member.logId,
+      fromOffset: this.#skipBefore.get(member) ?? 0,
+    }));
+    const found = Map.groupBy(await maintenance.listUnmerged(requested), ({ logId }) => logId);
+    const runs: MergeRun[] = [];
+    const revisit: MergeMember[] = [];
+    for (const member of members.filter(({ inactive }) => !inactive)) {
+      const partitionRows = found.get(member.logId) ?? [];
+      const rows = rowsToMerge(partitionRows, config, areIdle);
+      const isComplete = partitionRows.length < MAX_UNMERGED;
+      if (rows !== undefined) runs.push({ member, rows, length: totalRowBytes(rows) });
+      else if (isComplete) member.unmergedRows = 0;
+      else this.#skipBefore.set(member, partitionRows.at(-config.mergeMinRows)!.baseOffset);
+      if (rows !== undefined || !isComplete) revisit.push(member);
+    }
+    return { runs, revisit };
+  }
+
+  /**
+   * Skips runs that contain a missing or corrupt row. Otherwise all later inline rows would pile up in
+   * PostgreSQL.
+   */
+  async #mergeIntactRuns(runs: readonly MergeRun[]): Promise<void> {
+    if (this.#stopped) return;
+    try {
+      await this.#merge(runs);
+    } catch (error) {
+      if (!isCorruptOrMissing(error)) throw error;
+      if (runs.length > 1) {
+        for (const run of runs) await this.#mergeIntactRuns([run]);
+        return;
+      }
+      const { member, rows } = runs[0]!;
+      // Retention may have just deleted the rows.
+      if (rows[0]!.nextOffset <= member.firstOffset) return;
+      this.#skipBefore.set(member, rows.at(-1)!.nextOffset);
+      this.#deps.logger?.warn(
+        { event: 'storage.merge_skipped', partition: member.name, err: error },
+        'skipped merging rows because one of them is unreadable',
+      );
+    }
+  }
+
+  async #merge(runs: readonly MergeRun[]): Promise<void> {
+    const { maintenance, objects, ids, config } = this.#deps;
+    const sources = await readSources(
+      runs.flatMap(({ rows }) => rows),
+      { maintenance, objects },
+    );
+    if (sources === undefined) return;
+    const inline: Uint8Array[] = [];
+    const body: PartitionBatches[] = [];
+    const [inlineEnd, bodyEnd] = [{ bytes: 0 }, { bytes: 0 }];
+    const isBulk = ({ length }: MergeRun): boolean => length > config.mergedInlineMaxBytes;
+    const id = runs.some(isBulk) ? await ids.allocate() : undefined;
+    const object = id?.id;
+    const replacing: ReplacingRow[] = [];
+    const slicer = new TimeSlicer(this.#deps.clock, () => Infinity);
+    for (const run of runs) {
+      const partition = run.member.logId;
+      const [target, end] = isBulk(run) ? [[], bodyEnd] : [inline, inlineEnd];
+      if (isBulk(run)) body.push({ partition, buffers: target });
+      const rowParts = new RowPartsBuilder();
+      for (const row of run.rows) {
+        // Verifying checksums is CPU-heavy, so yield to produce and fetch requests.
+        if (slicer.expired) await slicer.yield();
+        const { bytes, starts } = await fetchVerifiedRow(this.#deps, partition, row, sources.get(row));
+        for (const at of starts) rowParts.add(bytes, at, batchSizeInBytes(bytes, at));
+        target.push(bytes);
+      }
+      replacing.push({
+        logId: run.member.logId,
+        leaderEpoch: run.member.leaderEpoch,
+        baseOffset: run.rows[0]!.baseOffset,
+        nextOffset: run.rows.at(-1)!.nextOffset,
+        maxTimestamp: rowParts.maxTimestamp,
+        object: isBulk(run) ? object : undefined,
+        position: end.bytes,
+        length: run.length,
+        replaces: run.rows.length,
+        level: 1,
+        parts: rowParts.encode(),
+      });
+      end.bytes += run.length;
+    }
+    if (id !== undefined) await writeObject(objects, ids, id, body);
+    if ((await maintenance.replace({ rows: replacing, inline, object })) === 'done')
+      this.mergedRows += replacing.reduce((sum, { replaces }) => sum + replaces - 1, 0);
+  }
+}
+
+const runEndOffset = ({ rows }: MergeRun): number => rows.at(-1)!.nextOffset;
+
+const isCorruptOrMissing = (error: unknown): boolean =>
+  (error instanceof ObjectStoreError && error.code === 'NOT_FOUND') ||
+  (error instanceof LogError && error.code === 'CORRUPT');

@@ -1,0 +1,114 @@
+// Allocates object IDs. They are reserved in PostgreSQL ahead of time, so that uploads do not wait for the
+// database.
+//
+// An object's key is `<prefix>log/<id>`. The ID has 88 random bits and a format marker (BOUND_SUFFIX), so it
+// is never reused, even after a restore of PostgreSQL or the bucket.
+//
+// Invariants:
+// - An ID is reserved before the first byte of its object is sent.
+// - An expired reservation is not used. If it expires during the upload (the process was paused), the ID is
+//   reserved again, because the garbage collector may have dropped it.
+import type { Clock, ObjectStore, Random } from '@moldau/runtime';
+
+import { BOUND_SUFFIX, bindToObject, type PartitionBatches } from './bound-checksum.ts';
+import type { Sequencer } from './sequencer/sequencer.ts';
+import type { ClusterLogConfig } from './config.ts';
+
+const ID_BYTES = 16;
+
+export interface ObjectIdAllocatorDeps {
+  readonly sequencer: Sequencer;
+  readonly clock: Clock;
+  readonly random: Random;
+  /** Whether every process can read bound checksums. It stays true once it is. Default: true. */
+  readonly mayBind?: (() => Promise<boolean>) | undefined;
+  readonly config: Pick<ClusterLogConfig, 'reservedObjects' | 'reservationMs'>;
+}
+
+export interface ObjectId {
+  readonly id: string;
+  /** Monotonic time just before the ID was reserved. */
+  readonly reservedAtMs: number;
+}
+
+export class ObjectIdAllocator {
+  readonly #deps: ObjectIdAllocatorDeps;
+  #ids: ObjectId[] = [];
+  #binds: boolean;
+  #reserving: Promise<void> | undefined;
+
+  constructor(deps: ObjectIdAllocatorDeps) {
+    this.#deps = deps;
+    this.#binds = deps.mayBind === undefined;
+  }
+
+  /** @throws DatabaseError */
+  async allocate(): Promise<ObjectId> {
+    const { config } = this.#deps;
+    this.#ids = this.#ids.filter((id) => !this.isExpired(id));
+    while (this.#ids.length === 0) await this.#reserve();
+    const id = this.#ids.pop()!;
+    // Refill in the background.
+    if (this.#ids.length < config.reservedObjects / 2) this.#reserve().catch(() => {});
+    return id;
+  }
+
+  isExpired({ reservedAtMs }: ObjectId): boolean {
+    const { clock, config } = this.#deps;
+    return clock.monotonic() - reservedAtMs > config.reservationMs;
+  }
+
+  /**
+   * Call after the object has been written.
+   * @throws DatabaseError
+   */
+  async confirmWritten(id: ObjectId): Promise<void> {
+    if (this.isExpired(id)) await this.#deps.sequencer.reserve([id.id]);
+  }
+
+  #reserve(): Promise<void> {
+    this.#reserving ??= this.#reserveNow().finally(() => {
+      this.#reserving = undefined;
+    });
+    return this.#reserving;
+  }
+
+  async #reserveNow(): Promise<void> {
+    const { sequencer, clock, random, config, mayBind } = this.#deps;
+
+    if (!this.#binds) this.#binds = await mayBind!();
+    const suffix = this.#binds ? BOUND_SUFFIX : '';
+    const ids = Array.from({ length: config.reservedObjects }, () => {
+      const id = newObjectId(random);
+      return id.slice(0, id.length - suffix.length) + suffix;
+    });
+    const reservedAtMs = clock.monotonic();
+    await sequencer.reserve(ids);
+    this.#ids = [...ids.map((id) => ({ id, reservedAtMs })), ...this.#ids];
+  }
+}
+
+/** Returns a random ID in PostgreSQL's uuid format. */
+export function newObjectId(random: Random): string {
+  const hex = Buffer.from(random.bytes(ID_BYTES)).toString('hex');
+  return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join('-');
+}
+
+/** Returns the object's key, relative to the bucket prefix. */
+export function objectKey(id: string): string {
+  return `log/${id}`;
+}
+
+/**
+ * Writes an object under a reserved ID.
+ * @throws ObjectStoreError or DatabaseError. The garbage collector removes the object if it was written.
+ */
+export async function writeObject(
+  objects: ObjectStore,
+  ids: ObjectIdAllocator,
+  id: ObjectId,
+  contents: readonly PartitionBatches[],
+): Promise<void> {
+  await objects.put(objectKey(id.id), bindToObject(id.id, contents));
+  await ids.confirmWritten(id);
+}

@@ -1,0 +1,126 @@
+// Verifies at startup that the object store has the semantics that the engine relies on. Some S3-compatible
+// stores return 200 but behave differently, which would lose data.
+//
+//   LIST              is permitted, and returns new objects in order
+//   GET               returns a new object, even after an earlier 404 that a cache may have kept
+//   ranged GET        returns only that range
+//   conditional PUT   exactly one concurrent writer succeeds, and the others get an error
+//
+// The probe writes to `probe/<Unix time in ms>-<random>/<index>` and deletes its objects afterwards. It also
+// deletes objects left by probes that crashed.
+
+import { type Clock, type ObjectStore, ObjectStoreError, type Random } from '@moldau/runtime';
+
+/** The probe uses several objects, because a multi-node store may be inconsistent for only some keys. */
+const PROBE_OBJECTS = 8;
+
+/** Probe objects older than this were left by a crashed process. */
+const STALE_AFTER_MS = 3_600_000;
+
+const ADVICE =
+  "Use a store with S3's consistency guarantees, such as Amazon S3, MinIO or SeaweedFS, without " +
+  'a caching proxy';
+
+/**
+ * @throws ObjectStoreError with code `REFUSED` if the store is unsuitable, or with another code if the probe
+ *   could not run
+ */
+export async function probeObjectStore(
+  store: ObjectStore,
+  { clock, random }: { readonly clock: Clock; readonly random: Random },
+): Promise<void> {
+  const nowMs = clock.now();
+  const prefix = `probe/${nowMs}-${Buffer.from(random.bytes(8)).toString('hex')}`;
+  const keys = Array.from({ length: PROBE_OBJECTS }, (_, index) => `${prefix}/${index}`);
+  const contested = `${prefix}/contested`;
+  try {
+    const existing = (await store.list('probe/')).map(({ key }) => key);
+    const stale = existing.filter(
+      (key) => Number.parseInt(key.slice('probe/'.length), 10) < nowMs - STALE_AFTER_MS,
+    );
+    if (stale.length > 0) await store.remove(stale);
+    await Promise.all(keys.map((key) => probeReadAfterWrite(store, key)));
+    await Promise.all([
+      probeList(store, prefix, keys),
+      probeRange(store, keys[0]!),
+      probeConditionalPut(store, contested),
+    ]);
+  } finally {
+    // Leftover objects are harmless.
+    await store.remove([...keys, contested]).catch(() => {});
+  }
+}
+
+const probeContent = (key: string): Buffer => Buffer.from(`What is written at ${key}\n`);
+
+async function probeReadAfterWrite(store: ObjectStore, key: string): Promise<void> {
+  if ((await getIfExists(store, key)) !== undefined)
+    throw unsuitableStoreError(store, 'returned an object that was never written');
+  const content = probeContent(key);
+  await store.put(key, [content.subarray(0, 7), content.subarray(7)]);
+  const read = await getIfExists(store, key);
+  if (read === undefined)
+    throw unsuitableStoreError(store, 'did not find an object that had just been written');
+  if (!content.equals(read)) throw unsuitableStoreError(store, 'returned different bytes from those written');
+}
+
+async function probeList(store: ObjectStore, prefix: string, keys: readonly string[]): Promise<void> {
+  const listed = await store.list(`${prefix}/`, keys[1]);
+  const found = listed.filter(({ key }) => keys.includes(key)).map(({ key, bytes }) => `${key} ${bytes}`);
+  const expected = keys.slice(2).map((key) => `${key} ${probeContent(key).length}`);
+  if (found.join() !== expected.join())
+    throw unsuitableStoreError(store, 'omitted or reordered new objects in a listing');
+}
+
+async function probeRange(store: ObjectStore, key: string): Promise<void> {
+  const content = probeContent(key);
+  for (const [start, length] of [
+    [3, 5],
+    [content.length - 4, 100],
+  ] as const) {
+    const read = await store.get(key, { start, length });
+    if (!content.subarray(start, start + length).equals(read))
+      throw unsuitableStoreError(store, `returned ${read.length} wrong bytes for a range request`);
+  }
+}
+
+async function probeConditionalPut(store: ObjectStore, key: string): Promise<void> {
+  const bodies = Array.from({ length: 4 }, (_, index) => Buffer.from(`writer ${index}`));
+  const outcomes = await Promise.all(
+    bodies.map((body) => store.put(key, [body], { ifAbsent: true }).then(() => body, asOutcome)),
+  );
+  const winners = outcomes.filter((outcome) => typeof outcome !== 'string');
+  const unknown = outcomes.find((outcome) => outcome === 'UNAVAILABLE');
+  if (winners.length > 1)
+    throw unsuitableStoreError(
+      store,
+      `allowed ${winners.length} writers to create the same object (If-None-Match: * has no effect)`,
+    );
+  // A writer that got no response may have been the winner.
+  if (winners.length === 0 && unknown === undefined)
+    throw unsuitableStoreError(store, 'rejected every attempt to create a new object with If-None-Match: *');
+  if (winners.length === 1 && !winners[0]!.equals(await store.get(key)))
+    throw unsuitableStoreError(store, 'stored the data of a writer that it had rejected (If-None-Match: *)');
+}
+
+function asOutcome(error: unknown): 'EXISTS' | 'UNAVAILABLE' {
+  if (error instanceof ObjectStoreError && (error.code === 'EXISTS' || error.code === 'UNAVAILABLE'))
+    return error.code;
+  throw error;
+}
+
+async function getIfExists(store: ObjectStore, key: string): Promise<Uint8Array | undefined> {
+  try {
+    return await store.get(key);
+  } catch (error) {
+    if (error instanceof ObjectStoreError && error.code === 'NOT_FOUND') return undefined;
+    throw error;
+  }
+}
+
+function unsuitableStoreError(store: ObjectStore, problem: string): ObjectStoreError {
+  return new ObjectStoreError(
+    'REFUSED',
+    `${store.name} is not safe for cluster data: it ${problem}. ${ADVICE}.`,
+  );
+}

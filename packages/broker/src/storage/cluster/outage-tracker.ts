@@ -1,0 +1,61 @@
+// Tracks whether PostgreSQL or the object store is reachable. Provides the backoff for retries, logs the
+// start of an outage at error level and its end at info level.
+//
+// Invariants: each outage is logged once. No caller gives up because of an outage. Pending work is bounded
+// elsewhere.
+import type { Clock } from '@moldau/runtime';
+
+import type { StorageLogger } from '../partition-log.ts';
+import type { ClusterLogConfig } from './config.ts';
+
+const MESSAGES = {
+  postgres: { began: 'PostgreSQL is unavailable', ended: 'PostgreSQL is available again' },
+  object_store: { began: 'object storage is unavailable', ended: 'object storage is available again' },
+};
+
+export interface OutageTrackerDeps {
+  readonly clock: Clock;
+  readonly logger: StorageLogger | undefined;
+  readonly config: Pick<ClusterLogConfig, 'retryMs' | 'maxRetryMs'>;
+}
+
+export class OutageTracker {
+  readonly #service: keyof typeof MESSAGES;
+  readonly #deps: OutageTrackerDeps;
+  /** Monotonic time of the first failure. */
+  #since: number | undefined;
+  #logged = false;
+
+  constructor(service: keyof typeof MESSAGES, deps: OutageTrackerDeps) {
+    this.#service = service;
+    this.#deps = deps;
+  }
+
+  /** Records a failure and resolves when the caller should retry. `attempt` counts from 1. */
+  async backOff(attempt: number, error: unknown): Promise<void> {
+    const { clock, config } = this.#deps;
+    this.#since ??= clock.monotonic();
+    // One failure is not an outage: a connection may have been closed, or the server may be busy.
+    if (attempt > 1) this.recordFailure(error);
+    const ms = Math.min(config.maxRetryMs, config.retryMs * 2 ** Math.min(attempt - 1, 16));
+    await new Promise<void>((resolve) => clock.setTimer(ms, resolve));
+  }
+
+  /** Records a failure that persisted despite retries. */
+  recordFailure(err: unknown): void {
+    this.#since ??= this.#deps.clock.monotonic();
+    if (this.#logged) return;
+    this.#logged = true;
+    this.#deps.logger?.error?.({ event: `${this.#service}.unavailable`, err }, MESSAGES[this.#service].began);
+  }
+
+  recordSuccess(): void {
+    if (this.#since === undefined) return;
+    if (this.#logged) {
+      const ms = Math.round(this.#deps.clock.monotonic() - this.#since);
+      this.#deps.logger?.info?.({ event: `${this.#service}.available`, ms }, MESSAGES[this.#service].ended);
+    }
+    this.#since = undefined;
+    this.#logged = false;
+  }
+}

@@ -1,0 +1,242 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { ObjectStore } from '@moldau/runtime';
+import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
+import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import { TOPIC_ID } from '../../../../test-support/storage/log-fixture.ts';
+import { BucketOwnership } from './bucket-ownership.ts';
+import { assessTakeover, claimBucket } from './claim-bucket.ts';
+import { Generations } from './generations.ts';
+import type { LogEnd } from './ownership-tables.ts';
+import { SimulatedDatabase } from '../../../../test-support/storage/cluster/simulated-brokers.ts';
+
+const INTERVAL_MS = 6000;
+
+class Fixture {
+  readonly scheduler = SimulatedScheduler.fromSeed(1);
+  readonly objects = new SimulatedObjectStore({ scheduler: this.scheduler });
+  readonly generations = new Generations(this.objects, 'store');
+  readonly database = new SimulatedDatabase();
+  readonly fatal: string[] = [];
+  readonly errors: string[] = [];
+
+  constructor() {
+    this.database.sequencer.lead(TOPIC_ID, 0, 0);
+    this.database.sessionRows.set('session', undefined);
+  }
+
+  ownership(tables = this.database, objects: ObjectStore = this.objects): BucketOwnership {
+    const { clock, random } = this.scheduler;
+    return new BucketOwnership({
+      tables,
+      generations: new Generations(objects, 'store'),
+      databaseName: 'db',
+      clock,
+      random: random.fork(),
+      logger: { warn: () => {}, error: (_, message) => this.errors.push(message) },
+      intervalMs: INTERVAL_MS,
+    });
+  }
+
+  async start(ownership = this.ownership(), acknowledged: readonly LogEnd[] = []): Promise<BucketOwnership> {
+    await this.run(
+      ownership.start({
+        session: () => 'session',
+        acknowledged: () => acknowledged,
+        topicName: () => 'topic',
+        onFatal: (reason) => this.fatal.push((reason as Error & { code: string }).code),
+      }),
+    );
+    return ownership;
+  }
+
+  /** Leaves the head in the state that a killed broker would. */
+  async startAndKill(): Promise<void> {
+    const objects = this.objects.forProcess();
+    await this.start(this.ownership(this.database, objects));
+    objects.kill();
+  }
+
+  async takeOver(database: SimulatedDatabase): Promise<void> {
+    const { generation, token } = await this.run(
+      claimBucket(database, this.generations, this.scheduler.random),
+    );
+    await database.finishTakeover(generation, token);
+  }
+
+  run<T>(work: Promise<T>): Promise<T> {
+    return this.scheduler.run(work, { limitMs: 300 * INTERVAL_MS });
+  }
+}
+
+describe('bucket ownership', () => {
+  it('blocks a logical copy that has the newest generation', async () => {
+    const fixture = new Fixture();
+    await fixture.start();
+    const copy = fixture.database.copy('dump');
+    await assert.rejects(fixture.run(fixture.ownership(copy).admit()), { code: 'copy' });
+    assert.equal(copy.row.blocked, 'copy');
+  });
+
+  it('lets a live original win against a physical copy that has the newest generation', async () => {
+    const fixture = new Fixture();
+    await fixture.start();
+    const copy = fixture.database.copy('snapshot');
+    await assert.rejects(fixture.run(fixture.ownership(copy).admit()), { code: 'behind' });
+    assert.deepEqual(fixture.fatal, []);
+  });
+
+  it('waits for the probation after a restart of PostgreSQL, unless the cluster was shut down', async () => {
+    for (const isShutDown of [false, true]) {
+      const fixture = new Fixture();
+      const first = await fixture.start();
+      if (isShutDown) fixture.database.sessionRows.clear();
+      await fixture.run(first.close());
+      fixture.database.restart();
+      const before = fixture.scheduler.clock.monotonic();
+      await fixture.run(fixture.ownership().admit());
+      assert.equal(fixture.scheduler.clock.monotonic() - before >= 3 * INTERVAL_MS, !isShutDown);
+    }
+  });
+
+  for (const code of ['FAILED', 'LOST', 'LATE'] as const) {
+    it(`continues an advance whose write to the bucket was ${code}`, async () => {
+      const fixture = new Fixture();
+      await fixture.startAndKill();
+      fixture.objects.faults.fail({ operation: 'put', code });
+      await assert.rejects(fixture.start(), { code: 'UNAVAILABLE' });
+      assert.notEqual(fixture.database.row.nextToken, null);
+      await fixture.start();
+      await fixture.scheduler.runFor(100_000);
+      assert.deepEqual([fixture.fatal, fixture.database.row.blocked], [[], null]);
+    });
+  }
+
+  it('lets only one of two identical databases delete, even if they share a prepared token', async () => {
+    const fixture = new Fixture();
+    const { database } = fixture;
+    await fixture.startAndKill();
+    await database.prepare(await database.read(), 'shared', []);
+    // A clone of the server's memory passes every identity check.
+    const clone = database.copy('snapshot');
+    clone.server = database.server;
+    const results = [database, clone].map((tables, index) => {
+      tables.sequencer.objects.set(`only in ${index}`, { state: 'doomed', sinceMs: 0 });
+      return fixture.ownership(tables).authorizeDeletion([`only in ${index}`]);
+    });
+    const outcomes = await fixture.run(Promise.allSettled(results));
+    assert.deepEqual(outcomes.map(({ status }) => status).toSorted(), ['fulfilled', 'rejected']);
+  });
+
+  it('authorizes only objects that the database has marked', async () => {
+    const fixture = new Fixture();
+    const ownership = await fixture.start();
+    for (const state of ['intent', 'used', 'doomed', 'removed'] as const)
+      fixture.database.sequencer.objects.set(state, { state, sinceMs: 0 });
+    const candidates = ['intent', 'used', 'doomed', 'removed', 'unknown'];
+    assert.deepEqual(await fixture.run(ownership.authorizeDeletion(candidates)), ['doomed', 'removed']);
+  });
+
+  it('prunes old generations and ignores one that a paused copy recreates', async () => {
+    const fixture = new Fixture();
+    await fixture.start();
+    const clone = fixture.database.copy('snapshot');
+    clone.server = fixture.database.server;
+    const paused = fixture.objects.forProcess();
+    const put = paused.put.bind(paused);
+    paused.put = async (...request) => {
+      await new Promise<void>((resolve) => fixture.scheduler.clock.setTimer(200 * INTERVAL_MS, resolve));
+      return put(...request);
+    };
+    const deletion = fixture.ownership(clone, paused).authorizeDeletion([]);
+    await assert.rejects(fixture.run(deletion), { code: 'behind' });
+    assert(fixture.objects.objects.has('owner/store/0000000000000002'), 'the late write succeeded');
+    assert(fixture.objects.objects.size < 100);
+    assert.deepEqual(fixture.fatal, []);
+  });
+
+  it('does not block the database because of a corrupt or swapped response', async () => {
+    const fixture = new Fixture();
+    await fixture.start();
+    await fixture.scheduler.runFor(2 * INTERVAL_MS);
+    for (const bytes of [
+      Buffer.from('noise'),
+      fixture.objects.objects.get('owner/store/0000000000000001')!,
+    ]) {
+      const objects = fixture.objects.forProcess();
+      objects.get = async () => bytes;
+      const admitted = fixture.ownership(fixture.database, objects).admit();
+      await assert.rejects(fixture.run(admitted), { code: 'UNAVAILABLE' });
+    }
+    assert.equal(fixture.database.row.blocked, null);
+  });
+
+  it('keeps serving but deletes nothing when the generations have been deleted', async () => {
+    const fixture = new Fixture();
+    const ownership = await fixture.start();
+    await fixture.run(fixture.objects.remove([...fixture.objects.objects.keys()]));
+    await assert.rejects(fixture.run(ownership.authorizeDeletion([])), { code: 'bucket-behind' });
+    await fixture.scheduler.runFor(3 * INTERVAL_MS);
+    assert.deepEqual(fixture.fatal, []);
+    assert.deepEqual(fixture.errors, ['bucket ownership cannot be renewed, deletions are suspended']);
+  });
+
+  it('records what a new server lacks, and stays blocked until a takeover', async () => {
+    const fixture = new Fixture();
+    const { database } = fixture;
+    const acknowledged: LogEnd[] = [];
+    await fixture.start(fixture.ownership(), acknowledged);
+    acknowledged.push({ topicId: TOPIC_ID, topic: 'topic', partition: 0, leaderEpoch: 0, endOffset: 600 });
+    database.restart('promotion');
+    await fixture.scheduler.runFor(INTERVAL_MS);
+    assert.deepEqual(fixture.fatal, ['lost']);
+    await assert.rejects(fixture.run(fixture.ownership().admit()), { code: 'lost' });
+    const { lost, isLossless } = await fixture.run(assessTakeover(database, fixture.generations));
+    assert.deepEqual(lost, [
+      { topicId: TOPIC_ID, topic: 'topic', partition: 0, fromOffset: 0, toOffset: 600 },
+    ]);
+    assert.equal(isLossless, false);
+    await fixture.takeOver(database);
+    await fixture.run(fixture.ownership().admit());
+  });
+
+  it('blocks a promoted standby if a broker died, unless the standby was synchronous', async () => {
+    for (const synchronous of [false, true]) {
+      const fixture = new Fixture();
+      fixture.database.server = { ...fixture.database.server, synchronous };
+      await fixture.startAndKill();
+      const standby = fixture.database.copy('promotion');
+      await fixture.run(fixture.ownership(standby).admit()).catch(() => {});
+      assert.equal(standby.row.blocked, synchronous ? null : 'unproven');
+    }
+  });
+
+  it('accepts an asynchronous standby that every broker has vouched for', async () => {
+    const fixture = new Fixture();
+    await fixture.start();
+    fixture.database.restart('promotion');
+    await fixture.scheduler.runFor(5 * INTERVAL_MS);
+    assert.deepEqual(fixture.fatal, []);
+    assert.equal((await fixture.run(fixture.generations.head()))?.server.timeline, 2);
+  });
+
+  it('does not let a broker from before a takeover block the database again', async () => {
+    const fixture = new Fixture();
+    const old = await fixture.start();
+    await fixture.takeOver(fixture.database);
+    await fixture.run(old.reportLoss());
+    await fixture.scheduler.runFor(INTERVAL_MS);
+    assert.deepEqual([fixture.fatal, fixture.database.row.blocked], [['superseded'], null]);
+  });
+
+  it('admits only copies to read-only mode, and writes nothing for them', async () => {
+    const fixture = new Fixture();
+    await fixture.startAndKill();
+    await assert.rejects(fixture.run(fixture.ownership().admitReadOnly()), { code: 'owner' });
+    const copy = fixture.database.copy('snapshot');
+    const { put, remove } = fixture.objects.requests;
+    await fixture.run(fixture.ownership(copy).admitReadOnly());
+    assert.deepEqual([fixture.objects.requests.put, fixture.objects.requests.remove], [put, remove]);
+    await assert.rejects(fixture.run(fixture.ownership(copy).admit()), { code: 'read-only' });
+  });
+});

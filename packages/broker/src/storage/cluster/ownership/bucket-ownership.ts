@@ -1,0 +1,416 @@
+// Ensures that only one database owns a bucket prefix. Every broker process runs one BucketOwnership. See
+// docs/internals/bucket-ownership.md for the protocol and its safety argument.
+//
+//   1. prepare   database: store a random token for generation g + 1
+//   2. create    bucket:   write generation g + 1 with that token, unless it exists
+//   3. confirm   database: if the bucket's head has that token, move to g + 1
+//
+// The head is the highest generation in the bucket. Any broker can finish an advance that another broker
+// began.
+//
+// Invariants:
+// - An object is deleted only after winning a generation. The winning token must have been stored by the
+//   statement that found the object marked for deletion.
+// - A server instance that did not write the head advances only after the head has been unchanged for
+//   PROBATION_INTERVALS, or if the head records that no broker was running.
+// - The bucket is read before the database, so a race cannot make the database appear older than the head.
+// - The reason for stopping is stored in the database before the process exits.
+import type { Clock, Random, Timer } from '@moldau/runtime';
+import type { StorageLogger } from '../../partition-log.ts';
+import { isWrittenBy, type Generation, type Generations } from './generations.ts';
+import { OwnershipError, type OwnershipErrorCode } from './ownership-error.ts';
+import {
+  highestEnds,
+  partitionKey,
+  type BlockReason,
+  type LogEnd,
+  type OwnershipState,
+  type OwnershipTables,
+} from './ownership-tables.ts';
+
+/** How often per interval a broker reads the database's state. */
+const POLLS_PER_INTERVAL = 6;
+/** A live owner advances once per interval, so this allows for two advances that fail. */
+const PROBATION_INTERVALS = 3;
+/** Attempts to win a generation against the other brokers of the same database. */
+const ADVANCE_ATTEMPTS = 20;
+const BLOCK_ATTEMPTS = 5;
+/** On average, a generation lists the log ends of at most this many partitions. */
+const ENDS_PER_GENERATION = 5000;
+const MAX_ENDS_GAP = 32;
+/** How long shutdown waits for the last advance, in ms. */
+const CLOSE_TIMEOUT_MS = 1500;
+
+/** Guards that a simulation removes, to show that its checker finds the resulting loss. */
+export interface DisabledGuards {
+  /** Deletion relies on the last check instead of winning a new generation. */
+  readonly deletionProof?: boolean;
+  readonly probation?: boolean;
+  readonly databaseIdentity?: boolean;
+  /** A running broker does not compare what it acknowledged with a new server. */
+  readonly acknowledged?: boolean;
+  /** The promotion of an asynchronous standby is accepted without surviving brokers. */
+  readonly survivorCheck?: boolean;
+}
+
+export interface BucketOwnershipOptions {
+  readonly tables: OwnershipTables;
+  readonly generations: Generations;
+  /** Used in messages. */
+  readonly databaseName: string;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger?: StorageLogger | undefined;
+  /** How often the generation advances, in ms. */
+  readonly intervalMs: number;
+  readonly disabled?: DisabledGuards | undefined;
+}
+
+/** The view of a running broker that the ownership protocol needs. */
+export interface RunningBroker {
+  /** The id of the broker's current session. */
+  session(): string;
+  /** The committed end offsets of the partitions that this process leads. */
+  acknowledged(): readonly LogEnd[];
+  topicName(topicId: string): string | undefined;
+  /** Called at most once. The process must exit. */
+  onFatal(reason: Error): void;
+}
+
+interface Inspection {
+  readonly state: OwnershipState;
+  readonly head: Generation | undefined;
+  /** False during probation. */
+  readonly mayAdvance: boolean;
+}
+
+interface Probation {
+  readonly instance: string;
+  /** The sessions at the start of the probation that have not vouched for this instance. */
+  readonly unconfirmed: Set<string>;
+  /** The head being watched, and since when, in monotonic ms. Undefined after a failed request. */
+  watched: { readonly generation: number; readonly sinceMs: number } | undefined;
+}
+
+export class BucketOwnership {
+  readonly #options: BucketOwnershipOptions;
+  readonly #disabled: DisabledGuards;
+  #broker: RunningBroker | undefined;
+  /** The last takeover as of the first read. */
+  #takeover: number | undefined;
+  /** The server instance that is known to have everything that this process acknowledged. */
+  #verifiedInstance: string | undefined;
+  #probation: Probation | undefined;
+  /** The database's generation, and when this process first saw it, in monotonic ms. */
+  #seen = { generation: -1, sinceMs: 0 };
+  #timer: Timer | undefined;
+  #isAdvancing = false;
+  #failures = 0;
+  #stopped = false;
+
+  constructor(options: BucketOwnershipOptions) {
+    this.#options = options;
+    this.#disabled = options.disabled ?? {};
+  }
+
+  /** The generation written by the last takeover, or 0. Valid after `admit()`. */
+  get takeover(): number {
+    return this.#takeover ?? 0;
+  }
+
+  /**
+   * Resolves when the database may use the bucket. After a restart or failover of PostgreSQL, this waits for
+   * the probation to end.
+   *
+   * @throws OwnershipError, DatabaseError, ObjectStoreError (rejects)
+   */
+  async admit(): Promise<void> {
+    await this.#awaitProbation();
+  }
+
+  /**
+   * Resolves when the database is blocked, so that no broker that writes to the bucket can join it.
+   *
+   * @throws OwnershipError `owner` or `takeover`, DatabaseError, ObjectStoreError (rejects)
+   */
+  async admitReadOnly(): Promise<void> {
+    const { tables } = this.#options;
+    try {
+      const { state, head } = await this.#awaitProbation();
+      if (head === undefined || head.server.instance === state.server.instance) throw this.#error('owner');
+    } catch (error) {
+      if (!(error instanceof OwnershipError) || ['owner', 'takeover'].includes(error.code)) throw error;
+    }
+    await tables.block(await tables.read(), 'read-only', []);
+  }
+
+  /**
+   * Writes a generation and keeps advancing until `close()`. Call this after the broker has a session and
+   * before it serves clients, so that any copy without that session is recognizably stale.
+   *
+   * @throws OwnershipError, DatabaseError or ObjectStoreError
+   */
+  async start(broker: RunningBroker): Promise<void> {
+    this.#broker = broker;
+    // The new session has not vouched for the server yet.
+    this.#verifiedInstance = undefined;
+    do await this.admit();
+    while ((await this.#winGeneration([], true)) === undefined);
+    this.#schedulePoll();
+  }
+
+  /**
+   * Returns the objects that may be deleted now: none during probation.
+   *
+   * @param candidates ids of objects whose grace period has ended
+   * @throws OwnershipError, DatabaseError, ObjectStoreError (rejects)
+   */
+  async authorizeDeletion(candidates: readonly string[]): Promise<readonly string[]> {
+    if (this.#stopped) return [];
+    if (this.#disabled.deletionProof) return candidates;
+    return (await this.#winGeneration(candidates, false)) ?? [];
+  }
+
+  /** Blocks the database because it has lost acknowledged commits. Never rejects. */
+  async reportLoss(): Promise<void> {
+    const { tables, logger } = this.#options;
+    const acknowledged = this.#broker?.acknowledged() ?? [];
+    for (let attempt = 1; ; attempt++) {
+      try {
+        const state = await tables.read();
+        // After a takeover, the operator has already accepted the loss that this broker noticed.
+        if (state.takeover === this.#takeover) await tables.block(state, 'lost', acknowledged);
+        return;
+      } catch (error) {
+        if (attempt < BLOCK_ATTEMPTS) await this.#sleep();
+        else {
+          const details = { event: 'ownership.loss_not_recorded', err: error };
+          return logger?.error?.(details, 'data loss could not be recorded in the database');
+        }
+      }
+    }
+  }
+
+  /** Stops advancing. A last generation makes every backup taken before the shutdown recognizably stale. */
+  async close(): Promise<void> {
+    const wasRunning = !this.#stopped && this.#timer !== undefined;
+    this.#stopped = true;
+    this.#timer?.cancel();
+    if (!wasRunning) return;
+    let limit: Timer | undefined;
+    await Promise.race([
+      // If this fails, the next startup on another server instance only has to wait for the probation.
+      this.#winGeneration([], true).catch(() => undefined),
+      new Promise<void>((resolve) => (limit = this.#options.clock.setTimer(CLOSE_TIMEOUT_MS, resolve))),
+    ]);
+    limit?.cancel();
+  }
+
+  async #awaitProbation(): Promise<Inspection> {
+    for (;;) {
+      const inspection = await this.#inspect();
+      if (inspection.mayAdvance) return inspection;
+      await this.#sleep();
+    }
+  }
+
+  #schedulePoll(): void {
+    if (this.#stopped) return;
+    const { clock, intervalMs } = this.#options;
+    this.#timer = clock.setTimer(intervalMs / POLLS_PER_INTERVAL, () => {
+      void this.#poll()
+        .catch((error: unknown) => this.#onFailure(error))
+        .finally(() => this.#schedulePoll());
+    });
+  }
+
+  /** Requests to the bucket run in the background, so that a slow bucket does not delay the next poll. */
+  async #poll(): Promise<void> {
+    const { clock, intervalMs } = this.#options;
+    const { generation } = await this.#readState();
+    if (generation !== this.#seen.generation) {
+      this.#seen = { generation, sinceMs: clock.monotonic() };
+      this.#onRecovered();
+    }
+    const isDue = clock.monotonic() - this.#seen.sinceMs >= intervalMs;
+    if (this.#stopped || this.#isAdvancing || (!isDue && this.#probation === undefined)) return;
+    this.#isAdvancing = true;
+    void this.#heartbeat()
+      .catch((error: unknown) => this.#onFailure(error))
+      .finally(() => (this.#isAdvancing = false));
+  }
+
+  async #heartbeat(): Promise<void> {
+    const inspection = await this.#inspect();
+    if (!inspection.mayAdvance) return;
+    await this.#advance(inspection, [], false);
+    await this.#options.generations.prune();
+  }
+
+  /**
+   * Advances until one of this call's tokens wins. Returns the deletable candidates, or undefined if no token
+   * won.
+   */
+  async #winGeneration(
+    candidates: readonly string[],
+    exactEnds: boolean,
+  ): Promise<readonly string[] | undefined> {
+    for (let attempt = 0; attempt < ADVANCE_ATTEMPTS; attempt++) {
+      const inspection = await this.#inspect();
+      if (!inspection.mayAdvance) break;
+      const deletable = await this.#advance(inspection, candidates, exactEnds);
+      if (deletable !== undefined) return deletable;
+    }
+    return undefined;
+  }
+
+  /** One attempt. Returns the deletable candidates if this call's own token won. */
+  async #advance(
+    { state, head }: Inspection,
+    candidates: readonly string[],
+    exactEnds: boolean,
+  ): Promise<readonly string[] | undefined> {
+    const { tables, generations, random, intervalMs } = this.#options;
+    const generation = state.generation + 1;
+    let endsDue = head?.endsDue ?? 0;
+    const ends = exactEnds || generation >= endsDue ? await this.#logEnds(exactEnds) : undefined;
+    if (ends !== undefined)
+      endsDue = generation + Math.min(MAX_ENDS_GAP, Math.ceil(ends.length / ENDS_PER_GENERATION));
+    const ownToken = newToken(random);
+    const prepared = await tables.prepare(state, ownToken, candidates);
+    if (prepared === undefined) return undefined;
+    const { deletable, ...stored } = prepared;
+    const { server } = state;
+    const isNewInstance = head !== undefined && head.server.instance !== server.instance;
+    const unownedSinceMs = isNewInstance ? (head.preparedAtMs ?? 0) : undefined;
+    await generations.create({ ...stored, generation, server, intervalMs, ends, endsDue, unownedSinceMs });
+    const after = await this.#inspect();
+    return after.head?.token === ownToken ? deletable : undefined;
+  }
+
+  async #logEnds(exact: boolean): Promise<LogEnd[]> {
+    const stored = await this.#options.tables.logEnds(exact);
+    const ends = highestEnds(stored, this.#broker?.acknowledged() ?? []).values();
+    return Array.from(ends, (end) => ({ ...end, topic: this.#broker?.topicName(end.topicId) }));
+  }
+
+  /** Compares the bucket with the database, and confirms a generation that the database has won. */
+  async #inspect(): Promise<Inspection> {
+    const { tables, generations } = this.#options;
+    try {
+      for (let expected = 0; ;) {
+        const head = await generations.head();
+        const headGeneration = head?.generation ?? 0;
+        const state = await this.#readState();
+        if (headGeneration < expected) throw this.#error('bucket-behind');
+        // Another broker may have advanced between the two reads.
+        if (headGeneration < state.generation) expected = state.generation;
+        else if (head === undefined) return { state, head, mayAdvance: true };
+        else if (!isWrittenBy(head, state)) throw await this.#block(state, 'behind');
+        else if (head.server.database !== state.server.database && !this.#disabled.databaseIdentity)
+          throw await this.#block(state, 'copy');
+        else if (headGeneration > state.generation)
+          await tables.confirmGeneration(headGeneration, head.token, head.unownedSinceMs);
+        else return { state, head, mayAdvance: await this.#hasPassedProbation(state, head) };
+      }
+    } catch (error) {
+      // The outage may have stopped a live owner too, so the time watched so far proves nothing.
+      if (this.#probation !== undefined) this.#probation.watched = undefined;
+      throw error;
+    }
+  }
+
+  /** Reads the state, and rejects if this process must not continue with it. */
+  async #readState(): Promise<OwnershipState> {
+    const { tables } = this.#options;
+    const state = await tables.read();
+    this.#takeover ??= state.takeover;
+    if (state.takeover > this.#takeover) throw this.#error('superseded');
+    if (state.blocked !== null) throw await this.#block(state, state.blocked);
+    if (state.server.instance === this.#verifiedInstance) return state;
+    const expected = this.#disabled.acknowledged ? [] : (this.#broker?.acknowledged() ?? []);
+    if (expected.length > 0) {
+      const stored = highestEnds(await tables.logEnds(true));
+      // A partition without a row was deleted, or its creation was lost. The metadata log detects the latter.
+      if (expected.some((end) => end.endOffset > (stored.get(partitionKey(end))?.endOffset ?? Infinity)))
+        throw await this.#block(state, 'lost');
+    }
+    // A new server may be stale, so make the next poll inspect the bucket immediately.
+    if (this.#verifiedInstance !== undefined)
+      this.#seen = { generation: state.generation, sinceMs: -Infinity };
+    if (this.#broker !== undefined) await tables.vouch(state, this.#broker.session());
+    this.#verifiedInstance = state.server.instance;
+    return state;
+  }
+
+  /**
+   * A physical copy is indistinguishable from its original after a restart or failover. The only evidence is
+   * whether the original still advances, so a new server instance watches the bucket first.
+   */
+  async #hasPassedProbation(state: OwnershipState, head: Generation): Promise<boolean> {
+    const { tables, clock, logger } = this.#options;
+    const { instance, timeline } = state.server;
+    if (head.server.instance === instance || head.idle || this.#disabled.probation) {
+      this.#probation = undefined;
+      return true;
+    }
+    const waitMs = PROBATION_INTERVALS * head.intervalMs;
+    const sessions = await tables.sessions();
+    if (this.#probation?.instance !== instance) {
+      this.#probation = { instance, unconfirmed: new Set(sessions.keys()), watched: undefined };
+      logger?.info?.(
+        { event: 'ownership.probation', waitMs },
+        'PostgreSQL restarted or failed over, checking that no other database uses the bucket',
+      );
+    }
+    const probation = this.#probation;
+    for (const [session, hasVouched] of sessions) if (hasVouched) probation.unconfirmed.delete(session);
+    if (probation.watched?.generation !== head.generation)
+      probation.watched = { generation: head.generation, sinceMs: clock.monotonic() };
+    if (clock.monotonic() - probation.watched.sinceMs < waitMs) return false;
+    // Only a broker knows what it acknowledged after the last generation.
+    const mayHaveLost = timeline !== head.server.timeline && !head.server.synchronous;
+    if (mayHaveLost && probation.unconfirmed.size > 0 && !this.#disabled.survivorCheck)
+      throw await this.#block(state, 'unproven');
+    return true;
+  }
+
+  /** Stores the reason, so that it outlives this process and its data directory. Returns the error. */
+  async #block(state: OwnershipState, reason: BlockReason): Promise<OwnershipError> {
+    await this.#options.tables.block(state, reason, this.#broker?.acknowledged() ?? []);
+    return this.#error(reason);
+  }
+
+  #onFailure(error: unknown): void {
+    if (this.#stopped) return;
+    // A bucket that lacks generations only stops deletions. The records in it are still served.
+    if (error instanceof OwnershipError && error.code !== 'bucket-behind') {
+      this.#stopped = true;
+      this.#broker?.onFatal(error);
+    } else if (++this.#failures === POLLS_PER_INTERVAL) {
+      this.#options.logger?.error?.(
+        { event: 'ownership.advance_failed', err: error },
+        'bucket ownership cannot be renewed, deletions are suspended',
+      );
+    }
+  }
+
+  #onRecovered(): void {
+    if (this.#failures >= POLLS_PER_INTERVAL)
+      this.#options.logger?.info?.({ event: 'ownership.advance_resumed' }, 'bucket ownership renewed');
+    this.#failures = 0;
+  }
+
+  #error(code: OwnershipErrorCode): OwnershipError {
+    return new OwnershipError(code, this.#options.databaseName, this.#options.generations.bucketName);
+  }
+
+  #sleep(): Promise<void> {
+    const { clock, intervalMs } = this.#options;
+    return new Promise((resolve) => clock.setTimer(intervalMs / POLLS_PER_INTERVAL, resolve));
+  }
+}
+
+export function newToken(random: Random): string {
+  return Buffer.from(random.bytes(16)).toString('hex');
+}

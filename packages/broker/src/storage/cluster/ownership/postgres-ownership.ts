@@ -1,0 +1,189 @@
+// OwnershipTables in PostgreSQL.
+//
+// Invariants: a statement that acts on an earlier read also checks the server instance. With several hosts in
+// the URL, two statements of one process can reach different servers.
+import type { Queries, Statement } from '../../postgres/database.ts';
+import { decodeEntries } from '../sequencer/journal.ts';
+import type {
+  BlockReason,
+  LogEnd,
+  OwnershipState,
+  OwnershipTables,
+  PreparedAdvance,
+  ServerIdentity,
+} from './ownership-tables.ts';
+
+/** The start time has microseconds. The epoch keeps the text independent of the session's time zone. */
+const INSTANCE = `extract(epoch from pg_postmaster_start_time())::text`;
+/** Queries over all partitions may take longer than the default limit. */
+const SCAN_TIMEOUT_MS = 60_000;
+
+/** A restore from a dump creates the table again, so its OID changes even in the same database. */
+const READ: Statement = {
+  name: 'ownership_read',
+  text: `
+    select generation, token, next_token as "nextToken", takeover, blocked,
+      concat_ws('/', (select system_identifier from pg_control_system()),
+        (select oid from pg_database where datname = current_database()), tableoid) as database,
+      ${INSTANCE} as instance,
+      ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint as timeline,
+      current_setting('synchronous_standby_names') <> '' as synchronous
+    from ownership`,
+};
+
+/**
+ * $1 generation, $2 instance, $3 token, $4 candidates. It updates the row even if a token is there: only the
+ * response to a write proves that a synchronous standby has that token.
+ */
+const PREPARE: Statement = {
+  name: 'ownership_prepare',
+  text: `
+    update ownership set next_token = coalesce(next_token, $3)
+    where generation = $1 and ${INSTANCE} = $2 and blocked is null
+    returning next_token as token, not exists (select from sessions) as idle,
+      floor(extract(epoch from now()) * 1000)::float8 as "preparedAtMs",
+      array(select id::text from objects where id = any ($4::uuid[]) and state in ('doomed', 'removed'))
+        as deletable`,
+};
+
+/** $1 generation, $2 token, $3 `unownedSinceMs` or null. */
+const CONFIRM: Statement = {
+  name: 'ownership_confirm',
+  text: `
+    with confirmed as (
+      update ownership set generation = $1, token = $2, next_token = null
+      where generation = $1::bigint - 1 and next_token = $2
+      returning 1
+    )
+    update objects set since = now()
+    where $3::float8 is not null and exists (select from confirmed)
+      and state = 'doomed' and since >= to_timestamp($3::float8 / 1000)`,
+};
+
+/** $1 takeover, $2 instance, $3 reason, $4 to $8 the columns of acknowledged_ends. */
+const BLOCK: Statement = {
+  name: '',
+  text: `
+    with blocked as (
+      update ownership set blocked = coalesce(blocked, $3) where takeover = $1 and ${INSTANCE} = $2 returning 1
+    )
+    insert into acknowledged_ends as a (topic_id, partition, topic, leader_epoch, end_offset)
+    select e.* from blocked, unnest($4::text[], $5::int[], $6::text[], $7::int[], $8::bigint[]) as e
+    on conflict (topic_id, partition) do update
+      set leader_epoch = greatest(a.leader_epoch, excluded.leader_epoch),
+        end_offset = greatest(a.end_offset, excluded.end_offset)`,
+};
+
+const ACKNOWLEDGED: Statement = {
+  name: '',
+  text: `
+    select topic_id as "topicId", partition, topic, leader_epoch as "leaderEpoch", end_offset as "endOffset"
+    from acknowledged_ends`,
+};
+
+/** $1 whether to read the journal. One statement, so that no commit moves out of the journal unseen. */
+const LOG_ENDS: Statement = {
+  name: 'ownership_log_ends',
+  limitMs: SCAN_TIMEOUT_MS,
+  text: `
+    select id, topic_id as "topicId", partition, leader_epoch as "leaderEpoch", next_offset as "endOffset",
+      null as entries
+    from partitions where not deleted
+    union all
+    select null, null, null, null, null, encode(entries, 'base64') from journal where $1::boolean`,
+};
+
+const VOUCH: Statement = { name: '', text: 'update sessions set vouched_instance = $2 where id = $1' };
+
+const SESSIONS: Statement = {
+  name: '',
+  text: `select id, vouched_instance is not distinct from ${INSTANCE} as vouched from sessions`,
+};
+
+/** Backups of the old cluster may still reference objects that this database marked long ago. */
+const FINISH_TAKEOVER: Statement = {
+  name: '',
+  limitMs: SCAN_TIMEOUT_MS,
+  text: `
+    with cleared as (
+      delete from acknowledged_ends
+    ), restarted as (
+      update objects set since = now() where state = 'doomed'
+    )
+    update ownership set generation = $1, token = $2, next_token = null, takeover = $1, blocked = null`,
+};
+
+type LogEndRow = (LogEnd & { readonly id: number; readonly entries: null }) | { readonly entries: string };
+
+export class PostgresOwnership implements OwnershipTables {
+  readonly #database: Queries;
+
+  constructor(database: Queries) {
+    this.#database = database;
+  }
+
+  async read(): Promise<OwnershipState> {
+    const [row] = await this.#database.query<Omit<OwnershipState, 'server'> & ServerIdentity>(READ);
+    if (row === undefined) throw new Error('The ownership table is empty. Restore the whole database.');
+    const { database, instance, timeline, synchronous, ...state } = row;
+    return { ...state, server: { database, instance, timeline, synchronous } };
+  }
+
+  async prepare(
+    { generation, server }: OwnershipState,
+    token: string,
+    candidates: readonly string[],
+  ): Promise<PreparedAdvance | undefined> {
+    const values = [generation, server.instance, token, candidates];
+    return (await this.#database.query<PreparedAdvance>(PREPARE, values))[0];
+  }
+
+  async confirmGeneration(generation: number, token: string, unownedSinceMs?: number): Promise<void> {
+    await this.#database.query(CONFIRM, [generation, token, unownedSinceMs ?? null]);
+  }
+
+  async block(seen: OwnershipState, reason: BlockReason, acknowledged: readonly LogEnd[]): Promise<void> {
+    await this.#database.query(BLOCK, [
+      seen.takeover,
+      seen.server.instance,
+      reason,
+      acknowledged.map(({ topicId }) => topicId),
+      acknowledged.map(({ partition }) => partition),
+      acknowledged.map(({ topic }) => topic ?? null),
+      acknowledged.map(({ leaderEpoch }) => leaderEpoch),
+      acknowledged.map(({ endOffset }) => endOffset),
+    ]);
+  }
+
+  acknowledgedEnds(): Promise<readonly LogEnd[]> {
+    return this.#database.query<LogEnd>(ACKNOWLEDGED);
+  }
+
+  async logEnds(exact: boolean): Promise<readonly LogEnd[]> {
+    const rows = await this.#database.query<LogEndRow>(LOG_ENDS, [exact]);
+    const journalEnds = new Map<number, number>();
+    for (const { entries } of rows) {
+      if (entries === null) continue;
+      for (const { logId, nextOffset } of decodeEntries(Buffer.from(entries, 'base64'), []))
+        journalEnds.set(logId, Math.max(nextOffset, journalEnds.get(logId) ?? 0));
+    }
+    return rows.flatMap((row) => {
+      if (row.entries !== null) return [];
+      const { id, topicId, partition, leaderEpoch, endOffset } = row;
+      return { topicId, partition, leaderEpoch, endOffset: Math.max(endOffset, journalEnds.get(id) ?? 0) };
+    });
+  }
+
+  async vouch({ server }: OwnershipState, session: string): Promise<void> {
+    await this.#database.query(VOUCH, [session, server.instance]);
+  }
+
+  async sessions(): Promise<ReadonlyMap<string, boolean>> {
+    const rows = await this.#database.query<{ id: string; vouched: boolean }>(SESSIONS);
+    return new Map(rows.map(({ id, vouched }) => [id, vouched]));
+  }
+
+  async finishTakeover(generation: number, token: string): Promise<void> {
+    await this.#database.query(FINISH_TAKEOVER, [generation, token]);
+  }
+}

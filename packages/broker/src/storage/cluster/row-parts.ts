@@ -1,0 +1,72 @@
+// A sparse index of a large row. It divides the row into parts of complete batches, so that a read can start
+// in the middle.
+//
+// Each entry has 20 bytes, big-endian. Entries are sorted by position.
+//
+//   first offset f64 | position u32 | max timestamp f64
+import { batchBaseOffset } from '@moldau/protocol/records/batch-header.ts';
+
+import { recordsMaxTimestamp } from '../batches.ts';
+
+const ENTRY_BYTES = 20;
+/** The minimum size of every part except the last. */
+const PART_BYTES = 256 * 1024;
+
+export interface RowPart {
+  readonly offset: number;
+  /** The position of the part within the row. */
+  readonly position: number;
+  /** -1 if no record has a timestamp. */
+  readonly maxTimestamp: number;
+}
+
+/** Builds the index while batches are added to a row. */
+export class RowPartsBuilder {
+  readonly #parts: { offset: number; position: number; maxTimestamp: number }[] = [];
+  #end = 0;
+
+  add(bytes: Uint8Array, at: number, size: number): void {
+    this.addBatches(batchBaseOffset(bytes, at), recordsMaxTimestamp(bytes, at), size);
+  }
+
+  /** Adds a run of batches that starts at `offset`. The run is not split across parts. */
+  addBatches(offset: number, maxTimestamp: number, size: number): void {
+    const last = this.#parts.at(-1);
+    if (last === undefined || this.#end - last.position >= PART_BYTES)
+      this.#parts.push({ offset, position: this.#end, maxTimestamp });
+    else last.maxTimestamp = Math.max(last.maxTimestamp, maxTimestamp);
+    this.#end += size;
+  }
+
+  get maxTimestamp(): number {
+    return this.#parts.reduce((largest, { maxTimestamp }) => Math.max(largest, maxTimestamp), -1);
+  }
+
+  /** Returns undefined if the row has a single part and needs no index. */
+  encode(): Uint8Array | undefined {
+    if (this.#parts.length < 2) return undefined;
+    const bytes = Buffer.alloc(this.#parts.length * ENTRY_BYTES);
+    let at = 0;
+    for (const { offset, position, maxTimestamp } of this.#parts) {
+      at = bytes.writeDoubleBE(offset, at);
+      at = bytes.writeUInt32BE(position, at);
+      at = bytes.writeDoubleBE(maxTimestamp, at);
+    }
+    return bytes;
+  }
+}
+
+export function decodeParts(parts: Uint8Array | undefined): readonly RowPart[] {
+  if (parts === undefined) return [];
+  const view = Buffer.from(parts.buffer, parts.byteOffset, parts.length);
+  return Array.from({ length: parts.length / ENTRY_BYTES }, (_, i) => ({
+    offset: view.readDoubleBE(i * ENTRY_BYTES),
+    position: view.readUInt32BE(i * ENTRY_BYTES + 8),
+    maxTimestamp: view.readDoubleBE(i * ENTRY_BYTES + 12),
+  }));
+}
+
+/** Returns the last part that starts at or before `offset`. */
+export function findPart(parts: Uint8Array | undefined, offset: number): RowPart | undefined {
+  return decodeParts(parts).findLast((part) => part.offset <= offset);
+}

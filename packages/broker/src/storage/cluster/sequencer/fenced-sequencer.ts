@@ -1,0 +1,335 @@
+// One process's sequencer. It caches the epoch, claim and end offset of the partitions that it holds, and
+// checks commits against that cache. PostgreSQL checks only the writer's fencing token, so committing 1,000
+// partitions costs little more than committing 10.
+//
+//   commit -> matches the cache? -- no --> rejected
+//                 | yes
+//                 v
+//             token is current? -- yes --> written to the journal, token + 1
+//                 | no, or no response
+//                 v
+//             all commits are rejected until `claim` refreshes the cache
+//
+// The journal is materialized periodically, and before a read that needs its entries.
+//
+// Invariants:
+// - Any change to a partition that this process holds advances its fencing token in the same transaction. The
+//   cache is therefore valid as long as commits succeed.
+// - A response older than the last claim is never cached.
+import type { AbortedTransaction } from '../../aborted-transaction.ts';
+import { DatabaseError } from '../../postgres/database.ts';
+import { DEFAULT_CLUSTER_LOG_CONFIG } from '../config.ts';
+import { type JournalPosition, type JournalRange, toStoredRow } from './journal.ts';
+import { JournalMaterializer, type MaterializerOptions } from './materializer.ts';
+import type { HeldPartition, SequencerTables } from './sequencer-tables.ts';
+import type {
+  Claim,
+  CommitGroup,
+  CommitHead,
+  CommitOutcome,
+  CommitRow,
+  FollowedPartition,
+  MoveStartResult,
+  OffsetRange,
+  OpenedPartition,
+  OwnedPartition,
+  PartitionToFollow,
+  PartitionToOpen,
+  RowLimits,
+  Sequencer,
+  SnapshotToSave,
+  Span,
+  StoredRow,
+} from './sequencer.ts';
+
+// Gives followers (KIP-392) access to commits that are still only in another writer's journal. The entries
+// are read in place. Materializing them many times a second would double the write load of that writer's
+// partitions.
+//
+//   materialized rows ...... next offset | [token 7: 10 to 12] [token 9: 13] ...
+//                                          tracked here: location, and bytes until first read
+//
+// Invariants:
+// - Each poll reads the rows and the journal from the same snapshot, so there is no gap between them.
+// - An end offset is reported only once it is as durable as an acknowledged write.
+
+/** The number of bytes to prefetch per poll, across all partitions. The rest is fetched on demand. */
+const PREFETCH_BYTES = 4 * 1024 * 1024;
+
+interface PendingRow extends CommitRow, JournalPosition {
+  bytes: Uint8Array | undefined;
+}
+
+type Tables = Pick<SequencerTables, 'follow' | 'readJournalBytes' | 'awaitReplication'>;
+
+export class FollowedJournal {
+  readonly #tables: Tables;
+  /** By log ID: the rows that were still in the journal at the last poll, in offset order. */
+  #rows: ReadonlyMap<number, readonly PendingRow[]> = new Map();
+  /** By writer: the last fencing token seen. */
+  #fencingTokens: ReadonlyMap<string, number> = new Map();
+  #ends: ReadonlyMap<number, OffsetRange> = new Map();
+
+  constructor(tables: Tables) {
+    this.#tables = tables;
+  }
+
+  /**
+   * Returns the current offset range of each partition. Always pass all followed partitions. Deleted
+   * partitions are omitted from the result.
+   * @throws DatabaseError
+   */
+  async poll(logIds: readonly number[]): Promise<ReadonlyMap<number, OffsetRange>> {
+    // Commits seen earlier may contain rows of a partition that was not followed at the time.
+    const isNew = logIds.some((logId) => !this.#rows.has(logId));
+    const fencingTokens = new Map(isNew ? [] : this.#fencingTokens);
+    const { materialized, commits } = await this.#tables.follow(logIds, fencingTokens);
+    const newRows: PendingRow[] = [];
+    for (const { writer, fencingToken, rows } of commits) {
+      fencingTokens.set(writer, fencingToken);
+      for (const row of rows) newRows.push({ ...row, writer, fencingToken, bytes: undefined });
+    }
+    const rows = new Map<number, readonly PendingRow[]>();
+    const ends = new Map<number, OffsetRange>();
+    for (const [logId, { startOffset, nextOffset }] of materialized) {
+      const known = isNew ? [] : this.#rows.get(logId)!;
+      const candidates = [...known, ...newRows.filter((row) => row.logId === logId)];
+      const remaining = candidates.filter(({ baseOffset }) => baseOffset >= nextOffset);
+      rows.set(logId, remaining);
+      ends.set(logId, { startOffset, nextOffset: remaining.at(-1)?.nextOffset ?? nextOffset });
+    }
+    if ([...ends].some(([logId, { nextOffset }]) => nextOffset !== this.#ends.get(logId)?.nextOffset))
+      await Promise.all([this.#tables.awaitReplication(), this.#prefetch(newRows)]);
+    this.#rows = rows;
+    this.#fencingTokens = fencingTokens;
+    this.#ends = ends;
+    return ends;
+  }
+
+  async #prefetch(rows: readonly PendingRow[]): Promise<void> {
+    let length = 0;
+    const wanted = rows.filter((row) => row.object === undefined && (length += row.length) <= PREFETCH_BYTES);
+    const ranges = await this.#readJournalBytes(wanted);
+    for (const [i, bytes] of (ranges ?? []).entries()) wanted[i]!.bytes = bytes;
+  }
+
+  async #readJournalBytes(ranges: readonly JournalRange[]): Promise<readonly Uint8Array[] | undefined> {
+    return ranges.length === 0 ? [] : this.#tables.readJournalBytes(ranges);
+  }
+
+  /**
+   * Returns the journal rows of a partition, starting with the row that contains `offset`. Returns undefined
+   * if that row has been materialized or is unknown.
+   */
+  async rows(logId: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[] | undefined> {
+    const pending = this.#rows.get(logId) ?? [];
+    const first = pending.findIndex(({ nextOffset }) => nextOffset > offset);
+    if (first === -1 || pending[first]!.baseOffset > offset) return undefined;
+    let length = 0;
+    const selected = pending.slice(first, first + limits.maxRows).filter((row) => {
+      const isWanted = length < limits.maxBytes;
+      length += row.length;
+      return isWanted;
+    });
+    // The read cache keeps the bytes from now on. Detach them before the await, so that no other reader gets
+    // them.
+    const known = selected.map((row) => {
+      const { bytes } = row;
+      row.bytes = undefined;
+      return bytes;
+    });
+    const unread = selected.filter((_, i) => known[i] === undefined);
+    // For rows in objects, only check that the journal entry still exists. If not, the object may have been
+    // replaced.
+    const ranges = await this.#readJournalBytes(
+      unread.map((row) => (row.object === undefined ? row : { ...row, length: 0 })),
+    );
+    if (ranges === undefined) return undefined;
+    const fetched = ranges.values();
+    return selected.map((row, i) => {
+      const bytes = known[i] ?? fetched.next().value;
+      return toStoredRow(row, row.object === undefined ? bytes : undefined);
+    });
+  }
+}
+
+interface CachedPartition extends HeldPartition {
+  nextOffset: number;
+  /** The fencing token at the time PostgreSQL returned this state. */
+  readonly fencingToken: number;
+}
+
+export class FencedSequencer implements Sequencer {
+  readonly #tables: SequencerTables;
+  readonly #writer: string;
+  readonly #held = new Map<number, CachedPartition>();
+  /** Undefined while the token is unknown. */
+  #fencingToken: number | undefined;
+  /** The fencing token at the last claim. */
+  #claimedAt = -1;
+  readonly #followed: FollowedJournal;
+  readonly materializer: JournalMaterializer;
+
+  /** @param writer a new, unique ID */
+  constructor(
+    tables: SequencerTables,
+    writer: string,
+    options: MaterializerOptions = { config: DEFAULT_CLUSTER_LOG_CONFIG },
+  ) {
+    this.materializer = new JournalMaterializer(tables, options);
+    this.#tables = tables;
+    this.#followed = new FollowedJournal(tables);
+    this.#writer = writer;
+  }
+
+  async open(requested: readonly PartitionToOpen[]): Promise<readonly (OpenedPartition | undefined)[]> {
+    const tables = this.#tables;
+    if (await tables.assign(this.#writer, requested)) await this.materializer.materializeAll();
+    const { fencingToken, partitions } = await tables.open(this.#writer, requested);
+    if (this.#claimedAt === -1 && partitions.some((found) => found !== undefined)) {
+      // These are the writer's first partitions, so it has no commits yet.
+      this.#claimedAt = fencingToken;
+      this.#fencingToken = fencingToken;
+    }
+    for (const [i, found] of partitions.entries()) {
+      if (found === undefined) continue;
+      const { logId, claim, nextOffset } = found;
+      if (fencingToken < this.#claimedAt) this.#held.delete(logId);
+      else
+        this.#held.set(logId, {
+          logId,
+          claim,
+          nextOffset,
+          leaderEpoch: requested[i]!.leaderEpoch,
+          fencingToken,
+        });
+    }
+    return partitions;
+  }
+
+  async claim(requested: readonly OwnedPartition[]): Promise<ReadonlyMap<number, Claim>> {
+    await this.#tables.advanceFencingToken(this.#writer);
+    await this.materializer.materializeUpTo({ writer: this.#writer, fencingToken: Number.MAX_SAFE_INTEGER });
+    const { fencingToken, held } = await this.#tables.claim(this.#writer, requested);
+    this.#fencingToken = fencingToken;
+    this.#claimedAt = fencingToken;
+    for (const [logId, known] of this.#held) if (known.fencingToken < fencingToken) this.#held.delete(logId);
+    for (const partition of held)
+      if (!this.#held.has(partition.logId)) this.#held.set(partition.logId, { ...partition, fencingToken });
+    const claims = new Map<number, Claim>();
+    for (const { logId, leaderEpoch } of requested) {
+      const found = this.#held.get(logId);
+      if (found?.leaderEpoch === leaderEpoch)
+        claims.set(logId, { claim: found.claim, nextOffset: found.nextOffset });
+    }
+    return claims;
+  }
+
+  async commit(group: CommitGroup): Promise<CommitOutcome> {
+    if (this.materializer.failure !== undefined) throw this.materializer.failure;
+    if (this.materializer.isFull) await this.materializer.materializeOwn();
+    const fencingToken = this.#fencingToken;
+    const rejected =
+      fencingToken === undefined ? group.heads.map(({ logId }) => logId) : this.#findRejected(group.heads);
+    if (fencingToken === undefined || rejected.length === group.heads.length)
+      return { lostObjects: [], rejected };
+    const { objects } = group;
+    const isRejected = ({ logId }: { readonly logId: number }): boolean => rejected.includes(logId);
+    const [heads, rows] =
+      rejected.length === 0
+        ? [group.heads, group.rows]
+        : [group.heads.filter((head) => !isRejected(head)), group.rows.filter((row) => !isRejected(row))];
+    const write = { rows, objects, bytes: Buffer.concat(group.inline) };
+    // The outcome is unknown until the response arrives.
+    this.#fencingToken = undefined;
+    try {
+      const { done, lostObjects } = await this.#tables.commit(this.#writer, fencingToken, write);
+      if (!done) {
+        if (lostObjects.length > 0) this.#fencingToken = fencingToken;
+        return { lostObjects, rejected: group.heads.map(({ logId }) => logId) };
+      }
+    } catch (error) {
+      if (error instanceof DatabaseError && error.code !== 'UNKNOWN') this.#fencingToken = fencingToken;
+      throw error;
+    }
+    this.#fencingToken = fencingToken + 1;
+    for (const { logId, nextOffset } of heads) {
+      const held = this.#held.get(logId);
+      if (held !== undefined) held.nextOffset = nextOffset;
+    }
+    this.materializer.track({ writer: this.#writer, fencingToken, ...write });
+    return { lostObjects: [], rejected };
+  }
+
+  /** Returns the log IDs of the heads that do not match the cached state. */
+  #findRejected(heads: readonly CommitHead[]): number[] {
+    const rejected: number[] = [];
+    for (const { logId, leaderEpoch, claim, baseOffset } of heads) {
+      const held = this.#held.get(logId);
+      if (held?.leaderEpoch !== leaderEpoch || held.claim !== claim || held.nextOffset !== baseOffset)
+        rejected.push(logId);
+    }
+    return rejected;
+  }
+
+  follow(logIds: readonly number[]): Promise<ReadonlyMap<number, OffsetRange>> {
+    return this.#followed.poll(logIds);
+  }
+
+  isLeader(partition: OwnedPartition): Promise<boolean> {
+    return this.#tables.isLeader(partition);
+  }
+
+  async rows(logId: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]> {
+    const journalRows = await this.#followed.rows(logId, offset, limits);
+    if (journalRows !== undefined) return journalRows;
+    await this.materializer.materializeOwnAt(logId, offset);
+    return this.#tables.rows(logId, offset, limits);
+  }
+
+  async spans(logId: number, offset: number, maxRows: number): Promise<readonly Span[]> {
+    await this.materializer.materializeOwnAt(logId, offset);
+    return this.#tables.spans(logId, offset, maxRows);
+  }
+
+  async findByTimestamp(logId: number, offset: number, timestamp: number): Promise<Span | undefined> {
+    await this.materializer.materializeOwnAt(logId, Infinity);
+    return this.#tables.findByTimestamp(logId, offset, timestamp);
+  }
+
+  async findMaxTimestamp(logId: number, offset: number): Promise<Span | undefined> {
+    await this.materializer.materializeOwnAt(logId, Infinity);
+    return this.#tables.findMaxTimestamp(logId, offset);
+  }
+
+  async moveStart(partition: OwnedPartition, offset: number): Promise<MoveStartResult | undefined> {
+    await this.materializer.materializeOwnAt(partition.logId, offset);
+    return this.#tables.moveStart(partition, offset);
+  }
+
+  async describe(
+    requested: readonly PartitionToFollow[],
+  ): Promise<readonly (FollowedPartition | undefined)[]> {
+    await this.materializer.materializeAll();
+    const found = await this.#tables.describe(requested);
+    await this.#tables.awaitReplication();
+    return found;
+  }
+
+  reserve(objects: readonly string[]): Promise<void> {
+    return this.#tables.reserve(objects);
+  }
+
+  saveSnapshots(snapshots: readonly SnapshotToSave[]): Promise<void> {
+    return this.#tables.saveSnapshots(snapshots);
+  }
+
+  aborted(
+    partition: number,
+    fromOffset: number,
+    endOffset: number,
+    upToOffset: number,
+  ): Promise<readonly AbortedTransaction[]> {
+    return this.#tables.aborted(partition, fromOffset, endOffset, upToOffset);
+  }
+}

@@ -1,0 +1,211 @@
+// The journal format. Each commit writes one journal row, with an entry for each run of batches and the
+// inline bytes. The materializer later turns these into rows of `batches`.
+//
+// An entry has 36 bytes, big-endian:
+//
+//   log ID u32 | base offset f64 | offset count u32 | max timestamp f64 | object u32 | position u32 | length
+//   u32
+//
+// `object` is a 1-based index into the commit's objects. 0 means that the bytes are inline.
+import { RowPartsBuilder } from '../row-parts.ts';
+import type { CommitHead, CommitRow, StoredRow } from './sequencer.ts';
+
+const ENTRY_BYTES = 36;
+
+export interface JournalPosition {
+  readonly writer: string;
+  readonly fencingToken: number;
+}
+
+/** A range of the inline bytes of a commit. */
+export interface JournalRange extends JournalPosition {
+  readonly position: number;
+  readonly length: number;
+}
+
+/** The rows of one commit, possibly filtered by partition. */
+export interface JournalCommit extends JournalPosition {
+  readonly rows: readonly CommitRow[];
+}
+
+/** One complete commit. */
+export interface JournalEntry extends JournalCommit {
+  /** The concatenated bytes of the inline rows. */
+  readonly bytes: Uint8Array;
+}
+
+export function encodeEntries(rows: readonly CommitRow[], objects: readonly string[]): Buffer {
+  const objectIndexes = new Map(objects.map((object, i) => [object, i + 1]));
+  const bytes = Buffer.allocUnsafe(rows.length * ENTRY_BYTES);
+  let at = 0;
+  for (const { logId, baseOffset, nextOffset, maxTimestamp, object, position, length } of rows) {
+    at = bytes.writeUInt32BE(logId, at);
+    at = bytes.writeDoubleBE(baseOffset, at);
+    at = bytes.writeUInt32BE(nextOffset - baseOffset, at);
+    at = bytes.writeDoubleBE(maxTimestamp, at);
+    at = bytes.writeUInt32BE(object === undefined ? 0 : objectIndexes.get(object)!, at);
+    at = bytes.writeUInt32BE(position, at);
+    at = bytes.writeUInt32BE(length, at);
+  }
+  return bytes;
+}
+
+/** @param wanted the log IDs to decode. Default: all. */
+export function decodeEntries(
+  entries: Uint8Array,
+  objects: readonly string[],
+  wanted?: ReadonlySet<number>,
+): CommitRow[] {
+  const view = Buffer.from(entries.buffer, entries.byteOffset, entries.length);
+  const rows: CommitRow[] = [];
+  for (let at = 0; at < view.length; at += ENTRY_BYTES) {
+    const logId = view.readUInt32BE(at);
+    if (wanted?.has(logId) === false) continue;
+    const baseOffset = view.readDoubleBE(at + 4);
+    rows.push({
+      logId,
+      baseOffset,
+      nextOffset: baseOffset + view.readUInt32BE(at + 12),
+      maxTimestamp: view.readDoubleBE(at + 16),
+      object: objects[view.readUInt32BE(at + 24) - 1],
+      position: view.readUInt32BE(at + 28),
+      length: view.readUInt32BE(at + 32),
+    });
+  }
+  return rows;
+}
+
+/** Converts a journal row to a StoredRow. `bytes` is undefined if the row is in an object. */
+export function toStoredRow(row: CommitRow, bytes: Uint8Array | undefined): StoredRow {
+  const { baseOffset, nextOffset, maxTimestamp, length, object } = row;
+  const position = object === undefined ? 0 : row.position;
+  return {
+    baseOffset,
+    nextOffset,
+    maxTimestamp,
+    length,
+    object,
+    position,
+    bytes,
+    parts: undefined,
+    level: 0,
+  };
+}
+
+// Plans a materialization, which combines many journal entries into a few rows.
+//
+//   commit 7   [p1: ab][p2: x][p3: in object o]         p1   [ab cd]         consecutive inline data forms a
+//                                                                            run
+//   commit 8   [p1: cd]       [p3: in object q]  --->   p2   [x y]
+//   commit 9           [p2: y]                          p3   [in o][in q]    rows in objects are unchanged
+//
+// The bytes of a run are stored inline in its row. Alternatively, all large runs share one new object.
+
+/** The size limit of an inline row, which is always read in full. */
+const INLINE_ROW_BYTES = 256 * 1024;
+
+/** `baseOffset` is the partition's expected end offset, and `nextOffset` is its new end offset. */
+export interface MaterializedHead extends Pick<CommitHead, 'logId' | 'baseOffset' | 'nextOffset' | 'length'> {
+  /** The total number of offsets in the rows. Equals `nextOffset - baseOffset` if there are no gaps. */
+  readonly offsets: number;
+}
+
+export interface MaterializedRow extends CommitRow {
+  /** The encoded part index. See `RowPartsBuilder`. */
+  readonly parts: Uint8Array | undefined;
+}
+
+export interface Materialization {
+  /** The journal entries to replace: at least one, all from the same writer, in fencing token order. */
+  readonly positions: readonly JournalPosition[];
+  /** Sorted by log ID. */
+  readonly heads: readonly MaterializedHead[];
+  readonly rows: readonly MaterializedRow[];
+  readonly inline: readonly Uint8Array[];
+  /** The object written for this materialization, if any. Its intent must still be valid. */
+  readonly object: string | undefined;
+}
+
+export interface JournalRun {
+  readonly first: CommitRow;
+  nextOffset: number;
+  length: number;
+  readonly parts: RowPartsBuilder;
+  /** Empty if the bytes are in an object. */
+  readonly buffers: Uint8Array[];
+}
+
+/** Groups one writer's entries, given in fencing token order, into runs sorted by log ID and offset. */
+export function groupIntoRuns(entries: readonly JournalEntry[], maxBytes = INLINE_ROW_BYTES): JournalRun[] {
+  const runs: JournalRun[] = [];
+  const lastRuns = new Map<number, JournalRun>();
+  for (const { rows, bytes } of entries) {
+    for (const row of rows) {
+      let run = lastRuns.get(row.logId);
+      if (run === undefined || !continuesRun(run, row) || run.length + row.length > maxBytes) {
+        run = {
+          first: row,
+          nextOffset: row.baseOffset,
+          length: 0,
+          parts: new RowPartsBuilder(),
+          buffers: [],
+        };
+        runs.push(run);
+        lastRuns.set(row.logId, run);
+      }
+      run.nextOffset = row.nextOffset;
+      run.length += row.length;
+      run.parts.addBatches(row.baseOffset, row.maxTimestamp, row.length);
+      if (row.object === undefined) run.buffers.push(bytes.subarray(row.position, row.position + row.length));
+    }
+  }
+  return runs.sort((a, b) => a.first.logId - b.first.logId);
+}
+
+const continuesRun = ({ first, nextOffset }: JournalRun, row: CommitRow): boolean =>
+  first.object === undefined && row.object === undefined && nextOffset === row.baseOffset;
+
+/** Returns the inline runs that are larger than `inlineMaxBytes`. */
+export function selectLargeRuns(runs: readonly JournalRun[], inlineMaxBytes: number): JournalRun[] {
+  return runs.filter(({ first, length }) => first.object === undefined && length > inlineMaxBytes);
+}
+
+/** @param uploaded an object that holds the bytes of the runs in `bulk`, in that order */
+export function planMaterialization(
+  entries: readonly JournalPosition[],
+  runs: readonly JournalRun[],
+  uploaded?: { readonly id: string; readonly bulk: readonly JournalRun[] },
+): Materialization {
+  const bulk = new Set(uploaded?.bulk);
+  const inline: Uint8Array[] = [];
+  let [inlineEnd, objectEnd] = [0, 0];
+  const rows = runs.map((run): MaterializedRow => {
+    const { first, nextOffset, length, parts } = run;
+    const row = { ...first, nextOffset, length, maxTimestamp: parts.maxTimestamp, parts: parts.encode() };
+    if (bulk.has(run)) {
+      row.object = uploaded?.id;
+      row.position = objectEnd;
+      objectEnd += length;
+    } else if (first.object === undefined) {
+      row.position = inlineEnd;
+      inlineEnd += length;
+      inline.push(...run.buffers);
+    }
+    return row;
+  });
+  const positions = entries.map(({ writer, fencingToken }) => ({ writer, fencingToken }));
+  return { positions, heads: buildHeads(rows), rows, inline, object: uploaded?.id };
+}
+
+function buildHeads(rows: readonly CommitRow[]): MaterializedHead[] {
+  return Array.from(
+    Map.groupBy(rows, ({ logId }) => logId),
+    ([logId, partitionRows]) => ({
+      logId,
+      baseOffset: partitionRows[0]!.baseOffset,
+      nextOffset: partitionRows.at(-1)!.nextOffset,
+      length: partitionRows.reduce((sum, { length }) => sum + length, 0),
+      offsets: partitionRows.reduce((sum, { baseOffset, nextOffset }) => sum + nextOffset - baseOffset, 0),
+    }),
+  );
+}

@@ -1,0 +1,216 @@
+// Materializes journal entries into rows of `batches`. This process's own entries come from memory. Entries
+// of other writers are read back from PostgreSQL.
+//
+// Small or urgent materializations send the bytes inline in one statement. Large background ones first upload
+// an object, and fall back to inline if the upload fails. With an object, PostgreSQL writes the bytes only
+// once and never has to return them for a merge.
+//
+// Invariants:
+// - No reader waits for that upload. A reader that needs the rows materializes them inline, and the object
+//   becomes garbage.
+// - Entries are dropped from memory only after they have left the journal.
+import { ObjectStoreError } from '@moldau/runtime';
+import { Mutex } from '../../concurrency.ts';
+import { LogError } from '../../partition-log.ts';
+import type { PartitionBatches } from '../bound-checksum.ts';
+import type { ClusterLogConfig } from '../config.ts';
+import {
+  groupIntoRuns,
+  type JournalEntry,
+  type JournalPosition,
+  type Materialization,
+  planMaterialization,
+  selectLargeRuns,
+} from './journal.ts';
+import type { SequencerTables } from './sequencer-tables.ts';
+
+/** The overhead charged per row. Object rows cost more because they cannot be combined. */
+const INLINE_ROW_OVERHEAD = 100;
+const OBJECT_ROW_OVERHEAD = 1000;
+/** Commits wait at this multiple of `materializeBytes`: one part being materialized and two parts queued. */
+const FULL_FACTOR = 3;
+/**
+ * After a wasted upload, this many materializations skip the upload. Either the store is slow or readers need
+ * the rows constantly.
+ */
+const UPLOADS_TO_SKIP = 8;
+
+export interface MaterializerOptions {
+  readonly config: Pick<
+    ClusterLogConfig,
+    'materializeBytes' | 'materializedObjectMinBytes' | 'mergedInlineMaxBytes'
+  >;
+  /**
+   * Writes an object and resolves to its ID. If omitted, all data stays in PostgreSQL.
+   * @throws ObjectStoreError or DatabaseError
+   */
+  readonly upload?: (body: readonly PartitionBatches[]) => Promise<string>;
+}
+
+export class JournalMaterializer {
+  readonly #tables: SequencerTables;
+  readonly #options: MaterializerOptions;
+  readonly #mutex = new Mutex();
+  /** This process's unmaterialized commits, oldest first. */
+  #entries: JournalEntry[] = [];
+  /** By log ID: the first unmaterialized offset. */
+  readonly #firstOffsets = new Map<number, number>();
+  #bytes = 0;
+  #materializeInBackground: Promise<void> | undefined;
+  #uploadsToSkip = 0;
+  #stopped = false;
+  #abandonUpload: (() => void) | undefined;
+  /** The journal ends at the last call of `materializeAbandoned`. */
+  #seenEnds: readonly JournalPosition[] = [];
+  /** Set if the database contradicts this process's commits. The process must stop. */
+  failure: LogError | undefined;
+
+  constructor(tables: SequencerTables, options: MaterializerOptions) {
+    this.#tables = tables;
+    this.#options = options;
+  }
+
+  /** True if commits must wait for `materializeOwn`. */
+  get isFull(): boolean {
+    return this.#bytes >= FULL_FACTOR * this.#options.config.materializeBytes;
+  }
+
+  /** Tracks a commit of this process. */
+  track(entry: JournalEntry): void {
+    this.#addEntry(entry);
+    // A failure is retried later, at the latest by the next read.
+    if (this.#bytes >= this.#options.config.materializeBytes && this.#materializeInBackground === undefined)
+      this.materializeInBackground().catch(() => {});
+  }
+
+  /**
+   * Materializes this process's commits so far.
+   * @throws DatabaseError or LogError, like the other materialize methods
+   */
+  materializeOwn(): Promise<void> {
+    return this.#mutex.run(async () => {
+      if (this.#entries.length > 0) await this.#applyOwn(planInline(this.#entries));
+    });
+  }
+
+  /** Calls `materializeOwn` if the partition has unmaterialized batches at or before `offset`. */
+  async materializeOwnAt(logId: number, offset: number): Promise<void> {
+    const firstOffset = this.#firstOffsets.get(logId);
+    if (firstOffset !== undefined && offset >= firstOffset) await this.materializeOwn();
+  }
+
+  /**
+   * Like `materializeOwn`, but uploads an object if there is enough data. Joins a run that is already in
+   * progress.
+   */
+  materializeInBackground(): Promise<void> {
+    this.#materializeInBackground ??= this.#materializeViaObject().finally(() => {
+      this.#materializeInBackground = undefined;
+    });
+    return this.#materializeInBackground;
+  }
+
+  /**
+   * Materializes all entries that are in the journal now. Later entries are excluded, because the journal of
+   * a busy cluster is never empty.
+   */
+  async materializeAll(): Promise<void> {
+    for (const last of await this.#tables.journalEnds()) await this.materializeUpTo(last);
+  }
+
+  /**
+   * Materializes the entries that were already in the journal at the previous call. A live writer
+   * materializes its own entries sooner and more cheaply.
+   */
+  async materializeAbandoned(): Promise<void> {
+    for (const last of this.#seenEnds) await this.materializeUpTo(last);
+    this.#seenEnds = await this.#tables.journalEnds();
+  }
+
+  /** Materializes one writer's commits up to and including `last`. */
+  async materializeUpTo(last: JournalPosition): Promise<void> {
+    for (;;) {
+      const entries = await this.#tables.journal(last);
+      if (entries.length === 0) return;
+      if ((await this.#apply(planInline(entries))) && entries.at(-1)!.fencingToken === last.fencingToken)
+        return;
+    }
+  }
+
+  /** Stops waiting for uploads. The entries stay in the journal for the next leader. */
+  stop(): void {
+    this.#stopped = true;
+    this.#abandonUpload?.();
+  }
+
+  async #materializeViaObject(): Promise<void> {
+    if (this.#uploadsToSkip > 0) {
+      this.#uploadsToSkip -= 1;
+      return this.materializeOwn();
+    }
+    const { config, upload } = this.#options;
+    const entries = await this.#mutex.run(async () => [...this.#entries]);
+    if (this.#stopped) return;
+    const runs = groupIntoRuns(entries, Infinity);
+    const bulk = selectLargeRuns(runs, config.mergedInlineMaxBytes);
+    const bytes = bulk.reduce((sum, { length }) => sum + length, 0);
+    if (upload === undefined || bytes < config.materializedObjectMinBytes) return this.materializeOwn();
+    let id: string | undefined;
+    try {
+      id = await new Promise<string | undefined>((resolve, reject) => {
+        this.#abandonUpload = () => resolve(undefined);
+        upload(bulk.map(({ first, buffers }) => ({ partition: first.logId, buffers }))).then(resolve, reject);
+      });
+    } catch (error) {
+      if (!(error instanceof ObjectStoreError)) throw error;
+      return this.materializeOwn();
+    } finally {
+      this.#abandonUpload = undefined;
+    }
+    if (id === undefined) return;
+    return this.#mutex.run(async () => {
+      if (this.#entries[0] === entries[0])
+        await this.#applyOwn(planMaterialization(entries, runs, { id, bulk }));
+      else this.#uploadsToSkip = UPLOADS_TO_SKIP;
+    });
+  }
+
+  /** `materialization` must cover a prefix of `#entries`. */
+  async #applyOwn(materialization: Materialization): Promise<void> {
+    const { positions } = materialization;
+    try {
+      if (!(await this.#apply(materialization))) await this.materializeUpTo(positions.at(-1)!);
+    } catch (error) {
+      if (error instanceof LogError) this.failure = error;
+      throw error;
+    }
+    const later = this.#entries.slice(positions.length);
+    this.#entries = [];
+    this.#firstOffsets.clear();
+    this.#bytes = 0;
+    for (const entry of later) this.#addEntry(entry);
+  }
+
+  #addEntry(entry: JournalEntry): void {
+    this.#entries.push(entry);
+    this.#bytes += entry.bytes.length;
+    for (const { logId, baseOffset, object } of entry.rows) {
+      if (!this.#firstOffsets.has(logId)) this.#firstOffsets.set(logId, baseOffset);
+      this.#bytes += object === undefined ? INLINE_ROW_OVERHEAD : OBJECT_ROW_OVERHEAD;
+    }
+  }
+
+  /** Returns false if nothing was changed. */
+  async #apply(materialization: Materialization): Promise<boolean> {
+    const outcome = await this.#tables.materialize(materialization);
+    if (outcome !== 'broken') return outcome === 'done';
+    throw new LogError(
+      'FAILED',
+      'The journal in PostgreSQL has batches that do not start at the end offset of their partition. The database was restored from an older backup, ' +
+        'or failed over to a standby that lacked the latest commits.',
+    );
+  }
+}
+
+const planInline = (entries: readonly JournalEntry[]): Materialization =>
+  planMaterialization(entries, groupIntoRuns(entries));

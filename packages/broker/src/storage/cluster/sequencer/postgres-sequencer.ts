@@ -1,0 +1,451 @@
+// The PostgreSQL implementation of the sequencer's tables. Each operation is a single statement in its own
+// transaction.
+//
+// Invariants:
+// - Rows are locked in the order documented with the journal schema, so statements of different processes
+//   cannot deadlock.
+// - Conditions are checked on locked rows. For other rows, a statement sees only the snapshot from when it
+//   started.
+// - A statement whose result decides a partition's state also writes to that partition. The response to a
+//   write waits for the standby. A plain read could return data that is lost in a failover.
+import type { AbortedTransaction } from '../../aborted-transaction.ts';
+import type { EpochEntry } from '../../leader-epoch-cache.ts';
+import type { Database, Queries, SqlValue } from '../../postgres/database.ts';
+import {
+  decodeEntries,
+  encodeEntries,
+  type JournalCommit,
+  type JournalEntry,
+  type JournalPosition,
+  type JournalRange,
+  type Materialization,
+} from './journal.ts';
+import type {
+  FollowResult,
+  JournalWrite,
+  JournalWriteResult,
+  MaterializeOutcome,
+  OpenResult,
+  SequencerTables,
+  WriterState,
+} from './sequencer-tables.ts';
+import type {
+  FollowedPartition,
+  MoveStartResult,
+  OffsetRange,
+  OpenedPartition,
+  OwnedPartition,
+  PartitionToFollow,
+  PartitionToOpen,
+  RowLevel,
+  RowLimits,
+  SnapshotToSave,
+  Span,
+  StoredRow,
+} from './sequencer.ts';
+import {
+  ABORTED,
+  ADVANCE_FENCING_TOKEN,
+  ASSIGN,
+  AWAIT_REPLICATION,
+  CLAIM,
+  COMMIT,
+  DESCRIBE,
+  FIND_BY_TIMESTAMP,
+  FIND_MAX_TIMESTAMP,
+  FOLLOW,
+  IS_LEADER,
+  JOURNAL,
+  JOURNAL_ENDS,
+  MATERIALIZE,
+  MOVE_START,
+  OPEN,
+  READ_JOURNAL_BYTES,
+  RESERVE,
+  ROWS,
+  SAVE_SNAPSHOTS,
+  SPANS,
+} from './statements.ts';
+
+// Decodes the result rows of the statements that open or describe partitions.
+
+export interface OpenedRow {
+  readonly topic_id: string;
+  readonly partition: number;
+  readonly id: number;
+  readonly claim: number;
+  readonly start_offset: number;
+  readonly next_offset: number;
+  readonly bytes: number;
+  readonly snapshot_offset: number | null;
+  readonly epochs: string | null;
+  readonly content: Uint8Array | null;
+}
+
+/** Returns one result per requested partition, in request order. */
+export function inRequestOrder(
+  requested: readonly PartitionToFollow[],
+  rows: readonly OpenedRow[],
+): readonly (OpenedPartition | undefined)[] {
+  const found = new Map(rows.map((row) => [`${row.partition} ${row.topic_id}`, row]));
+  return requested.map(({ topicId, partition }) => {
+    const row = found.get(`${partition} ${topicId}`);
+    return row === undefined ? undefined : toOpenedPartition(row);
+  });
+}
+
+function toOpenedPartition(row: OpenedRow): OpenedPartition {
+  return {
+    logId: row.id,
+    claim: row.claim,
+    startOffset: row.start_offset,
+    nextOffset: row.next_offset,
+    sizeInBytes: row.bytes,
+    snapshot:
+      row.snapshot_offset === null
+        ? undefined
+        : {
+            offset: row.snapshot_offset,
+            epochs: parseEpochs(row.epochs ?? ''),
+            content: row.content ?? undefined,
+          },
+  };
+}
+
+/** Formats `epoch:startOffset` pairs, such as `3:0 7:1500`. */
+export function formatEpochs(epochs: readonly EpochEntry[]): string {
+  return epochs.map(({ epoch, startOffset }) => `${epoch}:${startOffset}`).join(' ');
+}
+
+function parseEpochs(text: string): EpochEntry[] {
+  return text
+    .split(' ')
+    .filter((entry) => entry !== '')
+    .map((entry) => {
+      const [epoch, startOffset] = entry.split(':');
+      return { epoch: Number(epoch), startOffset: Number(startOffset) };
+    });
+}
+
+interface ClaimRow {
+  readonly turn: number;
+  /** Null if the writer holds no partitions. */
+  readonly id: number | null;
+  readonly leader_epoch: number;
+  readonly claim: number;
+  readonly next_offset: number;
+}
+
+interface JournalRow {
+  readonly writer: string;
+  readonly turn: number;
+  /** Space-separated object IDs. */
+  readonly objects: string;
+  readonly entries: Uint8Array;
+  /** Base64-encoded. */
+  readonly bytes: string;
+}
+
+interface SpanRow {
+  readonly base_offset: number;
+  readonly next_offset: number;
+  readonly max_timestamp: number;
+  readonly length: number;
+  readonly level: RowLevel;
+}
+
+interface BatchesRow extends SpanRow {
+  readonly object_id: string | null;
+  readonly position: number;
+  /** Base64-encoded. */
+  readonly bytes: string | null;
+  readonly parts: Uint8Array | null;
+}
+
+/** Either the materialized offset range of a partition, or a journal commit. */
+type FollowedRow =
+  | {
+      readonly writer: null;
+      readonly id: number;
+      readonly start_offset: number;
+      readonly next_offset: number;
+    }
+  | {
+      readonly writer: string;
+      readonly turn: number;
+      /** Space-separated object IDs. */
+      readonly objects: string;
+      /** Base64-encoded. */
+      readonly entries: string;
+    };
+
+interface AbortedRow {
+  readonly producer_id: number;
+  readonly first_offset: number;
+  readonly last_offset: number;
+  readonly last_stable_offset: number;
+}
+
+/** The approximate size limit of one journal read. */
+const JOURNAL_BYTES = 8 * 1024 * 1024;
+
+export class PostgresSequencer implements SequencerTables {
+  readonly #database: Database;
+  /** A dedicated connection, so that commits never wait for the pool. */
+  readonly #commits: Queries & { close(): void };
+
+  constructor(database: Database) {
+    this.#database = database;
+    this.#commits = database.ordered();
+  }
+
+  close(): void {
+    this.#commits.close();
+  }
+
+  async assign(writer: string, requested: readonly PartitionToOpen[]): Promise<boolean> {
+    const [result] = await this.#database.query<{ owned: boolean }>(ASSIGN, [
+      writer,
+      ...toPartitionParams(requested),
+    ]);
+    return result!.owned;
+  }
+
+  async open(writer: string, requested: readonly PartitionToOpen[]): Promise<OpenResult> {
+    const rows = await this.#database.query<OpenedRow & { readonly turn: number }>(OPEN, [
+      writer,
+      ...toPartitionParams(requested),
+    ]);
+    return { fencingToken: rows[0]?.turn ?? 0, partitions: inRequestOrder(requested, rows) };
+  }
+
+  async describe(
+    requested: readonly PartitionToFollow[],
+  ): Promise<readonly (FollowedPartition | undefined)[]> {
+    const topicIds = requested.map(({ topicId }) => topicId);
+    const partitions = requested.map(({ partition }) => partition);
+    return inRequestOrder(requested, await this.#database.query<OpenedRow>(DESCRIBE, [topicIds, partitions]));
+  }
+
+  async follow(logIds: readonly number[], fencingTokens: ReadonlyMap<string, number>): Promise<FollowResult> {
+    const values = [logIds, [...fencingTokens.keys()], [...fencingTokens.values()]];
+    const rows = await this.#database.query<FollowedRow>(FOLLOW, values);
+    const wanted = new Set(logIds);
+    const materialized = new Map<number, OffsetRange>();
+    const commits: JournalCommit[] = [];
+    for (const row of rows) {
+      if (row.writer === null)
+        materialized.set(row.id, { startOffset: row.start_offset, nextOffset: row.next_offset });
+      else {
+        const entries = decodeEntries(Buffer.from(row.entries, 'base64'), row.objects.split(' '), wanted);
+        commits.push({ writer: row.writer, fencingToken: row.turn, rows: entries });
+      }
+    }
+    return { materialized, commits };
+  }
+
+  async readJournalBytes(ranges: readonly JournalRange[]): Promise<readonly Uint8Array[] | undefined> {
+    const rows = await this.#database.query<{ bytes: string }>(READ_JOURNAL_BYTES, [
+      ranges.map(({ writer }) => writer),
+      ranges.map(({ fencingToken }) => fencingToken),
+      ranges.map(({ position }) => position),
+      ranges.map(({ length }) => length),
+    ]);
+    if (rows.length < ranges.length) return undefined;
+    return rows.map(({ bytes }) => Buffer.from(bytes, 'base64'));
+  }
+
+  async awaitReplication(): Promise<void> {
+    await this.#database.query(AWAIT_REPLICATION);
+  }
+
+  async isLeader({ logId, leaderEpoch }: OwnedPartition): Promise<boolean> {
+    const [result] = await this.#database.query<{ led: boolean }>(IS_LEADER, [logId, leaderEpoch]);
+    return result!.led;
+  }
+
+  async advanceFencingToken(writer: string): Promise<void> {
+    await this.#database.query(ADVANCE_FENCING_TOKEN, [writer]);
+  }
+
+  async claim(writer: string, requested: readonly OwnedPartition[]): Promise<WriterState> {
+    const rows = await this.#database.query<ClaimRow>(CLAIM, [
+      writer,
+      requested.map(({ logId }) => logId),
+      requested.map(({ leaderEpoch }) => leaderEpoch),
+    ]);
+    const held = rows.flatMap(({ id, leader_epoch, claim, next_offset }) =>
+      id === null ? [] : [{ logId: id, leaderEpoch: leader_epoch, claim, nextOffset: next_offset }],
+    );
+    return { fencingToken: rows[0]!.turn, held };
+  }
+
+  async journalEnds(): Promise<readonly JournalPosition[]> {
+    const rows = await this.#database.query<{ writer: string; turn: number }>(JOURNAL_ENDS);
+    return rows.map((row) => ({ writer: row.writer, fencingToken: row.turn }));
+  }
+
+  async journal(upTo: JournalPosition): Promise<readonly JournalEntry[]> {
+    const rows = await this.#database.query<JournalRow>(JOURNAL, [
+      upTo.writer,
+      upTo.fencingToken,
+      JOURNAL_BYTES,
+    ]);
+    return rows.map(({ writer, turn: fencingToken, objects, entries, bytes }) => ({
+      writer,
+      fencingToken,
+      rows: decodeEntries(entries, objects.split(' ')),
+      bytes: Buffer.from(bytes, 'base64'),
+    }));
+  }
+
+  async materialize({
+    positions,
+    heads,
+    rows,
+    inline,
+    object: written,
+  }: Materialization): Promise<MaterializeOutcome> {
+    const [result] = await this.#database.query<{ outcome: MaterializeOutcome }>(MATERIALIZE, [
+      positions[0]!.writer,
+      positions.map(({ fencingToken }) => fencingToken),
+      heads.map(({ logId }) => logId),
+      heads.map(({ baseOffset }) => baseOffset),
+      heads.map(({ nextOffset }) => nextOffset),
+      heads.map(({ offsets }) => offsets),
+      heads.map(({ length }) => length),
+      rows.map(({ logId }) => logId),
+      rows.map(({ baseOffset }) => baseOffset),
+      rows.map(({ nextOffset }) => nextOffset),
+      rows.map(({ maxTimestamp }) => maxTimestamp),
+      rows.map(({ object }) => object ?? null),
+      rows.map(({ position }) => position),
+      rows.map(({ length }) => length),
+      Buffer.concat(inline),
+      rows.map(({ parts }) => (parts === undefined ? null : Buffer.from(parts).toString('hex'))),
+      written === undefined ? [] : [written],
+    ]);
+    return result!.outcome;
+  }
+
+  async reserve(objects: readonly string[]): Promise<void> {
+    await this.#database.query(RESERVE, [objects]);
+  }
+
+  async commit(
+    writer: string,
+    fencingToken: number,
+    { rows, objects, bytes }: JournalWrite,
+  ): Promise<JournalWriteResult> {
+    const [result] = await this.#commits.query<{ done: boolean; lost: string | null }>(COMMIT, [
+      writer,
+      fencingToken,
+      objects,
+      encodeEntries(rows, objects),
+      bytes,
+    ]);
+    return { done: result!.done, lostObjects: result!.lost?.split(' ') ?? [] };
+  }
+
+  async rows(partition: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]> {
+    const { maxRows, maxBytes } = limits;
+    const rows = await this.#database.query<BatchesRow>(ROWS, [partition, offset, maxRows, maxBytes]);
+    return rows.map((row) => ({
+      ...toSpan(row),
+      object: row.object_id ?? undefined,
+      position: row.position,
+      bytes: row.bytes === null ? undefined : Buffer.from(row.bytes, 'base64'),
+      parts: row.parts ?? undefined,
+    }));
+  }
+
+  async saveSnapshots(snapshots: readonly SnapshotToSave[]): Promise<void> {
+    const contents = snapshots.map(({ content }) => content ?? new Uint8Array(0));
+    let end = 0;
+    const positions = contents.map(({ length }) => (end += length) - length);
+    await this.#database.query(SAVE_SNAPSHOTS, [
+      snapshots.map(({ logId }) => logId),
+      snapshots.map(({ offset }) => offset),
+      snapshots.map(({ epochs }) => formatEpochs(epochs)),
+      positions,
+      snapshots.map(({ content }) => content?.length ?? null),
+      Buffer.concat(contents),
+      ...toAbortedParams(snapshots),
+    ]);
+  }
+
+  async aborted(
+    partition: number,
+    fromOffset: number,
+    endOffset: number,
+    upToOffset: number,
+  ): Promise<readonly AbortedTransaction[]> {
+    const rows = await this.#database.query<AbortedRow>(ABORTED, [
+      partition,
+      fromOffset,
+      endOffset,
+      upToOffset,
+    ]);
+    return rows.map((row) => ({
+      producerId: row.producer_id,
+      firstOffset: row.first_offset,
+      lastOffset: row.last_offset,
+      lastStableOffset: row.last_stable_offset,
+    }));
+  }
+
+  async spans(partition: number, offset: number, maxRows: number): Promise<readonly Span[]> {
+    return (await this.#database.query<SpanRow>(SPANS, [partition, offset, maxRows])).map(toSpan);
+  }
+
+  async findByTimestamp(partition: number, offset: number, timestamp: number): Promise<Span | undefined> {
+    const [row] = await this.#database.query<SpanRow>(FIND_BY_TIMESTAMP, [partition, offset, timestamp]);
+    return row && toSpan(row);
+  }
+
+  async findMaxTimestamp(partition: number, offset: number): Promise<Span | undefined> {
+    const [row] = await this.#database.query<SpanRow>(FIND_MAX_TIMESTAMP, [partition, offset]);
+    return row && toSpan(row);
+  }
+
+  async moveStart(
+    { logId, leaderEpoch }: OwnedPartition,
+    offset: number,
+  ): Promise<MoveStartResult | undefined> {
+    const [row] = await this.#database.query<{ start_offset: number; freed_bytes: number }>(MOVE_START, [
+      logId,
+      leaderEpoch,
+      offset,
+    ]);
+    return row && { startOffset: row.start_offset, freedBytes: row.freed_bytes };
+  }
+}
+
+function toPartitionParams(requested: readonly PartitionToOpen[]): SqlValue[] {
+  return [
+    requested.map(({ topicId }) => topicId),
+    requested.map(({ partition }) => partition),
+    requested.map(({ leaderEpoch }) => leaderEpoch),
+  ];
+}
+
+function toSpan(row: SpanRow): Span {
+  return {
+    baseOffset: row.base_offset,
+    nextOffset: row.next_offset,
+    maxTimestamp: row.max_timestamp,
+    length: row.length,
+    level: row.level,
+  };
+}
+
+function toAbortedParams(snapshots: readonly SnapshotToSave[]): number[][] {
+  const all = snapshots.flatMap(({ logId, aborted }) => aborted.map((entry) => ({ logId, ...entry })));
+  return [
+    all.map(({ logId }) => logId),
+    all.map(({ lastOffset }) => lastOffset),
+    all.map(({ firstOffset }) => firstOffset),
+    all.map(({ producerId }) => producerId),
+    all.map(({ lastStableOffset }) => lastStableOffset),
+  ];
+}

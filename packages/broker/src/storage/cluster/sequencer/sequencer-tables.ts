@@ -1,0 +1,101 @@
+// The storage interface under FencedSequencer, implemented by PostgreSQL and by an in-memory simulation.
+//
+// - A writer is one run of a broker process. Its fencing token (the `turn` column) advances with each commit.
+//   It also advances when one of its partitions is taken over, changes epoch or is deleted.
+// - The journal holds commits that have not been materialized yet. Row queries do not see them.
+//
+// Invariants:
+// - A commit has no effect unless it presents the writer's current fencing token.
+// - A partition has one writer at a time.
+import type {
+  JournalCommit,
+  JournalEntry,
+  JournalPosition,
+  JournalRange,
+  Materialization,
+} from './journal.ts';
+import type {
+  CommitRow,
+  OffsetRange,
+  OpenedPartition,
+  OwnedPartition,
+  PartitionToOpen,
+  Sequencer,
+} from './sequencer.ts';
+
+export interface SequencerTables extends Omit<Sequencer, 'open' | 'claim' | 'commit' | 'follow'> {
+  /**
+   * Assigns the partitions to this writer and fences their previous writers. Returns false if there were no
+   * previous writers, which means that nothing was ever committed.
+   */
+  assign(writer: string, requested: readonly PartitionToOpen[]): Promise<boolean>;
+  /** Claims partitions that are assigned to this writer and returns their state. */
+  open(writer: string, requested: readonly PartitionToOpen[]): Promise<OpenResult>;
+  /** Advances the writer's fencing token, so that no commit sent earlier can still succeed. */
+  advanceFencingToken(writer: string): Promise<void>;
+  /**
+   * Renews the claims of the given partitions, and returns the state of all partitions that the writer holds.
+   */
+  claim(writer: string, requested: readonly OwnedPartition[]): Promise<WriterState>;
+  /** Commits rows by writing them to the journal. */
+  commit(writer: string, fencingToken: number, rows: JournalWrite): Promise<JournalWriteResult>;
+  /** Returns the position of each writer's last commit in the journal. */
+  journalEnds(): Promise<readonly JournalPosition[]>;
+  /** Returns a page of the writer's oldest journal entries, in order, up to and including `upTo`. */
+  journal(upTo: JournalPosition): Promise<readonly JournalEntry[]>;
+  /** Atomically replaces journal entries with rows. */
+  materialize(materialization: Materialization): Promise<MaterializeOutcome>;
+  /**
+   * Returns a consistent snapshot of the partitions' materialized ranges and of the journal commits after the
+   * given fencing tokens.
+   */
+  follow(logIds: readonly number[], fencingTokens: ReadonlyMap<string, number>): Promise<FollowResult>;
+  /** Returns the bytes of each range, or undefined if any of them has been materialized. */
+  readJournalBytes(ranges: readonly JournalRange[]): Promise<readonly Uint8Array[] | undefined>;
+  /** Resolves once everything read so far would survive a PostgreSQL failover. */
+  awaitReplication(): Promise<void>;
+}
+
+export interface FollowResult {
+  /** The offset range of each partition's materialized rows. Deleted partitions are omitted. */
+  readonly materialized: ReadonlyMap<number, OffsetRange>;
+  /** In fencing token order, with only the rows of the requested partitions. */
+  readonly commits: readonly JournalCommit[];
+}
+
+/**
+ * - `done`: success. Rows of deleted partitions were skipped.
+ * - `changed`: another process has materialized some of the entries, or the new object was marked for
+ *   deletion.
+ * - `broken`: the new rows do not start at a partition's end offset, which indicates an illegal write.
+ */
+export type MaterializeOutcome = 'done' | 'changed' | 'broken';
+
+export interface OpenResult {
+  /** The writer's fencing token when the partitions were opened. */
+  readonly fencingToken: number;
+  readonly partitions: readonly (OpenedPartition | undefined)[];
+}
+
+export interface WriterState {
+  readonly fencingToken: number;
+  readonly held: readonly HeldPartition[];
+}
+
+export interface HeldPartition extends OwnedPartition {
+  readonly claim: number;
+  readonly nextOffset: number;
+}
+
+export interface JournalWrite {
+  readonly rows: readonly CommitRow[];
+  readonly objects: readonly string[];
+  /** The concatenated bytes of the inline rows. */
+  readonly bytes: Uint8Array;
+}
+
+export interface JournalWriteResult {
+  /** False if nothing was committed, because the fencing token is stale or objects were lost. */
+  readonly done: boolean;
+  readonly lostObjects: readonly string[];
+}

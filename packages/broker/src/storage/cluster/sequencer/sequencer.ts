@@ -1,0 +1,204 @@
+// The sequencer decides which batches are committed, in which order, and which process may append.
+// FencedSequencer implements it on PostgreSQL or on simulated tables. Both pass the same tests.
+//
+// A commit succeeds only if these three values of the partition still match:
+// - the leader epoch, which the metadata increments on a leader change;
+// - the claim, which is incremented when the partition is opened or when a commit's outcome is unknown;
+// - the next offset.
+//
+// An object goes through these states. 'doomed' means marked for deletion.
+//
+//   'intent' --commit--> 'used' --unreferenced--> 'doomed' --> deleted
+//       \--expired or abandoned-----------------> 'doomed'
+//
+// Invariants:
+// - A commit checks all its conditions within its own transaction, and is atomic per partition.
+// - Once a claim returns, no earlier commit can still succeed. The end offset that it reports is final.
+// - Every result is durable across a PostgreSQL failover.
+// - Only the commit that consumes an object's intent creates rows that reference the object.
+//
+// All methods may reject with DatabaseError.
+import type { AbortedTransaction } from '../../aborted-transaction.ts';
+import type { EpochEntry } from '../../leader-epoch-cache.ts';
+
+export interface Sequencer {
+  /**
+   * Claims the partitions for their leader epochs and returns their state. An element is undefined if the
+   * epoch does not match or the topic was deleted.
+   */
+  open(requested: readonly PartitionToOpen[]): Promise<readonly (OpenedPartition | undefined)[]>;
+  /**
+   * Returns the state of the partitions without claiming them. An element is undefined if the partition does
+   * not exist.
+   */
+  describe(requested: readonly PartitionToFollow[]): Promise<readonly (FollowedPartition | undefined)[]>;
+  /**
+   * Returns the current offset range of each partition, by log ID. Deleted partitions are omitted. Always
+   * pass all followed partitions. Calls must not overlap.
+   */
+  follow(logIds: readonly number[]): Promise<ReadonlyMap<number, OffsetRange>>;
+  /** Returns true if the partition is still in this leader epoch. */
+  isLeader(partition: OwnedPartition): Promise<boolean>;
+  /**
+   * Renews the claims and returns them by log ID. Partitions that now belong to another writer are omitted.
+   */
+  claim(requested: readonly OwnedPartition[]): Promise<ReadonlyMap<number, Claim>>;
+  /** Registers an intent for each object ID. IDs that are already registered are unchanged. */
+  reserve(objects: readonly string[]): Promise<void>;
+  /**
+   * Commits batches of many partitions.
+   * @throws LogError `FAILED` if previously committed data has been lost
+   */
+  commit(group: CommitGroup): Promise<CommitOutcome>;
+  /** Returns rows in offset order, starting with the row that contains `offset` or the first row after it. */
+  rows(partition: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]>;
+  /**
+   * Saves producer snapshots, so that the next leader need not replay the whole log. Never overwrites a newer
+   * snapshot.
+   */
+  saveSnapshots(snapshots: readonly SnapshotToSave[]): Promise<void>;
+  /**
+   * Returns the saved aborted transactions with markers in [fromOffset, endOffset). Stops after the first one
+   * whose last stable offset reaches `upToOffset`.
+   */
+  aborted(
+    partition: number,
+    fromOffset: number,
+    endOffset: number,
+    upToOffset: number,
+  ): Promise<readonly AbortedTransaction[]>;
+  /** Returns rows without their bytes, starting with the row that contains `offset`. */
+  spans(partition: number, offset: number, maxRows: number): Promise<readonly Span[]>;
+  /** Returns the first row from `offset` on whose max timestamp is at least `timestamp`. */
+  findByTimestamp(partition: number, offset: number, timestamp: number): Promise<Span | undefined>;
+  /** Returns the first row from `offset` on that has the largest max timestamp. */
+  findMaxTimestamp(partition: number, offset: number): Promise<Span | undefined>;
+  /**
+   * Advances the log start offset and deletes the rows below it. The start offset never decreases. Returns
+   * undefined if the leader has changed.
+   */
+  moveStart(partition: OwnedPartition, offset: number): Promise<MoveStartResult | undefined>;
+}
+
+/** The offset range of a row. The rows of a partition are contiguous. */
+export interface Extent {
+  readonly baseOffset: number;
+  readonly nextOffset: number;
+  /** -1 when no record has a timestamp. */
+  readonly maxTimestamp: number;
+  readonly length: number;
+}
+
+export interface Span extends Extent {
+  readonly level: RowLevel;
+}
+
+/** 0: as committed. 1: merged. 2: compacted, so offsets may be missing anywhere in the row. */
+export type RowLevel = 0 | 1 | 2;
+
+export interface MoveStartResult {
+  readonly startOffset: number;
+  /** Total size of the deleted rows. */
+  readonly freedBytes: number;
+}
+
+export interface PartitionToFollow {
+  /** As in PartitionId. */
+  readonly topicId: string;
+  readonly partition: number;
+}
+
+export interface PartitionToOpen extends PartitionToFollow {
+  readonly leaderEpoch: number;
+}
+
+export interface OwnedPartition {
+  /** The partition's numeric ID in PostgreSQL (`partitions.id`). This is not the partition index. */
+  readonly logId: number;
+  readonly leaderEpoch: number;
+}
+
+export interface Claim {
+  readonly claim: number;
+  readonly nextOffset: number;
+}
+
+export interface OffsetRange {
+  readonly startOffset: number;
+  readonly nextOffset: number;
+}
+
+export interface FollowedPartition extends OffsetRange {
+  readonly logId: number;
+  readonly sizeInBytes: number;
+  readonly snapshot: Omit<Snapshot, 'logId'> | undefined;
+}
+
+export interface OpenedPartition extends Claim, FollowedPartition {}
+
+/** The state derived from all batches below `offset`. */
+export interface Snapshot {
+  readonly logId: number;
+  readonly offset: number;
+  /** The observer's producer state, or undefined if it has none. */
+  readonly content: Uint8Array | undefined;
+  readonly epochs: readonly EpochEntry[];
+}
+
+export interface SnapshotToSave extends Snapshot {
+  /** Unsaved aborted transactions with markers below `offset`. */
+  readonly aborted: readonly AbortedTransaction[];
+}
+
+export interface CommitGroup {
+  /** One per partition, sorted by log ID. */
+  readonly heads: readonly CommitHead[];
+  /** The rows of each partition cover its head's offset range without gaps. */
+  readonly rows: readonly CommitRow[];
+  /** The bytes of the inline rows. */
+  readonly inline: readonly Uint8Array[];
+  /** The objects that the rows reference. */
+  readonly objects: readonly string[];
+}
+
+export interface CommitHead extends OwnedPartition {
+  readonly claim: number;
+  readonly baseOffset: number;
+  readonly nextOffset: number;
+  /** Total size of the partition's rows, in bytes. */
+  readonly length: number;
+}
+
+export interface CommitRow extends Extent, RowLocation {
+  readonly logId: number;
+}
+
+export interface RowLocation {
+  /** The object that holds the bytes, or undefined if they are inline. */
+  readonly object: string | undefined;
+  /** The position of the bytes in the object or in the inline data. */
+  readonly position: number;
+}
+
+export interface CommitOutcome {
+  /** Objects that have no valid intent. If there are any, nothing was committed. */
+  readonly lostObjects: readonly string[];
+  /**
+   * Log IDs of the partitions that were rejected because their epoch, claim or offset did not match. All
+   * others were committed.
+   */
+  readonly rejected: readonly number[];
+}
+
+export interface RowLimits {
+  readonly maxRows: number;
+  /** The result ends with the row that reaches this total size. */
+  readonly maxBytes: number;
+}
+
+export interface StoredRow extends Span, RowLocation {
+  /** The batches, or undefined if they are in an object. */
+  readonly bytes: Uint8Array | undefined;
+  /** The encoded part index of a large row. See `RowPartsBuilder`. */
+  readonly parts: Uint8Array | undefined;
+}

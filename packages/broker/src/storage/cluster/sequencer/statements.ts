@@ -1,0 +1,372 @@
+// The SQL statements of the PostgreSQL sequencer. Parameters are arrays, so one prepared statement serves any
+// number of partitions. The `turn` column holds a writer's fencing token.
+//
+// Invariants: no statement joins the journal with a list, or two long lists with each other. The journal can
+// grow from zero to thousands of rows in a moment, and with stale statistics the planner would choose a
+// quadratic nested loop. `(x in (select ...)) is true` always uses a hash table.
+import type { Statement } from '../../postgres/database.ts';
+import { FENCED_TOKEN } from '../../postgres/schema.ts';
+
+/**
+ * A connection can die silently. After this timeout, the writer resolves the commit's outcome on another
+ * connection.
+ */
+const COMMIT_TIMEOUT_MS = 5_000;
+
+/** Selects the requested partitions: $2 topic IDs, $3 partition indexes, $4 leader epochs. */
+const REQUESTED_PARTITIONS = `
+      from unnest($2::text[], $3::int[], $4::int[]) as asked (topic_id, partition, leader_epoch)
+      join partitions p using (topic_id, partition, leader_epoch)
+      where not p.deleted`;
+
+/**
+ * $1 writer, $2 to $4 as in REQUESTED_PARTITIONS. A partition that is concurrently assigned to another writer
+ * is left to that writer, and OPEN does not return it.
+ */
+export const ASSIGN: Statement = {
+  name: 'log_take',
+  text: `
+    with made as (
+      insert into writers (id) values ($1::uuid) on conflict do nothing
+    ), found as materialized (
+      select p.id, p.writer ${REQUESTED_PARTITIONS}
+    ), owners as materialized (
+      select id from writers where id in (select writer from found) order by id for no key update
+    ), ended as (
+      update writers set turn = ${FENCED_TOKEN} where id in (select id from owners)
+    ), held as materialized (
+      select p.id from found join partitions p using (id)
+      where p.writer is not distinct from found.writer and (select count(*) from owners) >= 0
+      order by p.id
+      for no key update of p
+    ), taken as (
+      update partitions p set writer = $1::uuid from held where p.id = held.id
+    )
+    select exists (select from found where writer is not null) as owned`,
+};
+
+/** $1 writer, $2 to $4 as in REQUESTED_PARTITIONS. */
+export const OPEN: Statement = {
+  name: 'log_open',
+  text: `
+    with held as materialized (
+      select p.id ${REQUESTED_PARTITIONS} and p.writer = $1::uuid
+      order by p.id
+      for no key update of p
+    ), claimed as (
+      update partitions p set claim = p.claim + 1
+      from held where p.id = held.id
+      returning p.id, p.topic_id, p.partition, p.claim, p.start_offset, p.next_offset, p.bytes
+    )
+    select (select turn from writers where id = $1::uuid) as turn, claimed.*, s.next_offset as snapshot_offset, s.epochs, s.content
+    from claimed left join snapshots s on s.partition_id = claimed.id`,
+};
+
+/** $1 topic IDs, $2 partition indexes. */
+export const DESCRIBE: Statement = {
+  name: 'log_look',
+  text: `
+    select p.id, p.topic_id, p.partition, 0 as claim, p.start_offset, p.next_offset, p.bytes,
+           s.next_offset as snapshot_offset, s.epochs, s.content
+    from unnest($1::text[], $2::int[]) as asked (topic_id, partition)
+    join partitions p using (topic_id, partition)
+    left join snapshots s on s.partition_id = p.id
+    where not p.deleted`,
+};
+
+/**
+ * Returns each partition's materialized range and its writer's new commits. $1 log IDs, $2 writers, $3 the
+ * last fencing token seen for each writer.
+ */
+export const FOLLOW: Statement = {
+  name: 'log_follow',
+  text: `
+    with followed as materialized (
+      select id, start_offset, next_offset, writer from partitions where id = any ($1::int[]) and not deleted
+    )
+    select id, start_offset, next_offset, null as writer, null as turn, null as objects, null as entries from followed
+    union all
+    select null, null, null, j.writer::text, j.turn, array_to_string(j.objects, ' '), encode(j.entries, 'base64')
+    from (select distinct writer from followed) as f left join unnest($2::uuid[], $3::bigint[]) as seen (writer, turn) using (writer)
+    cross join lateral (select * from journal where writer = f.writer and turn > coalesce(seen.turn, -1) order by turn) as j`,
+};
+
+/** Per range: $1 writer, $2 fencing token, $3 position, $4 length. */
+export const READ_JOURNAL_BYTES: Statement = {
+  name: 'log_noted',
+  text: `
+    select encode(substring(j.bytes from piece.position + 1 for piece.length), 'base64') as bytes
+    from unnest($1::uuid[], $2::bigint[], $3::int[], $4::int[]) with ordinality as piece (writer, turn, position, length, number)
+    cross join lateral (select bytes from journal where writer = piece.writer and turn = piece.turn limit 1) as j
+    order by piece.number`,
+};
+
+/** A write that changes no table. It returns only after the synchronous standby has all earlier commits. */
+export const AWAIT_REPLICATION: Statement = {
+  name: 'log_confirm',
+  text: `select pg_logical_emit_message(true, 'moldau', '')`,
+};
+
+/** $1 log ID, $2 leader epoch. */
+export const IS_LEADER: Statement = {
+  name: 'log_is_led',
+  text: `select exists (select from partitions where id = $1::int and leader_epoch = $2::int and not deleted) as led`,
+};
+
+/** $1 writer. An in-flight commit locks the writer's row, so this statement waits for it. */
+export const ADVANCE_FENCING_TOKEN: Statement = {
+  name: 'log_end_turn',
+  limitMs: COMMIT_TIMEOUT_MS,
+  text: `
+    with made as (
+      insert into writers (id) values ($1::uuid) on conflict do nothing
+    )
+    update writers set turn = ${FENCED_TOKEN} where id = $1::uuid`,
+};
+
+/** $1 writer, $2 log IDs, $3 leader epochs. */
+export const CLAIM: Statement = {
+  name: 'log_claim',
+  text: `
+    with held as materialized (
+      select p.id
+      from unnest($2::int[], $3::int[]) as asked (id, leader_epoch)
+      join partitions p using (id, leader_epoch)
+      where p.writer = $1::uuid and not p.deleted
+      order by p.id
+      for no key update of p
+    ), claimed as (
+      update partitions p set claim = p.claim + 1
+      from held where p.id = held.id
+      returning p.id, p.claim
+    )
+    select w.turn, p.id, p.leader_epoch, coalesce(claimed.claim, p.claim) as claim, p.next_offset
+    from writers w left join partitions p on p.writer = w.id and not p.deleted left join claimed on claimed.id = p.id
+    where w.id = $1::uuid`,
+};
+
+/** $1 object IDs. */
+export const RESERVE: Statement = {
+  name: 'log_reserve',
+  text: `insert into objects (id) select unnest($1::uuid[]) on conflict do nothing`,
+};
+
+/** $1 writer, $2 fencing token, $3 object IDs, $4 encoded journal entries, $5 inline bytes. */
+export const COMMIT: Statement = {
+  name: 'log_commit',
+  limitMs: COMMIT_TIMEOUT_MS,
+  text: `
+    with intents as materialized (
+      select id from objects where id = any ($3::uuid[]) and state = 'intent' order by id for update
+    ), moved as (
+      update writers set turn = turn + 1
+      where id = $1::uuid and turn = $2::bigint and (select count(*) from intents) = cardinality($3::uuid[])
+      returning id
+    ), used as (
+      update objects set state = 'used', since = now()
+      where id in (select id from intents) and exists (select from moved)
+    ), noted as (
+      insert into journal (writer, turn, objects, entries, bytes) select id, $2::bigint, $3::uuid[], $4::bytea, $5::bytea from moved
+    )
+    select exists (select from moved) as done,
+           (select string_agg(wanted.id::text, ' ') from unnest($3::uuid[]) as wanted (id) where wanted.id not in (select id from intents)) as lost`,
+};
+
+export const JOURNAL_ENDS: Statement = {
+  name: 'log_journal_ends',
+  text: `select writer, max(turn) as turn from journal group by writer`,
+};
+
+/**
+ * $1 writer, $2 last fencing token to return, $3 size limit. Each entry is charged an extra 1 KB for the time
+ * needed to materialize it.
+ */
+export const JOURNAL: Statement = {
+  name: 'log_journal',
+  text: `
+    with near as (
+      select writer, turn, objects, entries, bytes, sum(octet_length(bytes) + 28 * octet_length(entries)) over earlier as before
+      from journal where writer = $1::uuid and turn <= $2::bigint
+      window earlier as (order by writer, turn rows between unbounded preceding and 1 preceding)
+    )
+    select writer, turn, array_to_string(objects, ' ') as objects, entries, encode(bytes, 'base64') as bytes
+    from near
+    where coalesce(before, 0) < $3::bigint
+    order by writer, turn`,
+};
+
+const JOURNAL_RANGE =
+  'writer = $1::uuid and turn between ($2::bigint[])[1] and ($2::bigint[])[cardinality($2::bigint[])]';
+
+/**
+ * - $1 writer, $2 the fencing tokens of the entries to materialize, in order.
+ * - Per partition: $3 log ID, $4 base offset, $5 next offset, $6 offset count, $7 size.
+ * - Per row: $8 log ID, $9 base offset, $10 next offset, $11 max timestamp, $12 object, $13 position, $14
+ *   length, $16 part index in hex.
+ * - $15 inline bytes, $17 the new object, if any.
+ */
+export const MATERIALIZE: Statement = {
+  name: 'log_settle',
+  text: `
+    with intents as materialized (
+      select id from objects where id = any ($17::uuid[]) and state = 'intent' for update
+    ), places as materialized (
+      select turn from journal
+      where ${JOURNAL_RANGE} and (select count(*) from intents) = cardinality($17::uuid[])
+      order by turn
+      for update
+    ), found as materialized (
+      select array(select turn from places order by turn) = $2::bigint[] as whole
+    ), heads as materialized (
+      select * from unnest($3::int[], $4::bigint[], $5::bigint[], $6::bigint[], $7::int[]) as h (id, base_offset, next_offset, offsets, length)
+    ), held as materialized (
+      select p.id, heads.next_offset, heads.length, p.next_offset = heads.base_offset and heads.next_offset - heads.base_offset = heads.offsets as follows
+      from heads join partitions p using (id)
+      where not p.deleted and (select whole from found)
+      order by p.id
+      for no key update of p
+    ), outcome as materialized (
+      select case when not (select whole from found) then 'changed'
+                  when exists (select from held where not follows) then 'broken' else 'done' end as outcome
+    ), gone as (
+      delete from journal where ${JOURNAL_RANGE} and (select outcome from outcome) = 'done'
+    ), moved as (
+      update partitions p set next_offset = held.next_offset, bytes = p.bytes + held.length
+      from held
+      where p.id = held.id and (select outcome from outcome) = 'done'
+    ), used as (
+      update objects set state = 'used', since = now() where id in (select id from intents) and (select outcome from outcome) = 'done'
+    ), stored as (
+      insert into batches (partition_id, base_offset, next_offset, max_timestamp, object_id, position, length, bytes, parts)
+      select id, base_offset, next_offset, max_timestamp, object_id, case when object_id is null then 0 else position end, length,
+             case when object_id is null then substring($15::bytea from position + 1 for length) end, decode(parts, 'hex')
+      from unnest($8::int[], $9::bigint[], $10::bigint[], $11::bigint[], $12::uuid[], $13::int[], $14::int[], $16::text[])
+        as r (id, base_offset, next_offset, max_timestamp, object_id, position, length, parts)
+      where (id in (select id from held)) is true and (select outcome from outcome) = 'done'
+    )
+    select outcome from outcome`,
+};
+
+/**
+ * Selects the rows of log $1, starting with the row that contains offset $2. Rows are contiguous, so an index
+ * lookup finds the first one.
+ */
+const FROM_OFFSET = `
+        partition_id = $1::int and next_offset > $2::bigint and base_offset >= coalesce(
+          (select max(base_offset) from batches where partition_id = $1::int and base_offset <= $2::bigint), 0)`;
+
+/** $1 log ID, $2 offset, $3 row limit, $4 size limit. */
+export const ROWS: Statement = {
+  name: 'log_rows',
+  text: `
+    with near as (
+      select b.*, sum(length) over (order by base_offset) - length as before
+      from (
+        select base_offset, next_offset, max_timestamp, object_id, position, length, bytes, level, parts
+        from batches
+        where ${FROM_OFFSET}
+        order by base_offset
+        limit $3::int
+      ) b
+    )
+    select base_offset, next_offset, max_timestamp, object_id, position, length, encode(bytes, 'base64') as bytes, level, parts
+    from near where before < $4::bigint
+    order by base_offset`,
+};
+
+/**
+ * - Per snapshot: $1 log ID, $2 offset, $3 epochs, $4 and $5 position and length of its content in $6 (null
+ *   length if none).
+ * - Per aborted transaction: $7 log ID, $8 marker offset, $9 first offset, $10 producer ID, $11 last stable
+ *   offset.
+ *
+ * Aborted transactions below the existing snapshot are skipped. They were saved with it, and compaction may
+ * have removed them since.
+ */
+export const SAVE_SNAPSHOTS: Statement = {
+  name: 'log_snapshots',
+  text: `
+    with marked as (
+      insert into aborted_transactions (partition_id, last_offset, first_offset, producer_id, last_stable_offset)
+      select * from unnest($7::int[], $8::bigint[], $9::bigint[], $10::bigint[], $11::bigint[]) as a (id, last_offset)
+      where a.last_offset >= coalesce((select next_offset from snapshots where partition_id = a.id), 0)
+      on conflict do nothing
+    )
+    insert into snapshots as s (partition_id, next_offset, epochs, content)
+    select id, next_offset, epochs, case when length is not null then substring($6::bytea from position + 1 for length) end
+    from unnest($1::int[], $2::bigint[], $3::text[], $4::int[], $5::int[]) as n (id, next_offset, epochs, position, length)
+    order by id
+    on conflict (partition_id) do update
+      set next_offset = excluded.next_offset, epochs = excluded.epochs, content = excluded.content
+      where excluded.next_offset > s.next_offset`,
+};
+
+/** $1 log ID, [$2, $3) range of marker offsets, $4 end offset of the read. */
+export const ABORTED: Statement = {
+  name: 'log_aborted',
+  text: `
+    select last_offset, first_offset, producer_id, last_stable_offset
+    from aborted_transactions
+    where partition_id = $1::int and last_offset >= $2::bigint and last_offset < $3::bigint and last_offset <= coalesce(
+      (select min(last_offset) from aborted_transactions
+       where partition_id = $1::int and last_offset >= $2::bigint and last_stable_offset >= $4::bigint), $3::bigint)
+    order by last_offset`,
+};
+
+const SPAN = 'base_offset, next_offset, max_timestamp, length, level';
+
+/** $1 log ID, $2 offset, $3 row limit. */
+export const SPANS: Statement = {
+  name: 'log_spans',
+  text: `
+    select ${SPAN} from batches
+    where ${FROM_OFFSET}
+    order by base_offset
+    limit $3::int`,
+};
+
+/** $1 log ID, $2 offset, $3 timestamp. */
+export const FIND_BY_TIMESTAMP: Statement = {
+  name: 'log_find_time',
+  text: `
+    select ${SPAN} from batches
+    where ${FROM_OFFSET} and max_timestamp >= $3::bigint
+    order by base_offset
+    limit 1`,
+};
+
+/** $1 log ID, $2 offset. */
+export const FIND_MAX_TIMESTAMP: Statement = {
+  name: 'log_find_largest_time',
+  text: `
+    select ${SPAN} from batches
+    where ${FROM_OFFSET}
+    order by max_timestamp desc, base_offset
+    limit 1`,
+};
+
+/**
+ * $1 log ID, $2 leader epoch, $3 new start offset. Deletes leftover rows even if the start offset is
+ * unchanged. Aborted transactions are deleted one call later, because a fetch that has just read their
+ * records still needs them.
+ */
+export const MOVE_START: Statement = {
+  name: 'log_move_start',
+  text: `
+    with held as materialized (
+      select id, start_offset as begun from partitions
+      where id = $1::int and leader_epoch = $2::int and next_offset >= $3::bigint and not deleted
+      for no key update
+    ), gone as (
+      delete from batches b using held where b.partition_id = held.id and b.base_offset < $3::bigint and b.next_offset <= $3::bigint
+      returning b.length
+    ), ended as (
+      delete from aborted_transactions a using held where a.partition_id = held.id and a.last_offset < held.begun
+    ), freed as materialized (
+      select coalesce(sum(length), 0) as bytes from gone
+    )
+    update partitions p set start_offset = greatest(p.start_offset, $3::bigint), bytes = p.bytes - freed.bytes
+    from held, freed
+    where p.id = held.id
+    returning p.start_offset, freed.bytes as freed_bytes`,
+};

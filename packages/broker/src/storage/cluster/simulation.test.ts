@@ -1,0 +1,60 @@
+// Checks over many seeds that no acknowledged batch is lost, duplicated or moved. Also disables each safety
+// check in turn, to prove that the checker detects the result. Set `SEEDS=500` and `FIRST_SEED` to run more
+// seeds.
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+
+import { simulate, type SimulationOptions } from '../../../test-support/storage/cluster/simulation.ts';
+
+const FIRST_SEED = Number(process.env['FIRST_SEED'] ?? 1);
+const SEEDS = Number(process.env['SEEDS'] ?? 6);
+
+/** Tries seeds until the checker reports a matching problem. */
+async function detects(
+  disabledChecks: NonNullable<SimulationOptions['disabledChecks']>,
+  problem: RegExp,
+): Promise<boolean> {
+  for (let seed = 1; seed <= 60; seed++) {
+    const { problems } = await simulate({ seed, ms: 20_000, disabledChecks });
+    if (problems.some((found) => problem.test(found))) return true;
+  }
+  return false;
+}
+
+describe('cluster simulation with leader changes and faults', () => {
+  it('keeps every acknowledged batch exactly once, at its offset', async () => {
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+      const { problems, badReads } = await simulate({ seed });
+      assert.ok(badReads > 0);
+      assert.deepEqual(problems, [], `seed ${seed}`);
+    }
+  });
+
+  it('detects two writers when the fencing check is disabled', async () => {
+    assert(await detects({ fence: true }, /this process is the only writer/));
+  });
+
+  it('loses acknowledged batches when the end offset check is also disabled', async () => {
+    assert(await detects({ fence: true, offset: true }, /acknowledged .* is lost/));
+  });
+
+  it('loses acknowledged batches when the object intent check is disabled', async () => {
+    assert(await detects({ intent: true }, /acknowledged .* is lost/));
+  });
+
+  it('deletes fresh records when brokers use their own clocks', async () => {
+    assert(await detects({ clusterClock: true }, /retention deleted \d+ fresh records/));
+  });
+
+  it("deletes fresh records when a jump of PostgreSQL's clock is trusted immediately", async () => {
+    assert(await detects({ jumpGuard: true }, /retention deleted \d+ fresh records/));
+  });
+
+  it('serves wrong batches when checksums are not bound to object and partition', async () => {
+    assert(await detects({ boundChecksums: true }, /was never written there/));
+  });
+
+  it('reports intact data as corrupt when a bad read is not retried', async () => {
+    assert(await detects({ readRetries: true }, /are corrupt at byte/));
+  });
+});

@@ -1,0 +1,182 @@
+// Periodically saves each partition's producer state and leader epochs in PostgreSQL, so that the next leader
+// replays seconds of log rather than hours.
+//
+// A snapshot is taken at the log end offset once enough bytes or time have accumulated. One statement saves
+// the snapshots of many partitions.
+//
+// Invariants:
+// - A snapshot is saved only after all batches below its offset are committed.
+// - A periodic snapshot is taken only if the new batches are at least as large as the previous snapshot.
+import type { Clock, Timer } from '@moldau/runtime';
+
+import type { LeaderEpochCache } from '../leader-epoch-cache.ts';
+import type { LogConfig } from '../partition-log.ts';
+import type { AbortedTransactions } from './aborted-transactions.ts';
+import type { Sequencer, Snapshot } from './sequencer/sequencer.ts';
+import type { ClusterLogConfig } from './config.ts';
+
+export interface SnapshotMember {
+  readonly logId: number;
+  readonly config: Pick<LogConfig, 'compacts' | 'maxCompactionLagMs'>;
+  readonly endOffset: number;
+  readonly durableEndOffset: number;
+  readonly epochs: LeaderEpochCache;
+  readonly aborted: AbortedTransactions;
+  readonly inactive: boolean;
+  takeSnapshot(): Uint8Array | undefined;
+  /** Called when the snapshot at `offset` has been saved. */
+  snapshotSaved(offset: number): void;
+}
+
+interface Changes {
+  bytes: number;
+  readonly sinceMs: number;
+}
+
+interface PendingSnapshot extends Snapshot {
+  readonly member: SnapshotMember;
+}
+
+export interface SnapshotManagerDeps {
+  readonly clock: Clock;
+  readonly sequencer: Sequencer;
+  readonly config: Pick<ClusterLogConfig, 'snapshotBytes' | 'snapshotIntervalMs'>;
+}
+
+const CHECK_INTERVAL_MS = 1000;
+/** Limits on the number and total size of the snapshots in one statement. */
+const MAX_SNAPSHOTS_PER_STATEMENT = 1000;
+const MAX_BYTES_PER_STATEMENT = 8 * 1024 * 1024;
+
+export class SnapshotManager {
+  readonly #deps: SnapshotManagerDeps;
+  readonly #changed = new Map<SnapshotMember, Changes>();
+  /** The size of each partition's last snapshot. */
+  readonly #sizes = new WeakMap<SnapshotMember, number>();
+  #pending: PendingSnapshot[] = [];
+  #timer: Timer | undefined;
+  #stopped = false;
+
+  constructor(deps: SnapshotManagerDeps) {
+    this.#deps = deps;
+  }
+
+  /** Records `bytes` of appended or replayed batches that no snapshot covers yet. */
+  appended(member: SnapshotMember, bytes: number): void {
+    const changes = this.#changed.get(member);
+    if (changes === undefined) this.#changed.set(member, { bytes, sinceMs: this.#deps.clock.monotonic() });
+    else changes.bytes += bytes;
+    this.#scheduleCheck();
+  }
+
+  /** Stops taking periodic snapshots. */
+  stop(): void {
+    this.#stopped = true;
+    this.#timer?.cancel();
+  }
+
+  /**
+   * Saves a snapshot of every changed partition.
+   * @throws DatabaseError
+   */
+  async saveAll(): Promise<void> {
+    for (const member of this.#changed.keys()) this.#take(member);
+    while (await this.#save());
+  }
+
+  /**
+   * Takes snapshots of the changed partitions, runs `work`, then saves them. Their batches are usually
+   * committed by then.
+   * @throws DatabaseError, or the error from `work`
+   */
+  async saveAfter(work: () => Promise<void>): Promise<void> {
+    for (const [member, { bytes }] of this.#changed)
+      if (bytes >= (this.#sizes.get(member) ?? 0)) this.#take(member);
+    await work();
+    while (!this.#stopped && (await this.#save()));
+  }
+
+  /**
+   * Takes and saves a snapshot at the current log end offset.
+   * @param committed resolves after the next group commit
+   * @throws DatabaseError
+   */
+  async saveNow(member: SnapshotMember, committed: () => Promise<void>): Promise<void> {
+    const pending = this.#createSnapshot(member);
+    while (!member.inactive && member.durableEndOffset < pending.offset) await committed();
+    if (!member.inactive) await this.#store([pending]);
+  }
+
+  #scheduleCheck(): void {
+    if (this.#stopped) return;
+    const { clock, config } = this.#deps;
+    const intervalMs = Math.min(CHECK_INTERVAL_MS, config.snapshotIntervalMs);
+    this.#timer ??= clock.setTimer(intervalMs, () => void this.#check());
+  }
+
+  async #check(): Promise<void> {
+    const { clock, config } = this.#deps;
+    const now = clock.monotonic();
+    for (const [member, { bytes, sinceMs }] of this.#changed) {
+      // Only offsets below a snapshot can be compacted.
+      const lagMs = member.config.compacts ? member.config.maxCompactionLagMs : Infinity;
+      const isDue =
+        bytes >= config.snapshotBytes || now - sinceMs >= Math.min(config.snapshotIntervalMs, lagMs);
+      if (member.inactive) this.#changed.delete(member);
+      else if (isDue && bytes >= (this.#sizes.get(member) ?? 0)) this.#take(member);
+    }
+    try {
+      while (await this.#save());
+    } catch {
+      // The group commit logs the outage. The snapshots are saved once PostgreSQL is available again.
+    }
+    this.#timer = undefined;
+    if (this.#changed.size > 0 || this.#pending.length > 0) this.#scheduleCheck();
+  }
+
+  #take(member: SnapshotMember): void {
+    this.#changed.delete(member);
+    // The observer of an inactive log has already dropped its state.
+    if (!member.inactive) this.#pending.push(this.#createSnapshot(member));
+  }
+
+  #createSnapshot(member: SnapshotMember): PendingSnapshot {
+    const content = member.takeSnapshot();
+    this.#sizes.set(member, content?.length ?? 0);
+    const { logId, endOffset: offset, epochs } = member;
+    return { member, logId, offset, content, epochs: epochs.entries };
+  }
+
+  /** Saves one batch of the snapshots whose offsets are committed. Returns false if there are none. */
+  async #save(): Promise<boolean> {
+    const saved = new Map<number, PendingSnapshot>();
+    const remaining: PendingSnapshot[] = [];
+    let bytes = 0;
+    for (const snapshot of this.#pending) {
+      const { member, logId, offset, content } = snapshot;
+      const isFull = saved.size === MAX_SNAPSHOTS_PER_STATEMENT || bytes >= MAX_BYTES_PER_STATEMENT;
+      if (isFull || offset > member.durableEndOffset) {
+        if (!member.inactive) remaining.push(snapshot);
+        continue;
+      }
+      bytes += content?.length ?? 0;
+      saved.set(logId, snapshot);
+    }
+    this.#pending = remaining;
+    if (saved.size === 0) return false;
+    try {
+      await this.#store([...saved.values()]);
+    } catch (error) {
+      this.#pending.unshift(...saved.values());
+      throw error;
+    }
+    return true;
+  }
+
+  async #store(snapshots: readonly PendingSnapshot[]): Promise<void> {
+    await this.#deps.sequencer.saveSnapshots(
+      snapshots.map((pending) => ({ ...pending, aborted: pending.member.aborted.unstored(pending.offset) })),
+    );
+    for (const { member, offset } of snapshots) member.snapshotSaved(offset);
+  }
+}

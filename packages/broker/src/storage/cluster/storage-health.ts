@@ -1,0 +1,141 @@
+// Exercises the write and read paths of the cluster engine on demand, for `moldau doctor` and
+// `moldau cluster status`.
+//
+//   PostgreSQL       a commit that waits for the synchronous standby, like every acknowledgement
+//   object storage   PUT, GET and DELETE of a small object under `probe/`, except in read-only mode
+//   stored data      one page of the bucket listing, compared with the objects that PostgreSQL references
+//
+// One page is the whole bucket for up to 1,000 objects, and a random sample beyond that.
+//
+// Invariants: check() never rejects and resolves within TIME_LIMIT_MS. At most one check runs at a time.
+import { ObjectStoreError, type Clock, type ObjectStore, type Random } from '@moldau/runtime';
+
+import type { Database, Statement } from '../postgres/database.ts';
+import type { StorageProblem } from '../partition-log.ts';
+import { newObjectId, objectKey } from './object-ids.ts';
+import type { OutageTracker } from './outage-tracker.ts';
+import { AWAIT_REPLICATION } from './sequencer/statements.ts';
+
+const TIME_LIMIT_MS = 10_000;
+const LISTING_PAGE = 1000;
+const MAX_REPORTED = 5;
+const FIRST_ID = '00000000-0000-0000-0000-000000000000';
+const LAST_ID = 'ffffffff-ffff-ffff-ffff-ffffffffffff';
+const OBJECT_ID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+
+/** Referenced objects with ids above $1 and up to $2 that are not among $3. */
+const UNLISTED: Statement = {
+  name: 'log_unlisted',
+  text: `
+    select id from (
+      select b.object_id as id from batches b join partitions p on p.id = b.partition_id
+      where b.object_id > $1::uuid and b.object_id <= $2::uuid and not p.deleted
+      union select unnest(objects) from journal
+    ) as referenced
+    where id > $1::uuid and id <= $2::uuid and id not in (select unnest($3::uuid[]))
+    order by id limit 100`,
+};
+
+export interface StorageHealthDeps {
+  readonly database: Database;
+  readonly objects: ObjectStore;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly readOnly: boolean;
+  readonly outages: { readonly database: OutageTracker; readonly store: OutageTracker };
+}
+
+export class StorageHealth {
+  readonly #deps: StorageHealthDeps;
+  #running: Promise<readonly StorageProblem[]> | undefined;
+
+  constructor(deps: StorageHealthDeps) {
+    this.#deps = deps;
+  }
+
+  check(): Promise<readonly StorageProblem[]> {
+    this.#running ??= this.#check().finally(() => {
+      this.#running = undefined;
+    });
+    return this.#running;
+  }
+
+  async #check(): Promise<readonly StorageProblem[]> {
+    const { database, objects, outages, readOnly } = this.#deps;
+    const postgres = `postgres://${database.name}`;
+    const [commit, roundTrip, missing] = await Promise.allSettled([
+      this.#track(outages.database, database.query(AWAIT_REPLICATION)),
+      readOnly ? undefined : this.#track(outages.store, this.#writeAndRead()),
+      this.#withinLimit(this.#findMissing()),
+    ]);
+    const problems: StorageProblem[] = [];
+    const report = (location: string, description: string, { reason }: PromiseRejectedResult): void =>
+      void problems.push({ location, message: `${description}: ${(reason as Error).message}` });
+    if (commit.status === 'rejected') report(postgres, 'cannot commit to PostgreSQL', commit);
+    if (roundTrip.status === 'rejected')
+      report(`probe/ in ${objects.name}`, 'cannot write to and read from object storage', roundTrip);
+    if (missing.status === 'fulfilled') problems.push(...missing.value);
+    else if (problems.length === 0) report(`log/ in ${objects.name}`, 'cannot check stored objects', missing);
+    return problems;
+  }
+
+  async #writeAndRead(): Promise<void> {
+    const { objects, clock, random } = this.#deps;
+    // The startup probe removes leftovers of this form (object-store-probe.ts).
+    const key = `probe/${clock.now()}-${newObjectId(random)}/health`;
+    const content = Buffer.from(key);
+    await objects.put(key, [content]);
+    const read = await objects.get(key);
+    await objects.remove([key]);
+    if (!content.equals(read)) throw new Error(`${key} was read back with different content`);
+  }
+
+  async #findMissing(): Promise<StorageProblem[]> {
+    const { database, objects, random } = this.#deps;
+    let after = FIRST_ID;
+    let page = await objects.list(objectKey(''));
+    if (page.length >= LISTING_PAGE) {
+      after = newObjectId(random);
+      page = await objects.list(objectKey(''), objectKey(after));
+    }
+    const listed = page.map(({ key }) => key.slice(objectKey('').length)).filter((id) => OBJECT_ID.test(id));
+    const upTo = page.length >= LISTING_PAGE ? (listed.at(-1) ?? after) : LAST_ID;
+    const problems: StorageProblem[] = [];
+    for (const { id } of await database.query<{ id: string }>(UNLISTED, [after, upTo, listed])) {
+      // The object may have been written after the listing.
+      if (await exists(objects, objectKey(id))) continue;
+      const location = `${objectKey(id)} in ${objects.name}`;
+      problems.push({ location, message: `object ${location} holds records and is missing` });
+      if (problems.length === MAX_REPORTED) break;
+    }
+    return problems;
+  }
+
+  async #track(outage: OutageTracker, work: Promise<unknown>): Promise<void> {
+    try {
+      await this.#withinLimit(work);
+      outage.recordSuccess();
+    } catch (error) {
+      outage.recordFailure(error);
+      throw error;
+    }
+  }
+
+  #withinLimit<Result>(work: Promise<Result>): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      const timeout = (): void => reject(new Error(`no response within ${TIME_LIMIT_MS} ms`));
+      const timer = this.#deps.clock.setTimer(TIME_LIMIT_MS, timeout);
+      void work.then(resolve, reject).finally(() => timer.cancel());
+    });
+  }
+}
+
+async function exists(objects: ObjectStore, key: string): Promise<boolean> {
+  try {
+    await objects.get(key, { start: 0, length: 1 });
+    return true;
+  } catch (error) {
+    if (error instanceof ObjectStoreError && error.code === 'NOT_FOUND') return false;
+    throw error;
+  }
+}

@@ -1,0 +1,102 @@
+// Binds a database to the bucket prefix that holds its records. A broker started with another prefix would
+// not find the cluster's records. A new database on a used prefix would start as an empty cluster.
+//
+//   PostgreSQL: store.id  <-- must match -->  object cluster/<id>
+//
+// The first broker of a cluster creates both. Copies of the database have the same ID, so `BucketOwnership`
+// distinguishes them.
+import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
+import type { Queries, Statement } from '../postgres/database.ts';
+import { objectKey } from './object-ids.ts';
+
+const MARKERS = 'cluster/';
+const MARKER_TEXT =
+  'A cluster of Moldau keeps its records here. Without this object its processes do not start.\n';
+
+const STORE_ID: Statement = { name: '', text: 'select id from store' };
+const NEW_STORE_ID: Statement = { name: '', text: 'select store_id as id from ownership' };
+const REGISTER: Statement = {
+  name: '',
+  text: 'insert into store (id) values ($1) on conflict (only_row) do nothing',
+};
+const RECENT_OBJECTS: Statement = {
+  name: '',
+  text: `select id from objects where state = 'used' order by since desc limit 3`,
+};
+
+/**
+ * Returns undefined if the cluster has never used a bucket.
+ * @throws DatabaseError
+ */
+export async function readStoreId(database: Queries): Promise<string | undefined> {
+  const [row] = await database.query<{ id: string }>(STORE_ID, []);
+  return row?.id;
+}
+
+/**
+ * Returns true if the cluster is already registered in a bucket.
+ * @throws DatabaseError
+ */
+export async function hasStore(database: Queries): Promise<boolean> {
+  return (await readStoreId(database)) !== undefined;
+}
+
+/**
+ * Registers a new cluster in the bucket, or checks that an existing one is registered there.
+ *
+ * @returns the store id
+ * @throws ObjectStoreError (rejects) `REFUSED` if this is the wrong prefix; DatabaseError
+ */
+export async function checkStoreIdentity(database: Queries, objects: ObjectStore): Promise<string> {
+  const id = (await readStoreId(database)) ?? (await register(database, objects));
+  const marker = MARKERS + id;
+  if (await exists(objects, marker)) return id;
+  const recent = await database.query<{ id: string }>(RECENT_OBJECTS, []);
+  const found = await Promise.all(recent.map((object) => exists(objects, objectKey(object.id))));
+  throw new ObjectStoreError(
+    'REFUSED',
+    found.includes(true)
+      ? `${objects.name} has records of this cluster, but the object ${marker} is missing. Find out what deletes objects there, and run "moldau cluster verify". Then create an object of that name, with any content.`
+      : `The records of this cluster are not in ${objects.name}, but in another bucket or under another prefix. Use the same --bucket as the other brokers. If it is this one, its object ${marker} was deleted: create an object of that name, with any content.`,
+  );
+}
+
+/**
+ * Returns true if the prefix contains this cluster's marker.
+ * @throws ObjectStoreError
+ */
+export function hasMarker(objects: ObjectStore, storeId: string): Promise<boolean> {
+  return exists(objects, MARKERS + storeId);
+}
+
+/**
+ * Returns the store IDs of other clusters in the prefix. Earlier versions allowed clusters to share a prefix.
+ * @throws ObjectStoreError
+ */
+export async function otherClusters(objects: ObjectStore, storeId: string): Promise<string[]> {
+  const markers = await objects.list(MARKERS);
+  return markers.map(({ key }) => key.slice(MARKERS.length)).filter((id) => id !== storeId);
+}
+
+async function exists(objects: ObjectStore, key: string): Promise<boolean> {
+  try {
+    await objects.get(key, { start: 0, length: 1 });
+    return true;
+  } catch (error) {
+    if (error instanceof ObjectStoreError && error.code === 'NOT_FOUND') return false;
+    throw error;
+  }
+}
+
+/** Brokers that start together write the same marker, and so does a retry after a crash. */
+async function register(database: Queries, objects: ObjectStore): Promise<string> {
+  const [{ id } = { id: '' }] = await database.query<{ id: string }>(NEW_STORE_ID, []);
+  if ((await otherClusters(objects, id)).length > 0)
+    throw new ObjectStoreError(
+      'REFUSED',
+      `${objects.name} belongs to another cluster, and this database is empty. Check that --cluster names the right database. To recover that cluster, restore a backup of its database. For a new cluster, use an unused prefix.`,
+    );
+  await objects.put(MARKERS + id, [Buffer.from(MARKER_TEXT)]);
+  await database.query(REGISTER, [id]);
+  return id;
+}

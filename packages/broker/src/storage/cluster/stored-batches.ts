@@ -1,0 +1,506 @@
+// Reads batches that are no longer in memory from rows and objects, and verifies each of them.
+//
+//   rows      [inline][inline][ in object a ][ in object b ..................... ]
+//   a chunk    ^------ one read, from several objects concurrently -----^ rest: the next chunk starts here
+//
+// Invariants: only verified batches are returned. The checksum of a batch is bound to its object and
+// partition (bound-checksum.ts), and its offsets must follow from the row and the previous batch. Bytes that
+// fail verification are dropped from the block cache and fetched again.
+import {
+  batchBaseOffset,
+  batchLastOffset,
+  batchLeaderEpoch,
+  RECORD_BATCH_OVERHEAD,
+} from '@moldau/protocol/records/batch-header.ts';
+import { type ObjectRange, type ObjectStore, ObjectStoreError } from '@moldau/runtime';
+import { hasValidCrc, plausibleBatchSize } from '../batches.ts';
+import { BufferPool, type PoolAllocation } from '../buffer-pool.ts';
+import type { BatchChunk } from '../chunk.ts';
+import type { LeaderEpochCache } from '../leader-epoch-cache.ts';
+import { LogError, type LogObserver, type StorageLogger } from '../partition-log.ts';
+import { DatabaseError } from '../postgres/database.ts';
+import { maskSeed, toggleMask } from './bound-checksum.ts';
+import { type ClusterLogConfig, DEFAULT_CLUSTER_LOG_CONFIG } from './config.ts';
+import { objectKey } from './object-ids.ts';
+import type { OutageTracker } from './outage-tracker.ts';
+import { findPart } from './row-parts.ts';
+import type { OpenedPartition, RowLocation, Sequencer, Span, StoredRow } from './sequencer/sequencer.ts';
+
+// A cache of 1 MB blocks of objects. One object can hold batches of a thousand partitions. A new leader, or a
+// consumer of all those partitions, reads many small ranges of it in quick succession.
+//
+//   object   |  block 0  |  block 1  |  block 2  |
+//                 [p7]   [p8   ]          small ranges use the cache; large ranges bypass it
+//
+// Invariants:
+// - The cached blocks total at most `objectBlockBytes`.
+// - Reads return copies, so a small read never pins a block in memory.
+// - A block can only be verified range by range, against each partition's rows. The caller therefore verifies
+//   every read and evicts the block at the first failure.
+
+const BLOCK_BYTES = 1024 * 1024;
+/** Ranges of at least this size are cheaper to read directly. */
+const LARGE_BYTES = BLOCK_BYTES / 4;
+
+export class ObjectBlockCache {
+  readonly #objects: Pick<ObjectStore, 'get'>;
+  /** The maximum number of cached blocks. */
+  readonly capacity: number;
+  /** Keyed by block index and object key, least recently used first. */
+  readonly #blocks = new Map<string, Promise<Uint8Array>>();
+
+  constructor(objects: Pick<ObjectStore, 'get'>, config: Pick<ClusterLogConfig, 'objectBlockBytes'>) {
+    this.#objects = objects;
+    this.capacity = Math.floor(config.objectBlockBytes / BLOCK_BYTES);
+  }
+
+  /**
+   * Fills `into` and returns the number of bytes read.
+   * @throws ObjectStoreError. Do not reuse `into` afterwards, as other requests may still write to it.
+   */
+  async read(key: string, start: number, into: Uint8Array): Promise<number> {
+    const { length } = into;
+    if (length >= LARGE_BYTES || this.capacity < 2) return this.#readLarge(key, start, into);
+    const first = Math.floor(start / BLOCK_BYTES);
+    const last = Math.floor((start + length - 1) / BLOCK_BYTES);
+    const block = await this.#block(key, first);
+    const at = start - first * BLOCK_BYTES;
+    const found = block.subarray(at, at + length);
+    into.set(found);
+    if (first === last) return found.length;
+    const next = (await this.#block(key, last)).subarray(0, length - found.length);
+    into.set(next, found.length);
+    return found.length + next.length;
+  }
+
+  /** Drops the blocks that hold this range, because something in it failed verification. */
+  evict(key: string, start: number, length: number): void {
+    const last = Math.floor((start + length - 1) / BLOCK_BYTES);
+    for (let index = Math.floor(start / BLOCK_BYTES); index <= last; index++)
+      this.#blocks.delete(`${index} ${key}`);
+  }
+
+  /** Uses concurrent requests, because a single request cannot saturate the network. */
+  async #readLarge(key: string, start: number, into: Uint8Array): Promise<number> {
+    const reads: Promise<Uint8Array>[] = [];
+    for (let at = 0; at < into.length; at += BLOCK_BYTES) {
+      const part = into.subarray(at, at + BLOCK_BYTES);
+      reads.push(this.#objects.get(key, { start: start + at, length: part.length, into: part }));
+    }
+    return (await Promise.all(reads)).reduce((sum, { length }) => sum + length, 0);
+  }
+
+  #block(key: string, index: number): Promise<Uint8Array> {
+    const name = `${index} ${key}`;
+    const cached = this.#blocks.get(name);
+    this.#blocks.delete(name);
+    const block = cached ?? this.#objects.get(key, { start: index * BLOCK_BYTES, length: BLOCK_BYTES });
+    this.#blocks.set(name, block);
+    if (cached === undefined) {
+      // Do not cache failures.
+      block.catch(() => {
+        if (this.#blocks.get(name) === block) this.#blocks.delete(name);
+      });
+      for (const [oldest] of this.#blocks) {
+        if (this.#blocks.size <= this.capacity) break;
+        this.#blocks.delete(oldest);
+      }
+    }
+    return block;
+  }
+}
+
+/** The maximum number of rows per query. */
+const MAX_ROWS = 1000;
+/**
+ * The maximum number of rows read concurrently. A read also uses at most a quarter of the block cache,
+ * because the next partition needs the same blocks.
+ */
+const MAX_ROWS_PER_READ = 32;
+
+export interface StoredChunk extends BatchChunk {
+  /** The chunk holds all batches of the log in [fromOffset, toOffset). */
+  readonly fromOffset: number;
+  readonly toOffset: number;
+  /** Where to continue, if the last row was only partly read. */
+  readonly rest: RowCursor | undefined;
+}
+
+/** A position within a row: the byte position and base offset of the next batch. */
+interface RowCursor {
+  readonly row: StoredRow;
+  readonly position: number;
+  readonly offset: number;
+}
+
+export interface StoredBatchesDeps {
+  readonly sequencer: Sequencer;
+  readonly objects: ObjectStore;
+  readonly logger?: StorageLogger | undefined;
+  /** Tracks whether the object store is reachable. */
+  readonly outage?: OutageTracker;
+  readonly config: Pick<
+    ClusterLogConfig,
+    'firstReadBytes' | 'readAheadBytes' | 'readCacheBytes' | 'objectBlockBytes' | 'readAttempts'
+  >;
+}
+
+export class StoredBatches {
+  readonly #deps: StoredBatchesDeps;
+  readonly #blocks: ObjectBlockCache;
+  readonly #maxRowsPerRead: number;
+  readonly #memory: BufferPool;
+
+  constructor(deps: StoredBatchesDeps) {
+    this.#deps = deps;
+    this.#blocks = new ObjectBlockCache({ get: (key, range) => this.#get(key, range) }, deps.config);
+    this.#maxRowsPerRead = Math.max(1, Math.min(MAX_ROWS_PER_READ, Math.floor(this.#blocks.capacity / 4)));
+    this.#memory = new BufferPool(deps.config.readCacheBytes / 4);
+  }
+
+  /**
+   * Reads the chunk at or after `offset`, or returns undefined if nothing is stored there. The caller owns a
+   * reference to its buffer.
+   * @param previous the chunk that ends at `offset`, if known
+   * @throws LogError `CORRUPT` or `IO`
+   */
+  async read(partition: number, offset: number, previous?: StoredChunk): Promise<StoredChunk | undefined> {
+    const { firstReadBytes, readAheadBytes, readAttempts } = this.#deps.config;
+    const wanted = previous === undefined ? firstReadBytes : readAheadBytes;
+    let rest = previous?.rest;
+    for (let attempt = 1; ; attempt++) {
+      try {
+        const cursors = await this.#cursorsFrom(partition, offset, rest, wanted);
+        return cursors.length === 0 ? undefined : await this.#readChunk(partition, cursors, offset, wanted);
+      } catch (error) {
+        const isMissing = error instanceof ObjectStoreError && error.code === 'NOT_FOUND';
+        const isCorrupt = error instanceof CorruptRowError;
+        if (!(isMissing || isCorrupt) || attempt >= readAttempts) throw readError(partition, offset, error);
+        if (isCorrupt) logBadRead(this.#deps.logger, partition, attempt, error);
+        rest = undefined;
+      }
+    }
+  }
+
+  /** Returns the rest of the current row, plus enough following rows to reach `wanted` bytes. */
+  async #cursorsFrom(
+    partition: number,
+    offset: number,
+    rest: RowCursor | undefined,
+    wanted: number,
+  ): Promise<RowCursor[]> {
+    if (rest === undefined) return this.#find(partition, offset, wanted);
+    const remaining = rest.row.length - rest.position;
+    if (remaining >= wanted) return [rest];
+    const { nextOffset } = rest.row;
+    const next = await this.#find(partition, nextOffset, wanted - remaining);
+    // A merge may have combined this row with the next.
+    return next[0]?.row.baseOffset === nextOffset ? [rest, ...next] : [rest];
+  }
+
+  async #find(partition: number, offset: number, maxBytes: number): Promise<RowCursor[]> {
+    const limits = { maxRows: MAX_ROWS, maxBytes };
+    const rows = await this.#deps.sequencer.rows(partition, offset, limits);
+    const [first] = rows;
+    if (first !== undefined && first.baseOffset > offset) {
+      throw new LogError(
+        'CORRUPT',
+        `Log ${partition} has a gap: no data is stored for offsets ${offset} to ${first.baseOffset - 1}.`,
+      );
+    }
+    return rows.map((row) => {
+      const part = row.baseOffset < offset ? findPart(row.parts, offset) : undefined;
+      return { row, position: part?.position ?? 0, offset: part?.offset ?? row.baseOffset };
+    });
+  }
+
+  /** Keeps reading until it finds a batch at or after `offset`. */
+  async #readChunk(
+    partition: number,
+    cursors: readonly RowCursor[],
+    offset: number,
+    initialBytes: number,
+  ): Promise<StoredChunk | undefined> {
+    let remaining = cursors;
+    let wanted = initialBytes;
+    while (remaining.length > 0) {
+      const chunk = await this.#readVerified(partition, remaining, wanted, offset);
+      if (chunk.starts.length > 0) return chunk;
+      chunk.memory?.release();
+      const { rest } = chunk;
+      // No complete batch was read, so the next batch is larger than the read size.
+      if (rest !== undefined && rest.row === remaining[0]!.row && rest.position === remaining[0]!.position)
+        wanted *= 2;
+      // Compaction may have removed the last offsets of a row.
+      remaining = rest === undefined ? await this.#find(partition, chunk.toOffset, wanted) : [rest];
+    }
+    return undefined;
+  }
+
+  /** Reads these rows concurrently, up to `wanted` bytes in total. */
+  async #readVerified(
+    partition: number,
+    cursors: readonly RowCursor[],
+    wanted: number,
+    offset: number,
+  ): Promise<StoredChunk> {
+    const ranges: ReadRange[] = [];
+    let length = 0;
+    for (const part of cursors) {
+      if (length >= wanted || ranges.length === this.#maxRowsPerRead) break;
+      const size = Math.min(part.row.length - part.position, wanted - length);
+      ranges.push({ ...part, at: length, size });
+      length += size;
+    }
+    const memory = this.#memory.allocate(length);
+    const bytes = memory?.bytes ?? Buffer.allocUnsafeSlow(length);
+    try {
+      // If one read fails the others may still write, so the memory is not released for reuse.
+      await Promise.all(
+        ranges.map((part) => this.#readRange(part, bytes.subarray(part.at, part.at + part.size))),
+      );
+      return buildChunk(partition, { ranges, bytes, memory }, offset);
+    } catch (error) {
+      // Verification stops at the first failure, so none of the blocks is known to be good.
+      for (const { row, position, size } of error instanceof CorruptRowError ? ranges : []) {
+        if (row.object !== undefined)
+          this.#blocks.evict(objectKey(row.object), row.position + position, size);
+      }
+      throw error;
+    }
+  }
+
+  async #get(key: string, range?: ObjectRange): Promise<Uint8Array> {
+    const { objects, outage } = this.#deps;
+    try {
+      const bytes = await objects.get(key, range);
+      outage?.recordSuccess();
+      return bytes;
+    } catch (error) {
+      if (error instanceof ObjectStoreError && error.code !== 'NOT_FOUND') outage?.recordFailure(error);
+      throw error;
+    }
+  }
+
+  async #readRange({ row, position }: ReadRange, into: Uint8Array): Promise<void> {
+    if (row.bytes !== undefined) {
+      into.set(row.bytes.subarray(position, position + into.length));
+      return;
+    }
+    const length = await this.#blocks.read(objectKey(row.object!), row.position + position, into);
+    if (length < into.length) throw corruptRowError(row, position + length, 'the object is truncated');
+  }
+}
+
+interface ReadRange extends RowCursor {
+  /** The position of this range in the chunk's buffer. */
+  readonly at: number;
+  readonly size: number;
+}
+
+interface FetchedRanges {
+  readonly ranges: readonly ReadRange[];
+  readonly bytes: Uint8Array;
+  readonly memory: PoolAllocation | undefined;
+}
+
+/** Verifies the bytes and builds a chunk. Batches that end below `offset` are omitted. */
+function buildChunk(
+  partition: number,
+  { ranges: deps, bytes, memory }: FetchedRanges,
+  offset: number,
+): StoredChunk {
+  const [first] = deps;
+  const starts: number[] = [];
+  const baseOffsets: number[] = [];
+  let at = 0;
+  let next = first!.offset;
+  let rest: RowCursor | undefined;
+  for (const { row, position, at: partAt, size: partSize } of deps) {
+    const end = partAt + partSize;
+    const seed = maskSeed(row.object, partition);
+    while (at < end) {
+      const size = verifyBatch(bytes, at, end, next, row, position + at - partAt, seed);
+      if (size === undefined) break;
+      next = batchLastOffset(bytes, at) + 1;
+      if (next > offset) {
+        starts.push(at);
+        baseOffsets.push(batchBaseOffset(bytes, at));
+      }
+      at += size;
+    }
+    const reached = position + at - partAt;
+    if (reached < row.length) {
+      // Only the last row can be partly read.
+      rest = { row, position: reached, offset: next };
+      break;
+    }
+    next = row.nextOffset;
+  }
+  const fromOffset = Math.min(baseOffsets[0] ?? next, offset);
+  return {
+    bytes,
+    starts,
+    baseOffsets,
+    lastOffset: next - 1,
+    byteLength: at,
+    memory,
+    fromOffset,
+    toOffset: next,
+    rest,
+  };
+}
+
+/**
+ * Verifies a whole row, and fetches it from its object again while that fails.
+ *
+ * @param fetched the row's bytes, if the caller has them already. Required for a row that is in PostgreSQL.
+ * @throws LogError CORRUPT, ObjectStoreError (rejects)
+ */
+export async function fetchVerifiedRow(
+  { objects, logger }: Pick<StoredBatchesDeps, 'objects' | 'logger'>,
+  partition: number,
+  row: Span & RowLocation,
+  fetched?: Uint8Array,
+): Promise<{ readonly bytes: Uint8Array; readonly starts: readonly number[] }> {
+  const fetch = (): Promise<Uint8Array> =>
+    objects.get(objectKey(row.object!), { start: row.position, length: row.length });
+  let bytes = fetched ?? (await fetch());
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return { bytes, starts: verifyRow(partition, row, bytes) };
+    } catch (error) {
+      if (
+        !(error instanceof CorruptRowError) ||
+        row.object === undefined ||
+        attempt >= DEFAULT_CLUSTER_LOG_CONFIG.readAttempts
+      )
+        throw error;
+      logBadRead(logger, partition, attempt, error);
+    }
+    bytes = await fetch();
+  }
+}
+
+/**
+ * Verifies the bytes of a whole row and returns the position of each batch. Restores the plain CRCs in place,
+ * so call it only once for the same bytes.
+ *
+ * @throws LogError CORRUPT
+ */
+export function verifyRow(partition: number, row: Span & RowLocation, bytes: Uint8Array): readonly number[] {
+  if (bytes.length < row.length) throw corruptRowError(row, bytes.length, 'the data is truncated');
+  const starts: number[] = [];
+  const seed = maskSeed(row.object, partition);
+  let next = row.baseOffset;
+  for (let at = 0; at < row.length;) {
+    const size = verifyBatch(bytes, at, row.length, next, row, at, seed);
+    // The whole row is available, so an incomplete batch is corrupt.
+    if (size === undefined) throw corruptRowError(row, at, 'invalid batch header');
+    starts.push(at);
+    next = batchLastOffset(bytes, at) + 1;
+    at += size;
+  }
+  return starts;
+}
+
+/**
+ * Verifies one batch and returns its size, or undefined if the batch extends past `end`.
+ * @throws LogError `CORRUPT`
+ */
+function verifyBatch(
+  bytes: Uint8Array,
+  at: number,
+  end: number,
+  expected: number,
+  row: Span & RowLocation,
+  position: number,
+  seed: number | undefined,
+): number | undefined {
+  const reachesRowEnd = position + end - at >= row.length;
+  const size = plausibleBatchSize(bytes.subarray(0, end), at, expected);
+  if (size === undefined) {
+    if (!reachesRowEnd && end - at < RECORD_BATCH_OVERHEAD) return undefined;
+    throw corruptRowError(row, position, 'invalid batch header');
+  }
+  const baseOffset = batchBaseOffset(bytes, at);
+  // Compaction leaves gaps.
+  const follows = row.level === 2 ? baseOffset >= expected : baseOffset === expected;
+  if (!follows || batchLastOffset(bytes, at) >= row.nextOffset)
+    throw corruptRowError(row, position, 'unexpected batch offsets');
+  if (at + size > end) {
+    if (position + size <= row.length) return undefined;
+    throw corruptRowError(row, position, 'the batch extends past the end of the row');
+  }
+  if (seed !== undefined) toggleMask(bytes, at, seed);
+  if (!hasValidCrc(bytes, at)) throw corruptRowError(row, position, 'batch checksum mismatch');
+  return size;
+}
+
+/** The bytes that were read are wrong. Either the stored data or only this response is corrupt. */
+class CorruptRowError extends LogError {}
+
+function logBadRead(logger: StorageLogger | undefined, partition: number, attempt: number, err: Error): void {
+  logger?.warn(
+    { event: 'storage.bad_read', partition, attempt, err },
+    'read failed verification, will retry',
+  );
+}
+
+function corruptRowError(row: Span & RowLocation, position: number, reason: string): LogError {
+  const location = row.object === undefined ? 'the inline row' : `object ${objectKey(row.object)}`;
+  const at = row.position + position;
+  return new CorruptRowError(
+    'CORRUPT',
+    `Offsets ${row.baseOffset} to ${row.nextOffset - 1} are corrupt at byte ${at} of ${location}: ${reason}.`,
+  );
+}
+
+function readError(partition: number, offset: number, error: unknown): unknown {
+  if (!(error instanceof ObjectStoreError || error instanceof DatabaseError)) return error;
+  return new LogError('IO', `Cannot read log ${partition} at offset ${offset}: ${error.message}`, {
+    cause: error,
+  });
+}
+
+// Rebuilds a partition's state on open: restores the latest snapshot and replays the batches after it.
+
+/**
+ * Returns the number of bytes read.
+ * @throws LogError `CORRUPT` or `IO`
+ */
+export async function replay(
+  stored: StoredBatches,
+  log: { readonly epochs: LeaderEpochCache },
+  opened: OpenedPartition,
+  observer: LogObserver,
+): Promise<number> {
+  const { logId, startOffset, nextOffset, snapshot } = opened;
+  let offset = startOffset;
+  if (snapshot !== undefined && observer.restore(snapshot.content, snapshot.offset)) {
+    offset = Math.max(offset, snapshot.offset);
+  } else {
+    observer.restore(undefined, startOffset);
+    log.epochs.truncateFromEnd(startOffset);
+  }
+  let bytes = 0;
+  let previous: StoredChunk | undefined;
+  while (offset < nextOffset) {
+    const chunk = await stored.read(logId, offset, previous);
+    if (chunk === undefined)
+      throw new LogError(
+        'CORRUPT',
+        `Log ${logId} has no data from offset ${offset} on, but its end offset is ${nextOffset}.`,
+      );
+    for (const at of chunk.starts) {
+      // A follower can see batches committed after it opened the log. It replays those when it catches up.
+      if (batchBaseOffset(chunk.bytes, at) >= nextOffset) break;
+      log.epochs.assign(batchLeaderEpoch(chunk.bytes, at), batchBaseOffset(chunk.bytes, at));
+      observer.replay(chunk.bytes, at);
+    }
+    bytes += chunk.byteLength;
+    offset = chunk.toOffset;
+    previous = chunk;
+  }
+  return bytes;
+}

@@ -1,0 +1,196 @@
+// Runs the concurrent uploads to object storage. Each object holds batches of many partitions. An upload is
+// retried until it succeeds, and then joins the next commit.
+//
+// Invariants:
+// - Uploads are committed in the order in which they started, so each partition's batches stay in order.
+// - A retry uses the same bytes and ID. It takes a new ID only if the reservation has expired or a commit
+//   reported the object as lost.
+// - A section that is committed inline instead stays in the object. Its buffers are retained until the upload
+//   is done.
+import type { ObjectStore } from '@moldau/runtime';
+import type { PooledBuffer } from '../buffer-pool.ts';
+import type { Tail } from '../tail.ts';
+import { type ObjectId, type ObjectIdAllocator, writeObject } from './object-ids.ts';
+import type { OutageTracker } from './outage-tracker.ts';
+
+// A section is one partition's contribution to a commit: a run of batches from its tail that becomes one row.
+
+/** The view of a partition that the group commit needs. */
+export interface CommitMember {
+  readonly logId: number;
+  readonly leaderEpoch: number;
+  claim: number;
+  readonly tail: Tail;
+  /** Total size of the batches from `tail.taken` on. */
+  untakenBytes: number;
+  /** True while the partition is in the pending queue. */
+  waiting: boolean;
+  /** The number of in-flight uploads that contain its batches. Later batches must not overtake them. */
+  uploads: number;
+  /** True once the log is fenced or closed. Its pending batches are not committed. */
+  readonly inactive: boolean;
+  /** Called when all batches below tail index `upTo` are committed. */
+  committed(upTo: number): void;
+  /** Called when the partition has another leader. */
+  fenced(): void;
+}
+
+export interface Section {
+  readonly member: CommitMember;
+  /** `from` and `upTo` are tail indexes. */
+  readonly from: number;
+  readonly upTo: number;
+  readonly baseOffset: number;
+  readonly nextOffset: number;
+  readonly maxTimestamp: number;
+  readonly buffers: readonly Uint8Array[];
+  readonly length: number;
+}
+
+/** Takes pending batches up to `maxBytes`, but at least one. The partition must have a pending batch. */
+export function takeSection(member: CommitMember, maxBytes: number): Section {
+  const { tail } = member;
+  const from = tail.taken;
+  const buffers: Uint8Array[] = [];
+  let length = 0;
+  let maxTimestamp = -1;
+  let upTo = from;
+  for (; upTo < tail.end; upTo++) {
+    const batch = tail.at(upTo);
+    if (upTo > from && length + batch.bytes.length > maxBytes) break;
+    buffers.push(batch.bytes);
+    length += batch.bytes.length;
+    if (batch.maxTimestamp > maxTimestamp) maxTimestamp = batch.maxTimestamp;
+  }
+  tail.taken = upTo;
+  member.untakenBytes -= length;
+  return {
+    member,
+    from,
+    upTo,
+    baseOffset: tail.at(from).baseOffset,
+    nextOffset: tail.at(upTo - 1).lastOffset + 1,
+    maxTimestamp,
+    buffers,
+    length,
+  };
+}
+
+export interface Upload {
+  readonly sections: readonly Section[];
+  readonly length: number;
+  /** Undefined until an ID has been allocated. */
+  id: ObjectId | undefined;
+  finished: boolean;
+  /** Sections that were committed inline instead, with their retained buffers. */
+  readonly inlined: Map<Section, readonly PooledBuffer[]>;
+}
+
+export interface UploadQueueDeps {
+  readonly objects: ObjectStore;
+  readonly ids: ObjectIdAllocator;
+  readonly database: OutageTracker;
+  readonly store: OutageTracker;
+  /** Called when an upload finishes. */
+  readonly onFinished: () => void;
+}
+
+export class UploadQueue {
+  readonly #deps: UploadQueueDeps;
+  #uploads: Upload[] = [];
+  #stopped = false;
+
+  constructor(deps: UploadQueueDeps) {
+    this.#deps = deps;
+  }
+
+  get count(): number {
+    return this.#uploads.length;
+  }
+
+  begin(sections: readonly Section[]): void {
+    const length = sections.reduce((sum, section) => sum + section.length, 0);
+    for (const { member } of sections) member.uploads += 1;
+    const upload: Upload = { sections, length, id: undefined, finished: false, inlined: new Map() };
+    this.#uploads.push(upload);
+    void this.#write(upload);
+  }
+
+  /**
+   * Removes and returns the finished uploads at the front of the queue. The caller must pass them to `done`
+   * or `requeue`.
+   */
+  takeFinished(): readonly Upload[] {
+    const unfinished = this.#uploads.findIndex(({ finished }) => !finished);
+    return this.#uploads.splice(0, unfinished === -1 ? this.#uploads.length : unfinished);
+  }
+
+  /** Call when the batches of these uploads have been committed or discarded. */
+  done(uploads: readonly Upload[]): void {
+    for (const { sections, inlined } of uploads) {
+      for (const section of sections) if (!inlined.has(section)) section.member.uploads -= 1;
+      for (const held of inlined.values()) for (const memory of held) memory.release();
+    }
+  }
+
+  /**
+   * Takes sections to commit inline instead of waiting for their upload. Only the next uncommitted section of
+   * a partition qualifies.
+   */
+  takeStuck(maxBytes: number, maxPartitionBytes: number): Section[] {
+    const taken: Section[] = [];
+    let availableBytes = maxBytes;
+    for (const { sections, inlined } of this.#uploads) {
+      for (const section of sections) {
+        const { member, from, length } = section;
+        if (
+          member.inactive ||
+          from !== member.tail.durable ||
+          length > Math.min(availableBytes, maxPartitionBytes)
+        )
+          continue;
+        const held = section.buffers.flatMap((_, i) => member.tail.at(from + i).memory ?? []);
+        for (const memory of held) memory.retain();
+        inlined.set(section, held);
+        member.uploads -= 1;
+        availableBytes -= length;
+        taken.push(section);
+      }
+    }
+    return taken;
+  }
+
+  /** Returns uploads to the queue after a failed commit. Those with a lost ID are uploaded again. */
+  requeue(uploads: readonly Upload[], lost: ReadonlySet<string>): void {
+    this.#uploads.unshift(...uploads);
+    for (const upload of uploads) {
+      if (upload.id === undefined || !lost.has(upload.id.id)) continue;
+      upload.id = undefined;
+      upload.finished = false;
+      void this.#write(upload);
+    }
+  }
+
+  stop(): void {
+    this.#stopped = true;
+  }
+
+  async #write(upload: Upload): Promise<void> {
+    const { objects, ids, database, store, onFinished } = this.#deps;
+    const body = upload.sections.map(({ member, buffers }) => ({ partition: member.logId, buffers }));
+    for (let attempt = 1; !this.#stopped; attempt++) {
+      let outage = database;
+      try {
+        if (upload.id === undefined || ids.isExpired(upload.id)) upload.id = await ids.allocate();
+        outage = store;
+        await writeObject(objects, ids, upload.id, body);
+        store.recordSuccess();
+        upload.finished = true;
+        onFinished();
+        return;
+      } catch (error) {
+        await outage.backOff(attempt, error);
+      }
+    }
+  }
+}

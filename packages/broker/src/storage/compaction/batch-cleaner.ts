@@ -1,0 +1,195 @@
+// The per-batch work of a compaction, shared by both engines. The first pass maps the keys and the second
+// pass filters the records.
+//
+// Earlier versions accepted batches with unreadable or inconsistent records. Such a batch is kept unchanged,
+// and its keys are not mapped.
+//
+// Invariants: batches are passed in offset order. The cleaner yields to the event loop regularly.
+import { CompressionError } from '@moldau/protocol/compression/codec.ts';
+import {
+  batchIsControl,
+  batchIsTransactional,
+  batchLastOffset,
+  batchProducerId,
+  batchRecordCount,
+} from '@moldau/protocol/records/batch-header.ts';
+import { RecordError } from '@moldau/protocol/records/record-error.ts';
+import type { AbortedTransaction } from '../aborted-transaction.ts';
+import { readMarker } from '../batches.ts';
+import { filterBatch, type FilterResult, type FilterRules, loadRecords, openCursor } from './batch-filter.ts';
+import type { KeyMap } from './key-map.ts';
+import type { TimeSlicer } from './time-slicer.ts';
+
+// Tracks transactions while a log is read in order, like Kafka's CleanedTransactionMetadata. Reports whether
+// a batch was aborted and whether a marker still has data.
+//
+// A marker is removable only if no batch of its transaction was seen, which means that an earlier compaction
+// removed them all.
+//
+// Invariants: each batch and marker is passed once, in offset order.
+
+interface OpenAborted {
+  readonly transaction: AbortedTransaction;
+  /** True once a batch of the transaction has been seen. */
+  seen: boolean;
+}
+
+export class TransactionOutcomes {
+  /** The aborted transactions, sorted by first offset. */
+  readonly #upcoming: AbortedTransaction[];
+  #nextUpcoming = 0;
+  readonly #openAborted = new Map<number, OpenAborted>();
+  readonly #openCommitted = new Set<number>();
+
+  constructor(aborted: readonly AbortedTransaction[]) {
+    this.#upcoming = [...aborted].sort((a, b) => a.firstOffset - b.firstOffset);
+  }
+
+  /** Processes a data batch. Returns true if it belongs to an aborted transaction. */
+  onData(bytes: Uint8Array, at: number): boolean {
+    this.#beginUpTo(batchLastOffset(bytes, at));
+    if (!batchIsTransactional(bytes, at)) return false;
+    const producerId = batchProducerId(bytes, at);
+    const aborted = this.#openAborted.get(producerId);
+    if (aborted === undefined) {
+      this.#openCommitted.add(producerId);
+      return false;
+    }
+    aborted.seen = true;
+    return true;
+  }
+
+  /**
+   * Processes a control batch. `removable` is true if its transaction has no data left. `aborted` is the
+   * aborted transaction that it ends, if consumers still need that entry.
+   */
+  onControl(
+    bytes: Uint8Array,
+    at: number,
+  ): { readonly removable: boolean; readonly aborted: AbortedTransaction | undefined } {
+    this.#beginUpTo(batchLastOffset(bytes, at));
+    // Emptied by an earlier compaction.
+    if (batchRecordCount(bytes, at) === 0) return { removable: true, aborted: undefined };
+    const marker = readMarker(bytes, at);
+    const producerId = batchProducerId(bytes, at);
+    if (marker?.committed === false) {
+      const open = this.#openAborted.get(producerId);
+      this.#openAborted.delete(producerId);
+      return open?.seen === true
+        ? { removable: false, aborted: open.transaction }
+        : { removable: true, aborted: undefined };
+    }
+    if (marker?.committed === true)
+      return { removable: !this.#openCommitted.delete(producerId), aborted: undefined };
+    return { removable: false, aborted: undefined };
+  }
+
+  #beginUpTo(offset: number): void {
+    for (; this.#nextUpcoming < this.#upcoming.length; this.#nextUpcoming++) {
+      const transaction = this.#upcoming[this.#nextUpcoming]!;
+      if (transaction.firstOffset > offset) return;
+      const open = this.#openAborted.get(transaction.producerId);
+      if (open === undefined || open.transaction.lastOffset < transaction.firstOffset)
+        this.#openAborted.set(transaction.producerId, { transaction, seen: false });
+    }
+  }
+}
+
+export interface BatchCleanerDeps {
+  readonly slicer: TimeSlicer;
+  /** Throws if the compaction must stop. */
+  readonly throwIfAborted: () => void;
+  /** Called for the first unreadable batch. */
+  readonly onUnreadable: (error: Error) => void;
+}
+
+export class BatchCleaner {
+  readonly #deps: BatchCleanerDeps;
+  #reportedUnreadable = false;
+
+  constructor(deps: BatchCleanerDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Adds the batch's keys from offset `from` on to the map. If the map fills up, returns the offset of the
+   * first record that did not fit.
+   */
+  async mapKeys(
+    bytes: Uint8Array,
+    at: number,
+    size: number,
+    from: number,
+    keys: KeyMap,
+    outcomes: TransactionOutcomes,
+  ): Promise<number | undefined> {
+    await this.#throttle(size);
+    if (batchIsControl(bytes, at)) {
+      outcomes.onControl(bytes, at);
+      return undefined;
+    }
+    const shouldMap =
+      !outcomes.onData(bytes, at) && batchLastOffset(bytes, at) >= from && batchRecordCount(bytes, at) > 0;
+    return shouldMap ? this.#unlessUnreadable(() => this.#mapRecordKeys(keys, bytes, at, from)) : undefined;
+  }
+
+  /**
+   * Filters the batch at `at`. If the batch is an abort marker that consumers still need, also returns its
+   * transaction.
+   */
+  async filter(
+    bytes: Uint8Array,
+    at: number,
+    size: number,
+    rules: FilterRules,
+    outcomes: TransactionOutcomes,
+  ): Promise<{ readonly filtered: FilterResult; readonly aborted: AbortedTransaction | undefined }> {
+    await this.#throttle(size);
+    const { removable, aborted } = batchIsControl(bytes, at)
+      ? outcomes.onControl(bytes, at)
+      : { removable: outcomes.onData(bytes, at), aborted: undefined };
+    const filtered = await this.#unlessUnreadable(() =>
+      filterBatch(bytes, at, removable, rules, this.#deps.slicer),
+    );
+    return { filtered: filtered ?? 'keep', aborted };
+  }
+
+  async #mapRecordKeys(
+    keys: KeyMap,
+    bytes: Uint8Array,
+    at: number,
+    from: number,
+  ): Promise<number | undefined> {
+    const { slicer } = this.#deps;
+    const records = await loadRecords(bytes, at);
+    // Parse all records before mapping any key. An unreadable batch must not supersede older records.
+    for (const cursor = openCursor(bytes, at, records); cursor.next();)
+      if (slicer.shouldYield) await slicer.yield();
+    for (const cursor = openCursor(bytes, at, records); cursor.next();) {
+      if (slicer.shouldYield) await slicer.yield();
+      const { key } = cursor;
+      if (key !== null && cursor.offset >= from && !keys.put(key, cursor.offset)) return cursor.offset;
+    }
+    return undefined;
+  }
+
+  /** Returns undefined if the batch's records are unreadable. */
+  async #unlessUnreadable<T>(work: () => Promise<T>): Promise<T | undefined> {
+    try {
+      return await work();
+    } catch (error) {
+      if (!(error instanceof RecordError || error instanceof CompressionError)) throw error;
+      if (!this.#reportedUnreadable) this.#deps.onUnreadable(error);
+      this.#reportedUnreadable = true;
+      return undefined;
+    }
+  }
+
+  async #throttle(bytes: number): Promise<void> {
+    const { slicer, throwIfAborted } = this.#deps;
+    throwIfAborted();
+    await slicer.throttle(bytes);
+    if (slicer.expired) await slicer.yield();
+    throwIfAborted();
+  }
+}

@@ -1,0 +1,298 @@
+// Applies the compaction rules to one batch. The result is the unchanged batch, a subset of its records, only
+// its header, or nothing.
+//
+// - A record is kept if it is the latest for its key, and has a value or is an unexpired tombstone.
+// - A record is removed if it is superseded, is an expired tombstone, was aborted or has no key.
+// - An emptied batch keeps its header if it is an active producer's last batch (to preserve its sequence and
+//   epoch), or the last batch of the compacted range (to preserve the end offset).
+//
+// The first compaction that sees a tombstone, or a marker whose transaction has no data left, sets the
+// batch's delete horizon (KIP-534). The horizon replaces the base timestamp, so the records' timestamp deltas
+// are rewritten.
+//
+// Invariants:
+// - A batch's base offset, last offset, leader epoch, producer fields and codec never change.
+// - A kept record keeps its offset, timestamp and content.
+// - If all records are kept, the batch is byte-identical unless it gets a delete horizon.
+import { codecName, type CodecName } from '@moldau/protocol/compression/codec.ts';
+import { compress, compressAsync, decompressAsync } from '@moldau/protocol/compression/compression.ts';
+import {
+  batchAttributes,
+  batchBaseOffset,
+  batchBaseSequence,
+  batchBaseTimestamp,
+  batchCodecId,
+  batchDeleteHorizon,
+  batchIsControl,
+  batchLastOffset,
+  batchLastOffsetDelta,
+  batchLeaderEpoch,
+  batchMaxTimestamp,
+  batchProducerEpoch,
+  batchProducerId,
+  batchRecordCount,
+  batchSizeInBytes,
+  batchTimestampType,
+  CODEC_MASK,
+  DELETE_HORIZON_FLAG,
+  NO_TIMESTAMP,
+  RECORD_BATCH_OVERHEAD,
+  writeBatchHeader,
+} from '@moldau/protocol/records/batch-header.ts';
+import { RecordCursor } from '@moldau/protocol/records/record-reader.ts';
+import { varintSize, varlongSize, writeVarint, writeVarlong } from '@moldau/protocol/records/varint.ts';
+import { decompressSmall } from '../../resources/decompressor.ts';
+import type { ProducerLastRecord } from '../partition-log.ts';
+import type { KeyMap } from './key-map.ts';
+import type { TimeSlicer } from './time-slicer.ts';
+
+// Decompresses the records of a batch once, so that they can be iterated several times. Small batches are
+// decompressed synchronously, which is faster than using the thread pool.
+
+/** The decompressed records, in `bytes` from `at` to `end`. */
+export interface RecordBytes {
+  readonly bytes: Uint8Array;
+  readonly at: number;
+  readonly end: number;
+}
+
+/** Larger record sets are compressed off the event loop. */
+export const SYNC_COMPRESS_MAX_BYTES = 16 * 1024;
+
+/**
+ * Returns the decompressed records of the batch at `at`.
+ * @throws CompressionError
+ */
+export async function loadRecords(bytes: Uint8Array, at: number): Promise<RecordBytes> {
+  const start = at + RECORD_BATCH_OVERHEAD;
+  const end = at + batchSizeInBytes(bytes, at);
+  const codec = batchCodecId(bytes, at);
+  // An empty batch may specify a codec but has nothing to decompress.
+  if (codec === 0 || batchRecordCount(bytes, at) === 0) return { bytes, at: start, end };
+  const stored = bytes.subarray(start, end);
+  // The compressed size does not predict the decompressed size. Only one log is compacted at a time, so this
+  // uses at most one thread.
+  const records = decompressSmall(codec, stored) ?? (await decompressAsync(codec, stored));
+  return { bytes: records, at: 0, end: records.length };
+}
+
+/** Returns a new cursor over the records. */
+export function openCursor(bytes: Uint8Array, at: number, records: RecordBytes): RecordCursor {
+  return new RecordCursor(bytes, at, records.bytes, records.at, records.end);
+}
+
+export interface FilterRules {
+  readonly keys: KeyMap;
+  /** The key map covers all records below this offset. Later records are kept. */
+  readonly mappedTo: number;
+  /** The end of the compacted range. The header of the batch that ends here is kept. */
+  readonly endOffset: number;
+  readonly nowMs: number;
+  readonly deleteRetentionMs: number;
+  lastOfProducer(producerId: number): ProducerLastRecord | undefined;
+  readonly scratch: ScratchBuffer;
+}
+
+/** A reusable buffer for building batches. It grows to fit the largest batch. */
+export class ScratchBuffer {
+  bytes = new Uint8Array(0);
+}
+
+/**
+ * 'keep' leaves the batch unchanged and 'drop' removes it. Bytes are a replacement batch, valid until the
+ * next batch is filtered.
+ */
+export type FilterResult = 'keep' | 'drop' | Uint8Array;
+
+/**
+ * Filters the batch at `at`.
+ * @param removable true for data of an aborted transaction, or for a marker whose transaction has no data
+ *   left
+ * @throws RecordError or CompressionError if the records are unreadable
+ */
+export async function filterBatch(
+  bytes: Uint8Array,
+  at: number,
+  removable: boolean,
+  rules: FilterRules,
+  slicer: TimeSlicer,
+): Promise<FilterResult> {
+  const control = batchIsControl(bytes, at);
+  const horizon = batchDeleteHorizon(bytes, at);
+  const dropAll = removable && (!control || (horizon !== undefined && horizon <= rules.nowMs));
+  const count = batchRecordCount(bytes, at);
+  if (dropAll || count === 0) return filterEmptyBatch(bytes, at, count, rules);
+  const records = await loadRecords(bytes, at);
+  const flags = new Uint8Array(count);
+  let kept = 0;
+  let tombstones = false;
+  let index = 0;
+  for (const cursor = openCursor(bytes, at, records); cursor.next(); index++) {
+    if (slicer.shouldYield) await slicer.yield();
+    if (!control && !isKept(cursor, horizon, rules)) continue;
+    flags[index] = 1;
+    kept += 1;
+    tombstones ||= !cursor.hasValue;
+  }
+  if (kept === 0) return filterEmptyBatch(bytes, at, count, rules);
+  const getsHorizon = horizon === undefined && (control ? removable : tombstones);
+  if (kept === count && !getsHorizon) return 'keep';
+  const newHorizon = getsHorizon ? rules.nowMs + rules.deleteRetentionMs : undefined;
+  return rewriteBatch(bytes, at, openCursor(bytes, at, records), flags, newHorizon, rules.scratch);
+}
+
+function isKept(cursor: RecordCursor, horizon: number | undefined, rules: FilterRules): boolean {
+  if (cursor.offset >= rules.mappedTo) return true;
+  const { key } = cursor;
+  if (key === null || cursor.offset < rules.keys.get(key)) return false;
+  return cursor.hasValue || horizon === undefined || rules.nowMs < horizon;
+}
+
+function filterEmptyBatch(bytes: Uint8Array, at: number, count: number, rules: FilterRules): FilterResult {
+  if (!keepsHeader(bytes, at, rules)) return 'drop';
+  return count === 0 ? 'keep' : toEmptyBatch(bytes, at);
+}
+
+function keepsHeader(bytes: Uint8Array, at: number, rules: FilterRules): boolean {
+  const lastOffset = batchLastOffset(bytes, at);
+  if (lastOffset + 1 === rules.endOffset) return true;
+  const producerId = batchProducerId(bytes, at);
+  const last = producerId < 0 ? undefined : rules.lastOfProducer(producerId);
+  if (last === undefined) return false;
+  return last.lastDataOffset >= 0
+    ? last.lastDataOffset === lastOffset
+    : batchIsControl(bytes, at) && batchProducerEpoch(bytes, at) === last.epoch;
+}
+
+/**
+ * Returns the batch's header without records. It preserves the offsets and the producer's sequence and epoch.
+ */
+function toEmptyBatch(bytes: Uint8Array, at: number): Uint8Array {
+  return withHeader(new Uint8Array(RECORD_BATCH_OVERHEAD), bytes, at, {
+    attributes: batchAttributes(bytes, at) & ~(CODEC_MASK | DELETE_HORIZON_FLAG),
+    baseTimestamp: NO_TIMESTAMP,
+    maxTimestamp: batchMaxTimestamp(bytes, at),
+    recordCount: 0,
+  });
+}
+
+/** Rebuilds the batch with only the flagged records, and sets the delete horizon if one is given. */
+async function rewriteBatch(
+  bytes: Uint8Array,
+  at: number,
+  cursor: RecordCursor,
+  flags: Uint8Array,
+  horizon: number | undefined,
+  scratch: ScratchBuffer,
+): Promise<Uint8Array> {
+  const records = new KeptRecords(horizon, scratch);
+  for (const flag of flags) {
+    cursor.next();
+    if (flag === 1) records.add(cursor);
+  }
+  const codec = codecName(batchCodecId(bytes, at)) ?? 'none';
+  const batch = codec === 'none' ? records.batch : await compressRecords(codec, records.bytes);
+  const logAppendTime = batchTimestampType(bytes, at) === 'LogAppendTime';
+  return withHeader(batch, bytes, at, {
+    attributes: batchAttributes(bytes, at) | (horizon === undefined ? 0 : DELETE_HORIZON_FLAG),
+    baseTimestamp: horizon ?? batchBaseTimestamp(bytes, at),
+    maxTimestamp: logAppendTime ? batchMaxTimestamp(bytes, at) : records.maxTimestamp,
+    recordCount: records.count,
+  });
+}
+
+/** Returns the compressed records, preceded by space for a batch header. */
+async function compressRecords(codec: CodecName, records: Uint8Array): Promise<Uint8Array> {
+  const stored =
+    records.length <= SYNC_COMPRESS_MAX_BYTES
+      ? compress(codec, records)
+      : await compressAsync(codec, records);
+  const batch = new Uint8Array(RECORD_BATCH_OVERHEAD + stored.length);
+  batch.set(stored, RECORD_BATCH_OVERHEAD);
+  return batch;
+}
+
+/**
+ * Collects the kept records. They are copied unchanged, except that timestamp deltas follow a new base
+ * timestamp.
+ */
+class KeptRecords {
+  count = 0;
+  maxTimestamp = NO_TIMESTAMP;
+  readonly #baseTimestamp: number | undefined;
+  readonly #scratch: ScratchBuffer;
+  #end = RECORD_BATCH_OVERHEAD;
+
+  /** @param baseTimestamp the new base timestamp, or undefined if it is unchanged */
+  constructor(baseTimestamp: number | undefined, scratch: ScratchBuffer) {
+    this.#baseTimestamp = baseTimestamp;
+    this.#scratch = scratch;
+    this.#reserve(0);
+  }
+
+  /** The records, preceded by space for a batch header. */
+  get batch(): Uint8Array {
+    return this.#target.subarray(0, this.#end);
+  }
+
+  get bytes(): Uint8Array {
+    return this.#target.subarray(RECORD_BATCH_OVERHEAD, this.#end);
+  }
+
+  get #target(): Uint8Array {
+    return this.#scratch.bytes;
+  }
+
+  add(cursor: RecordCursor): void {
+    if (this.#baseTimestamp === undefined) this.#copy(cursor.raw);
+    else this.#addRebased(this.#baseTimestamp, cursor);
+    this.maxTimestamp = Math.max(this.maxTimestamp, cursor.timestamp);
+    this.count += 1;
+  }
+
+  #copy(raw: Uint8Array): void {
+    this.#reserve(raw.length);
+    this.#target.set(raw, this.#end);
+    this.#end += raw.length;
+  }
+
+  #addRebased(baseTimestamp: number, { timestamp, rawAfterTimestamp }: RecordCursor): void {
+    const size = 1 + varlongSize(timestamp - baseTimestamp) + rawAfterTimestamp.length;
+    this.#reserve(varintSize(size) + size);
+    let at = writeVarint(this.#target, this.#end, size);
+    // Record attributes are unused.
+    this.#target[at++] = 0;
+    at = writeVarlong(this.#target, at, timestamp - baseTimestamp);
+    this.#target.set(rawAfterTimestamp, at);
+    this.#end = at + rawAfterTimestamp.length;
+  }
+
+  #reserve(size: number): void {
+    if (this.#end + size <= this.#target.length) return;
+    const grown = new Uint8Array(Math.max(this.#end + size, this.#target.length * 2));
+    grown.set(this.#target.subarray(0, this.#end));
+    this.#scratch.bytes = grown;
+  }
+}
+
+interface ChangedFields {
+  readonly attributes: number;
+  readonly baseTimestamp: number;
+  readonly maxTimestamp: number;
+  readonly recordCount: number;
+}
+
+/** Writes a header into `batch`. Fields not in `fields` are copied from the original batch at `at`. */
+function withHeader(batch: Uint8Array, bytes: Uint8Array, at: number, fields: ChangedFields): Uint8Array {
+  writeBatchHeader(batch, 0, {
+    baseOffset: batchBaseOffset(bytes, at),
+    sizeInBytes: batch.length,
+    leaderEpoch: batchLeaderEpoch(bytes, at),
+    lastOffsetDelta: batchLastOffsetDelta(bytes, at),
+    producerId: batchProducerId(bytes, at),
+    producerEpoch: batchProducerEpoch(bytes, at),
+    baseSequence: batchBaseSequence(bytes, at),
+    ...fields,
+  });
+  return batch;
+}

@@ -1,0 +1,155 @@
+// Compacts the logs of a store in the background, one at a time, starting with the highest dirty ratio.
+// Sleeps when no log is due.
+//
+// Invariants: a log whose compaction fails is logged once and skipped until the next restart. Other logs are
+// unaffected. A database or object storage outage does not count as a failure.
+import { type Clock, expiryNow, type Timer } from '@moldau/runtime';
+import {
+  type CompactionResult,
+  isOutage,
+  type LogConfig,
+  LogError,
+  type StorageLogger,
+} from '../partition-log.ts';
+
+// The log cleaner config, which applies to all logs of a store. Per-log options are in LogConfig.
+
+export interface CleanerConfig {
+  /** `log.cleaner.enable`. */
+  readonly enabled: boolean;
+  /** `log.cleaner.dedupe.buffer.size`: the size of the key map. Each key takes 24 bytes. */
+  readonly dedupeBufferBytes: number;
+  /** `log.cleaner.io.buffer.load.factor`: the maximum load factor of the key map. */
+  readonly dedupeLoadFactor: number;
+  /** `log.cleaner.io.max.bytes.per.second`: the read rate limit, covering both passes. */
+  readonly ioBytesPerSecond: number;
+  /** `log.cleaner.backoff.ms`: how long to sleep when no log needs compaction. */
+  readonly backoffMs: number;
+}
+
+export const DEFAULT_CLEANER_CONFIG: CleanerConfig = {
+  enabled: true,
+  dedupeBufferBytes: 128 * 1024 * 1024,
+  dedupeLoadFactor: 0.9,
+  ioBytesPerSecond: Number.MAX_VALUE,
+  backoffMs: 15_000,
+};
+
+/** The view of a log that the compactor needs. */
+export interface CompactableLog {
+  /** Used in log messages. */
+  readonly name: string;
+  readonly config: Pick<LogConfig, 'compacts'>;
+  readonly closed: boolean;
+  /** Returns the dirty ratio and whether compaction is due. */
+  dirtiness(nowMs: number): Promise<Dirtiness>;
+  compact(nowMs: number): Promise<CompactionResult>;
+}
+
+export interface Dirtiness {
+  readonly isDue: boolean;
+  /** The fraction of uncompacted bytes, from 0 to 1. */
+  readonly ratio: number;
+}
+
+export interface CompactorDeps {
+  readonly clock: Clock;
+  readonly logger: StorageLogger | undefined;
+  logs(): Iterable<CompactableLog>;
+  cleaner(): CleanerConfig;
+}
+
+export class Compactor {
+  readonly #deps: CompactorDeps;
+  /** Logs whose compaction has failed. */
+  readonly #uncleanable = new WeakSet<CompactableLog>();
+  #timer: Timer | undefined;
+  #running: Promise<void> | undefined;
+  #stopped = false;
+
+  constructor(deps: CompactorDeps) {
+    this.#deps = deps;
+    this.#schedule();
+  }
+
+  /** Stops scheduling and waits for the running compaction, which aborts soon after its log is closed. */
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#timer?.cancel();
+    await this.#running;
+  }
+
+  #schedule(): void {
+    this.#timer = this.#deps.clock.setTimer(this.#deps.cleaner().backoffMs, () => {
+      this.#running = this.#run().finally(() => {
+        this.#running = undefined;
+        if (!this.#stopped) this.#schedule();
+      });
+    });
+  }
+
+  async #run(): Promise<void> {
+    // Logs that failed or made no progress are not retried in this round.
+    const skipped = new Set<CompactableLog>();
+    while (!this.#stopped && this.#deps.cleaner().enabled) {
+      const dirtiest = await this.#dirtiest(skipped);
+      if (dirtiest === undefined || this.#stopped) return;
+      const log = dirtiest;
+      try {
+        const startMs = this.#deps.clock.monotonic();
+        const result = await log.compact(expiryNow(this.#deps.clock));
+        if (!result.compacted) skipped.add(log);
+        else this.#logResult(log, result, this.#deps.clock.monotonic() - startMs);
+      } catch (error) {
+        skipped.add(log);
+        if (this.#handleError(log, error as Error)) return;
+      }
+    }
+  }
+
+  async #dirtiest(skipped: ReadonlySet<CompactableLog>): Promise<CompactableLog | undefined> {
+    let dirtiest: CompactableLog | undefined;
+    let maxRatio = -1;
+    for (const log of this.#deps.logs()) {
+      if (this.#stopped) return undefined;
+      if (!log.config.compacts || log.closed || skipped.has(log) || this.#uncleanable.has(log)) continue;
+      try {
+        const { isDue, ratio } = await log.dirtiness(expiryNow(this.#deps.clock));
+        if (!isDue || ratio <= maxRatio) continue;
+        dirtiest = log;
+        maxRatio = ratio;
+      } catch (error) {
+        if (this.#handleError(log, error as Error)) return undefined;
+      }
+    }
+    return dirtiest;
+  }
+
+  /** Handles a compaction error. Returns true if the round must end. */
+  #handleError(log: CompactableLog, error: Error): boolean {
+    const code = error instanceof LogError ? error.code : 'IO';
+    if (log.closed) return false;
+    // The engine has already logged the cause.
+    if (code === 'FAILED' || code === 'CLOSED' || isOutage(error)) return true;
+    if (code === 'NO_SPACE') {
+      this.#deps.logger?.warn(
+        { event: 'compaction.no_space', partition: log.name, err: error },
+        'not enough space for compaction, will retry',
+      );
+      return false;
+    }
+    this.#uncleanable.add(log);
+    this.#deps.logger?.warn(
+      { event: 'compaction.failed', partition: log.name, err: error },
+      'compaction failed, partition will not be compacted until restart',
+    );
+    return false;
+  }
+
+  #logResult(log: CompactableLog, result: CompactionResult, tookMs: number): void {
+    this.#deps.logger?.info?.(
+      { event: 'compaction.completed', partition: log.name, ...result, tookMs },
+      'log compacted',
+    );
+  }
+}

@@ -1,0 +1,133 @@
+// The `checkpoint` file records the durable state of every partition's segments and the first WAL frame that
+// is still needed. Each checkpoint replaces it atomically. Startup reads this one file, however many
+// partitions there are.
+//
+//   moldau-log-checkpoint 1 <CRC-32C of the rest, 8 hex digits>\n
+//   { "walSequence": ..., "walEpoch": ..., "partitions": [ ... ] }\n
+//
+// `log-start-offset-checkpoint` and `recovery-point-offset-checkpoint` are also written, in Kafka's format,
+// for operators and Kafka's tools. The broker never reads them.
+//
+// Invariants:
+// - Everything that an entry describes is durable before the checkpoint is.
+// - Frames below `walSequence` are not needed.
+import type { Disk } from '@moldau/runtime';
+
+import { crc32c } from '@moldau/protocol/crc32c.ts';
+
+import { LogError, type PartitionId } from '../partition-log.ts';
+import type { EpochEntry } from '../leader-epoch-cache.ts';
+import type { SegmentProgressState } from './segment/segment-progress.ts';
+import { readFileIfExists, replaceFileAtomically, writeFileUnsynced } from '@moldau/runtime/small-files.ts';
+
+export interface PartitionCheckpoint {
+  readonly id: PartitionId;
+  readonly startOffset: number;
+  /** The end of the durable data in the segments. */
+  readonly endOffset: number;
+  /** Total size of all segments. */
+  readonly sizeInBytes: number;
+  /** The active segment, or undefined if there are no segments. */
+  readonly active: { readonly baseOffset: number; readonly progress: SegmentProgressState } | undefined;
+  /** The entry count of the newest `.txnindex` file, if there is one. */
+  readonly aborted?: AbortedMark | undefined;
+  readonly epochs: readonly EpochEntry[];
+  /** The latest producer snapshot. `stored` is false if the state was empty and no file was written. */
+  readonly snapshot: { readonly offset: number; readonly stored: boolean } | undefined;
+  /** Present if the log has ever been compacted. */
+  readonly compaction?: CompactionMark | undefined;
+  /** Why the partition is offline. It stays offline until an operator repairs it. */
+  readonly damage?: string | undefined;
+}
+
+/** The number of entries in a segment's transaction index. */
+export interface AbortedMark {
+  readonly segment: number;
+  readonly entries: number;
+}
+
+/** The compaction progress of a log. */
+export interface CompactionMark {
+  /** Offsets below this are compacted. The rest is dirty. */
+  readonly cleanedTo: number;
+  /**
+   * Segments that start below this offset may have offset gaps. It is made durable before such a segment is
+   * installed.
+   */
+  readonly gapsBelow: number;
+}
+
+/** A removed partition that may still have frames in the WAL. */
+export interface RemovedPartition {
+  /** `<topic ID>-<partition>`. */
+  readonly key: string;
+  /** No frame from this sequence number on belongs to the partition. */
+  readonly sequence: number;
+}
+
+export interface Checkpoint {
+  /** The first WAL frame that is still needed. */
+  readonly walSequence: number;
+  /** WAL files with an older epoch are empty. */
+  readonly walEpoch: number;
+  readonly partitions: readonly PartitionCheckpoint[];
+  readonly removed: readonly RemovedPartition[];
+}
+
+export const CHECKPOINT_FILE = 'checkpoint';
+const FIRST_LINE = /^moldau-log-checkpoint 1 ([0-9a-f]{8})$/;
+
+/**
+ * Returns undefined if there is no checkpoint, as in a new store.
+ * @throws LogError `CORRUPT`
+ */
+export async function readCheckpoint(disk: Disk, directory: string): Promise<Checkpoint | undefined> {
+  const path = `${directory}/${CHECKPOINT_FILE}`;
+  const content = await readFileIfExists(disk, path);
+  if (content === undefined) return undefined;
+  const lineEnd = content.indexOf(10);
+  const crc = FIRST_LINE.exec(Buffer.from(content.subarray(0, Math.max(0, lineEnd))).toString('latin1'))?.[1];
+  if (crc === undefined || Number.parseInt(crc, 16) !== crc32c(content, lineEnd + 1)) {
+    throw new LogError(
+      'CORRUPT',
+      `${path} is corrupt (checksum mismatch). Nothing was changed. Restore the file from a backup ` +
+        'of the data directory.',
+    );
+  }
+  return JSON.parse(Buffer.from(content.subarray(lineEnd + 1)).toString('utf8')) as Checkpoint;
+}
+
+/** The checkpoint is durable when this resolves. */
+export async function writeCheckpoint(disk: Disk, directory: string, checkpoint: Checkpoint): Promise<void> {
+  const body = Buffer.from(`${JSON.stringify(checkpoint)}\n`);
+  // New partition directories must be durable before a checkpoint refers to them.
+  await disk.syncDirectory(directory);
+  const crc = crc32c(body).toString(16).padStart(8, '0');
+  await replaceFileAtomically(
+    disk,
+    `${directory}/${CHECKPOINT_FILE}`,
+    Buffer.concat([Buffer.from(`moldau-log-checkpoint 1 ${crc}\n`), body]),
+  );
+  const stored = checkpoint.partitions.filter((partition) => partition.active !== undefined);
+  await writeFileUnsynced(
+    disk,
+    `${directory}/log-start-offset-checkpoint`,
+    offsetsFile(stored, (partition) => partition.startOffset),
+  );
+  await writeFileUnsynced(
+    disk,
+    `${directory}/recovery-point-offset-checkpoint`,
+    offsetsFile(stored, (partition) => partition.endOffset),
+  );
+  await disk.syncDirectory(directory);
+}
+
+function offsetsFile(
+  partitions: readonly PartitionCheckpoint[],
+  offset: (partition: PartitionCheckpoint) => number,
+): Uint8Array {
+  const lines = partitions.map(
+    (partition) => `${partition.id.topic} ${partition.id.partition} ${offset(partition)}\n`,
+  );
+  return Buffer.from(`0\n${lines.length}\n${lines.join('')}`);
+}

@@ -1,0 +1,248 @@
+// The background work after commits: flushing and checkpointing.
+//
+// - A flush writes tails to segments to free memory. It starts with the partition that has waited longest.
+// - A checkpoint frees full WAL files. It syncs every partition that still depends on them, then replaces the
+//   checkpoint file.
+//
+// Invariants:
+// - A checkpoint's `walSequence` is never above the first frame that any partition still needs.
+// - The checkpoint file is durable before a WAL file is reused.
+import type { Disk } from '@moldau/runtime';
+
+import type { LogError } from '../partition-log.ts';
+import { writeCheckpoint, type PartitionCheckpoint, type RemovedPartition } from './checkpoint-file.ts';
+import type { GroupCommit } from './wal/group-commit.ts';
+import type { LocalLogConfig } from './config.ts';
+import type { TailMemory, TailOwner } from '../tail.ts';
+import type { WalFiles } from './wal/wal-files.ts';
+
+/** The size of the thread pool, less one thread for commits. */
+const SYNC_CONCURRENCY = 3;
+
+/** The view of a partition that the checkpointer needs. */
+export interface CheckpointMember extends TailOwner {
+  /** The first WAL frame that is not yet durable in the partition's segments, or 0 if there is none. */
+  readonly dirtyFrom: number;
+  /** Writes the committed batches to the segments. */
+  flush(): Promise<void>;
+  /** Flushes and fsyncs the segments. If `snapshot` is true, also writes a producer snapshot. */
+  sync(snapshot: boolean): Promise<void>;
+  /** Called once a checkpoint that includes the synced state is durable. */
+  onCheckpointed(): void;
+}
+
+export interface CheckpointerDeps {
+  readonly disk: Disk;
+  readonly directory: string;
+  readonly config: LocalLogConfig;
+  readonly memory: TailMemory<CheckpointMember>;
+  readonly commit: GroupCommit;
+  readonly wal: WalFiles;
+  /** Returns the latest checkpoint entry of every partition. */
+  partitions(): readonly PartitionCheckpoint[];
+  writeFailed(error: unknown): LogError;
+  /**
+   * Returns the error if the engine has failed. A failed fsync must not be retried, because the retry can
+   * succeed without writing anything.
+   */
+  failure(): LogError | undefined;
+  /** Returns an error if the engine has failed or the disk is full. Background work pauses meanwhile. */
+  writeError(): LogError | undefined;
+}
+
+export class Checkpointer {
+  readonly #deps: CheckpointerDeps;
+  readonly #markDirty = new Set<CheckpointMember>();
+  /** Callers that are waiting for a checkpoint, by the partition that it must cover. */
+  #waitersByLog = new Map<
+    CheckpointMember | undefined,
+    { resolve: () => void; reject: (error: unknown) => void }[]
+  >();
+  #flushing: Promise<void> | undefined;
+  #running: Promise<void> | undefined;
+  #rerun = false;
+  #stopped = false;
+  #inTime: () => boolean = () => true;
+  #removed: RemovedPartition[] = [];
+  /** True if the checkpoint file is out of date, for example because a partition was removed. */
+  changed = false;
+
+  constructor(deps: CheckpointerDeps) {
+    this.#deps = deps;
+  }
+
+  markDirty(log: CheckpointMember): void {
+    this.#markDirty.add(log);
+  }
+
+  /** Records that a partition was removed, so that recovery ignores its remaining WAL frames. */
+  recordRemoval(log: CheckpointMember, key: string): void {
+    this.#markDirty.delete(log);
+    this.#removed.push({ key, sequence: this.#deps.commit.nextSequence });
+    this.changed = true;
+  }
+
+  /** Resolves once a checkpoint records all partition removals so far. */
+  awaitRemovalsCheckpointed(): Promise<void> {
+    return this.changed ? this.awaitCheckpoint(undefined) : Promise.resolve();
+  }
+
+  /** Call after each commit. */
+  committed(): void {
+    if (this.#stopped) return;
+    const { config, wal, commit } = this.#deps;
+    if (this.#flushIsDue) this.flush();
+    const isLargeEnough =
+      wal.sealedBytes >= config.walCheckpointBytes || commit.directBytes >= config.directCheckpointBytes;
+    if (isLargeEnough || wal.full) this.start();
+  }
+
+  /** Flushes tails to segments until the unwritten bytes are below half of `flushBytes`. */
+  flush(): void {
+    this.#flushing ??= this.#flush().finally(() => {
+      this.#flushing = undefined;
+      // Commits during the last write could not start a new flush.
+      if (!this.#stopped && this.#flushIsDue) this.flush();
+    });
+  }
+
+  get #flushIsDue(): boolean {
+    const { memory, config } = this.#deps;
+    return (
+      this.#deps.writeError() === undefined &&
+      memory.unwrittenBytes > config.flushBytes &&
+      memory.oldestUnwritten !== undefined
+    );
+  }
+
+  /** Starts a checkpoint, or queues one if a checkpoint is running. */
+  start(): void {
+    if (this.#stopped) return;
+    if (this.#running !== undefined) {
+      this.#rerun = true;
+      return;
+    }
+    this.#running = this.#run(false)
+      .catch(() => {})
+      .finally(() => {
+        this.#running = undefined;
+        if (this.#deps.failure() !== undefined) {
+          this.#rejectWaiters();
+        } else if (this.#rerun || this.#waitersByLog.size > 0) {
+          this.#rerun = false;
+          this.start();
+        }
+      });
+  }
+
+  /**
+   * Resolves once a checkpoint that covers all current data of `log` is durable. Without a log, any new
+   * checkpoint suffices.
+   */
+  awaitCheckpoint(log: CheckpointMember | undefined): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const waiters = this.#waitersByLog.get(log) ?? [];
+      waiters.push({ resolve, reject });
+      this.#waitersByLog.set(log, waiters);
+      if (this.#running === undefined) this.start();
+    });
+  }
+
+  /** Writes the final checkpoint. Syncs partitions for as long as `inTime` returns true. */
+  async finish(inTime: () => boolean): Promise<void> {
+    this.#stopped = true;
+    this.#inTime = inTime;
+    await this.#flushing;
+    await this.#running;
+    await this.#run(true);
+  }
+
+  /** Waits for running work and starts no more. */
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    await this.#flushing;
+    await this.#running;
+  }
+
+  async #flush(): Promise<void> {
+    const { memory, config } = this.#deps;
+    try {
+      while (memory.unwrittenBytes > config.flushBytes / 2) {
+        const log = memory.oldestUnwritten;
+        if (log === undefined) return;
+        await log.flush();
+      }
+    } catch (error) {
+      this.#deps.writeFailed(error);
+    }
+  }
+
+  async #run(everything: boolean): Promise<void> {
+    const { commit, wal, disk, directory, config } = this.#deps;
+    const waitersByLog = this.#waitersByLog;
+    this.#waitersByLog = new Map();
+    try {
+      this.#throwIfFailed();
+      // After many direct writes, cover all partitions. Otherwise cover only those that pin full WAL files.
+      const direct = commit.directBytes >= config.directCheckpointBytes;
+      const before = direct ? commit.nextSequence : wal.sealedUpTo;
+      commit.directBytes = 0;
+      const logs = new Set<CheckpointMember>();
+      for (const log of waitersByLog.keys()) if (log !== undefined) logs.add(log);
+      for (const log of this.#markDirty) {
+        if (everything || (log.dirtyFrom !== 0 && log.dirtyFrom <= before)) logs.add(log);
+      }
+      const due = everything || waitersByLog.size > 0 || logs.size > 0 || this.changed || wal.sealedBytes > 0;
+      const synced = [...logs];
+      await this.#syncLogs([...synced]);
+      this.#throwIfFailed();
+      if (due) {
+        if (everything) wal.seal();
+        let walSequence = commit.nextSequence;
+        for (const log of this.#markDirty) {
+          if (log.dirtyFrom === 0) this.#markDirty.delete(log);
+          else walSequence = Math.min(walSequence, log.dirtyFrom);
+        }
+        this.changed = false;
+        this.#removed = this.#removed.filter((removed) => removed.sequence > walSequence);
+        await wal.ensureDirectory();
+        await writeCheckpoint(disk, directory, {
+          walSequence,
+          walEpoch: wal.epochFloor(walSequence),
+          partitions: this.#deps.partitions(),
+          removed: this.#removed,
+        });
+        for (const log of synced) log.onCheckpointed();
+        wal.release(walSequence);
+      }
+      for (const waiters of waitersByLog.values()) for (const waiter of waiters) waiter.resolve();
+    } catch (error) {
+      const reason = this.#deps.failure() ?? this.#deps.writeFailed(error);
+      for (const waiters of waitersByLog.values()) for (const waiter of waiters) waiter.reject(reason);
+      this.changed = true;
+      throw reason;
+    }
+  }
+
+  #rejectWaiters(): void {
+    const waitersByLog = this.#waitersByLog;
+    this.#waitersByLog = new Map();
+    for (const waiters of waitersByLog.values())
+      for (const waiter of waiters) waiter.reject(this.#deps.failure());
+  }
+
+  #throwIfFailed(): void {
+    const failure = this.#deps.failure();
+    if (failure !== undefined) throw failure;
+  }
+
+  async #syncLogs(logs: CheckpointMember[]): Promise<void> {
+    const shouldContinue = (): boolean => this.#inTime() && this.#deps.failure() === undefined;
+    const worker = async (): Promise<void> => {
+      for (let log = logs.pop(); log !== undefined && shouldContinue(); log = logs.pop()) {
+        await log.sync(true);
+      }
+    };
+    await Promise.all(Array.from({ length: SYNC_CONCURRENCY }, worker));
+  }
+}

@@ -1,0 +1,117 @@
+// Replaces segments with their compacted version while the log is in use.
+//
+// 1. Sync the directory, then durably write the `.swap` file. This commits the swap.
+// 2. Rename the old files to `.N.deleted` and the new files to their final names.
+// 3. Delete the `.swap` file, syncing the directory before and after.
+// 4. Update the in-memory segment list. The old files are deleted after `file.delete.delay.ms`.
+//
+// A reader that holds an old segment keeps reading the renamed files. Later readers find the new segment.
+//
+// Invariants:
+// - The caller holds the log's I/O mutex.
+// - A durable checkpoint covers the replaced segments and allows gaps in them.
+// - Once the swap file may be on disk, any error fails the engine. Only recovery can determine the outcome.
+import { DiskError } from '@moldau/runtime';
+
+import type { AbortedTransaction } from '../../aborted-transaction.ts';
+import type { LogError } from '../../partition-log.ts';
+import type { Segment } from '../segment/segment.ts';
+import type { LogState } from '../partition/log-state.ts';
+import { DELETED_SUFFIX } from '../partition/partition-files.ts';
+import { scheduleDeletion } from '../partition/retention.ts';
+import { replaceFileAtomically } from '@moldau/runtime/small-files.ts';
+import { encodeSwapRecord, swapRecordPath } from './swap-record.ts';
+
+/** 'begun' means that the swap file may be on disk. */
+export type SwapOutcome = 'not begun' | 'begun' | 'done';
+
+/** Makes the names unique, because old files of several swaps can await deletion. */
+let retiredNumber = 0;
+
+/**
+ * Does nothing if any of the replaced segments has left the log.
+ * @param aborted the entries of the cleaned segment's `.txnindex`
+ * @param onProgress called with 'begun' and then with 'done'
+ * @throws DiskError `NO_SPACE` if the swap has not begun, or LogError `FAILED`
+ */
+export async function swapIn(
+  log: LogState,
+  replaced: readonly Segment[],
+  end: number,
+  cleaned: Segment,
+  aborted: readonly AbortedTransaction[],
+  onProgress: (outcome: SwapOutcome) => void,
+): Promise<void> {
+  const known = new Set(log.segments.known);
+  if (log.removed || log.closed || !replaced.every((segment) => known.has(segment))) return;
+  await writeSwapRecord(log, cleaned, end, () => onProgress('begun'));
+  await moveFiles(log, replaced, cleaned);
+  onProgress('done');
+  cleaned.entryDurable = true;
+  log.segments.replace(replaced, cleaned);
+  log.aborted.compacted(cleaned.baseOffset, end, aborted);
+  let before = 0;
+  for (const segment of replaced) {
+    segment.replaced = true;
+    before += segment.written.size;
+    log.context.cache.invalidate(segment);
+  }
+  // Drop cached copies, which may contain aborted records whose index entries were just removed.
+  log.context.memory.released(log.tail.evictTo(log.tail.writtenBelow(end)), 0);
+  log.resized(cleaned.written.size - before);
+  scheduleDeletion(log, replaced);
+}
+
+/** Durably writes the swap file, which commits the swap. */
+async function writeSwapRecord(
+  log: LogState,
+  cleaned: Segment,
+  end: number,
+  onBegun: () => void,
+): Promise<void> {
+  const { disk } = log.context;
+  const { baseOffset: base } = cleaned;
+  const path = swapRecordPath(log.directory, base);
+  const files = cleaned.hasAborted === true ? (['.log', '.txnindex'] as const) : (['.log'] as const);
+  try {
+    await disk.syncDirectory(log.directory);
+    await replaceFileAtomically(
+      disk,
+      path,
+      encodeSwapRecord({ base, end, bytes: cleaned.written.size, files }),
+    );
+  } catch (error) {
+    if (error instanceof DiskError && error.code === 'NO_SPACE') {
+      await disk.remove(`${path}.tmp`).catch(() => {});
+      throw error;
+    }
+    onBegun();
+    throw failEngine(log, error);
+  }
+  onBegun();
+  await disk.syncDirectory(log.directory).catch((error: unknown) => {
+    throw failEngine(log, error);
+  });
+}
+
+async function moveFiles(log: LogState, replaced: readonly Segment[], cleaned: Segment): Promise<void> {
+  const { disk } = log.context;
+  try {
+    for (const segment of replaced) {
+      retiredNumber += 1;
+      await segment.moveTo(`.${retiredNumber}${DELETED_SUFFIX}`);
+    }
+    await cleaned.moveTo('');
+    await disk.syncDirectory(log.directory);
+    await disk.remove(swapRecordPath(log.directory, cleaned.baseOffset));
+    await disk.syncDirectory(log.directory);
+  } catch (error) {
+    throw failEngine(log, error);
+  }
+}
+
+/** Fails the engine, even if the cause is only a full disk. */
+function failEngine(log: LogState, error: unknown): LogError {
+  const message = `replacing segments of ${log.directory} failed: ${(error as Error).message}`;
+  return log.context.writeFailed(new Error(message, { cause: error }));
+}

@@ -1,0 +1,500 @@
+// The log store of the local engine. All partitions of the process share one write-ahead log (WAL).
+//
+//   <directory>/
+//     checkpoint                  the durable state of all segments
+//     wal/00000001.wal ...        everything written since the checkpoint
+//     <topic>-<partition>/ ...    segments
+//     reserve                     space set aside for crash recovery
+//     quarantine/                 copies of corrupt files
+//
+// Invariants:
+// - Only one store uses a directory. The caller holds the directory's lock.
+// - Nothing is written before the first append.
+// - After a failed write or fsync, the store rejects all appends.
+import { type Clock, type Disk, expiryNow, type Timer } from '@moldau/runtime';
+import { makeDurableDirectory } from '@moldau/runtime/small-files.ts';
+import { type CleanerConfig, Compactor, DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
+import {
+  type LogConfig,
+  LogError,
+  type LogObserver,
+  type LogStore,
+  type PartitionId,
+  type PartitionLog,
+  type StorageLogger,
+} from '../partition-log.ts';
+import { TailMemory } from '../tail.ts';
+import type { PartitionCheckpoint } from './checkpoint-file.ts';
+import { Checkpointer, type CheckpointMember } from './checkpointer.ts';
+import { DEFAULT_LOCAL_LOG_CONFIG, type LocalLogConfig } from './config.ts';
+import { DiskState, SpaceReserve } from './disk-state.ts';
+import type { LogContext } from './log-context.ts';
+import { LocalPartitionLog, replayInto } from './partition/local-partition-log.ts';
+import { partitionDirectoryName, removedDirectoryName } from './partition/partition-files.ts';
+import {
+  type CarriedOverBatches,
+  emptyCheckpoint,
+  partitionKey,
+  type RecoveredStore,
+  recoverStore,
+  RECOVERY_CONFIG,
+} from './recovery.ts';
+import { FilePool } from './segment/file-pool.ts';
+import { ReadCache } from './segment/read-cache.ts';
+import { GroupCommit } from './wal/group-commit.ts';
+import { WalFiles } from './wal/wal-files.ts';
+
+// Removes a partition directory. It is renamed to a `-delete` marker and emptied. The marker is deleted once
+// a checkpoint records the removal.
+//
+// Invariants: the marker exists for as long as recovery could otherwise replay the partition's WAL frames.
+
+/**
+ * Renames the directory, which makes the removal durable, and deletes its files.
+ * @throws DiskError
+ */
+export async function removePartitionDirectory(
+  disk: Disk,
+  storeDirectory: string,
+  id: PartitionId,
+): Promise<void> {
+  const path = `${storeDirectory}/${partitionDirectoryName(id)}`;
+  const removed = `${storeDirectory}/${removedDirectoryName(id)}`;
+  if (await disk.exists(path)) {
+    await disk.rename(path, removed);
+  } else if (await disk.exists(storeDirectory)) {
+    await disk.makeDirectory(removed);
+  } else {
+    return;
+  }
+  await disk.syncDirectory(storeDirectory);
+  for (const entry of await disk.list(removed)) await disk.remove(`${removed}/${entry.name}`);
+}
+
+// Tracks which topic ID owns each topic name on disk. Directories are named `<topic>-<partition>`, so
+// leftovers of a deleted topic must be removed before a new topic with that name is opened. This index makes
+// the check O(1) per opened partition.
+
+interface Owner {
+  /** Undefined if partitions of several topic IDs may exist. */
+  readonly topicId: string | undefined;
+  /** Resolves once the partitions of other topic IDs have been removed. */
+  readonly cleanup: Promise<void>;
+  readonly partitions: Set<number>;
+}
+
+const DONE = Promise.resolve();
+
+export class TopicNameIndex {
+  readonly #owners = new Map<string, Owner>();
+
+  constructor(stored: Iterable<PartitionId>) {
+    for (const id of stored) {
+      const known = this.#owners.get(id.topic);
+      this.#set(id, known === undefined || known.topicId === id.topicId ? id.topicId : undefined);
+    }
+  }
+
+  /**
+   * Registers a partition that is being opened.
+   * @param removeOthers called once if partitions of another topic ID may exist
+   */
+  register(id: PartitionId, removeOthers: () => Promise<void>): Promise<void> {
+    const known = this.#owners.get(id.topic);
+    if (known?.topicId === id.topicId) {
+      known.partitions.add(id.partition);
+      return known.cleanup;
+    }
+    const cleanup = known === undefined ? DONE : removeOthers();
+    this.#set(id, id.topicId, cleanup);
+    // If the removal fails, the next call retries it.
+    cleanup.catch(() => this.#set(id, undefined));
+    return cleanup;
+  }
+
+  /** Unregisters a removed partition. */
+  unregister({ topic, topicId, partition }: PartitionId): void {
+    const known = this.#owners.get(topic);
+    if (known?.topicId !== topicId) return;
+    known.partitions.delete(partition);
+    if (known.partitions.size === 0) this.#owners.delete(topic);
+  }
+
+  #set({ topic, partition }: PartitionId, topicId: string | undefined, cleanup = DONE): void {
+    const partitions = this.#owners.get(topic)?.partitions ?? new Set();
+    this.#owners.set(topic, { topicId, cleanup, partitions: partitions.add(partition) });
+  }
+}
+
+/** The delay between startup and the background check of partition files. */
+const FILE_CHECK_DELAY_MS = 1000;
+
+export interface LocalLogOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  /** The store's directory. Created if missing. */
+  readonly directory: string;
+  readonly config?: Partial<LocalLogConfig>;
+  /** Returns the log cleaner config. Called on each use, so changes take effect immediately. */
+  readonly cleaner?: () => Partial<CleanerConfig>;
+  readonly logger?: StorageLogger;
+  /** Called once if a write or fsync fails. The broker must stop and recover by restarting. */
+  readonly onFatal: (reason: LogError) => void;
+}
+
+/**
+ * Opens the store and recovers the WAL.
+ * @throws LogError `CORRUPT` or `IO`
+ */
+export async function openLocalLogStore(options: LocalLogOptions): Promise<LocalLogStore> {
+  const config = { ...DEFAULT_LOCAL_LOG_CONFIG, ...options.config };
+  const reserve = new SpaceReserve(options.disk, options.clock, options.directory, config);
+  const recover = async () => {
+    // Create the directory now, because DescribeLogDirs may query its disk before the first append.
+    await makeDurableDirectory(options.disk, options.directory);
+    await reserve.release();
+    const recovered = await recoverStore({ ...options, config });
+    const isNew = recovered.nextSequence === 1;
+    return { recovered, isFull: !isNew && (await reserve.isMissingOnFullDisk()) };
+  };
+  const { recovered, isFull } = await recover().catch((error: unknown) => {
+    throw error instanceof LogError
+      ? error
+      : new LogError('IO', `Cannot recover the log in ${options.directory}: ${(error as Error).message}`, {
+          cause: error,
+        });
+  });
+  return new LocalLogStore(options, config, recovered, reserve, isFull);
+}
+
+export class LocalLogStore implements LogStore {
+  readonly #options: LocalLogOptions;
+  readonly #config: LocalLogConfig;
+  readonly #memory: TailMemory<CheckpointMember>;
+  readonly #files: FilePool;
+  readonly #wal: WalFiles;
+  readonly #commit: GroupCommit;
+  readonly #disk: DiskState;
+  readonly #reserve: SpaceReserve;
+  readonly #checkpointer: Checkpointer;
+  readonly #context: LogContext;
+  /** The latest checkpoint entry of each partition that is not open. */
+  readonly #stored: Map<string, PartitionCheckpoint>;
+  readonly #open = new Map<string, LocalPartitionLog>();
+  readonly #carried: CarriedOverBatches | undefined;
+  readonly #names: TopicNameIndex;
+  #nextWalNumber = 1;
+  #retention: Timer | undefined;
+  #fileCheckTimer: Timer | undefined;
+  readonly #compactor: Compactor;
+  #closing: Promise<void> | undefined;
+
+  constructor(
+    options: LocalLogOptions,
+    config: LocalLogConfig,
+    recovered: RecoveredStore,
+    reserve: SpaceReserve,
+    isFull: boolean,
+  ) {
+    const { disk, clock, directory } = options;
+    this.#options = options;
+    this.#config = config;
+    this.#stored = recovered.partitions;
+    this.#carried = recovered.carried;
+    this.#names = new TopicNameIndex(this.#stored.values().map(({ id }) => id));
+    this.#reserve = reserve;
+    this.#memory = new TailMemory(config);
+    this.#files = new FilePool(disk, config.maxOpenFiles);
+    this.#wal = new WalFiles(disk, directory, config, {
+      nextEpoch: recovered.nextEpoch,
+      nextFileNumber: recovered.nextFileNumber,
+      free: recovered.files,
+      sealed: recovered.sealed,
+    });
+    this.#commit = new GroupCommit(clock, this.#wal, config, {
+      nextSequence: recovered.nextSequence,
+      durableSequence: recovered.nextSequence - 1,
+    });
+    this.#disk = new DiskState(disk, clock, directory, config);
+    const writeFailed = (error: unknown): LogError => this.#disk.writeFailed(error);
+    this.#checkpointer = new Checkpointer({
+      disk,
+      directory,
+      config,
+      memory: this.#memory,
+      commit: this.#commit,
+      wal: this.#wal,
+      partitions: () => this.#checkpoints(),
+      writeFailed,
+      failure: () => (this.#disk.failed ? this.#disk.writeError : undefined),
+      writeError: () => this.#disk.writeError,
+    });
+    this.#context = {
+      disk,
+      clock,
+      directory,
+      config,
+      files: this.#files,
+      memory: this.#memory,
+      cache: new ReadCache(config),
+      commit: this.#commit,
+      logger: options.logger,
+      cleaner: () => ({ ...DEFAULT_CLEANER_CONFIG, ...options.cleaner?.() }),
+      appendError: () => this.#appendError(),
+      markDirty: (log) => this.#checkpointer.markDirty(log),
+      awaitCheckpoint: (log) => this.#checkpointer.awaitCheckpoint(log),
+      writeFailed,
+    };
+    this.#connectCallbacks();
+    if (this.#carried !== undefined) this.#checkpointer.markDirty(this.#carried);
+    if (isFull) this.#disk.markFullAtStartup();
+    this.#scheduleRetention();
+    this.#scheduleFileCheck();
+    this.#compactor = new Compactor({
+      clock,
+      logger: options.logger,
+      logs: () => [...this.#open.values()],
+      cleaner: () => this.#context.cleaner(),
+    });
+  }
+
+  get pressure(): boolean {
+    return this.#memory.pressure;
+  }
+
+  onPressure(listener: (pressure: boolean) => void): () => void {
+    return this.#memory.onPressure(listener);
+  }
+
+  /** The number of group commits since startup. */
+  get commits(): number {
+    return this.#commit.count;
+  }
+
+  /**
+   * Memory use in bytes, for metrics. `unwritten` is the part of `tails` that has not been flushed to
+   * segments.
+   */
+  get memoryUse(): { readonly tails: number; readonly unwritten: number; readonly readCache: number } {
+    return {
+      tails: this.#memory.heldBytes,
+      unwritten: this.#memory.unwrittenBytes,
+      readCache: this.#context.cache.bytes,
+    };
+  }
+
+  async open(id: PartitionId, config: LogConfig, observer: LogObserver): Promise<PartitionLog> {
+    this.#throwIfClosed();
+    const key = partitionKey(id);
+    if (this.#open.has(key))
+      throw new LogError('FAILED', `The log ${partitionDirectoryName(id)} is already open.`);
+    await this.#names.register(id, () => this.#removeStaleTopicPartitions(id));
+    const checkpoint = this.#stored.get(key) ?? emptyCheckpoint(id);
+    const log = new LocalPartitionLog(this.#context, this.#nextWalNumber++, checkpoint, config);
+    if (log.offlineError !== undefined) {
+      this.#options.logger?.error?.(
+        { event: 'storage.partition_offline', partition: log.state.directory, err: log.offlineError },
+        'partition is offline',
+      );
+    } else {
+      try {
+        await replayInto(log.state, observer);
+        this.#carried?.applyTo(key, log, observer);
+      } catch (error) {
+        // Take only this partition offline.
+        log.state.takeOffline(error as Error);
+      }
+    }
+    log.state.observer = observer;
+    this.#stored.delete(key);
+    this.#open.set(key, log);
+    return log;
+  }
+
+  async remove(id: PartitionId): Promise<void> {
+    this.#throwIfClosed();
+    const key = partitionKey(id);
+    const log =
+      this.#open.get(key) ??
+      new LocalPartitionLog(
+        this.#context,
+        this.#nextWalNumber++,
+        this.#stored.get(key) ?? emptyCheckpoint(id),
+        RECOVERY_CONFIG,
+      );
+    try {
+      log.close();
+      // An in-flight commit may reference the log's batches, so wait for it. Later commits will not include
+      // the log.
+      while (log.tail.taken > log.tail.durable && !this.#disk.failed) await this.#commit.next();
+      // The remaining batches will never be committed, so fail their waiters now.
+      log.discard(new LogError('CLOSED', `The log ${log.state.directory} was removed.`));
+      await log.detach();
+      log.release();
+      await removePartitionDirectory(this.#options.disk, this.#options.directory, id);
+    } catch (error) {
+      throw this.#disk.writeFailed(error);
+    } finally {
+      this.#open.delete(key);
+      this.#stored.delete(key);
+      this.#carried?.drop(key);
+      this.#names.unregister(id);
+    }
+    this.#checkpointer.recordRemoval(log, key);
+    // The WAL may still have frames of this partition. Until a checkpoint records the removal, an empty
+    // marker directory makes recovery ignore them. If deleting the marker fails, the next startup deletes it.
+    this.#checkpointer
+      .awaitRemovalsCheckpointed()
+      .then(() => this.#options.disk.removeTree(`${this.#options.directory}/${removedDirectoryName(id)}`))
+      .catch(() => {});
+  }
+
+  async listPartitions(): Promise<readonly PartitionId[]> {
+    const ids = [...this.#stored.values()].map((checkpoint) => checkpoint.id);
+    for (const log of this.#open.values()) if (log.endOffset > 0) ids.push(log.id);
+    return ids;
+  }
+
+  space(): Promise<{ readonly free: number; readonly total: number }> {
+    return this.#options.disk.space(this.#options.directory);
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  async #close(): Promise<void> {
+    this.#retention?.cancel();
+    this.#fileCheckTimer?.cancel();
+    this.#disk.close();
+    while (!this.#commit.idle && !this.#disk.failed) await this.#commit.next();
+    // Confirm the last frame as durable, in case there is no time to flush it to segments.
+    await this.#commit.writeIdleMark();
+    this.#commit.stop();
+    for (const log of this.#open.values()) log.close();
+    await this.#compactor.stop();
+    if (this.#disk.failed || (this.#commit.untouched && !this.#checkpointer.changed)) {
+      await this.#checkpointer.stop();
+    } else {
+      const end = this.#options.clock.monotonic() + this.#config.closeTimeoutMs;
+      const inTime = (): boolean => this.#options.clock.monotonic() < end;
+      await this.#checkpointer.finish(inTime);
+      // Missing index entries are rebuilt from the segment later.
+      for (const log of this.#open.values()) if (inTime()) await log.writeAllIndexes();
+    }
+    await this.#reserve.close();
+    await this.#files.close();
+    await this.#wal.close();
+  }
+
+  #connectCallbacks(): void {
+    this.#commit.onCommitted = () => {
+      this.#reserve.ensure();
+      this.#checkpointer.committed();
+    };
+    this.#commit.onFailure = (error) => {
+      const reason = this.#disk.writeFailed(error);
+      for (const log of this.#open.values()) log.discard(reason);
+      this.#commit.clearPending();
+    };
+    this.#wal.onSealed = () => this.#checkpointer.committed();
+    this.#disk.onFull = (reason) =>
+      this.#options.logger?.warn(
+        { event: 'storage.disk_full', directory: this.#options.directory, err: reason },
+        'disk is full, rejecting appends',
+      );
+    this.#disk.onSpaceAvailable = () => {
+      this.#options.logger?.warn(
+        { event: 'storage.disk_space_available', directory: this.#options.directory },
+        'disk space is available again, accepting appends',
+      );
+      this.#checkpointer.start();
+      this.#checkpointer.flush();
+    };
+    this.#disk.onFailed = (reason) => {
+      this.#commit.stop();
+      for (const log of this.#open.values()) log.discard(reason);
+      this.#options.onFatal(reason);
+    };
+  }
+
+  #appendError(): LogError | undefined {
+    if (this.#disk.writeError !== undefined) return this.#disk.writeError;
+    return this.#memory.exhausted
+      ? new LogError(
+          'NO_SPACE',
+          `${this.#memory.unwrittenBytes} bytes are waiting to be written to ${this.#options.directory}: ` +
+            'the disk is too slow',
+        )
+      : undefined;
+  }
+
+  #throwIfClosed(): void {
+    if (this.#closing !== undefined)
+      throw new LogError('CLOSED', `The log store in ${this.#options.directory} is closed.`);
+    if (this.#disk.failed) throw this.#disk.writeError!;
+  }
+
+  #checkpoints(): PartitionCheckpoint[] {
+    const checkpoints = [...this.#stored.values()];
+    for (const log of this.#open.values()) {
+      if (log.state.checkpoint.endOffset > 0 || log.state.checkpoint.active !== undefined)
+        checkpoints.push(log.state.checkpoint);
+    }
+    return checkpoints;
+  }
+
+  async #removeStaleTopicPartitions({ topic, topicId }: PartitionId): Promise<void> {
+    const ids = [...this.#stored.values().map(({ id }) => id), ...this.#open.values().map(({ id }) => id)];
+    for (const id of ids) if (id.topic === topic && id.topicId !== topicId) await this.remove(id);
+  }
+
+  #scheduleRetention(): void {
+    this.#retention = this.#options.clock.setTimer(this.#config.retentionCheckIntervalMs, () => {
+      void this.#applyRetention().finally(() => {
+        if (this.#closing === undefined) this.#scheduleRetention();
+      });
+    });
+  }
+
+  /**
+   * Startup skips partitions that need no recovery. Check their files in the background once the broker is
+   * serving.
+   */
+  #scheduleFileCheck(): void {
+    this.#fileCheckTimer = this.#options.clock.setTimer(
+      FILE_CHECK_DELAY_MS,
+      () => void this.#checkAllFiles(),
+    );
+  }
+
+  async #checkAllFiles(): Promise<void> {
+    for (const log of this.#open.values()) {
+      if (this.#closing !== undefined) return;
+      await log.checkFiles().catch((error: unknown) => {
+        const details = {
+          event: 'storage.partition_check_failed',
+          partition: log.state.directory,
+          err: error,
+        };
+        this.#options.logger?.warn(details, 'partition file check failed');
+      });
+    }
+  }
+
+  async #applyRetention(): Promise<void> {
+    const now = expiryNow(this.#options.clock);
+    const work = [...this.#open.values()].map(async (log) => {
+      try {
+        await log.applyRetention(now);
+      } catch (error) {
+        this.#options.logger?.warn(
+          { event: 'storage.retention_failed', partition: log.state.directory, err: error },
+          'log retention failed',
+        );
+      }
+    });
+    await Promise.all(work);
+  }
+}

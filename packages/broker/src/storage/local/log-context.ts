@@ -1,0 +1,40 @@
+// The components shared by all logs of a local store.
+import type { Clock, Disk } from '@moldau/runtime';
+import type { CleanerConfig } from '../compaction/compactor.ts';
+import type { LogError, StorageLogger } from '../partition-log.ts';
+import type { TailMemory } from '../tail.ts';
+import type { CheckpointMember } from './checkpointer.ts';
+import type { LocalLogConfig } from './config.ts';
+import type { FilePool } from './segment/file-pool.ts';
+import type { ReadCache } from './segment/read-cache.ts';
+import type { CommitMember } from './wal/group-commit.ts';
+
+/** The view of a log that commits and checkpoints need. */
+export type LogMember = CommitMember & CheckpointMember;
+
+export interface LogContext {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly directory: string;
+  readonly config: LocalLogConfig;
+  readonly files: FilePool;
+  readonly memory: TailMemory<CheckpointMember>;
+  readonly cache: ReadCache;
+  readonly commit: {
+    /** Adds the partition's pending batches to the next group commit. */
+    add(member: CommitMember): void;
+    /** The sequence number of the next frame to become durable. */
+    readonly nextSequence: number;
+  };
+  readonly logger: StorageLogger | undefined;
+  /** Returns the current log cleaner config. */
+  cleaner(): CleanerConfig;
+  /** Returns an error if appends must be rejected because the disk is full or the engine has failed. */
+  appendError(): LogError | undefined;
+  /** Records that the partition has data that no checkpoint covers. */
+  markDirty(log: CheckpointMember): void;
+  /** Resolves once a checkpoint that covers all current data of `log` is durable. */
+  awaitCheckpoint(log: CheckpointMember): Promise<void>;
+  /** Reports a failed background write. The store then either waits for disk space or fails. */
+  writeFailed(error: unknown): LogError;
+}

@@ -1,0 +1,316 @@
+// The aborted transactions of one partition. Each is stored in the `.txnindex` file of the segment that holds
+// its marker. The newest are also kept in memory.
+//
+//   markers:  ... files only ... | ... files and memory ... | ... memory only ...
+//                            recentFrom                   stored
+//
+// Entries are made durable before the producer snapshot that the next replay starts from, so replay rebuilds
+// any missing entries. File entries at or after the replay's start offset are truncated on first use, because
+// the replay has recreated the valid ones.
+//
+// Invariants:
+// - Every abort marker that is visible to consumers has an entry.
+// - Memory holds the unsynced entries, plus at most RECENT_ENTRIES older ones.
+import {
+  batchBaseOffset,
+  batchIsControl,
+  batchIsTransactional,
+  batchProducerId,
+} from '@moldau/protocol/records/batch-header.ts';
+import { type AbortedTransaction, AbortedTransactionSearch } from '../../aborted-transaction.ts';
+import { readMarker } from '../../batches.ts';
+import type { Mutex } from '../../concurrency.ts';
+import { LogError, type StorageLogger } from '../../partition-log.ts';
+import type { AbortedMark, PartitionCheckpoint } from '../checkpoint-file.ts';
+import { scanSegment } from '../segment/segment-scan.ts';
+import type { Segment } from '../segment/segment.ts';
+import { countAborted, walkAborted, writeAborted } from '../segment/transaction-index.ts';
+import type { SegmentList } from './segment-list.ts';
+
+// Rebuilds a missing or corrupt transaction index from the log. A transaction may have started in any earlier
+// segment, so the scan starts at the oldest segment. This is slow but rare.
+
+/**
+ * Returns the aborted transactions whose markers are in `segment` and below `endOffset`.
+ * @throws LogError `CORRUPT` if the log itself is corrupt
+ */
+export async function scanAborted(
+  segments: SegmentList,
+  segment: Segment,
+  endOffset: number,
+): Promise<AbortedTransaction[]> {
+  const open = new Map<number, number>();
+  const aborted: AbortedTransaction[] = [];
+  const visit = (bytes: Uint8Array, at: number): boolean => {
+    const offset = batchBaseOffset(bytes, at);
+    if (offset >= endOffset) return false;
+    const producerId = batchProducerId(bytes, at);
+    if (!batchIsTransactional(bytes, at) || producerId < 0) return true;
+    if (!batchIsControl(bytes, at)) {
+      if (!open.has(producerId)) open.set(producerId, offset);
+      return true;
+    }
+    const marker = readMarker(bytes, at);
+    const firstOffset = open.get(producerId);
+    if (marker === undefined || firstOffset === undefined) return true;
+    open.delete(producerId);
+    if (!marker.committed && offset >= segment.baseOffset) {
+      // The map is in offset order, so its first value is the lowest.
+      const lastStableOffset = open.values().next().value ?? offset + 1;
+      aborted.push({ producerId, firstOffset, lastOffset: offset, lastStableOffset });
+    }
+    return true;
+  };
+  for (const current of await segments.load()) {
+    if (current.baseOffset > segment.baseOffset) break;
+    await scanSegment(current, {
+      from: { position: 0, lastOffset: undefined, baseOffset: current.baseOffset },
+      verify: true,
+      onBatch: visit,
+    });
+  }
+  return aborted;
+}
+
+/**
+ * The number of stored entries to keep in memory, so that reads near the end of the log need no file access.
+ */
+const RECENT_ENTRIES = 256;
+
+export class AbortedTransactions {
+  readonly #segments: SegmentList;
+  /** The partition's I/O mutex. */
+  readonly #io: Mutex;
+  readonly #logger: StorageLogger | undefined;
+  /** All entries with markers from `#recentFrom` on, in marker order. */
+  #recent: AbortedTransaction[] = [];
+  #recentFrom = 0;
+  /** The number of entries at the front of `#recent` that are in files. */
+  #stored = 0;
+  /** The newest segment that has an index, with its entry count. */
+  #newest: AbortedMark | undefined;
+  /** The value of `#newest` at the last checkpoint. */
+  readonly #expected: AbortedMark | undefined;
+  /**
+   * The checkpoint covers the indexes up to this offset. Entries covered by a newer snapshot were also
+   * synced.
+   */
+  readonly #checkpointed: number;
+  #replayedFrom = 0;
+  /** True once the files have been reconciled with the replay. */
+  #reconciled = false;
+
+  constructor(
+    segments: SegmentList,
+    io: Mutex,
+    checkpoint: PartitionCheckpoint,
+    logger: StorageLogger | undefined,
+  ) {
+    this.#segments = segments;
+    this.#io = io;
+    this.#logger = logger;
+    this.#expected = checkpoint.aborted;
+    this.#checkpointed = checkpoint.snapshot?.offset ?? 0;
+  }
+
+  /** The newest index, for the checkpoint. */
+  get mark(): AbortedMark | undefined {
+    return this.#reconciled ? this.#newest : this.#expected;
+  }
+
+  /** Records that replay starts at `offset`. */
+  beginReplay(offset: number): void {
+    this.#recentFrom = offset;
+    this.#replayedFrom = offset;
+  }
+
+  /** Adds the entry for an appended or replayed abort marker. */
+  add(aborted: AbortedTransaction): void {
+    this.#recent.push(aborted);
+  }
+
+  /** Drops the entries at or after `endOffset` after a failed commit. */
+  truncate(endOffset: number): void {
+    while (this.#recent.length > this.#stored && this.#recent.at(-1)!.lastOffset >= endOffset)
+      this.#recent.pop();
+  }
+
+  /** Reconciles the files with the replay. Call this before compaction replaces any of them. */
+  ensureReconciled(): Promise<void> {
+    return this.#reconciled ? Promise.resolve() : this.#io.run(() => this.#reconcile());
+  }
+
+  /** Applies a compaction of the offsets [from, to). `remaining` lists the entries that survived it. */
+  compacted(from: number, to: number, remaining: readonly AbortedTransaction[]): void {
+    const markers = new Set(remaining.map((entry) => entry.lastOffset));
+    const survives = ({ lastOffset }: AbortedTransaction): boolean =>
+      lastOffset < from || lastOffset >= to || markers.has(lastOffset);
+    const stored = this.#recent.slice(0, this.#stored).filter(survives);
+    this.#recent = [...stored, ...this.#recent.slice(this.#stored)];
+    this.#stored = stored.length;
+    if (this.#newest !== undefined && this.#newest.segment >= from && this.#newest.segment < to)
+      this.#newest = remaining.length === 0 ? undefined : { segment: from, entries: remaining.length };
+  }
+
+  /**
+   * Returns the transactions that have records in [fromOffset, upToOffset), in marker order.
+   * @throws LogError `CORRUPT` or `IO`
+   */
+  find(
+    fromOffset: number,
+    upToOffset: number,
+  ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]> {
+    const recent = new AbortedTransactionSearch(fromOffset, upToOffset);
+    recent.visitAll(this.#recent);
+    if (fromOffset >= this.#recentFrom) return recent.found;
+    return this.#findInFiles(
+      new AbortedTransactionSearch(fromOffset, upToOffset),
+      this.#recentFrom,
+      recent.found,
+    );
+  }
+
+  /**
+   * Durably stores the entries with markers below `writtenEnd`. Returns true if a file was created. The
+   * caller must hold the I/O mutex.
+   */
+  async store(writtenEnd: number): Promise<boolean> {
+    let created = false;
+    for (
+      let first = this.#recent[this.#stored];
+      first !== undefined && first.lastOffset < writtenEnd;
+      first = this.#recent[this.#stored]
+    ) {
+      await this.#reconcile();
+      const segment = this.#segments.find(first.lastOffset)!;
+      const end = Math.min(writtenEnd, this.#segments.after(segment)?.baseOffset ?? Infinity);
+      let next = this.#stored;
+      while (next < this.#recent.length && this.#recent[next]!.lastOffset < end) next += 1;
+      created ||= segment.hasAborted !== true;
+      await this.#extend(segment, this.#recent.slice(this.#stored, next));
+      this.#stored = next;
+    }
+    this.#trimRecent();
+    return created;
+  }
+
+  async #extend(segment: Segment, entries: readonly AbortedTransaction[]): Promise<void> {
+    const before = this.#newest?.segment === segment.baseOffset ? this.#newest.entries : 0;
+    await writeAborted(segment, before, entries);
+    this.#newest = { segment: segment.baseOffset, entries: before + entries.length };
+  }
+
+  #trimRecent(): void {
+    const count = this.#stored - RECENT_ENTRIES;
+    if (count <= 0) return;
+    this.#recentFrom = this.#recent[count - 1]!.lastOffset + 1;
+    this.#recent.splice(0, count);
+    this.#stored -= count;
+  }
+
+  async #findInFiles(
+    search: AbortedTransactionSearch,
+    endOffset: number,
+    recent: readonly AbortedTransaction[],
+  ): Promise<readonly AbortedTransaction[]> {
+    try {
+      await this.#searchFiles(search, endOffset);
+    } catch (error) {
+      if (error instanceof LogError) throw error;
+      const message = `Cannot read the aborted transactions of ${this.#segments.directory}: ${(error as Error).message}`;
+      throw new LogError('IO', message, { cause: error });
+    }
+    return search.complete ? search.found : [...search.found, ...recent];
+  }
+
+  async #searchFiles(search: AbortedTransactionSearch, endOffset: number): Promise<void> {
+    await this.#segments.load();
+    if (!this.#reconciled) await this.#io.run(() => this.#reconcile());
+    const segments = this.#segments.known;
+    for (const [i, segment] of segments.entries()) {
+      if (search.complete || segment.baseOffset >= endOffset) break;
+      const next = segments[i + 1]?.baseOffset ?? Infinity;
+      if (next <= search.fromOffset || segment.hasAborted === false || segment.deleted) continue;
+      try {
+        if (await segment.hasAbortedFile())
+          await this.#searchSegment(search, segment, Math.min(next, endOffset));
+      } catch (error) {
+        // Ignore the error if retention deleted the segment, and with it the records, during the read.
+        if (!segment.deleted) throw error;
+      }
+    }
+  }
+
+  async #searchSegment(search: AbortedTransactionSearch, segment: Segment, endOffset: number): Promise<void> {
+    const before = search.found.length;
+    const walk = () =>
+      walkAborted(segment, search.fromOffset, (entry) => entry.lastOffset < endOffset && search.visit(entry));
+    if ((await walk()).valid) return;
+    await this.#io.run(() => this.#rebuild(segment, Infinity));
+    search.found.length = before;
+    if (segment.deleted || (await walk()).valid) return;
+    throw new LogError('CORRUPT', `${segment.aborted.path} is still corrupt after being rebuilt.`);
+  }
+
+  /**
+   * Truncates entries that the replay has recreated, and rebuilds missing indexes. The caller must hold the
+   * I/O mutex.
+   */
+  async #reconcile(): Promise<void> {
+    if (this.#reconciled) return;
+    const from = this.#replayedFrom;
+    let newest: AbortedMark | undefined;
+    let lastSynced: Segment | undefined;
+    const segments = await this.#segments.load();
+    for (const [i, segment] of segments.entries()) {
+      const next = segments[i + 1]?.baseOffset ?? Infinity;
+      const exists = await segment.hasAbortedFile();
+      const expected = this.#expected?.segment === segment.baseOffset ? this.#expected.entries : 0;
+      if (exists && next <= from) lastSynced = segment;
+      if (expected > 0 || (exists && next > from))
+        newest = { segment: segment.baseOffset, entries: await this.#reconcileSegment(segment, expected) };
+    }
+    if (newest === undefined && lastSynced !== undefined)
+      newest = { segment: lastSynced.baseOffset, entries: await countAborted(lastSynced) };
+    this.#newest = newest;
+    this.#reconciled = true;
+  }
+
+  /**
+   * Reconciles one segment's index and returns its new entry count.
+   * @param expected its entry count at the last checkpoint
+   */
+  async #reconcileSegment(segment: Segment, expected: number): Promise<number> {
+    const from = this.#replayedFrom;
+    const exists = await segment.hasAbortedFile();
+    let replayedCount = 0;
+    const { count, valid } = exists
+      ? await walkAborted(segment, from, () => void (replayedCount += 1))
+      : { count: 0, valid: false };
+    // Compaction may have reduced the count, or removed the file if no entries remained.
+    const lost = count < expected && !(segment.compacted && (valid || !exists));
+    if (lost || (exists && !valid && !this.#mayBeTorn(segment, from))) return this.#rebuild(segment, from);
+    if (replayedCount > 0 || (exists && !valid)) await writeAborted(segment, count - replayedCount, []);
+    return count - replayedCount;
+  }
+
+  /** Returns true if invalid bytes could be a torn write of entries that the replay has recreated. */
+  #mayBeTorn(segment: Segment, replayedFrom: number): boolean {
+    return replayedFrom <= this.#checkpointed && segment.baseOffset >= (this.#expected?.segment ?? 0);
+  }
+
+  /** Rebuilds a segment's index from the log and returns its entry count. */
+  async #rebuild(segment: Segment, endOffset: number): Promise<number> {
+    if (segment.deleted) return 0;
+    const unstored = this.#recent[this.#stored]?.lastOffset ?? Infinity;
+    const entries = await scanAborted(this.#segments, segment, Math.min(endOffset, unstored));
+    this.#logger?.warn(
+      { event: 'storage.transaction_index_rebuilt', file: segment.aborted.path },
+      'rebuilt a missing or corrupt transaction index',
+    );
+    await writeAborted(segment, 0, entries);
+    if (this.#newest?.segment === segment.baseOffset)
+      this.#newest = { segment: segment.baseOffset, entries: entries.length };
+    return entries.length;
+  }
+}

@@ -1,0 +1,190 @@
+// Missing or corrupt segments take their own partition offline and no other.
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+
+import {
+  DIRECTORY,
+  KB,
+  LocalLogFixture,
+  TEST_CONFIG,
+  appendMany,
+  batchAt,
+  range,
+  readAll,
+} from '../../../../test-support/storage/local-log-fixture.ts';
+
+const SEGMENT = 'topic-0/00000000000000000000.log';
+
+async function remove(fixture: LocalLogFixture, path: string): Promise<void> {
+  await fixture.run(fixture.disk.remove(`${DIRECTORY}/${path}`));
+}
+
+async function truncate(fixture: LocalLogFixture, path: string, size: number): Promise<void> {
+  const file = await fixture.run(fixture.disk.open(`${DIRECTORY}/${path}`, { mode: 'write' }));
+  await fixture.run(file.truncate(size));
+  await fixture.run(file.close());
+}
+
+/** Creates two partitions with 20 batches each and restarts cleanly. */
+async function restarted(): Promise<LocalLogFixture> {
+  const fixture = await LocalLogFixture.start();
+  for (const partition of [0, 1]) appendMany(await fixture.open(partition), 20);
+  await fixture.runFor(20);
+  await fixture.reopen();
+  return fixture;
+}
+
+/** Like `restarted`, then appends 5 more batches that are only in the WAL and kills the process. */
+async function killed(): Promise<LocalLogFixture> {
+  const fixture = await restarted();
+  for (const partition of [0, 1]) appendMany(await fixture.open(partition), 5);
+  await fixture.runFor(20);
+  fixture.disk.processCrash();
+  fixture.disk = fixture.disk.restart();
+  return fixture;
+}
+
+async function assertOthersServe(fixture: LocalLogFixture): Promise<void> {
+  const other = await fixture.open(1);
+  assert.equal(other.offlineError, undefined);
+  const end = other.endOffset;
+  appendMany(other, 5);
+  await fixture.runFor(20);
+  assert.deepEqual(await readAll(fixture, other), range(0, end + 5));
+  assert.deepEqual(fixture.fatal, []);
+}
+
+describe('takes only the affected partition offline', () => {
+  for (const [condition, corrupt] of [
+    [
+      'when its directory is missing',
+      (fixture) => fixture.run(fixture.disk.removeTree(`${DIRECTORY}/topic-0`)),
+    ],
+    ['when its active segment is missing', (fixture) => remove(fixture, SEGMENT)],
+    ['when its active segment is truncated', (fixture) => truncate(fixture, SEGMENT, 1000)],
+  ] as [string, (fixture: LocalLogFixture) => Promise<void>][]) {
+    it(condition, async () => {
+      const fixture = await killed();
+      await corrupt(fixture);
+      await fixture.openStore();
+      for (let start = 0; start < 3; start++) {
+        const log = await fixture.open();
+        assert.match(log.offlineError!.message, /^Partition topic-0 is offline: .*topic-0/);
+        assert.throws(() => log.append([batchAt(log.endOffset)]), { code: 'DAMAGED' });
+        assert.throws(() => log.read(0, { maxBytes: KB, atLeastOneBatch: true, upToOffset: Infinity }), {
+          code: 'DAMAGED',
+        });
+        await assertOthersServe(fixture);
+        assert.equal(log.endOffset, 25);
+        const kept = await fixture.content('topic-0/00000000000000000020.kept');
+        assert.deepEqual(kept, Buffer.concat(range(20, 25).map((offset) => batchAt(offset).bytes)));
+        await (start === 0 ? fixture.kill() : fixture.reopen());
+      }
+    });
+  }
+
+  it('when the background check after a clean startup finds a truncated segment', async () => {
+    const fixture = await restarted();
+    await truncate(fixture, SEGMENT, 1000);
+    const log = await fixture.open();
+    assert.equal(log.offlineError, undefined);
+    await fixture.runFor(2000);
+    assert.match(log.offlineError!.message, /has 1000 bytes, but 4000 were acknowledged/);
+    assert.equal(fixture.errors.length, 1);
+    await assertOthersServe(fixture);
+  });
+
+  it('when directly written data is corrupt', async () => {
+    const fixture = await LocalLogFixture.start({ directMinBytes: KB });
+    const log = await fixture.open();
+    appendMany(log, 1);
+    appendMany(await fixture.open(1), 1);
+    await fixture.runFor(20);
+    appendMany(log, 20);
+    await fixture.runFor(20);
+    appendMany(log, 20);
+    await fixture.runFor(100);
+    fixture.disk.processCrash();
+    fixture.disk = fixture.disk.restart();
+    await fixture.overwrite(SEGMENT, 30 * 200 + 100, Buffer.from([0xee]));
+    await fixture.openStore();
+    assert.match(
+      (await fixture.open()).offlineError!.message,
+      /the batch with offsets 30 to 30 in .* is corrupt/,
+    );
+    await assertOthersServe(fixture);
+  });
+
+  it('when its files are deleted during writes', async () => {
+    const fixture = await restarted();
+    const log = await fixture.open();
+    await remove(fixture, SEGMENT);
+    appendMany(log, 3);
+    await fixture.runFor(20);
+    assert.equal(log.durableEndOffset, 23);
+    await fixture.reopen();
+    assert.notEqual((await fixture.open()).offlineError, undefined);
+    assert.equal((await fixture.content('topic-0/00000000000000000020.kept')).length, 3 * 200);
+    await assertOthersServe(fixture);
+  });
+});
+
+describe('a read that finds corruption in an older segment takes the partition offline across restarts', () => {
+  const SECOND = 'topic-0/00000000000000000005.log';
+  for (const [condition, corrupt, message] of [
+    [
+      'when the first segment is missing',
+      (fixture) => remove(fixture, SEGMENT),
+      /from 0 to 4: a file is missing/,
+    ],
+    [
+      'when a later segment is missing',
+      (fixture) => remove(fixture, SECOND),
+      /from 5 to 9: a file is missing/,
+    ],
+    [
+      'when a byte is corrupt',
+      (fixture) => fixture.overwrite(SECOND, 300, Buffer.from([0xee])),
+      /corrupt at byte 200/,
+    ],
+  ] as [string, (fixture: LocalLogFixture) => Promise<void>, RegExp][]) {
+    it(condition, async () => {
+      const fixture = await LocalLogFixture.start({ tailMaxBytes: 0, flushBytes: 0 });
+      appendMany(await fixture.open(0, { ...TEST_CONFIG, segmentBytes: 1000 }), 20);
+      await fixture.runFor(50);
+      await fixture.run(fixture.store.close());
+      fixture.disk.processCrash();
+      fixture.disk = fixture.disk.restart();
+      await corrupt(fixture);
+      await fixture.openStore();
+      const log = await fixture.open();
+      assert.deepEqual(await readAll(fixture, log, 10), range(10, 20));
+      await assert.rejects(readAll(fixture, log), { code: 'DAMAGED', message });
+      assert.throws(() => log.append([batchAt(log.endOffset)]), { code: 'DAMAGED' });
+      assert.equal(fixture.errors.length, 1);
+      await assertOthersServe(fixture);
+      await fixture.runFor(200);
+      await fixture.kill();
+      assert.match((await fixture.open()).offlineError!.message, message);
+    });
+  }
+});
+
+it('flushed but unsynced data of an offline partition survives a power failure', async () => {
+  const fixture = await LocalLogFixture.start({ tailMaxBytes: 0, flushBytes: 0 });
+  appendMany(await fixture.open(0, { ...TEST_CONFIG, segmentBytes: 1000 }), 18);
+  await fixture.runFor(50);
+  await fixture.reopen();
+  await fixture.overwrite(SEGMENT, 300, Buffer.from([0xee]));
+  const log = await fixture.open();
+  for (let commit = 0; commit < 10; commit++) {
+    appendMany(log, 5);
+    await fixture.runFor(20);
+  }
+  await assert.rejects(readAll(fixture, log), { code: 'DAMAGED' });
+  await fixture.run(fixture.store.close());
+  fixture.disk.powerCut();
+  fixture.disk = fixture.disk.restart();
+  const newest = await fixture.content('topic-0/00000000000000000015.log');
+  assert(Buffer.concat(range(15, 68).map((offset) => batchAt(offset).bytes)).equals(newest));
+});

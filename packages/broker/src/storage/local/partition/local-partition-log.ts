@@ -1,0 +1,402 @@
+// One partition of the local engine. The newest batches are in memory, and older ones are in segment files.
+//
+// - `append` only adds to memory. The group commit makes the batches durable and calls `committed`.
+// - `flush` writes durable batches to the segments in large, unsynced writes.
+// - `sync` flushes, stores snapshots and fsyncs, so that a checkpoint can rely on the segments.
+//
+// Invariants:
+// - Only `committed` advances `durableEndOffset`.
+// - A flush writes only batches that are already durable in the WAL.
+import { batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
+import type { AbortedTransaction } from '../../aborted-transaction.ts';
+import type { CompactableLog, Dirtiness } from '../../compaction/compactor.ts';
+import {
+  type AppendedBatch,
+  type CompactionResult,
+  type FoundBatch,
+  type LogConfig,
+  LogError,
+  type LogObserver,
+  type LogSlice,
+  type PartitionId,
+  type PartitionLog,
+  type ReadLimits,
+} from '../../partition-log.ts';
+import type { Tail } from '../../tail.ts';
+import type { PartitionCheckpoint } from '../checkpoint-file.ts';
+import { compactLog, findCleanableRange } from '../compaction/compact-log.ts';
+import type { LogContext, LogMember } from '../log-context.ts';
+import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/index-files.ts';
+import { scanSegment } from '../segment/segment-scan.ts';
+import type { Segment } from '../segment/segment.ts';
+import type { DirectTarget, DirectWrite } from '../wal/group-commit.ts';
+import { runUnlessOffline } from './corruption.ts';
+import { LogState } from './log-state.ts';
+import { findByTimestamp, findMaxTimestamp, readLog } from './partition-reader.ts';
+import { PartitionWriter, syncPartition } from './partition-writer.ts';
+import { dropSegments, findRetentionStart, hasSegmentBelowStart } from './retention.ts';
+
+// Decides when to roll a segment. As in Kafka, the triggers are size, age, a full index and relative offset
+// overflow. Unlike Kafka, a log with many segments does not roll small ones. Otherwise a client could create
+// one file per batch through its timestamps or topic config.
+
+const MAX_RELATIVE_OFFSET = 0x7fffffff;
+
+/** Once a log has this many segments, SMALL_SEGMENT_BYTES applies. */
+export const MANY_SEGMENTS = 1000;
+/** The minimum segment size in a log with many segments. */
+const SMALL_SEGMENT_BYTES = 64 * 1024;
+
+/** Returns true if the `arriving` batches must start a new segment. */
+export function shouldRoll(log: LogState, arriving: readonly AppendedBatch[]): boolean {
+  const { config } = log;
+  const segment = log.segments.active!;
+  const { planned } = segment;
+  if (planned.size === 0) return false;
+  if (arriving.at(-1)!.lastOffset - segment.baseOffset > MAX_RELATIVE_OFFSET) return true;
+  if (log.segments.known.length >= MANY_SEGMENTS && planned.size < SMALL_SEGMENT_BYTES) return false;
+  let sizeInBytes = 0;
+  let maxTimestamp = -1;
+  for (const batch of arriving) {
+    sizeInBytes += batch.bytes.length;
+    maxTimestamp = Math.max(maxTimestamp, batch.maxTimestamp);
+  }
+  return (
+    planned.size > config.segmentBytes - sizeInBytes ||
+    segmentAgeMs(log, planned.firstTimestamp, maxTimestamp) >
+      maxSegmentAgeMs(config) - jitter(segment, config) ||
+    planned.indexEntries >= Math.floor(config.segmentIndexBytes / OFFSET_INDEX_ENTRY_BYTES)
+  );
+}
+
+/** A compacted log also rolls after `max.compaction.lag.ms`, so that its records become cleanable in time. */
+function maxSegmentAgeMs(config: LogConfig): number {
+  return config.compacts && config.maxCompactionLagMs > 0
+    ? Math.min(config.segmentMs, config.maxCompactionLagMs)
+    : config.segmentMs;
+}
+
+/** If the first record has no timestamp, the age is the time since the log was opened. */
+function segmentAgeMs(log: LogState, firstTimestamp: number, timestamp: number): number {
+  return firstTimestamp >= 0 ? timestamp - firstTimestamp : log.context.clock.now() - log.openedMs;
+}
+
+/** Spreads out the rolls of segments that started together. Deterministic for each segment. */
+function jitter(segment: Segment, config: LogConfig): number {
+  const range = Math.min(config.segmentJitterMs, maxSegmentAgeMs(config));
+  if (range <= 0) return 0;
+  let hash = segment.baseOffset | 0;
+  for (let i = 0; i < segment.log.path.length; i++)
+    hash = (Math.imul(hash, 31) + segment.log.path.charCodeAt(i)) | 0;
+  return (hash >>> 0) % range;
+}
+
+export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLog {
+  readonly id: PartitionId;
+  readonly walNumber: number;
+  definedInEpoch = 0;
+  waiting = false;
+  readonly state: LogState;
+  readonly tail: Tail;
+  readonly #writer: PartitionWriter;
+
+  constructor(context: LogContext, walNumber: number, checkpoint: PartitionCheckpoint, config: LogConfig) {
+    this.id = checkpoint.id;
+    this.walNumber = walNumber;
+    this.state = new LogState(context, this, checkpoint, config);
+    this.tail = this.state.tail;
+    this.#writer = new PartitionWriter(this.state, checkpoint.active !== undefined);
+  }
+
+  get startOffset(): number {
+    return this.state.startOffset;
+  }
+
+  get pendingStart(): number | undefined {
+    return this.state.start.pending;
+  }
+
+  get endOffset(): number {
+    return this.state.endOffset;
+  }
+
+  get durableEndOffset(): number {
+    return this.state.durableEndOffset;
+  }
+
+  get sizeInBytes(): number {
+    return this.state.sizeInBytes;
+  }
+
+  get latestEpoch(): number | undefined {
+    return this.state.epochs.latest;
+  }
+
+  get offlineError(): LogError | undefined {
+    return this.state.offlineError;
+  }
+
+  get dirtyFrom(): number {
+    return this.state.dirtyFrom;
+  }
+
+  get name(): string {
+    return this.state.directory;
+  }
+
+  get config(): LogConfig {
+    return this.state.config;
+  }
+
+  get closed(): boolean {
+    return this.state.closed;
+  }
+
+  configure(config: LogConfig): void {
+    this.state.config = config;
+  }
+
+  append(batches: readonly AppendedBatch[]): void {
+    const { state } = this;
+    const { appendError: error } = state;
+    if (error !== undefined) throw error;
+    if (batches.length === 0) return;
+    if (state.segments.active?.finished ?? true) state.beginSegment();
+    else if (shouldRoll(state, batches)) state.sealActive();
+    state.add(batches);
+    state.context.commit.add(this);
+  }
+
+  importBatches(batches: readonly AppendedBatch[]): void {
+    this.append(batches);
+  }
+
+  beginsSegment(offset: number): boolean {
+    return this.state.newSegments.has(offset);
+  }
+
+  directTarget(from: number): DirectTarget | undefined {
+    return this.#writer.directTarget(from);
+  }
+
+  writeDirect(upTo: number, target: DirectTarget): Promise<DirectWrite> {
+    return this.#writer.writeDirect(upTo, target);
+  }
+
+  committed(upTo: number, start: number | undefined, sequence: number): void {
+    const { state, tail } = this;
+    if (state.removed) return;
+    state.dirtySince(sequence);
+    if (upTo > tail.durable) {
+      tail.durable = upTo;
+      state.durableEndOffset = tail.at(upTo - 1).lastOffset + 1;
+      state.context.memory.committed(this, upTo);
+      state.observer?.durable(state.durableEndOffset);
+    }
+    if (start !== undefined) this.#startDurable(start);
+  }
+
+  #startDurable(start: number): void {
+    const { state } = this;
+    state.start.durable(start);
+    state.epochs.truncateFromStart(state.startOffset);
+    state.observer?.startMoved(state.startOffset);
+    state.start.notifyWaiters();
+  }
+
+  /** Discards all non-durable batches. */
+  discard(error: LogError): void {
+    const { state, tail } = this;
+    if (state.removed) return;
+    const hadPending = tail.end > tail.durable;
+    this.waiting = false;
+    if (hadPending) state.rollBack();
+    state.start.discarded(error);
+    if (hadPending) state.observer?.discarded(state.endOffset, error);
+  }
+
+  read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice> {
+    return readLog(this.state, offset, limits);
+  }
+
+  findByTimestamp(timestamp: number, fromOffset = 0): Promise<FoundBatch | undefined> {
+    return findByTimestamp(this.state, timestamp, fromOffset);
+  }
+
+  findMaxTimestamp(fromOffset = 0): Promise<FoundBatch | undefined> {
+    return findMaxTimestamp(this.state, fromOffset);
+  }
+
+  endOffsetForEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined {
+    return this.state.epochs.endOffsetFor(epoch, this.state.durableEndOffset);
+  }
+
+  recordAborted(transaction: AbortedTransaction): void {
+    this.state.aborted.add(transaction);
+  }
+
+  abortedTransactions(
+    fromOffset: number,
+    upToOffset: number,
+  ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]> {
+    return this.state.aborted.find(fromOffset, upToOffset);
+  }
+
+  async deleteBefore(offset: number): Promise<void> {
+    const { directory, startOffset, durableEndOffset } = this.state;
+    if (offset <= startOffset) return;
+    if (offset > durableEndOffset)
+      throw new RangeError(
+        `Cannot delete records of ${directory} before offset ${offset}: the log end offset is ${durableEndOffset}.`,
+      );
+    await this.#moveStart(offset);
+    // The store has already been notified of a failure. The next retention check retries the deletion.
+    this.#dropBelowStart().catch(() => {});
+  }
+
+  async applyRetention(nowMs: number): Promise<number> {
+    if (this.state.closed) return 0;
+    const start = await findRetentionStart(this.state, nowMs);
+    if (start > this.startOffset) await this.#moveStart(start);
+    return this.#dropBelowStart();
+  }
+
+  /** Makes the new start offset durable, then notifies the observer. */
+  #moveStart(offset: number): Promise<void> {
+    const { appendError: error, start, context } = this.state;
+    if (error !== undefined) return Promise.reject(error);
+    const moved = start.move(offset);
+    context.commit.add(this);
+    return moved;
+  }
+
+  /**
+   * Deletes the segments below the start offset and returns their number. First waits for a checkpoint that
+   * no longer refers to them.
+   */
+  async #dropBelowStart(): Promise<number> {
+    const { state } = this;
+    if (!(await hasSegmentBelowStart(state))) return 0;
+    // The start offset may advance again, but the checkpoint covers only this value.
+    const start = state.startOffset;
+    try {
+      await state.context.awaitCheckpoint(this);
+      const dropped = await this.#withIoLock(async () => {
+        if (state.removed) return 0;
+        await this.#writer.flush();
+        return dropSegments(state, start);
+      });
+      return dropped ?? 0;
+    } catch (error) {
+      throw error instanceof LogError ? error : state.context.writeFailed(error);
+    }
+  }
+
+  dirtiness(nowMs: number): Promise<Dirtiness> {
+    return findCleanableRange(this.state, nowMs);
+  }
+
+  compact(nowMs: number): Promise<CompactionResult> {
+    return compactLog(this.state, nowMs);
+  }
+
+  /**
+   * Writes the durable batches to the segments.
+   * @throws DiskError, which loses nothing and is safe to retry
+   */
+  flush(): Promise<void> {
+    return this.#withIoLock(() => this.#writer.flush());
+  }
+
+  /** Flushes and fsyncs all durable batches, and updates the partition's checkpoint entry. */
+  sync(snapshot: boolean): Promise<void> {
+    if (snapshot && this.state.offlineError === undefined) this.state.takeSnapshot();
+    return this.state.io.run(() => syncPartition(this.state, this.#writer));
+  }
+
+  onCheckpointed(): void {
+    this.#writer.directoryDurable = this.#writer.directoryCreated;
+  }
+
+  /**
+   * Writes the pending entries of all index files. Segments too small to have an entry are skipped, because
+   * scanning them is cheap.
+   */
+  async writeAllIndexes(): Promise<void> {
+    if (this.state.offlineError !== undefined) return;
+    for (const segment of this.state.segments.known)
+      if (!segment.finished && segment.written.indexEntries > 0) await segment.indexes.write(true);
+  }
+
+  /** Checks that the active segment exists and is complete. Startup skips this check. */
+  async checkFiles(): Promise<void> {
+    await this.#withIoLock(async () => this.state.segments.active?.check());
+  }
+
+  #withIoLock<T>(work: () => Promise<T>): Promise<T | undefined> {
+    return this.state.io.run(() => runUnlessOffline(this.state, work));
+  }
+
+  /** Stops accepting appends. */
+  close(): void {
+    this.state.closed = true;
+  }
+
+  /** Permanently stops all file I/O, before the directory is removed. */
+  async detach(): Promise<void> {
+    this.close();
+    await this.state.io.run(async () => {
+      this.state.removed = true;
+    });
+  }
+
+  /** Frees all memory. */
+  release(): void {
+    this.close();
+    const { context, segments } = this.state;
+    const { held, unwritten } = this.tail.bytes();
+    this.tail.abandon();
+    context.memory.released(held, unwritten);
+    for (const segment of segments.known) context.cache.invalidate(segment);
+  }
+}
+
+// Rebuilds an observer's state when a log is opened: restores the newest usable snapshot and replays the
+// batches after it.
+
+/** @throws LogError `CORRUPT` or `IO` */
+export async function replayInto(log: LogState, observer: LogObserver): Promise<void> {
+  const from = await restore(log, observer);
+  log.aborted.beginReplay(from);
+  if (from >= log.endOffset) return;
+  for (const segment of await log.segments.load()) {
+    const next = log.segments.after(segment);
+    if (next !== undefined && next.baseOffset <= from) continue;
+    await scanSegment(segment, {
+      from: await segment.indexes.locate(from),
+      verify: true,
+      onBatch: (bytes, at) => {
+        if (batchLastOffset(bytes, at) >= from) observer.replay(bytes, at);
+      },
+    });
+  }
+}
+
+/** Returns the offset from which batches have to be replayed. */
+async function restore(log: LogState, observer: LogObserver): Promise<number> {
+  const newest = log.snapshots.newest;
+  if (newest !== undefined && !newest.stored) {
+    if (observer.restore(undefined, newest.offset)) return newest.offset;
+  }
+  if (log.endOffset > 0) {
+    for (const offset of await log.snapshots.list()) {
+      if (offset > log.endOffset) continue;
+      const content = await log.snapshots.read(offset);
+      if (content !== undefined && observer.restore(content, offset)) return offset;
+    }
+  }
+  if (!observer.restore(undefined, log.startOffset)) {
+    throw new LogError('FAILED', `${log.directory}: cannot initialize an empty producer state`);
+  }
+  return log.startOffset;
+}

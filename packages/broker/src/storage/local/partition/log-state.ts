@@ -1,0 +1,389 @@
+// The mutable state of one partition's log: offsets, tail, segments, leader epochs and snapshots. The code
+// that writes, reads, compacts and recovers the log operates on this object.
+//
+//        segments                           memory (the tail)
+//   [0 ...][1000 ...][2000 ... written] ....[.... written, durable, pending]
+//   startOffset                             writtenEndOffset      durableEndOffset      endOffset
+//
+// Invariants:
+// - State changes are synchronous.
+// - File operations are serialized by the `io` mutex.
+// - An offline log is also closed.
+import assert from 'node:assert/strict';
+import type { Disk } from '@moldau/runtime';
+import { readFileIfExists, replaceFileAtomically } from '@moldau/runtime/small-files.ts';
+import { Mutex } from '../../concurrency.ts';
+import { LeaderEpochCache } from '../../leader-epoch-cache.ts';
+import {
+  type AppendedBatch,
+  type LogConfig,
+  LogError,
+  type LogObserver,
+  type PartitionId,
+  type ProducerLastRecord,
+} from '../../partition-log.ts';
+import { Tail } from '../../tail.ts';
+import type { CompactionMark, PartitionCheckpoint } from '../checkpoint-file.ts';
+import type { LogContext, LogMember } from '../log-context.ts';
+import { AbortedTransactions } from './aborted-transactions.ts';
+import { offsetName, parseOffsetName, partitionDirectoryName } from './partition-files.ts';
+import { SegmentList } from './segment-list.ts';
+
+// Tracks the compaction progress of one log, as stored in its checkpoint, and serializes its compactions.
+//
+// Invariants:
+// - `cleanedTo` and `gapsBelow` never decrease. During a compaction, `gapsBelow >= cleanedTo`.
+// - `gapsBelow` is durable before the first segment with gaps is installed.
+
+export class CompactionProgress {
+  #cleanedTo: number;
+  #gapsBelow: number;
+  #running: Promise<unknown> = Promise.resolve();
+
+  constructor(mark: CompactionMark | undefined) {
+    this.#cleanedTo = mark?.cleanedTo ?? 0;
+    this.#gapsBelow = mark?.gapsBelow ?? 0;
+  }
+
+  /** All offsets below this have been compacted. */
+  get cleanedTo(): number {
+    return this.#cleanedTo;
+  }
+
+  /** The state to checkpoint, or undefined if the log was never compacted. */
+  get mark(): CompactionMark | undefined {
+    return this.#gapsBelow === 0 ? undefined : { cleanedTo: this.#cleanedTo, gapsBelow: this.#gapsBelow };
+  }
+
+  /** Makes the next checkpoint record that segments below `offset` may have gaps. */
+  allowGapsBelow(offset: number): void {
+    this.#gapsBelow = Math.max(this.#gapsBelow, offset);
+  }
+
+  advanceTo(offset: number): void {
+    this.#cleanedTo = offset;
+  }
+
+  /** Runs `compaction` after any earlier ones. */
+  run<Result>(compaction: () => Promise<Result>): Promise<Result> {
+    const result = this.#running.then(compaction, compaction);
+    this.#running = result.catch(() => {});
+    return result;
+  }
+}
+
+// The log start offset: its durable value, a pending value for the next commit, and the callers that wait for
+// it.
+//
+// Invariants: the offset never decreases, and advances only to a value that is durable.
+
+interface StartOffsetWaiter {
+  readonly offset: number;
+  readonly done: (error: LogError | undefined) => void;
+}
+
+export class LogStartOffset {
+  #offset: number;
+  #pending: number | undefined;
+  #waiters: StartOffsetWaiter[] = [];
+
+  constructor(offset: number) {
+    this.#offset = offset;
+  }
+
+  get offset(): number {
+    return this.#offset;
+  }
+
+  /** The value that the next commit will make durable, if any. */
+  get pending(): number | undefined {
+    return this.#pending;
+  }
+
+  /**
+   * Resolves once the start offset is durably at least `offset` and `notifyWaiters` has been called.
+   * @throws LogError if the commit fails
+   */
+  move(offset: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#pending = Math.max(offset, this.#pending ?? 0);
+      this.#waiters.push({ offset, done: (error) => (error === undefined ? resolve() : reject(error)) });
+    });
+  }
+
+  durable(offset: number): void {
+    this.#offset = Math.max(this.#offset, offset);
+    if (this.#pending !== undefined && this.#pending <= offset) this.#pending = undefined;
+  }
+
+  /** Resolves the waiters whose offset is durable. */
+  notifyWaiters(): void {
+    const done = this.#waiters.filter((waiter) => waiter.offset <= this.#offset);
+    this.#waiters = this.#waiters.filter((waiter) => waiter.offset > this.#offset);
+    for (const waiter of done) waiter.done(undefined);
+  }
+
+  discarded(error: LogError): void {
+    this.#pending = undefined;
+    const waiters = this.#waiters;
+    this.#waiters = [];
+    for (const waiter of waiters) waiter.done(error);
+  }
+}
+
+// The producer snapshots of one partition. A snapshot is taken at each segment roll and checkpoint. It is
+// stored as `<offset>.snapshot` once all batches below its offset are in segments.
+//
+// Invariants:
+// - Files are written atomically and describe only durable batches.
+// - The two newest files are kept.
+
+const KEPT_SNAPSHOTS = 2;
+
+export interface SnapshotMark {
+  readonly offset: number;
+  /** False if the state was empty and no file was written. */
+  readonly stored: boolean;
+}
+
+export class SnapshotFiles {
+  readonly #disk: Disk;
+  readonly #directory: string;
+  #pending: { readonly offset: number; readonly content: Uint8Array | undefined }[] = [];
+  #newest: SnapshotMark | undefined;
+
+  constructor(disk: Disk, directory: string, newest: SnapshotMark | undefined) {
+    this.#disk = disk;
+    this.#directory = directory;
+    this.#newest = newest;
+  }
+
+  get newest(): SnapshotMark | undefined {
+    return this.#newest;
+  }
+
+  take(offset: number, content: Uint8Array | undefined): void {
+    if ((this.#pending.at(-1) ?? this.#newest)?.offset !== offset) this.#pending.push({ offset, content });
+  }
+
+  /** Drops pending snapshots above `offset` after a failed commit. */
+  truncate(offset: number): void {
+    this.#pending = this.#pending.filter((snapshot) => snapshot.offset <= offset);
+  }
+
+  /** Stores the pending snapshots at or below `writtenOffset`. Returns true if the directory changed. */
+  async store(writtenOffset: number): Promise<boolean> {
+    let changed = false;
+    while (this.#pending.length > 0 && this.#pending[0]!.offset <= writtenOffset) {
+      const { offset, content } = this.#pending[0]!;
+      if (content !== undefined) {
+        await replaceFileAtomically(this.#disk, `${this.#directory}/${offsetName(offset)}.snapshot`, content);
+        changed = true;
+      }
+      this.#pending.shift();
+      this.#newest = { offset, stored: content !== undefined };
+    }
+    return changed;
+  }
+
+  /** Offsets of the stored snapshots, newest first. */
+  async list(): Promise<number[]> {
+    if (!(await this.#disk.exists(this.#directory))) return [];
+    const offsets: number[] = [];
+    for (const entry of await this.#disk.list(this.#directory)) {
+      const parsed = parseOffsetName(entry.name);
+      if (parsed?.suffix === 'snapshot') offsets.push(parsed.offset);
+    }
+    return offsets.sort((a, b) => b - a);
+  }
+
+  read(offset: number): Promise<Uint8Array | undefined> {
+    return readFileIfExists(this.#disk, `${this.#directory}/${offsetName(offset)}.snapshot`);
+  }
+
+  /** Deletes all but the newest snapshots, and any above the log end offset. */
+  async prune(endOffset: number): Promise<void> {
+    let kept = 0;
+    for (const offset of await this.list()) {
+      if (offset <= endOffset && kept < KEPT_SNAPSHOTS) kept += 1;
+      else await this.#disk.remove(`${this.#directory}/${offsetName(offset)}.snapshot`);
+    }
+  }
+}
+
+export class LogState {
+  readonly context: LogContext;
+  /** The object that represents this log in commits and checkpoints. */
+  readonly member: LogMember;
+  readonly id: PartitionId;
+  readonly directory: string;
+  config: LogConfig;
+  observer: LogObserver | undefined;
+  readonly openedMs: number;
+  readonly io = new Mutex();
+
+  readonly tail = new Tail();
+  readonly segments: SegmentList;
+  readonly snapshots: SnapshotFiles;
+  readonly epochs: LeaderEpochCache;
+  readonly aborted: AbortedTransactions;
+  readonly compaction: CompactionProgress;
+  readonly start: LogStartOffset;
+  endOffset: number;
+  durableEndOffset: number;
+  sizeInBytes: number;
+
+  /** The partition's entry for the next checkpoint. Everything it describes is durable. */
+  checkpoint: PartitionCheckpoint;
+  /** The first WAL frame that is not yet durable in the segments, or 0 if there is none. */
+  dirtyFrom = 0;
+  /** The first WAL frame since the last sync began, or 0 if there is none. */
+  dirtyAfter = 0;
+  /** Base offsets of the segments that have no batches on disk yet. */
+  readonly newSegments = new Set<number>();
+  /** True if directory entries have changed since the last directory sync. */
+  directoryChanged = false;
+
+  /** True once the log rejects appends. */
+  closed = false;
+  /** True once the partition is being removed and must do no more file I/O. */
+  removed = false;
+  /** Set if the partition is offline. */
+  offlineError: LogError | undefined;
+
+  constructor(context: LogContext, member: LogMember, checkpoint: PartitionCheckpoint, config: LogConfig) {
+    this.context = context;
+    this.member = member;
+    this.id = checkpoint.id;
+    this.directory = `${context.directory}/${partitionDirectoryName(checkpoint.id)}`;
+    this.config = config;
+    this.openedMs = context.clock.now();
+    this.segments = new SegmentList(context.files, this.directory, checkpoint);
+    this.snapshots = new SnapshotFiles(context.disk, this.directory, checkpoint.snapshot);
+    this.epochs = new LeaderEpochCache(checkpoint.epochs);
+    this.aborted = new AbortedTransactions(this.segments, this.io, checkpoint, context.logger);
+    this.compaction = new CompactionProgress(checkpoint.compaction);
+    this.start = new LogStartOffset(checkpoint.startOffset);
+    this.endOffset = checkpoint.endOffset;
+    this.durableEndOffset = checkpoint.endOffset;
+    this.sizeInBytes = checkpoint.sizeInBytes;
+    this.checkpoint = checkpoint;
+    if (checkpoint.damage !== undefined) this.#markOffline(new Error(checkpoint.damage));
+    // Recompute the size, because compaction may have replaced segments after the checkpoint.
+    this.segments.onLoaded = () => {
+      this.sizeInBytes = this.segments.known.reduce((sum, segment) => sum + segment.planned.size, 0);
+    };
+  }
+
+  get startOffset(): number {
+    return this.start.offset;
+  }
+
+  /** The first offset that has not been written to a segment. */
+  get writtenEndOffset(): number {
+    return this.tail.written < this.tail.end ? this.tail.at(this.tail.written).baseOffset : this.endOffset;
+  }
+
+  /** Records at or above this offset are not compacted. */
+  get stableEndOffset(): number {
+    return Math.min(this.observer?.stableEndOffset() ?? 0, this.durableEndOffset);
+  }
+
+  /** The reason that appends are rejected, if they are. */
+  get appendError(): LogError | undefined {
+    if (!this.closed) return this.context.appendError();
+    return this.offlineError ?? new LogError('CLOSED', `The log ${this.directory} is closed.`);
+  }
+
+  lastOfProducer(producerId: number): ProducerLastRecord | undefined {
+    return this.observer?.lastRecordForProducer(producerId);
+  }
+
+  /** Appends batches to the in-memory tail. */
+  add(batches: readonly AppendedBatch[]): void {
+    const active = this.segments.active!;
+    let bytes = 0;
+    for (const batch of batches) {
+      assert.equal(batch.baseOffset, this.endOffset, `the offsets of ${this.directory} must be contiguous`);
+      this.epochs.assign(batch.leaderEpoch, batch.baseOffset);
+      active.planned.advance(batch, batch.bytes.length, this.config.indexIntervalBytes);
+      this.tail.push(batch);
+      this.endOffset = batch.lastOffset + 1;
+      bytes += batch.bytes.length;
+    }
+    this.sizeInBytes += bytes;
+    this.context.memory.appended(bytes);
+  }
+
+  /** Rolls back all non-durable state. */
+  rollBack(): void {
+    const bytes = this.tail.discard();
+    this.context.memory.discarded(bytes);
+    this.sizeInBytes -= bytes;
+    const end = this.durableEndOffset;
+    this.endOffset = end;
+    this.epochs.truncateFromEnd(end);
+    this.segments.truncate(end);
+    for (const offset of this.newSegments) if (offset >= end) this.newSegments.delete(offset);
+    this.snapshots.truncate(end);
+    this.aborted.truncate(end);
+    this.segments.replan(this.tail, this.config.indexIntervalBytes);
+  }
+
+  /** Starts a new segment at the end offset. */
+  beginSegment(): void {
+    this.segments.begin(this.endOffset);
+    this.newSegments.add(this.endOffset);
+  }
+
+  /** Takes a producer snapshot and rolls the active segment. */
+  sealActive(): void {
+    this.takeSnapshot();
+    this.beginSegment();
+  }
+
+  /** Takes a producer snapshot for the next startup. */
+  takeSnapshot(): void {
+    if (this.observer !== undefined)
+      this.snapshots.take(this.endOffset, this.observer.takeSnapshot(this.endOffset));
+  }
+
+  /** Marks the partition for inclusion in the next checkpoint. */
+  markDirty(): void {
+    this.dirtySince(this.context.commit.nextSequence);
+  }
+
+  /** Records that WAL frame `sequence` has data that is not durable in the segments. */
+  dirtySince(sequence: number): void {
+    if (this.dirtyFrom === 0) this.dirtyFrom = sequence;
+    if (this.dirtyAfter === 0) this.dirtyAfter = sequence;
+    this.context.markDirty(this.member);
+  }
+
+  /** Adjusts the size by `bytes` after segments were replaced or deleted. */
+  resized(bytes: number): void {
+    this.sizeInBytes += bytes;
+    this.markDirty();
+  }
+
+  /** Takes the partition offline because its files are missing or corrupt. Returns the error for callers. */
+  takeOffline(cause: Error): LogError {
+    if (this.offlineError !== undefined) return this.offlineError;
+    const offlineError = this.#markOffline(cause);
+    this.context.logger?.error?.(
+      { event: 'storage.partition_offline', partition: this.directory, err: cause },
+      'partition is offline',
+    );
+    return offlineError;
+  }
+
+  #markOffline(cause: Error): LogError {
+    this.closed = true;
+    this.offlineError = new LogError(
+      'DAMAGED',
+      `Partition ${partitionDirectoryName(this.id)} is offline: ${cause.message}`,
+      { cause },
+    );
+    return this.offlineError;
+  }
+}

@@ -1,0 +1,243 @@
+// Reads one partition: synchronously from memory, or asynchronously from segments. A read that finds
+// corruption takes the partition offline.
+import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
+import { recordsMaxTimestamp } from '../../batches.ts';
+import { EMPTY_SLICE, sliceChunk } from '../../chunk.ts';
+import {
+  type AppendedBatch,
+  type FoundBatch,
+  LogError,
+  type LogSlice,
+  type ReadLimits,
+} from '../../partition-log.ts';
+import { readTail } from '../../tail.ts';
+import { scanSegment } from '../segment/segment-scan.ts';
+import type { Segment } from '../segment/segment.ts';
+import { isCorruption } from './corruption.ts';
+import type { LogState } from './log-state.ts';
+
+/**
+ * Reads durable batches, starting with the batch that contains `offset`.
+ * @throws LogError `DAMAGED` or `IO`, either synchronously or as a rejection
+ */
+export function readLog(log: LogState, offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice> {
+  if (log.offlineError !== undefined) throw log.offlineError;
+  const upTo = Math.min(limits.upToOffset, log.durableEndOffset);
+  if (offset >= upTo) return EMPTY_SLICE;
+  const bounded = upTo === limits.upToOffset ? limits : { ...limits, upToOffset: upTo };
+  const index = log.tail.find(offset);
+  if (index !== undefined) return readTail(log.tail, index, bounded);
+  const segment = log.segments.find(offset);
+  const chunk = segment === undefined ? undefined : log.context.cache.find(segment, offset);
+  if (chunk === undefined) return readOrTakeOffline(log, offset, bounded);
+  const { slice, complete } = sliceChunk(chunk, offset, bounded);
+  if (complete) log.context.cache.readAhead(chunk);
+  return slice;
+}
+
+async function readOrTakeOffline(log: LogState, offset: number, limits: ReadLimits): Promise<LogSlice> {
+  try {
+    return await readSegments(log, offset, limits);
+  } catch (error) {
+    if (!isCorruption(error)) throw readError(log, error);
+  }
+  // Only an operator can bring the partition back online. Retry under the I/O mutex first, to rule out a race
+  // with a file rename.
+  return log.io.run(async () => {
+    if (log.offlineError !== undefined) throw log.offlineError;
+    try {
+      return await readSegments(log, offset, limits);
+    } catch (error) {
+      if (!isCorruption(error) || log.closed) throw readError(log, error);
+      const offlineError = log.takeOffline(error);
+      // Record the offline state in a checkpoint, because startup does not read old segments. The store is
+      // notified if that fails.
+      log.markDirty();
+      log.context.awaitCheckpoint(log.member).catch(() => {});
+      throw offlineError;
+    }
+  });
+}
+
+function readError({ directory }: LogState, cause: unknown): LogError {
+  if (cause instanceof LogError) return cause;
+  return new LogError('IO', `Cannot read ${directory}: ${(cause as Error).message}`, { cause });
+}
+
+async function readSegments(log: LogState, offset: number, limits: ReadLimits): Promise<LogSlice> {
+  await log.segments.load();
+  for (;;) {
+    const slice = await readKnownSegments(log, offset, limits);
+    if (slice !== undefined) return slice;
+  }
+}
+
+/**
+ * Returns undefined if the read must be retried, because compaction replaced a segment or batches were
+ * evicted from the tail.
+ */
+async function readKnownSegments(
+  log: LogState,
+  offset: number,
+  limits: ReadLimits,
+): Promise<LogSlice | undefined> {
+  const { evicted } = log.tail;
+  const [oldest] = log.segments.known;
+  if (oldest !== undefined && oldest.baseOffset > offset && oldest.written.size > 0 && !oldest.compacted)
+    throwOnGap(log, offset, oldest);
+  for (
+    let segment = log.segments.find(offset);
+    segment !== undefined;
+    segment = log.segments.after(segment)
+  ) {
+    try {
+      const cached = log.context.cache.find(segment, offset);
+      const chunk = cached ?? (await log.context.cache.load(segment, offset));
+      if (chunk !== undefined) {
+        const { slice, complete } = sliceChunk(chunk, offset, limits);
+        if (complete) log.context.cache.readAhead(chunk);
+        if (cached === undefined) chunk.memory?.release();
+        return slice;
+      }
+      const next = log.segments.after(segment);
+      if (next !== undefined && next.written.size > 0 && !segment.compacted && !segment.deleted)
+        throwOnGap(log, offset, next);
+    } catch (error) {
+      if (segment.replaced && !log.closed) return undefined;
+      // Retention deleted the segment during the read.
+      if (segment.deleted || offset < log.startOffset || log.closed) return EMPTY_SLICE;
+      throw error;
+    }
+  }
+  // Compaction may leave a gap at the end of a segment, and the next batch may not be flushed yet.
+  if (log.closed) return EMPTY_SLICE;
+  if (log.tail.evicted !== evicted) return undefined;
+  return evicted === log.tail.end ? EMPTY_SLICE : readTail(log.tail, evicted, limits);
+}
+
+/**
+ * A gap in an uncompacted log means that a segment file is missing. Reading past it would silently skip
+ * records.
+ */
+function throwOnGap(log: LogState, offset: number, next: Segment): void {
+  if (offset < log.startOffset || log.closed) return;
+  throw new LogError(
+    'CORRUPT',
+    `${log.directory} has no segment for the offsets from ${offset} to ${next.baseOffset - 1}: a file is missing.`,
+  );
+}
+
+// Timestamp lookups. The time index gives a starting position, then batch headers are compared. The caller
+// decodes the batch to find the record.
+
+/**
+ * Returns the first batch at or after the log start and `fromOffset` that has a record with at least this
+ * timestamp.
+ */
+export async function findByTimestamp(
+  log: LogState,
+  timestamp: number,
+  fromOffset: number,
+): Promise<FoundBatch | undefined> {
+  const start = (): number => Math.max(log.startOffset, fromOffset);
+  // Capture the unflushed batches first, because they may be flushed while the segments are searched.
+  const tail = unflushedBatches(log);
+  for (const segment of await log.segments.load()) {
+    if (segment.deleted || segment.written.size === 0) continue;
+    try {
+      if ((await segment.largestTimestamp()).timestamp < timestamp) continue;
+      const found = await findInSegment(segment, timestamp, start());
+      if (found !== undefined) return found;
+    } catch (error) {
+      // Compaction replaced the segment, so start over.
+      if (segment.replaced) return findByTimestamp(log, timestamp, fromOffset);
+      throw error;
+    }
+  }
+  const batch = tail.find((batch) => batch.maxTimestamp >= timestamp && batch.lastOffset >= start());
+  return batch === undefined ? undefined : { bytes: batch.bytes, baseOffset: batch.baseOffset };
+}
+
+/** Returns the first batch with the largest timestamp, at or after the log start and `fromOffset`. */
+export async function findMaxTimestamp(log: LogState, fromOffset: number): Promise<FoundBatch | undefined> {
+  const start = (): number => Math.max(log.startOffset, fromOffset);
+  const tail = unflushedBatches(log);
+  let best = { timestamp: -1, offset: -1 };
+  for (const segment of await log.segments.load()) {
+    const largest = await findLargestTimestamp(segment, start());
+    if (largest === undefined) return findMaxTimestamp(log, fromOffset);
+    if (largest.timestamp > best.timestamp) best = largest;
+  }
+  for (const batch of tail) {
+    if (batch.maxTimestamp > best.timestamp && batch.lastOffset >= start())
+      best = { timestamp: batch.maxTimestamp, offset: batch.lastOffset };
+  }
+  if (best.offset < 0) return undefined;
+  const { buffers } = await readLog(log, best.offset, {
+    maxBytes: 1,
+    atLeastOneBatch: true,
+    upToOffset: log.durableEndOffset,
+  });
+  const bytes = buffers[0];
+  return bytes === undefined ? undefined : { bytes, baseOffset: batchBaseOffset(bytes, 0) };
+}
+
+/**
+ * Returns the segment's largest timestamp from `startOffset` on, or undefined if compaction has replaced the
+ * segment.
+ */
+async function findLargestTimestamp(
+  segment: Segment,
+  startOffset: number,
+): Promise<{ readonly timestamp: number; readonly offset: number } | undefined> {
+  try {
+    const overall = await segment.largestTimestamp();
+    if (overall.offset >= startOffset || overall.timestamp < 0) return overall;
+    let largest = { timestamp: -1, offset: -1 };
+    await scanSegment(segment, {
+      from: await segment.indexes.locate(startOffset),
+      verify: false,
+      onBatch: (bytes, at) => {
+        const batch = { timestamp: recordsMaxTimestamp(bytes, at), offset: batchLastOffset(bytes, at) };
+        if (batch.offset >= startOffset && batch.timestamp > largest.timestamp) largest = batch;
+        return true;
+      },
+    });
+    return largest;
+  } catch (error) {
+    if (segment.replaced) return undefined;
+    throw error;
+  }
+}
+
+function unflushedBatches(log: LogState): AppendedBatch[] {
+  const batches: AppendedBatch[] = [];
+  for (let i = log.tail.written; i < log.tail.durable; i++) {
+    const batch = log.tail.at(i);
+    // Never released, because the caller decodes the batch at an unknown later time.
+    batch.memory?.retain();
+    batches.push(batch);
+  }
+  return batches;
+}
+
+async function findInSegment(
+  segment: Segment,
+  timestamp: number,
+  startOffset: number,
+): Promise<FoundBatch | undefined> {
+  let found: { position: number; size: number } | undefined;
+  await scanSegment(segment, {
+    from: await segment.indexes.locateTime(timestamp),
+    verify: false,
+    onBatch: (bytes, at, position, size) => {
+      if (recordsMaxTimestamp(bytes, at) < timestamp || batchLastOffset(bytes, at) < startOffset) return true;
+      found = { position, size };
+      return false;
+    },
+  });
+  if (found === undefined) return undefined;
+  const bytes = new Uint8Array(found.size);
+  await segment.log.read(bytes, found.position);
+  return { bytes, baseOffset: batchBaseOffset(bytes, 0) };
+}

@@ -1,0 +1,262 @@
+// Writes one partition's batches to its segments.
+//
+// - A flush writes batches that are already durable in the WAL, in large, unsynced writes.
+// - A direct write stores and syncs a large commit in the segment instead of the WAL. It takes effect only
+//   when the whole group commit succeeds.
+//
+// Invariants:
+// - A file is created only for durable batches, so discarded batches never leave a file.
+// - Uncommitted bytes at the end of a segment are truncated before the segment is finished.
+import assert from 'node:assert/strict';
+import { writeFileUnsynced } from '@moldau/runtime/small-files.ts';
+import { forEachConcurrent } from '../../concurrency.ts';
+import type { AppendedBatch } from '../../partition-log.ts';
+import type { PartitionCheckpoint } from '../checkpoint-file.ts';
+import type { Segment } from '../segment/segment.ts';
+import type { DirectTarget, DirectWrite } from '../wal/group-commit.ts';
+import { isCorruption, runUnlessOffline } from './corruption.ts';
+import type { LogState } from './log-state.ts';
+import { encodePartitionMetadata, EPOCHS_FILE, METADATA_FILE } from './partition-files.ts';
+
+/** The maximum number of buffers per write (IOV_MAX). */
+const FLUSH_BATCHES = 1024;
+/** A direct write is not used for more batches than this, including the unflushed ones. */
+const DIRECT_BATCHES = 4096;
+/** The size of one flush write. It may be exceeded by one batch. */
+const FLUSH_BYTES = 8 * 1024 * 1024;
+
+export class PartitionWriter {
+  /** True if the partition directory exists. */
+  directoryCreated: boolean;
+  /** True once a checkpoint has synced the parent directory. */
+  directoryDurable: boolean;
+  readonly #log: LogState;
+  #checkpointRequested = false;
+
+  constructor(log: LogState, directoryDurable: boolean) {
+    this.#log = log;
+    this.directoryCreated = directoryDurable;
+    this.directoryDurable = directoryDurable;
+  }
+
+  /** Writes the durable batches. The caller must hold the I/O mutex. */
+  async flush(): Promise<void> {
+    const { tail } = this.#log;
+    while (tail.written < tail.durable && !this.#log.removed) {
+      const first = tail.at(tail.written);
+      const segment = this.#log.segments.find(first.baseOffset);
+      assert(segment !== undefined, `no segment of ${this.#log.directory} for offset ${first.baseOffset}`);
+      const next = this.#log.segments.after(segment);
+      const batches: AppendedBatch[] = [];
+      let bytes = 0;
+      for (
+        let i = tail.written;
+        i < tail.durable && batches.length < FLUSH_BATCHES && bytes < FLUSH_BYTES;
+        i++
+      ) {
+        const batch = tail.at(i);
+        if (next !== undefined && batch.baseOffset >= next.baseOffset) break;
+        batches.push(batch);
+        bytes += batch.bytes.length;
+      }
+      await this.finishBefore(segment);
+      if (!segment.created) await this.#prepareDirectory();
+      await segment.write(batches, this.#log.config.indexIntervalBytes);
+      this.#log.newSegments.delete(segment.baseOffset);
+      tail.written += batches.length;
+      this.#log.context.memory.written(bytes);
+      await segment.indexes.write(false);
+    }
+  }
+
+  /** Truncates the segments before `segment` and completes their indexes. */
+  async finishBefore(segment: Segment): Promise<void> {
+    for (const earlier of this.#log.segments.unfinishedBefore(segment)) {
+      if (!earlier.created) continue;
+      await earlier.trim();
+      await earlier.indexes.write(true);
+      earlier.finished = true;
+    }
+  }
+
+  directTarget(from: number): DirectTarget | undefined {
+    const { tail } = this.#log;
+    if (this.#log.offlineError !== undefined) return undefined;
+    const segment = this.#log.segments.active!;
+    const first = tail.at(Math.min(tail.written, from));
+    if (first.baseOffset < segment.baseOffset || tail.end - tail.written > DIRECT_BATCHES) return undefined;
+    if (!segment.entryDurable || !this.directoryDurable) {
+      // Files are created only for durable batches, and these could still be discarded.
+      this.#requestCheckpoint();
+      return undefined;
+    }
+    let bytes = 0;
+    for (let i = from; i < tail.end; i++) bytes += tail.at(i).bytes.length;
+    return { segmentBase: segment.baseOffset, position: segment.planned.size - bytes };
+  }
+
+  /**
+   * Requests a checkpoint that makes the active segment's file durable, so that the next large commit can be
+   * written directly.
+   */
+  #requestCheckpoint(): void {
+    if (this.#checkpointRequested) return;
+    this.#checkpointRequested = true;
+    this.#log.context
+      .awaitCheckpoint(this.#log.member)
+      .catch(() => {})
+      .finally(() => {
+        this.#checkpointRequested = false;
+      });
+  }
+
+  async writeDirect(upTo: number, target: DirectTarget): Promise<DirectWrite> {
+    const unlock = await this.#log.io.acquire();
+    const segment = this.#log.segments.find(target.segmentBase)!;
+    const { tail } = this.#log;
+    const batches: AppendedBatch[] = [];
+    let bytes = 0;
+    for (let i = tail.written; i < upTo; i++) {
+      batches.push(tail.at(i));
+      bytes += tail.at(i).bytes.length;
+    }
+    const abandon = (): void => {
+      segment.abandonWrite();
+      unlock();
+    };
+    try {
+      await this.finishBefore(segment);
+      await segment.prepareToWrite();
+      if (this.#log.context.config.durability === 'fsync') await segment.writeUncommittedDurably(batches);
+      else await segment.writeUncommitted(batches);
+    } catch (error) {
+      abandon();
+      throw isCorruption(error) ? this.#log.takeOffline(error) : error;
+    }
+    const commit = (): void => {
+      segment.commitWrite(batches, this.#log.config.indexIntervalBytes);
+      // The segment is fully synced. No flush can have written to it, because this write holds the I/O mutex.
+      if (this.#log.context.config.durability === 'fsync') segment.dirty = false;
+      this.#log.newSegments.delete(segment.baseOffset);
+      tail.written = upTo;
+      this.#log.context.memory.written(bytes);
+      unlock();
+    };
+    return { commit, abandon };
+  }
+
+  async #prepareDirectory(): Promise<void> {
+    this.#log.directoryChanged = true;
+    if (this.directoryCreated) return;
+    const { disk } = this.#log.context;
+    await disk.makeDirectory(this.#log.directory);
+    await writeFileUnsynced(
+      disk,
+      `${this.#log.directory}/${METADATA_FILE}`,
+      encodePartitionMetadata(this.#log.id),
+    );
+    this.directoryCreated = true;
+  }
+}
+
+/**
+ * Builds a checkpoint entry for the part of the log that is in segments. It never refers to a segment below
+ * the start offset, because that segment is about to be deleted.
+ */
+export function buildCheckpointEntry(log: LogState): Omit<PartitionCheckpoint, 'snapshot' | 'aborted'> {
+  const { id, startOffset, writtenEndOffset: endOffset, segments } = log;
+  let active: PartitionCheckpoint['active'];
+  let unwritten = 0;
+  for (const [i, segment] of segments.known.entries()) {
+    const next = segments.known[i + 1]?.baseOffset ?? Infinity;
+    if (segment.created && next > startOffset)
+      active = { baseOffset: segment.baseOffset, progress: segment.written.state() };
+    unwritten += segment.planned.size - segment.written.size;
+  }
+  return {
+    id,
+    startOffset,
+    endOffset,
+    sizeInBytes: log.sizeInBytes - unwritten,
+    active,
+    epochs: log.epochs.entries.filter((entry) => entry.startOffset < endOffset),
+    compaction: log.compaction.mark,
+  };
+}
+
+// Syncs one partition so that a checkpoint can rely on it. Flushes the tail, truncates uncommitted bytes,
+// stores the leader epochs, aborted transactions and producer snapshots, and fsyncs the files and the
+// directory.
+//
+// Invariants:
+// - The caller holds the log's I/O mutex.
+// - Everything that `state.checkpoint` describes is durable.
+// - Commits made during the sync stay dirty (`dirtyFrom`).
+
+/**
+ * Concurrent fsyncs cost little more than one. This is the size of the thread pool, less one thread for
+ * commits.
+ */
+const SYNC_CONCURRENCY = 3;
+
+/** @throws DiskError, which loses nothing and is safe to retry */
+export async function syncPartition(log: LogState, writer: PartitionWriter): Promise<void> {
+  if (log.removed) return;
+  log.dirtyAfter = 0;
+  await runUnlessOffline(log, () => syncSegments(log, writer));
+  if (log.offlineError !== undefined) {
+    if (writer.directoryCreated) await syncOfflineSegments(log);
+    const damage = (log.offlineError.cause as Error).message;
+    log.checkpoint = { ...log.checkpoint, endOffset: log.writtenEndOffset, damage };
+  }
+  // Update this last, so that no checkpoint treats the partition as covered too early.
+  log.dirtyFrom = log.dirtyAfter;
+}
+
+async function syncSegments(log: LogState, writer: PartitionWriter): Promise<void> {
+  await writer.flush();
+  for (const segment of log.segments.known) {
+    if (!segment.trimLater) continue;
+    segment.trimLater = false;
+    await segment.trim();
+  }
+  const state = buildCheckpointEntry(log);
+  if (writer.directoryCreated) await syncFiles(log);
+  log.checkpoint = { ...state, aborted: log.aborted.mark, snapshot: log.snapshots.newest };
+}
+
+/**
+ * Syncs the data flushed before the partition went offline. It is in no `.kept` file and is about to leave
+ * the WAL.
+ */
+async function syncOfflineSegments({ segments, directory, context }: LogState): Promise<void> {
+  const ignoreCorruption = (error: unknown): void => {
+    if (!isCorruption(error)) throw error;
+  };
+  for (const segment of segments.known) if (segment.dirty) await segment.sync().catch(ignoreCorruption);
+  await context.disk.syncDirectory(directory).catch(ignoreCorruption);
+}
+
+/** Makes the written batches, epochs and snapshots durable. */
+async function syncFiles(log: LogState): Promise<void> {
+  const { disk } = log.context;
+  if (log.epochs.dirty) {
+    log.epochs.dirty = false;
+    await writeFileUnsynced(disk, `${log.directory}/${EPOCHS_FILE}`, log.epochs.encode());
+    log.directoryChanged = true;
+  }
+  // Store aborted transactions before the snapshot, because replay rebuilds only the entries after the
+  // snapshot.
+  if (await log.aborted.store(log.writtenEndOffset)) await disk.syncDirectory(log.directory);
+  if (await log.snapshots.store(log.writtenEndOffset)) {
+    await log.snapshots.prune(log.writtenEndOffset);
+    log.directoryChanged = true;
+  }
+  const dirty = log.segments.known.filter((segment) => segment.dirty);
+  await forEachConcurrent(dirty, SYNC_CONCURRENCY, (segment) => segment.sync());
+  if (log.directoryChanged) {
+    log.directoryChanged = false;
+    await disk.syncDirectory(log.directory);
+    for (const segment of log.segments.known) if (segment.created) segment.entryDurable = true;
+  }
+}

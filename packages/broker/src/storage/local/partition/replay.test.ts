@@ -1,0 +1,62 @@
+// Counts the disk operations needed to open a log with many small segments.
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+
+import {
+  LocalLogFixture,
+  TEST_CONFIG,
+  appendMany,
+  sliceBaseOffsets,
+  range,
+} from '../../../../test-support/storage/local-log-fixture.ts';
+
+const SEGMENTS = 200;
+
+/** Creates a log with one batch per segment, restarts, and opens it while recording disk operations. */
+async function restartWithManySegments(snapshotLost: boolean) {
+  const fixture = await LocalLogFixture.start({ flushBytes: 0, tailMaxBytes: 0 });
+  const config = { ...TEST_CONFIG, segmentBytes: 1 };
+  const before = await fixture.open(0, config);
+  fixture.observers[0]!.snapshot = Buffer.from('producers');
+  appendMany(before, SEGMENTS);
+  await fixture.runFor(1000);
+  await fixture.reopen();
+  for (const name of await fixture.names('topic-0'))
+    if (snapshotLost && name.endsWith('.snapshot'))
+      await fixture.run(fixture.disk.remove(`/data/log/topic-0/${name}`));
+  fixture.calls.length = 0;
+  const log = await fixture.open(0, config);
+  return { fixture, log };
+}
+
+describe('opening a log with many small segments', () => {
+  it('reads each segment once and no indexes if the snapshot is lost', async () => {
+    const { fixture } = await restartWithManySegments(true);
+    const events = fixture.observers[0]!.drainEvents().filter((event) => event.startsWith('replay'));
+    assert.deepEqual(
+      events,
+      range(0, SEGMENTS).map((offset) => `replay ${offset}`),
+    );
+    assert.equal(fixture.count('open '), SEGMENTS);
+    assert.equal(fixture.count('read '), SEGMENTS);
+    assert.equal(fixture.calls.filter((call) => call.endsWith('index')).length, 0);
+  });
+
+  it('gets file sizes concurrently when the oldest offset is read', async () => {
+    const { fixture, log } = await restartWithManySegments(false);
+    const fileSize = fixture.disk.fileSize.bind(fixture.disk);
+    let inProgress = 0;
+    let concurrency = 0;
+    fixture.disk.fileSize = async (path) => {
+      inProgress += 1;
+      concurrency = Math.max(concurrency, inProgress);
+      const size = await fileSize(path);
+      inProgress -= 1;
+      return size;
+    };
+    const limits = { maxBytes: 1, atLeastOneBatch: true, upToOffset: Infinity };
+    assert.deepEqual(sliceBaseOffsets(await fixture.run(Promise.resolve(log.read(0, limits)))), [0]);
+    assert.equal(fixture.count('fileSize '), SEGMENTS - 1);
+    assert(concurrency >= 8 && concurrency <= 32, `concurrency was ${concurrency}`);
+  });
+});

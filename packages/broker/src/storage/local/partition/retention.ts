@@ -1,0 +1,110 @@
+// Applies Kafka's retention rules and deletes segments.
+//
+// The steps are: choose the new start offset, make it durable, notify the observer, checkpoint, rename the
+// files to `.deleted`, and remove them after `file.delete.delay.ms`.
+//
+// Invariants:
+// - Only entire segments are deleted, oldest first.
+// - A segment is deleted only if it is below a durable start offset.
+// - A checkpoint that no longer refers to a file is durable before the file is touched.
+import type { LogState } from './log-state.ts';
+import type { Segment } from '../segment/segment.ts';
+
+/** Returns the start offset that retention allows, or 0 if nothing can be deleted. */
+export async function findRetentionStart(log: LogState, nowMs: number): Promise<number> {
+  await log.segments.load();
+  return log.config.deletes ? Math.max(await startBySize(log), await startByTime(log, nowMs)) : 0;
+}
+
+/** The oldest segments are deleted while the rest of the log is at least `retention.bytes`. */
+async function startBySize(log: LogState): Promise<number> {
+  const { retentionBytes } = log.config;
+  if (retentionBytes < 0) return 0;
+  let excess = log.sizeInBytes - retentionBytes;
+  return endOfDeletablePrefix(log, async (segment) => {
+    excess -= segment.planned.size;
+    return excess >= 0;
+  });
+}
+
+/**
+ * A segment expires once its largest timestamp is older than `retention.ms`. As in Kafka, a future timestamp
+ * keeps its segment. A segment without timestamps uses the time when the log was opened.
+ */
+async function startByTime(log: LogState, nowMs: number): Promise<number> {
+  const { retentionMs } = log.config;
+  if (retentionMs < 0) return 0;
+  return endOfDeletablePrefix(log, async (segment) => {
+    const known = segment.planned.maxTimestamp;
+    const largest = known >= 0 ? known : (await segment.largestTimestamp()).timestamp;
+    return nowMs - (largest >= 0 ? largest : log.openedMs) > retentionMs;
+  });
+}
+
+/**
+ * Returns the end offset of the oldest deletable segments. Rolls the active segment if it is deletable too.
+ */
+async function endOfDeletablePrefix(
+  log: LogState,
+  isDeletable: (segment: Segment) => Promise<boolean>,
+): Promise<number> {
+  let start = 0;
+  for (const segment of log.segments.known) {
+    const size = segment.planned.size;
+    const next = log.segments.after(segment);
+    // A segment emptied by compaction is deleted with its predecessors.
+    if (size === 0 ? next === undefined : !(await isDeletable(segment))) break;
+    const end = next?.baseOffset ?? log.endOffset;
+    // Delete only durable data that was evaluated. The active segment may have grown during the await.
+    if (end > log.durableEndOffset || segment.planned.size !== size) break;
+    if (next === undefined) log.sealActive();
+    start = end;
+  }
+  return start;
+}
+
+export async function hasSegmentBelowStart(log: LogState): Promise<boolean> {
+  const segments = await log.segments.load();
+  const second = segments[1];
+  return second !== undefined && second.baseOffset <= log.startOffset;
+}
+
+/**
+ * Removes the segments below `start`, which a checkpoint must already record. The caller must hold the I/O
+ * mutex and have flushed the log.
+ */
+export async function dropSegments(log: LogState, start: number): Promise<number> {
+  const { context } = log;
+  const dropped: Segment[] = [];
+  for (
+    let [segment, next] = log.segments.known;
+    segment !== undefined && next !== undefined;
+    [segment, next] = log.segments.known
+  ) {
+    if (next.baseOffset > start) break;
+    log.segments.remove(segment);
+    context.cache.invalidate(segment);
+    await segment.retire();
+    log.directoryChanged = true;
+    log.resized(-segment.planned.size);
+    dropped.push(segment);
+  }
+  scheduleDeletion(log, dropped);
+  return dropped.length;
+}
+
+/** Deletes the files of removed segments after a delay that lets in-flight reads finish. */
+export function scheduleDeletion({ context, config }: LogState, segments: readonly Segment[]): void {
+  if (segments.length === 0) return;
+  context.clock.setTimer(config.fileDeleteDelayMs, () => {
+    for (const segment of segments) {
+      // The next directory scan deletes any leftovers.
+      segment.destroy().catch((error: unknown) => {
+        context.logger?.warn(
+          { event: 'storage.segment_delete_failed', file: segment.log.path, err: error },
+          'failed to delete segment files',
+        );
+      });
+    }
+  });
+}

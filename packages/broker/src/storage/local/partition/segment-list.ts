@@ -1,0 +1,162 @@
+// The segments of one partition, oldest first. At startup only the active segment is known, from the
+// checkpoint. Older segments are listed on demand, so startup time does not depend on the amount of data.
+//
+// Invariants: base offsets increase. The last segment is the active one.
+import type { PartitionCheckpoint } from '../checkpoint-file.ts';
+import { finishSwaps } from '../compaction/swap-record.ts';
+import type { FilePool } from '../segment/file-pool.ts';
+import { parseOffsetName } from './partition-files.ts';
+import { Segment } from '../segment/segment.ts';
+import { forEachConcurrent } from '../../concurrency.ts';
+import { SegmentProgress } from '../segment/segment-progress.ts';
+import type { Tail } from '../../tail.ts';
+
+/** A directory can hold tens of thousands of files, so they are processed concurrently. */
+const SCAN_CONCURRENCY = 16;
+
+export class SegmentList {
+  readonly #files: FilePool;
+  readonly directory: string;
+  #segments: Segment[] = [];
+  /** True if the directory may hold older segments that have not been loaded. */
+  #older: boolean;
+  #loading: Promise<void> | undefined;
+
+  /** The end offset at the last checkpoint. Unknown segment files at or after it are leftovers. */
+  readonly #checkpointEnd: number;
+  /** Segments that start below this offset may have offset gaps. */
+  readonly #gapsBelow: number;
+  /** Called once all segments are loaded. */
+  onLoaded: () => void = () => {};
+
+  constructor(
+    files: FilePool,
+    directory: string,
+    checkpoint: Pick<PartitionCheckpoint, 'active' | 'endOffset' | 'compaction'>,
+  ) {
+    const { active } = checkpoint;
+    this.#files = files;
+    this.directory = directory;
+    this.#checkpointEnd = checkpoint.endOffset;
+    this.#older = checkpoint.endOffset > 0;
+    this.#gapsBelow = checkpoint.compaction?.gapsBelow ?? 0;
+    if (active !== undefined) {
+      this.#segments.push(new Segment(files, directory, active.baseOffset, active.progress));
+    }
+  }
+
+  get known(): readonly Segment[] {
+    return this.#segments;
+  }
+
+  get active(): Segment | undefined {
+    return this.#segments.at(-1);
+  }
+
+  begin(baseOffset: number): Segment {
+    const segment = new Segment(this.#files, this.directory, baseOffset);
+    this.#segments.push(segment);
+    return segment;
+  }
+
+  /** Returns the known segment that contains `offset`. */
+  find(offset: number): Segment | undefined {
+    return this.#segments[this.#countUpTo(offset) - 1];
+  }
+
+  after(segment: Segment): Segment | undefined {
+    return this.#segments[this.#countUpTo(segment.baseOffset)];
+  }
+
+  /** Returns the segments before `segment` that have not been finished. */
+  unfinishedBefore(segment: Segment): readonly Segment[] {
+    const found: Segment[] = [];
+    for (let i = this.#countUpTo(segment.baseOffset) - 2; i >= 0 && !this.#segments[i]!.finished; i--)
+      found.push(this.#segments[i]!);
+    return found.reverse();
+  }
+
+  /** Counts the segments that start at or before `offset`, by binary search. */
+  #countUpTo(offset: number): number {
+    let low = 0;
+    let high = this.#segments.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (this.#segments[middle]!.baseOffset <= offset) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Replaces consecutive segments with their compacted version. */
+  replace(replaced: readonly Segment[], segment: Segment): void {
+    const at = this.#segments.indexOf(replaced[0]!);
+    this.#segments = [...this.#segments.slice(0, at), segment, ...this.#segments.slice(at + replaced.length)];
+  }
+
+  /** Drops the unwritten segments that start at or after `offset`. */
+  truncate(offset: number): void {
+    this.#segments = this.#segments.filter(
+      (segment) => segment.baseOffset < offset || segment.written.size > 0,
+    );
+  }
+
+  /** Recomputes each segment's planned state after batches were discarded. */
+  replan(tail: Tail, indexIntervalBytes: number): void {
+    for (const segment of this.#segments) segment.planned = new SegmentProgress(segment.written);
+    for (let i = tail.written; i < tail.end; i++) {
+      const batch = tail.at(i);
+      this.find(batch.baseOffset)!.planned.advance(batch, batch.bytes.length, indexIntervalBytes);
+    }
+  }
+
+  remove(segment: Segment): void {
+    this.#segments =
+      this.#segments[0] === segment
+        ? this.#segments.slice(1)
+        : this.#segments.filter((other) => other !== segment);
+  }
+
+  /** Loads all segments. Also deletes files left by removed segments or a crash. */
+  load(): Promise<readonly Segment[]> {
+    if (!this.#older) return Promise.resolve(this.#segments);
+    this.#loading ??= this.#loadOlder().finally(() => {
+      this.#loading = undefined;
+    });
+    return this.#loading.then(() => this.#segments);
+  }
+
+  async #loadOlder(): Promise<void> {
+    const { disk } = this.#files;
+    const firstKnown = Math.min(this.#segments[0]?.baseOffset ?? Infinity, this.#checkpointEnd);
+    const olderSegments: Segment[] = [];
+    const indexed = new Set<number>();
+    if (!(await disk.exists(this.directory))) {
+      this.#older = false;
+      return;
+    }
+    await finishSwaps(disk, this.directory);
+    await forEachConcurrent(await disk.list(this.directory), SCAN_CONCURRENCY, async (entry) => {
+      const parsed = parseOffsetName(entry.name);
+      if (parsed === undefined) return;
+      // Check this per file and as late as possible, because a new segment may start during the scan.
+      const known = this.find(parsed.offset)?.baseOffset === parsed.offset;
+      if (parsed.suffix.endsWith('.deleted')) {
+        await disk.remove(`${this.directory}/${entry.name}`);
+      } else if (parsed.suffix === 'txnindex' && (known || parsed.offset < firstKnown)) {
+        indexed.add(parsed.offset);
+      } else if (parsed.suffix === 'log' && parsed.offset < firstKnown) {
+        const segment = await Segment.sealed(this.#files, this.directory, parsed.offset);
+        segment.compacted = parsed.offset < this.#gapsBelow;
+        olderSegments.push(segment);
+      } else if (parsed.offset >= firstKnown && !known && parsed.suffix !== 'snapshot') {
+        await disk.remove(`${this.directory}/${entry.name}`);
+      }
+    });
+    olderSegments.sort((a, b) => a.baseOffset - b.baseOffset);
+    this.#segments = [...olderSegments, ...this.#segments];
+    for (const segment of this.#segments) segment.hasAborted ??= indexed.has(segment.baseOffset);
+    this.#older = false;
+    this.onLoaded();
+  }
+}

@@ -1,0 +1,580 @@
+// Startup recovery. Reads the checkpoint, then replays the later WAL frames into the segments. If many
+// partitions are affected, their batches are carried over into one new frame instead. Partitions without WAL
+// frames are not touched.
+//
+//   checkpoint: segments are durable up to here        WAL
+//   [segment ........................|...garbage?]     [frame][frame][frame]torn
+//                                    ^ truncated, then rewritten from the frames
+//
+// Invariants:
+// - The WAL is unchanged until a checkpoint covers the recovered data, so recovery can be repeated after a
+//   crash.
+// - Frames of a removed partition are never applied to a recreated partition with the same name.
+import { batchMaxTimestamp } from '@moldau/protocol/records/batch-header.ts';
+import type { Clock, Disk } from '@moldau/runtime';
+import { makeDurableDirectory } from '@moldau/runtime/small-files.ts';
+import { DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
+import { forEachConcurrent } from '../concurrency.ts';
+import {
+  type AppendedBatch,
+  type LogConfig,
+  LogError,
+  type LogObserver,
+  type PartitionId,
+} from '../partition-log.ts';
+import { Tail, TailMemory } from '../tail.ts';
+import { type PartitionCheckpoint, readCheckpoint, writeCheckpoint } from './checkpoint-file.ts';
+import type { CheckpointMember } from './checkpointer.ts';
+import type { LocalLogConfig } from './config.ts';
+import type { LogContext } from './log-context.ts';
+import { isCorruption } from './partition/corruption.ts';
+import { LocalPartitionLog } from './partition/local-partition-log.ts';
+import type { LogState } from './partition/log-state.ts';
+import {
+  offsetName,
+  parseRemovedDirectoryName,
+  partitionDirectoryName,
+} from './partition/partition-files.ts';
+import { FilePool } from './segment/file-pool.ts';
+import { ReadCache } from './segment/read-cache.ts';
+import { WAL_DIRECTORY, type WalFile, walFileName } from './wal/wal-files.ts';
+import { type FrameSection, FrameWriter } from './wal/wal-frame.ts';
+import { matchesFrameEntry, type ScannedFrame, scanWal, type SegmentSection } from './wal/wal-scan.ts';
+
+// Applies recovered data to one partition: batches from the WAL, and directly written batches that a frame
+// locates in a segment.
+//
+// Invariants:
+// - All recovered data is already durable.
+// - Recovered batches must continue the log exactly, in both position and offset. Anything else is
+//   corruption.
+// - Segments are not truncated until the log is synced, because later frames may refer to their trailing
+//   bytes.
+
+export function beginRecovery({ segments }: LogState): void {
+  if (segments.active !== undefined) segments.active.trimLater = true;
+}
+
+/** Applies a WAL batch while the scan is still in progress. */
+export function recoverBatch(
+  log: LocalPartitionLog,
+  batch: AppendedBatch,
+  beginsSegment: boolean,
+  sequence: number,
+): void {
+  const { segments } = log.state;
+  const { active } = segments;
+  addDurableBatch(log, batch, beginsSegment, sequence);
+  if (segments.active !== active) beginRecovery(log.state);
+}
+
+/** Adds a batch from WAL frame `sequence` to the tail as durable. */
+export function addDurableBatch(
+  log: LocalPartitionLog,
+  batch: AppendedBatch,
+  beginsSegment: boolean,
+  sequence: number,
+): void {
+  const { state, tail } = log;
+  if (beginsSegment || (state.segments.active?.finished ?? true)) state.beginSegment();
+  state.add([batch]);
+  tail.taken = tail.end;
+  log.committed(tail.end, undefined, sequence);
+}
+
+/** Advances the end offset of an offline log to `offset`, skipping any missing offsets. */
+export function resumeAt(log: LogState, offset: number): void {
+  log.endOffset = Math.max(log.endOffset, offset);
+  log.durableEndOffset = log.endOffset;
+}
+
+/**
+ * Applies verified batches that were written directly to the active segment.
+ * @throws DiskError, or LogError `CORRUPT`
+ */
+export async function recoverSegment(
+  log: LocalPartitionLog,
+  section: SegmentSection,
+  maxTimestamps: readonly number[],
+  sequence: number,
+): Promise<void> {
+  const last = section.batches.at(-1);
+  if (last === undefined || last.lastOffset < log.endOffset) return;
+  await log.flush();
+  const { state } = log;
+  const segment = state.segments.active;
+  if (
+    segment?.baseOffset !== section.segmentBase ||
+    segment.written.size !== section.position ||
+    section.batches[0]!.baseOffset !== log.endOffset
+  ) {
+    throw new LogError(
+      'CORRUPT',
+      `${segment?.log.path ?? state.directory} ends at byte ${segment?.written.size ?? 0} and offset ${log.endOffset}, but WAL frame ${sequence} ` +
+        `expects segment ${section.segmentBase}, byte ${section.position}, offset ${section.batches[0]!.baseOffset}.`,
+    );
+  }
+  await segment.prepareToWrite();
+  const batches = section.batches.map((batch, i) => ({ ...batch, maxTimestamp: maxTimestamps[i]! }));
+  const { indexIntervalBytes } = state.config;
+  for (const batch of batches) {
+    state.epochs.assign(batch.leaderEpoch, batch.baseOffset);
+    segment.planned.advance(batch, batch.length, indexIntervalBytes);
+    state.sizeInBytes += batch.length;
+  }
+  segment.commitWrite(batches, indexIntervalBytes);
+  // The data may be only in the page cache, if the process died between the write and the fsync.
+  segment.log.dirty = true;
+  state.endOffset = last.lastOffset + 1;
+  state.durableEndOffset = state.endOffset;
+  state.directoryChanged = true;
+  state.dirtySince(sequence);
+}
+
+/**
+ * Rewrites directly written data. After a failed fsync, the kernel can treat pages as clean although they are
+ * not on disk. Another fsync alone would not write them.
+ * @throws DiskError
+ */
+export async function rewriteSegment(log: LogState, section: SegmentSection): Promise<void> {
+  const segment = log.segments.active;
+  if (segment?.baseOffset !== section.segmentBase) return;
+  const bytes = new Uint8Array(section.batches.reduce((sum, batch) => sum + batch.length, 0));
+  await segment.log.read(bytes, section.position);
+  await segment.log.write([bytes], section.position);
+}
+
+// Speeds up crash recovery when many partitions have data in the WAL.
+//
+// Flushing one partition to its segments takes a few ms, so thousands of partitions would take minutes.
+// Instead, recovery rewrites all unflushed batches as one frame in a new WAL file, which frees the old files.
+// Each log takes its batches from that frame when it is opened, as if they had just been committed.
+//
+// Invariants:
+// - The frame is durable before the checkpoint that points to it.
+// - Checkpoints keep the frame until every log has taken its batches.
+
+interface CarriedBatch {
+  readonly batch: AppendedBatch;
+  readonly beginsSegment: boolean;
+}
+
+export class CarriedOverBatches implements CheckpointMember {
+  readonly tail = new Tail();
+  readonly #sequence: number;
+  /** By partition key. */
+  readonly #batches: Map<string, readonly CarriedBatch[]>;
+
+  /** @param sequence the sequence number of the frame */
+  constructor(sequence: number, logs: ReadonlyMap<string, LocalPartitionLog>) {
+    this.#sequence = sequence;
+    this.#batches = new Map(logs.entries().map(([key, log]) => [key, unflushedBatches(log)]));
+  }
+
+  /** Keeps the frame needed while some logs are still unopened. Open logs report their own position. */
+  get dirtyFrom(): number {
+    return this.#batches.size === 0 ? 0 : this.#sequence;
+  }
+
+  /** Hands a newly opened log its batches. */
+  applyTo(key: string, log: LocalPartitionLog, observer: LogObserver): void {
+    for (const { batch, beginsSegment } of this.#batches.get(key) ?? []) {
+      observer.replay(batch.bytes, 0);
+      addDurableBatch(log, batch, beginsSegment, this.#sequence);
+    }
+    this.#batches.delete(key);
+  }
+
+  /** Drops the batches of a removed partition. */
+  drop(key: string): void {
+    this.#batches.delete(key);
+  }
+
+  // Only open logs can be flushed to segments.
+  async flush(): Promise<void> {}
+  async sync(): Promise<void> {}
+  onCheckpointed(): void {}
+}
+
+function unflushedBatches({ tail, state }: LocalPartitionLog): CarriedBatch[] {
+  const batches: CarriedBatch[] = [];
+  for (let i = tail.written; i < tail.end; i++) {
+    const batch = tail.at(i);
+    batches.push({ batch, beginsSegment: state.newSegments.has(batch.baseOffset) });
+  }
+  return batches;
+}
+
+/**
+ * Durably writes the logs' unflushed batches as the first frame of a new WAL file.
+ * @throws DiskError
+ */
+export async function writeCarryOverFrame(
+  disk: Disk,
+  storeDirectory: string,
+  logs: Iterable<LocalPartitionLog>,
+  { sequence, epoch, fileNumber }: { sequence: number; epoch: number; fileNumber: number },
+): Promise<WalFile> {
+  const frame = new FrameWriter();
+  // The frame confirms no earlier frame as durable. Until the next checkpoint, another recovery must truncate
+  // the same torn tail.
+  frame.begin(sequence, 0, epoch);
+  for (const log of logs) {
+    frame.batches(log);
+    for (const { batch, beginsSegment } of unflushedBatches(log)) frame.batch(batch, beginsSegment);
+  }
+  const { buffers, byteLength } = frame.finish();
+  const directory = `${storeDirectory}/${WAL_DIRECTORY}`;
+  await makeDurableDirectory(disk, directory);
+  const path = `${directory}/${walFileName(fileNumber)}`;
+  const file = await disk.open(path, { mode: 'create' });
+  await file.writeDurably(buffers, 0);
+  await disk.syncDirectory(directory);
+  return { path, file, capacity: byteLength, epoch, end: byteLength, lastSequence: sequence };
+}
+
+/** Flushing is mostly waiting for the disk, so several partitions are flushed concurrently. */
+const FLUSH_CONCURRENCY = 16;
+
+export interface RecoveredStore {
+  readonly partitions: Map<string, PartitionCheckpoint>;
+  /** WAL files that are free for reuse. */
+  readonly files: WalFile[];
+  /** WAL files that hold carried-over batches. */
+  readonly sealed: WalFile[];
+  readonly carried: CarriedOverBatches | undefined;
+  readonly nextSequence: number;
+  readonly nextEpoch: number;
+  readonly nextFileNumber: number;
+  /** The number of frames replayed. */
+  readonly frames: number;
+  /** True if a torn write was truncated. */
+  readonly torn: boolean;
+}
+
+export interface RecoveryOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly directory: string;
+  readonly config: LocalLogConfig;
+}
+
+/** The config used before the topic's config is known. No value in it affects recovery. */
+export const RECOVERY_CONFIG: LogConfig = {
+  segmentBytes: Infinity,
+  segmentMs: Infinity,
+  segmentJitterMs: 0,
+  segmentIndexBytes: Infinity,
+  indexIntervalBytes: 4096,
+  retentionMs: -1,
+  retentionBytes: -1,
+  fileDeleteDelayMs: 0,
+  deletes: false,
+  compacts: false,
+  deleteRetentionMs: 86_400_000,
+  minCompactionLagMs: 0,
+  maxCompactionLagMs: Infinity,
+  minCleanableDirtyRatio: 0.5,
+};
+
+export function partitionKey(id: PartitionId): string {
+  return `${id.topicId}-${id.partition}`;
+}
+
+/** @throws DiskError, or LogError `CORRUPT`, in which case nothing was changed */
+export async function recoverStore(options: RecoveryOptions): Promise<RecoveredStore> {
+  const { disk, directory } = options;
+  const checkpoint = await readCheckpoint(disk, directory);
+  const removedDirectories = await removedPartitions(disk, directory);
+  const removed = new Set([
+    ...removedDirectories.keys(),
+    ...(checkpoint?.removed ?? []).map((partition) => partition.key),
+  ]);
+  const recovery = new StoreRecovery(options, checkpoint?.partitions ?? [], removed);
+  const scanned = await scanWal({
+    disk,
+    storeDirectory: directory,
+    walDirectory: `${directory}/${WAL_DIRECTORY}`,
+    fromSequence: checkpoint?.walSequence ?? 1,
+    fromEpoch: checkpoint?.walEpoch ?? 1,
+    checkSegment: (section, id) => recovery.checkSegment(section, id),
+    segmentLost: (section, reason) => recovery.segmentLost(section, reason),
+    onFrame: (frame) => recovery.replayFrame(frame),
+  });
+  const carried = await recovery.finish();
+  const { partitions, frames } = recovery;
+  const { nextSequence: walSequence, nextEpoch: walEpoch, nextFileNumber } = scanned;
+  const sealed: WalFile[] = [];
+  if (carried.size > 0) {
+    const position = { sequence: walSequence, epoch: walEpoch, fileNumber: nextFileNumber };
+    sealed.push(await writeCarryOverFrame(disk, directory, carried.values(), position));
+  }
+  if (frames > 0 || scanned.torn || removedDirectories.size > 0) {
+    await writeCheckpoint(disk, directory, {
+      walSequence,
+      walEpoch,
+      partitions: [...partitions.values()],
+      removed: [],
+    });
+  }
+  for (const path of removedDirectories.values()) await disk.removeTree(path);
+  const addedFiles = sealed.length;
+  return {
+    ...scanned,
+    files: await dropUndersizedFiles(disk, scanned.files, options.config.walFileBytes),
+    nextSequence: walSequence + addedFiles,
+    nextEpoch: walEpoch + addedFiles,
+    nextFileNumber: nextFileNumber + addedFiles,
+    partitions,
+    frames,
+    sealed,
+    carried: addedFiles === 0 ? undefined : new CarriedOverBatches(walSequence, carried),
+  };
+}
+
+/** Deletes undersized files, such as an earlier carry-over file, because they would never be reused. */
+async function dropUndersizedFiles(
+  disk: Disk,
+  files: readonly WalFile[],
+  minBytes: number,
+): Promise<WalFile[]> {
+  for (const { capacity, file, path } of files) {
+    if (capacity >= minBytes) continue;
+    await file.close();
+    await disk.remove(path);
+  }
+  return files.filter(({ capacity }) => capacity >= minBytes);
+}
+
+class StoreRecovery {
+  readonly partitions = new Map<string, PartitionCheckpoint>();
+  frames = 0;
+  readonly #options: RecoveryOptions;
+  readonly #removed: ReadonlySet<string>;
+  readonly #logs = new Map<string, LocalPartitionLog>();
+  /** Logs with batches that may not have been flushed. */
+  readonly #unwritten = new Set<LocalPartitionLog>();
+  /** Logs with frame sections other than batches. */
+  readonly #changed = new Set<LocalPartitionLog>();
+  readonly #context: LogContext;
+  /** The direct writes of the last frame. No later frame confirms that their fsync succeeded. */
+  #lastSections: { readonly log: LocalPartitionLog; readonly section: SegmentSection }[] = [];
+  /** Direct writes whose data is lost, with the reason. */
+  readonly #lost = new Map<SegmentSection, string>();
+  /** The max timestamps of directly written batches that have been verified but not yet applied. */
+  readonly #timestamps = new Map<SegmentSection, number[]>();
+
+  constructor(
+    options: RecoveryOptions,
+    partitions: readonly PartitionCheckpoint[],
+    removed: ReadonlySet<string>,
+  ) {
+    this.#options = options;
+    for (const partition of partitions) {
+      const key = partitionKey(partition.id);
+      if (!removed.has(key)) this.partitions.set(key, partition);
+    }
+    this.#removed = removed;
+    const { disk, clock, directory, config } = options;
+    this.#context = {
+      disk,
+      clock,
+      directory,
+      config,
+      files: new FilePool(disk, config.maxOpenFiles),
+      memory: new TailMemory(config),
+      cache: new ReadCache(config),
+      commit: { nextSequence: 1, add: () => {} },
+      logger: undefined,
+      cleaner: () => DEFAULT_CLEANER_CONFIG,
+      appendError: () => undefined,
+      markDirty: () => {},
+      awaitCheckpoint: () => Promise.resolve(),
+      writeFailed: (error) => new LogError('FAILED', String(error)),
+    };
+  }
+
+  async replayFrame({ header, body, partitions }: ScannedFrame): Promise<void> {
+    let at = 0;
+    this.frames += 1;
+    this.#lastSections = [];
+    for (const section of header.sections) {
+      const id = partitions.get(section.walNumber);
+      if (id === undefined) {
+        throw new LogError(
+          'CORRUPT',
+          `WAL frame ${header.sequence} refers to partition ${section.walNumber}, which no frame defines.`,
+        );
+      }
+      const end =
+        section.kind === 'batches' ? section.batches.reduce((sum, batch) => sum + batch.length, at) : at;
+      if (!this.#removed.has(partitionKey(id))) {
+        await this.#apply(id, section, body.subarray(at, end), header.sequence);
+      }
+      at = end;
+    }
+    const { memory, config } = this.#context;
+    if (memory.unwrittenBytes <= config.flushBytes) return;
+    await forEachConcurrent(this.#unwritten, FLUSH_CONCURRENCY, (log) => log.flush());
+    this.#unwritten.clear();
+  }
+
+  /**
+   * Verifies that directly written batches are in their segment. Returns a description of the problem, or
+   * undefined.
+   */
+  async checkSegment(section: SegmentSection, id: PartitionId | undefined): Promise<string | undefined> {
+    if (id === undefined) return `partition ${section.walNumber} is not defined`;
+    if (this.#removed.has(partitionKey(id))) return undefined;
+    // A checkpoint covers these batches, and compaction may have replaced the segment since.
+    const covered = this.partitions.get(partitionKey(id))?.endOffset ?? 0;
+    if (section.batches.every((batch) => batch.lastOffset < covered)) return undefined;
+    const path = `${this.#options.directory}/${partitionDirectoryName(id)}/${offsetName(section.segmentBase)}.log`;
+    if (!(await this.#options.disk.exists(path))) return `${path} is missing`;
+    const file = await this.#options.disk.open(path, { mode: 'read' });
+    const timestamps: number[] = [];
+    this.#timestamps.set(section, timestamps);
+    try {
+      let position = section.position;
+      for (const batch of section.batches) {
+        const bytes = new Uint8Array(batch.length);
+        if ((await file.read(bytes, position)) < bytes.length || !matchesFrameEntry(bytes, 0, batch)) {
+          return (
+            `the batch with offsets ${batch.baseOffset} to ${batch.lastOffset} in ${path} at byte ` +
+            `${position} is corrupt`
+          );
+        }
+        timestamps.push(batchMaxTimestamp(bytes, 0));
+        position += batch.length;
+      }
+    } finally {
+      await file.close();
+    }
+    return undefined;
+  }
+
+  /** Records that an acknowledged direct write is missing from its segment. */
+  segmentLost(section: SegmentSection, reason: string): void {
+    this.#lost.set(section, reason);
+  }
+
+  /**
+   * Flushes the replayed batches to segments. Returns the logs whose batches must be carried over instead.
+   */
+  async finish(): Promise<ReadonlyMap<string, LocalPartitionLog>> {
+    for (const { log, section } of this.#lastSections)
+      if (log.offlineError === undefined) await rewriteSegment(log.state, section);
+    const carried = new Map(this.#logs.entries().filter(([, log]) => this.#mayBeCarried(log)));
+    if (carried.size <= this.#context.config.maxFlushedAtStartup) carried.clear();
+    for (const [key, log] of carried) this.partitions.set(key, log.state.checkpoint);
+    const toSync = this.#logs.entries().filter(([key]) => !carried.has(key));
+    await forEachConcurrent(toSync, FLUSH_CONCURRENCY, async ([key, log]) => {
+      await log.sync(false);
+      this.partitions.set(key, log.state.checkpoint);
+      await log.writeAllIndexes();
+      log.release();
+    });
+    await this.#context.files.close();
+    return carried;
+  }
+
+  /** Returns true if the log's state consists only of its checkpoint and its in-memory batches. */
+  #mayBeCarried(log: LocalPartitionLog): boolean {
+    const { tail } = log;
+    return log.offlineError === undefined && !this.#changed.has(log) && tail.written === 0 && tail.end > 0;
+  }
+
+  async #apply(id: PartitionId, section: FrameSection, body: Uint8Array, sequence: number): Promise<void> {
+    const log = this.#log(id);
+    if (section.kind !== 'batches') this.#changed.add(log);
+    switch (section.kind) {
+      case 'batches': {
+        this.#unwritten.add(log);
+        let at = 0;
+        for (const entry of section.batches) {
+          const bytes = body.subarray(at, at + entry.length);
+          at += entry.length;
+          if (entry.lastOffset < log.endOffset) continue;
+          if (entry.baseOffset !== log.endOffset) {
+            const message =
+              `${log.state.directory} ends at offset ${log.endOffset}, but WAL frame ${sequence} continues at ` +
+              `${entry.baseOffset}. The offsets in between are missing.`;
+            log.state.takeOffline(new LogError('CORRUPT', message));
+            resumeAt(log.state, entry.baseOffset);
+          }
+          recoverBatch(
+            log,
+            { ...entry, bytes, maxTimestamp: batchMaxTimestamp(bytes, 0) },
+            entry.beginsSegment,
+            sequence,
+          );
+        }
+        return;
+      }
+      case 'start':
+        log.committed(0, section.startOffset, sequence);
+        return;
+      case 'segment':
+        await this.#recoverSegment(log, section, sequence);
+        return;
+    }
+  }
+
+  async #recoverSegment(log: LocalPartitionLog, section: SegmentSection, sequence: number): Promise<void> {
+    const lost = this.#lost.get(section);
+    if (lost !== undefined) log.state.takeOffline(new LogError('CORRUPT', `${lost}.`));
+    try {
+      if (log.offlineError === undefined)
+        await recoverSegment(log, section, this.#timestamps.get(section) ?? [], sequence);
+    } catch (error) {
+      if (!isCorruption(error)) throw error;
+      log.state.takeOffline(error);
+    }
+    this.#timestamps.delete(section);
+    if (log.offlineError === undefined) this.#lastSections.push({ log, section });
+    else resumeAt(log.state, (section.batches.at(-1)?.lastOffset ?? -1) + 1);
+  }
+
+  #log(id: PartitionId): LocalPartitionLog {
+    const key = partitionKey(id);
+    let log = this.#logs.get(key);
+    if (log === undefined) {
+      log = new LocalPartitionLog(
+        this.#context,
+        this.#logs.size,
+        this.partitions.get(key) ?? emptyCheckpoint(id),
+        RECOVERY_CONFIG,
+      );
+      beginRecovery(log.state);
+      this.#logs.set(key, log);
+    }
+    return log;
+  }
+}
+
+export function emptyCheckpoint(id: PartitionId): PartitionCheckpoint {
+  return {
+    id,
+    startOffset: 0,
+    endOffset: 0,
+    sizeInBytes: 0,
+    active: undefined,
+    epochs: [],
+    snapshot: undefined,
+  };
+}
+
+/**
+ * Finds partitions whose removal was not checkpointed before a crash. Maps each partition key to its marker
+ * directory.
+ */
+async function removedPartitions(disk: Disk, directory: string): Promise<Map<string, string>> {
+  const removed = new Map<string, string>();
+  if (!(await disk.exists(directory))) return removed;
+  for (const entry of await disk.list(directory)) {
+    const parsed = parseRemovedDirectoryName(entry.name);
+    if (parsed !== undefined)
+      removed.set(partitionKey({ topic: '', ...parsed }), `${directory}/${entry.name}`);
+  }
+  return removed;
+}

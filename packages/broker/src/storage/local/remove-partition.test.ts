@@ -1,0 +1,46 @@
+// Removing a partition must resolve all of its pending appends.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LocalLogFixture, TOPIC_ID, appendMany } from '../../../test-support/storage/local-log-fixture.ts';
+
+const REMOVED = { topic: 'topic', topicId: TOPIC_ID, partition: 0 };
+
+test('commits in-flight batches and discards later ones', async () => {
+  const fixture = await LocalLogFixture.start();
+  const log = await fixture.open();
+  appendMany(log, 2);
+  // Wait until the first two batches are in flight. The third then waits for the next commit.
+  await new Promise((resolve) => {
+    fixture.onCall = () => resolve(undefined);
+    void fixture.scheduler.runFor(0);
+  });
+  fixture.onCall = () => {};
+  appendMany(log, 1);
+  const startMoves = log.deleteBefore(0).then(() => 'moved');
+  await fixture.run(fixture.store.remove(REMOVED));
+  assert.equal(await startMoves, 'moved');
+  const events = fixture.observers[0]!.drainEvents().filter((event) => /durable|discarded/.test(event));
+  assert.deepEqual(events, ['durable 2', 'discarded 2 CLOSED']);
+});
+
+test('discards pending batches and a pending start offset change', async () => {
+  const fixture = await LocalLogFixture.start();
+  const log = await fixture.open();
+  const other = await fixture.open(1);
+  appendMany(log, 1);
+  await fixture.runFor();
+  fixture.observers[0]!.drainEvents();
+  appendMany(log, 1);
+  const moved = log.deleteBefore(1).then(
+    () => 'moved',
+    () => 'rejected',
+  );
+  appendMany(other, 1);
+  await fixture.run(fixture.store.remove(REMOVED));
+  assert.equal(await fixture.run(moved), 'rejected');
+  const events = fixture.observers[0]!.drainEvents().filter((event) => /durable|discarded/.test(event));
+  assert.deepEqual(events, ['discarded 1 CLOSED']);
+  await fixture.runFor();
+  assert.equal(other.durableEndOffset, 1, 'other partitions are unaffected');
+  assert.deepEqual(fixture.fatal, []);
+});

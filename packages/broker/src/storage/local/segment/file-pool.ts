@@ -1,0 +1,267 @@
+// A pool of file descriptors. Files open on demand, and idle files are closed when the pool is full. Any
+// number of segments therefore needs only a limited number of descriptors.
+//
+// Invariants:
+// - At most `max` files are open. A waiter gets a slot as soon as any file is idle.
+// - A dirty file is synced before it is evicted, because the OS reports write-back errors only to open
+//   descriptors. If that sync fails, the next `sync` throws the error.
+import type { Disk, DiskFile } from '@moldau/runtime';
+
+/** Syncing several files concurrently costs little more than syncing one. */
+const DIRTY_EVICTION_BATCH = 16;
+
+export class FilePool {
+  readonly disk: Disk;
+  readonly #max: number;
+  readonly #open = new Set<PooledFile>();
+  /**
+   * Idle files, least recently used first. Clean and dirty files are kept apart, so eviction needs no search.
+   */
+  readonly #idle = new Set<PooledFile>();
+  readonly #idleDirty = new Set<PooledFile>();
+  /** Slots in use, including files that are being opened or closed. */
+  #usedSlots = 0;
+  #waiting: (() => void)[] = [];
+
+  constructor(disk: Disk, max: number) {
+    this.disk = disk;
+    this.#max = Math.max(1, max);
+  }
+
+  /** Acquires a slot. Returns undefined if one was free, or else a promise that resolves once one is. */
+  acquire(): Promise<void> | undefined {
+    if (this.#usedSlots < this.#max) {
+      this.#usedSlots += 1;
+      return undefined;
+    }
+    return new Promise((resolve) => {
+      this.#waiting.push(resolve);
+      this.#evictIdle();
+    });
+  }
+
+  release(): void {
+    const next = this.#waiting.shift();
+    if (next === undefined) this.#usedSlots -= 1;
+    else next();
+  }
+
+  markUsed(file: PooledFile): void {
+    this.untrack(file);
+    this.#open.add(file);
+  }
+
+  /** Records that the file has no users. */
+  idle(file: PooledFile): void {
+    if (!this.#open.has(file)) return;
+    (file.dirty ? this.#idleDirty : this.#idle).add(file);
+    if (this.#waiting.length > 0) this.#evictIdle();
+  }
+
+  untrack(file: PooledFile): void {
+    this.#open.delete(file);
+    this.#idle.delete(file);
+    this.#idleDirty.delete(file);
+  }
+
+  async close(): Promise<void> {
+    const files = [...this.#open];
+    for (const file of files) this.untrack(file);
+    // Close concurrently, because one file may be waiting for another's slot.
+    const outcomes = await Promise.allSettled(files.map((file) => file.close()));
+    for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
+  }
+
+  /** Evicts the least recently used clean file. If there is none, evicts several dirty files concurrently. */
+  #evictIdle(): void {
+    for (const file of this.#idle) {
+      if (!file.dirty) return this.#close(file);
+      // The file became dirty while idle, through a failed sync or during recovery.
+      this.#idle.delete(file);
+      this.#idleDirty.add(file);
+    }
+    let count = 0;
+    for (const file of this.#idleDirty) {
+      this.#close(file);
+      if (++count === DIRTY_EVICTION_BATCH) return;
+    }
+  }
+
+  #close(file: PooledFile): void {
+    this.untrack(file);
+    file.evict();
+  }
+}
+
+export class PooledFile {
+  /** Updated by `moveTo`. An open descriptor stays valid. */
+  path: string;
+  /** True if there are unsynced writes. */
+  dirty = false;
+  readonly #pool: FilePool;
+  #handle: Promise<DiskFile> | undefined;
+  #users = 0;
+  /** Counts writes, to detect those that a sync did not cover. */
+  #writes = 0;
+  /** The eviction in progress, if any. */
+  #evicting: Promise<void> | undefined;
+  /** The error of a failed sync during eviction. Written data may be lost. */
+  #syncError: unknown;
+  /** The rename in progress, if any. Opening waits for it. */
+  #moving: Promise<void> | undefined;
+
+  constructor(pool: FilePool, path: string) {
+    this.#pool = pool;
+    this.path = path;
+  }
+
+  get idle(): boolean {
+    return this.#users === 0;
+  }
+
+  read(target: Uint8Array, position: number): Promise<number> {
+    return this.#use((file) => file.read(target, position));
+  }
+
+  write(buffers: readonly Uint8Array[], position: number): Promise<void> {
+    this.#markWritten();
+    return this.#use((file) => file.write(buffers, position));
+  }
+
+  writeDurably(buffers: readonly Uint8Array[], position: number): Promise<void> {
+    return this.#use((file) => file.writeDurably(buffers, position));
+  }
+
+  async sync(): Promise<void> {
+    await this.#evicting;
+    if (this.#syncError !== undefined) throw this.#syncError;
+    this.dirty = false;
+    try {
+      await this.#use((file) => file.sync());
+    } catch (error) {
+      this.dirty = true;
+      throw error;
+    }
+  }
+
+  truncate(size: number): Promise<void> {
+    this.#markWritten();
+    return this.#use((file) => file.truncate(size));
+  }
+
+  size(): Promise<number> {
+    return this.#use((file) => file.size());
+  }
+
+  /** Creates the file if it does not exist. */
+  create(): Promise<void> {
+    return this.#use(async () => {}, 'create');
+  }
+
+  /** Renames the file. Current users continue, and new users wait until the rename is done. */
+  async moveTo(path: string): Promise<void> {
+    const move = async (): Promise<void> => {
+      await this.#handle?.catch(() => {});
+      await this.#pool.disk.rename(this.path, path);
+      this.path = path;
+    };
+    const moving = move();
+    this.#moving = moving.catch(() => {});
+    try {
+      await moving;
+    } finally {
+      this.#moving = undefined;
+    }
+  }
+
+  /** Closes the file once its users are done. The next use reopens it. */
+  async close(): Promise<void> {
+    this.#pool.untrack(this);
+    await this.#evicting;
+    const file = await this.#takeHandle();
+    if (file === undefined) return;
+    try {
+      await file.close();
+    } finally {
+      this.#pool.release();
+    }
+  }
+
+  /** Syncs the file if it is dirty and closes it, to free its slot. Never rejects. */
+  evict(): void {
+    const evicting = this.#syncAndClose().finally(() => {
+      if (this.#evicting === evicting) this.#evicting = undefined;
+    });
+    this.#evicting = evicting;
+  }
+
+  async #syncAndClose(): Promise<void> {
+    // Writes that start from here on wait for the file to reopen, so this sync does not cover them.
+    const writes = this.#writes;
+    const file = await this.#takeHandle();
+    if (file === undefined) return;
+    if (this.dirty) {
+      try {
+        await file.sync();
+        if (this.#writes === writes) this.dirty = false;
+      } catch (error) {
+        this.#syncError = error;
+      }
+    }
+    // A close error is harmless after the sync.
+    await file.close().catch(() => {});
+    this.#pool.release();
+  }
+
+  /**
+   * Detaches the descriptor, which the caller must close. Returns undefined if the file is not open. A failed
+   * open has already released its slot.
+   */
+  #takeHandle(): Promise<DiskFile | undefined> {
+    const handle = this.#handle;
+    this.#handle = undefined;
+    return handle === undefined ? Promise.resolve(undefined) : handle.catch(() => undefined);
+  }
+
+  #markWritten(): void {
+    this.dirty = true;
+    this.#writes += 1;
+  }
+
+  #openNow(mode: 'write' | 'create'): Promise<DiskFile> {
+    const opening = this.#acquireAndOpen(mode, this.#evicting, this.#moving);
+    this.#handle = opening;
+    opening.catch(() => {
+      this.#pool.untrack(this);
+      if (this.#handle === opening) this.#handle = undefined;
+    });
+    return opening;
+  }
+
+  async #acquireAndOpen(
+    mode: 'write' | 'create',
+    ...before: (Promise<void> | undefined)[]
+  ): Promise<DiskFile> {
+    for (const earlier of before) if (earlier !== undefined) await earlier;
+    const slot = this.#pool.acquire();
+    if (slot !== undefined) await slot;
+    try {
+      return await this.#pool.disk.open(this.path, { mode });
+    } catch (error) {
+      this.#pool.release();
+      throw error;
+    }
+  }
+
+  async #use<T>(work: (file: DiskFile) => Promise<T>, mode: 'write' | 'create' = 'write'): Promise<T> {
+    this.#users += 1;
+    try {
+      const handle = this.#handle ?? this.#openNow(mode);
+      this.#pool.markUsed(this);
+      return await work(await handle);
+    } finally {
+      this.#users -= 1;
+      if (this.#users === 0) this.#pool.idle(this);
+    }
+  }
+}

@@ -1,0 +1,292 @@
+// An LRU cache of chunks read from segments. A sequential consumer finds its next batches here without a
+// system call, and the following chunk is prefetched.
+//
+// Invariants:
+// - A chunk holds complete, verified batches of one segment.
+// - Cached chunks total at most `readCacheBytes`, apart from the chunk just read. Read-ahead uses at most
+//   half as much.
+import {
+  batchBaseOffset,
+  batchLastOffset,
+  RECORD_BATCH_OVERHEAD,
+} from '@moldau/protocol/records/batch-header.ts';
+import { hasValidCrc, plausibleBatchSize } from '../../batches.ts';
+import { BufferPool, type PoolAllocation } from '../../buffer-pool.ts';
+import { type BatchChunk, ReadAhead } from '../../chunk.ts';
+import { LogError } from '../../partition-log.ts';
+import type { LocalLogConfig } from '../config.ts';
+import { corruptFileError, type ScanPosition } from './segment-scan.ts';
+import type { Segment } from './segment.ts';
+
+// Reads a chunk of verified batches from a segment.
+//
+// Invariants: only verified batches are returned. The CRC does not cover the base offset, so that is checked
+// against the previous batch or the index.
+
+export interface SegmentChunk extends BatchChunk {
+  readonly segment: Segment;
+  /** The file position after the last batch. */
+  readonly filePosition: number;
+}
+
+type ReadConfig = Pick<LocalLogConfig, 'readAheadBytes' | 'verifyReads'>;
+
+/**
+ * Reads from `from` until it has a chunk that starts with the batch containing `offset`, or with the first
+ * batch after a compaction gap. Returns undefined if the segment ends first.
+ * @throws DiskError, or LogError `CORRUPT`
+ */
+export async function readChunk(
+  segment: Segment,
+  from: ScanPosition,
+  offset: number,
+  config: ReadConfig,
+  memory: BufferPool,
+): Promise<SegmentChunk | undefined> {
+  const parser = new ChunkParser(segment, from, offset, config.verifyReads);
+  let length = config.readAheadBytes;
+  for (;;) {
+    const end = Math.min(parser.position + length, segment.written.size);
+    if (end <= parser.position) return undefined;
+    const allocation = memory.allocate(end - parser.position);
+    const bytes = allocation?.bytes ?? Buffer.allocUnsafeSlow(end - parser.position);
+    const bytesRead = await segment.log.read(bytes, parser.position);
+    if (bytesRead < bytes.length)
+      throw corruptFileError(segment.log, parser.position + bytesRead, 'the file is truncated');
+    const chunk = parser.parse(bytes, allocation);
+    if (chunk !== undefined) return chunk;
+    allocation?.release();
+    length = Math.max(parser.neededBytes, config.readAheadBytes);
+  }
+}
+
+class ChunkParser {
+  position: number;
+  /** The read size needed for the batch at `position`, if known. */
+  neededBytes = 0;
+  readonly #segment: Segment;
+  readonly #offset: number;
+  readonly #verify: boolean;
+  #lastOffset: number | undefined;
+  #baseOffset: number | undefined;
+
+  constructor(segment: Segment, from: ScanPosition, offset: number, verify: boolean) {
+    this.#segment = segment;
+    this.position = from.position;
+    this.#lastOffset = from.lastOffset;
+    this.#baseOffset = from.baseOffset;
+    this.#offset = offset;
+    this.#verify = verify;
+  }
+
+  /**
+   * Parses the bytes read at `position`. Returns undefined if more must be read from the updated `position`.
+   */
+  parse(bytes: Uint8Array, memory: PoolAllocation | undefined): SegmentChunk | undefined {
+    const segment = this.#segment;
+    const first = this.position;
+    const starts: number[] = [];
+    const baseOffsets: number[] = [];
+    let lastOffset = -1;
+    let at = 0;
+    this.neededBytes = 0;
+    while (at < bytes.length) {
+      // End the chunk before a corrupt batch, so that the preceding batches are still served. The next read
+      // reports the corruption.
+      const size = this.#sizeAt(bytes, at, first, starts.length > 0);
+      if (size === undefined) break;
+      if (batchLastOffset(bytes, at) >= this.#offset) {
+        if (this.#verify && !hasValidCrc(bytes, at)) {
+          if (starts.length > 0) break;
+          throw corruptFileError(segment.log, first + at, 'batch checksum mismatch');
+        }
+        starts.push(at);
+        baseOffsets.push(batchBaseOffset(bytes, at));
+      }
+      lastOffset = batchLastOffset(bytes, at);
+      at += size;
+      this.#baseOffset = lastOffset + 1;
+      this.#lastOffset = undefined;
+    }
+    this.position = first + at;
+    if (starts.length === 0) return undefined;
+    return {
+      segment,
+      bytes,
+      starts,
+      baseOffsets,
+      lastOffset,
+      byteLength: at,
+      filePosition: this.position,
+      memory,
+    };
+  }
+
+  /**
+   * Validates the batch at `at`, except for its CRC, and returns its size. Returns undefined if the batch is
+   * incomplete, or is invalid but follows valid batches.
+   */
+  #sizeAt(bytes: Uint8Array, at: number, first: number, afterValidBatch: boolean): number | undefined {
+    const segment = this.#segment;
+    const remaining = segment.written.size - first - at;
+    if (bytes.length - at < RECORD_BATCH_OVERHEAD && remaining >= RECORD_BATCH_OVERHEAD) {
+      this.neededBytes = RECORD_BATCH_OVERHEAD;
+      return undefined;
+    }
+    const size = plausibleBatchSize(bytes, at, this.#baseOffset ?? segment.baseOffset);
+    if (
+      size === undefined ||
+      size > remaining ||
+      !segment.follows(this.#baseOffset, batchBaseOffset(bytes, at))
+    ) {
+      if (afterValidBatch) return undefined;
+      throw corruptFileError(segment.log, first + at, 'invalid batch header');
+    }
+    if (this.#lastOffset !== undefined && batchLastOffset(bytes, at) !== this.#lastOffset) {
+      throw corruptFileError(segment.log, first + at, 'the batch does not match the index');
+    }
+    if (at + size > bytes.length) {
+      this.neededBytes = size;
+      return undefined;
+    }
+    return size;
+  }
+}
+
+/**
+ * The number of finished segments whose indexes stay in memory. A 1 GB segment has about 5 MB of indexes by
+ * default.
+ */
+const MAX_INDEXED_SEGMENTS = 8;
+
+export class ReadCache {
+  readonly #config: LocalLogConfig;
+  readonly #memory: BufferPool;
+  /** Least recently used first. */
+  readonly #chunks = new Set<SegmentChunk>();
+  readonly #bySegment = new Map<Segment, SegmentChunk[]>();
+  readonly #ahead: ReadAhead<Segment, SegmentChunk>;
+  /** Segments whose indexes were loaded for reads, least recently used first. */
+  readonly #indexed = new Set<Segment>();
+  #bytes = 0;
+
+  constructor(config: LocalLogConfig) {
+    this.#config = config;
+    this.#memory = new BufferPool(config.readCacheBytes / 4);
+    this.#ahead = new ReadAhead(config);
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Returns the cached chunk that contains `offset`, if any. */
+  find(segment: Segment, offset: number): SegmentChunk | undefined {
+    const chunks = this.#bySegment.get(segment);
+    if (chunks === undefined) return undefined;
+    for (const chunk of chunks) {
+      if (offset >= chunk.baseOffsets[0]! && offset <= chunk.lastOffset) {
+        this.#chunks.delete(chunk);
+        this.#chunks.add(chunk);
+        return chunk;
+      }
+    }
+    return undefined;
+  }
+
+  /**
+   * Reads the chunk that contains `offset`, or the first chunk after a compaction gap. Returns undefined if
+   * the segment ends first. The caller must release the chunk's buffer after use.
+   */
+  async load(segment: Segment, offset: number): Promise<SegmentChunk | undefined> {
+    const chunks = this.#bySegment.get(segment);
+    const previous = chunks?.find((chunk) => chunk.lastOffset + 1 === offset);
+    const ahead = previous && this.#ahead.take(segment, previous.filePosition);
+    if (ahead !== undefined) {
+      const chunk = await ahead;
+      if (chunk !== undefined && chunk.lastOffset >= offset) return this.#insertAndRetain(chunk);
+      chunk?.memory?.release();
+    }
+    const chunk =
+      previous === undefined
+        ? await this.#search(segment, offset)
+        : await this.#read(segment, positionAfter(previous), offset);
+    return chunk === undefined ? undefined : this.#insertAndRetain(chunk);
+  }
+
+  /** Prefetches the chunk after `chunk`. */
+  readAhead(chunk: SegmentChunk): void {
+    const { segment, filePosition, lastOffset } = chunk;
+    if (filePosition >= segment.written.size || this.find(segment, lastOffset + 1) !== undefined) return;
+    this.#ahead.prefetch(segment, filePosition, () =>
+      this.#read(segment, positionAfter(chunk), lastOffset + 1),
+    );
+  }
+
+  invalidate(segment: Segment): void {
+    // Iterate over a copy, because `#drop` modifies the list.
+    for (const chunk of this.#bySegment.get(segment)?.slice() ?? []) this.#drop(chunk);
+    this.#ahead.drop(segment);
+    this.#indexed.delete(segment);
+  }
+
+  async #search(segment: Segment, offset: number): Promise<SegmentChunk | undefined> {
+    const position = await segment.indexes.locate(offset);
+    this.#touchIndexes(segment);
+    try {
+      return await this.#read(segment, position, offset);
+    } catch (error) {
+      if (!(error instanceof LogError) || position.position === 0) throw error;
+      // The index may be corrupt, so rebuild it from the `.log` file. If that fails too, report the original
+      // error.
+      try {
+        await segment.indexes.rebuild();
+      } catch {
+        throw error;
+      }
+      return this.#read(segment, await segment.indexes.locate(offset), offset);
+    }
+  }
+
+  #read(segment: Segment, from: ScanPosition, offset: number): Promise<SegmentChunk | undefined> {
+    return readChunk(segment, from, offset, this.#config, this.#memory);
+  }
+
+  #insertAndRetain(chunk: SegmentChunk): SegmentChunk {
+    chunk.memory?.retain();
+    this.#chunks.add(chunk);
+    const chunks = this.#bySegment.get(chunk.segment);
+    if (chunks === undefined) this.#bySegment.set(chunk.segment, [chunk]);
+    else chunks.push(chunk);
+    this.#bytes += chunk.bytes.length;
+    for (const oldest of this.#chunks) {
+      if (this.#bytes <= this.#config.readCacheBytes || oldest === chunk) break;
+      this.#drop(oldest);
+    }
+    return chunk;
+  }
+
+  #touchIndexes(segment: Segment): void {
+    this.#indexed.delete(segment);
+    this.#indexed.add(segment);
+    for (const oldest of this.#indexed) {
+      if (this.#indexed.size <= MAX_INDEXED_SEGMENTS) break;
+      this.#indexed.delete(oldest);
+      oldest.dropIndexes();
+    }
+  }
+
+  #drop(chunk: SegmentChunk): void {
+    if (!this.#chunks.delete(chunk)) return;
+    chunk.memory?.release();
+    this.#bytes -= chunk.bytes.length;
+    const chunks = this.#bySegment.get(chunk.segment)!;
+    if (chunks.length === 1) this.#bySegment.delete(chunk.segment);
+    else chunks.splice(chunks.indexOf(chunk), 1);
+  }
+}
+
+/** Returns the position of the next chunk. */
+function positionAfter(chunk: SegmentChunk): ScanPosition {
+  return { position: chunk.filePosition, lastOffset: undefined, baseOffset: chunk.lastOffset + 1 };
+}

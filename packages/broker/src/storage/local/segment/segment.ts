@@ -1,0 +1,269 @@
+// One segment of a partition: its `.log` file, its offset and time indexes, and its transaction index file.
+//
+// - `planned` includes all appended batches. It decides when to roll, and is rolled back if a commit fails.
+// - `written` covers the batches that are in the file and the indexes. Only these are read.
+//
+// Invariants:
+// - Bytes below `written.size` never change.
+// - Bytes after it are ignored, and are truncated before the process first writes to the segment.
+import type { Disk } from '@moldau/runtime';
+import { RECORD_BATCH_OVERHEAD, batchMaxTimestamp } from '@moldau/protocol/records/batch-header.ts';
+
+import { LogError, type AppendedBatch } from '../../partition-log.ts';
+import { PooledFile, type FilePool } from './file-pool.ts';
+import { CLEANED_SUFFIX, DELETED_SUFFIX, SEGMENT_FILES, offsetName } from '../partition/partition-files.ts';
+import { SegmentIndexes } from './segment-indexes.ts';
+import { SegmentProgress, type SegmentProgressState } from './segment-progress.ts';
+
+/** A written batch, given either by its bytes or by its length. */
+export interface WrittenBatch {
+  readonly baseOffset: number;
+  readonly lastOffset: number;
+  readonly maxTimestamp: number;
+  readonly bytes?: Uint8Array;
+  readonly length?: number;
+}
+
+export class Segment {
+  readonly baseOffset: number;
+  readonly log: PooledFile;
+  /** The `.txnindex` file. It exists only if the segment contains abort markers. */
+  readonly aborted: PooledFile;
+  /** Whether the `.txnindex` file exists. Undefined until checked. */
+  hasAborted: boolean | undefined;
+  readonly indexes: SegmentIndexes;
+  readonly written: SegmentProgress;
+  planned: SegmentProgress;
+  /** True if the `.log` file is known to exist. */
+  created: boolean;
+  /** True if the file has unsynced bytes or was just created. */
+  dirty = false;
+  /** True once the segment accepts no more batches and its index files are complete. */
+  finished = false;
+  /** Set during recovery, when later WAL frames may still refer to the trailing bytes. */
+  trimLater = false;
+  /** True once the file's directory entry is durable. */
+  entryDurable: boolean;
+  /** True if the segment may have offset gaps. */
+  compacted = false;
+  /** True once retention or compaction has removed the segment from the log. */
+  deleted = false;
+  /** True if compaction has moved the surviving records to another segment. */
+  replaced = false;
+  readonly #disk: Disk;
+  readonly #pathStem: string;
+  /** The suffix of the file names, such as `.cleaned`. Empty while the segment is in the log. */
+  #suffix: string;
+  /** True if the file has no bytes after `written.size`. */
+  #trimmed: boolean;
+
+  constructor(
+    files: FilePool,
+    directory: string,
+    baseOffset: number,
+    existing?: SegmentProgressState,
+    suffix = '',
+  ) {
+    this.#disk = files.disk;
+    this.baseOffset = baseOffset;
+    this.#pathStem = `${directory}/${offsetName(baseOffset)}`;
+    this.#suffix = suffix;
+    this.log = new PooledFile(files, this.path('.log'));
+    this.aborted = new PooledFile(files, this.path('.txnindex'));
+    this.hasAborted = existing === undefined ? false : undefined;
+    this.written = new SegmentProgress(existing);
+    this.planned = new SegmentProgress(existing);
+    this.created = existing !== undefined;
+    this.entryDurable = existing !== undefined;
+    this.#trimmed = false;
+    this.indexes = new SegmentIndexes(this, files.disk, existing === undefined);
+  }
+
+  /** Opens an older segment found in the directory. All of its content is durable. */
+  static async sealed(files: FilePool, directory: string, baseOffset: number): Promise<Segment> {
+    const segment = new Segment(files, directory, baseOffset, new SegmentProgress());
+    const size = await files.disk.fileSize(segment.log.path);
+    segment.written.size = size;
+    segment.planned.size = size;
+    segment.#trimmed = true;
+    segment.finished = true;
+    return segment;
+  }
+
+  /** Creates an output segment for compaction. */
+  static cleaned(files: FilePool, directory: string, baseOffset: number): Segment {
+    const segment = new Segment(files, directory, baseOffset, undefined, CLEANED_SUFFIX);
+    segment.compacted = true;
+    return segment;
+  }
+
+  path(kind: (typeof SEGMENT_FILES)[number]): string {
+    return this.#pathStem + kind + this.#suffix;
+  }
+
+  /**
+   * Appends batches to the file.
+   * @throws DiskError, which leaves only uncommitted trailing bytes
+   */
+  async write(batches: readonly AppendedBatch[], indexIntervalBytes: number): Promise<void> {
+    await this.prepareToWrite();
+    await this.writeUncommitted(batches);
+    this.commitWrite(batches, indexIntervalBytes);
+  }
+
+  /** Writes batches after `written.size`. They take effect when `commitWrite` is called. */
+  async writeUncommitted(batches: readonly AppendedBatch[]): Promise<void> {
+    const trimmed = this.#trimmed;
+    this.#trimmed = false;
+    this.dirty = true;
+    await this.log.write(
+      batches.map((batch) => batch.bytes),
+      this.written.size,
+    );
+    this.#trimmed = trimmed;
+  }
+
+  /** Like `writeUncommitted`, and also makes the whole segment durable. */
+  async writeUncommittedDurably(batches: readonly AppendedBatch[]): Promise<void> {
+    if (this.dirty || this.log.dirty) {
+      await this.writeUncommitted(batches);
+      await this.sync();
+      return;
+    }
+    // All earlier bytes are durable, so only these need to be synced.
+    const trimmed = this.#trimmed;
+    this.#trimmed = false;
+    this.dirty = true;
+    await this.log.writeDurably(
+      batches.map((batch) => batch.bytes),
+      this.written.size,
+    );
+    this.dirty = false;
+    this.#trimmed = trimmed;
+  }
+
+  /** Abandons an uncommitted write. Its bytes are truncated later. */
+  abandonWrite(): void {
+    this.#trimmed = false;
+  }
+
+  /** Adds batches that are already in the file to the `written` state and the indexes. */
+  commitWrite(batches: readonly WrittenBatch[], indexIntervalBytes: number): void {
+    this.dirty = true;
+    for (const batch of batches) {
+      const position = this.written.size;
+      if (this.written.advance(batch, batch.length ?? batch.bytes!.length, indexIntervalBytes)) {
+        this.indexes.add(batch.lastOffset, position);
+      }
+    }
+  }
+
+  /** Creates the file if necessary, loads the indexes, and truncates bytes left by a crash. */
+  async prepareToWrite(): Promise<void> {
+    if (!this.created) {
+      await this.log.create();
+      this.created = true;
+      this.dirty = true;
+    }
+    await this.indexes.load();
+    if (!this.trimLater) await this.trim();
+  }
+
+  /**
+   * Checks that the file contains all written bytes.
+   * @throws LogError `CORRUPT` or DiskError `NOT_FOUND`
+   */
+  async check(): Promise<void> {
+    if (this.created) this.#checkSize(await this.#disk.fileSize(this.log.path));
+  }
+
+  #checkSize(size: number): void {
+    if (size >= this.written.size) return;
+    throw new LogError(
+      'CORRUPT',
+      `${this.log.path} has ${size} bytes, but ${this.written.size} were acknowledged and written durably.`,
+    );
+  }
+
+  /** Truncates uncommitted trailing bytes. */
+  async trim(): Promise<void> {
+    if (!this.#trimmed && this.created) {
+      const size = await this.log.size();
+      this.#checkSize(size);
+      if (size > this.written.size) {
+        await this.log.truncate(this.written.size);
+        this.dirty = true;
+      }
+      this.#trimmed = true;
+    }
+  }
+
+  /** Returns the largest timestamp and the last offset of its batch. Both are -1 if there is none. */
+  async largestTimestamp(): Promise<{ readonly timestamp: number; readonly offset: number }> {
+    if (this.written.maxTimestamp < 0 && this.written.size > 0) {
+      await this.indexes.load();
+    }
+    return { timestamp: this.written.maxTimestamp, offset: this.written.maxTimestampOffset };
+  }
+
+  /** Returns the max timestamp of the first batch, or -1 if there is none. */
+  async firstTimestamp(): Promise<number> {
+    if (this.written.firstTimestamp < 0 && this.written.size > 0) {
+      const header = new Uint8Array(RECORD_BATCH_OVERHEAD);
+      if ((await this.log.read(header, 0)) === header.length)
+        this.written.firstTimestamp = batchMaxTimestamp(header, 0);
+    }
+    return this.written.firstTimestamp;
+  }
+
+  async sync(): Promise<void> {
+    if (this.created && this.log.dirty) {
+      await this.log.sync();
+    }
+    this.dirty = false;
+  }
+
+  /** Frees the in-memory indexes if the segment is finished. */
+  dropIndexes(): void {
+    if (this.finished) this.indexes.drop();
+  }
+
+  async hasAbortedFile(): Promise<boolean> {
+    this.hasAborted ??= await this.#disk.exists(this.aborted.path);
+    return this.hasAborted;
+  }
+
+  /** Renames the files for deletion. They stay readable until `destroy`. */
+  async retire(suffix = DELETED_SUFFIX): Promise<void> {
+    this.deleted = true;
+    await this.moveTo(suffix);
+  }
+
+  /** Renames the files. The `.log` file is renamed last, because it defines the segment. */
+  async moveTo(suffix: string): Promise<void> {
+    for (const kind of ['.index', '.timeindex'] as const) {
+      const path = this.path(kind);
+      if (await this.#disk.exists(path)) await this.#disk.rename(path, this.#pathStem + kind + suffix);
+    }
+    if (this.hasAborted !== false && (await this.#disk.exists(this.aborted.path)))
+      await this.aborted.moveTo(`${this.#pathStem}.txnindex${suffix}`);
+    else this.aborted.path = `${this.#pathStem}.txnindex${suffix}`;
+    if (this.created) await this.log.moveTo(`${this.#pathStem}.log${suffix}`);
+    this.#suffix = suffix;
+  }
+
+  /** Deletes the files of a segment that is not in the log. */
+  async destroy(): Promise<void> {
+    await this.log.close();
+    await this.aborted.close();
+    for (const kind of SEGMENT_FILES) await this.#disk.remove(this.path(kind));
+  }
+
+  /**
+   * Returns true if a batch may start at `offset` when the previous batch ended at `expected`. Only compacted
+   * segments may have gaps.
+   */
+  follows(expected: number | undefined, offset: number): boolean {
+    return expected === undefined || offset === expected || (this.compacted && offset > expected);
+  }
+}

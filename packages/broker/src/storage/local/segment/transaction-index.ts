@@ -1,0 +1,133 @@
+// A segment's index of aborted transactions, in Kafka's `.txnindex` format. It has one entry per abort
+// marker. A segment without abort markers has no file.
+//
+//   int16  version = 0
+//   int64  producer ID
+//   int64  first offset of the transaction
+//   int64  last offset (the marker)
+//   int64  last stable offset immediately after the marker
+//
+// Invariants: last offsets increase.
+import type { AbortedTransaction } from '../../aborted-transaction.ts';
+import type { Segment } from './segment.ts';
+
+export const ABORTED_ENTRY_BYTES = 34;
+const VERSION = 0;
+
+export function encodeAborted(entries: readonly AbortedTransaction[]): Uint8Array {
+  const bytes = Buffer.alloc(entries.length * ABORTED_ENTRY_BYTES);
+  let at = 0;
+  for (const entry of entries) {
+    at = bytes.writeInt16BE(VERSION, at);
+    at = bytes.writeBigInt64BE(BigInt(entry.producerId), at);
+    at = bytes.writeBigInt64BE(BigInt(entry.firstOffset), at);
+    at = bytes.writeBigInt64BE(BigInt(entry.lastOffset), at);
+    at = bytes.writeBigInt64BE(BigInt(entry.lastStableOffset), at);
+  }
+  return bytes;
+}
+
+/** Decodes the entry at `at`. Returns undefined if it is invalid or its marker is before `fromOffset`. */
+export function decodeAborted(
+  bytes: Uint8Array,
+  at: number,
+  fromOffset: number,
+): AbortedTransaction | undefined {
+  if (at + ABORTED_ENTRY_BYTES > bytes.length) return undefined;
+  const view = new DataView(bytes.buffer, bytes.byteOffset + at, ABORTED_ENTRY_BYTES);
+  if (view.getInt16(0) !== VERSION) return undefined;
+  const entry = {
+    producerId: Number(view.getBigInt64(2)),
+    firstOffset: Number(view.getBigInt64(10)),
+    lastOffset: Number(view.getBigInt64(18)),
+    lastStableOffset: Number(view.getBigInt64(26)),
+  };
+  const { producerId, firstOffset, lastOffset, lastStableOffset } = entry;
+  const plausible =
+    producerId >= 0 &&
+    firstOffset >= 0 &&
+    firstOffset < lastOffset &&
+    lastOffset >= fromOffset &&
+    Number.isSafeInteger(lastOffset) &&
+    lastStableOffset >= 0 &&
+    lastStableOffset <= lastOffset + 1;
+  return plausible ? entry : undefined;
+}
+
+// Reads and writes a segment's `.txnindex` file in blocks. Its size is unbounded, so it is never cached.
+//
+// Invariants: an invalid entry is reported, never skipped. Skipping it would make aborted records appear
+// committed.
+
+/** Entries per read (17 kB). */
+const BLOCK_ENTRIES = 512;
+
+export interface IndexScanResult {
+  /** The number of entries before the point where the scan stopped. */
+  readonly count: number;
+  /** False if the scan stopped at invalid bytes. */
+  readonly valid: boolean;
+}
+
+/** Visits the entries with markers at or after `fromOffset`, until `visit` returns false. */
+export async function walkAborted(
+  segment: Segment,
+  fromOffset: number,
+  visit: (entry: AbortedTransaction) => boolean | void,
+): Promise<IndexScanResult> {
+  const file = segment.aborted;
+  const size = await file.size();
+  const total = Math.floor(size / ABORTED_ENTRY_BYTES);
+  let index = await findStartBlock(segment, fromOffset, total);
+  let previous = segment.baseOffset - 1;
+  const block = new Uint8Array(Math.min(BLOCK_ENTRIES, total) * ABORTED_ENTRY_BYTES);
+  while (index < total) {
+    const bytes = block.subarray(0, Math.min(BLOCK_ENTRIES, total - index) * ABORTED_ENTRY_BYTES);
+    if ((await file.read(bytes, index * ABORTED_ENTRY_BYTES)) < bytes.length)
+      return { count: index, valid: false };
+    for (let at = 0; at < bytes.length; at += ABORTED_ENTRY_BYTES, index += 1) {
+      const entry = decodeAborted(bytes, at, previous + 1);
+      if (entry === undefined) return { count: index, valid: false };
+      previous = entry.lastOffset;
+      if (entry.lastOffset >= fromOffset && visit(entry) === false) return { count: index, valid: true };
+    }
+  }
+  return { count: total, valid: size === total * ABORTED_ENTRY_BYTES };
+}
+
+/** Returns the number of complete entries in the file. */
+export async function countAborted(segment: Segment): Promise<number> {
+  return Math.floor((await segment.aborted.size()) / ABORTED_ENTRY_BYTES);
+}
+
+/**
+ * Finds the last block that starts before `fromOffset` by binary search. Returns the index of its first
+ * entry.
+ */
+async function findStartBlock(segment: Segment, fromOffset: number, total: number): Promise<number> {
+  let low = 0;
+  let high = Math.ceil(total / BLOCK_ENTRIES);
+  const bytes = new Uint8Array(ABORTED_ENTRY_BYTES);
+  while (low + 1 < high) {
+    const middle = (low + high) >>> 1;
+    await segment.aborted.read(bytes, middle * BLOCK_ENTRIES * ABORTED_ENTRY_BYTES);
+    const entry = decodeAborted(bytes, 0, segment.baseOffset);
+    if (entry !== undefined && entry.lastOffset < fromOffset) low = middle;
+    else high = middle;
+  }
+  return low * BLOCK_ENTRIES;
+}
+
+/** Truncates the file to `count` entries, appends `entries` and fsyncs. Creates the file if necessary. */
+export async function writeAborted(
+  segment: Segment,
+  count: number,
+  entries: readonly AbortedTransaction[],
+): Promise<void> {
+  const file = segment.aborted;
+  if (segment.hasAborted !== true) await file.create();
+  await file.truncate(count * ABORTED_ENTRY_BYTES);
+  if (entries.length > 0) await file.write([encodeAborted(entries)], count * ABORTED_ENTRY_BYTES);
+  await file.sync();
+  segment.hasAborted = true;
+}

@@ -1,0 +1,329 @@
+// Group commit for the local engine. One durable write of one WAL frame commits the pending batches of all
+// partitions. Batches appended during the write join the next commit.
+//
+// Invariants:
+// - Only one group is in flight at a time, so each frame proves that all earlier frames were durable.
+// - No observer is notified before the write has completed.
+// - A failure discards the non-durable batches of every partition.
+import type { Clock, Timer } from '@moldau/runtime';
+
+import type { LocalLogConfig } from '../config.ts';
+import type { Tail } from '../../tail.ts';
+import type { WalFile, WalFiles } from './wal-files.ts';
+import {
+  FRAME_FIXED_BYTES,
+  FrameWriter,
+  WAL_ALIGNMENT,
+  sectionBytesBound,
+  type WalPartition,
+} from './wal-frame.ts';
+
+/** The view of a partition that the group commit needs. */
+export interface CommitMember extends WalPartition {
+  readonly tail: Tail;
+  /** True while the partition is in the pending queue. */
+  waiting: boolean;
+  /** A new log start offset to include in the commit. */
+  readonly pendingStart: number | undefined;
+  /** Returns true if a new segment starts at this offset. */
+  beginsSegment(offset: number): boolean;
+  /**
+   * Called when frame `sequence` has made the batches below tail index `upTo`, and the start offset, durable.
+   */
+  committed(upTo: number, start: number | undefined, sequence: number): void;
+  /**
+   * Returns where a direct write would put the batches from tail index `from` on. Returns undefined if they
+   * and the earlier unflushed batches cannot go to one segment.
+   */
+  directTarget(from: number): DirectTarget | undefined;
+  /**
+   * Durably writes all unflushed batches below `upTo` to the segment. They take effect when the result's
+   * `commit` is called.
+   */
+  writeDirect(upTo: number, target: DirectTarget): Promise<DirectWrite>;
+}
+
+export interface DirectTarget {
+  readonly segmentBase: number;
+  /** The file position of the first new batch. */
+  readonly position: number;
+}
+
+/** A direct write that is durable but not yet committed. Either method releases the partition's I/O mutex. */
+export interface DirectWrite {
+  commit(): void;
+  abandon(): void;
+}
+
+/** One partition's part of a group. */
+interface GroupEntry {
+  readonly member: CommitMember;
+  readonly from: number;
+  readonly upTo: number;
+  readonly start: number | undefined;
+  /** Set if the batches are written directly to their segment. */
+  target: DirectTarget | undefined;
+}
+
+export interface GroupCommitState {
+  readonly nextSequence: number;
+  /** All frames up to this one are known to be durable. */
+  readonly durableSequence: number;
+}
+
+export class GroupCommit {
+  readonly #clock: Clock;
+  readonly #wal: WalFiles;
+  readonly #config: LocalLogConfig;
+  readonly #frame = new FrameWriter();
+  #pending: CommitMember[] = [];
+  #running = false;
+  #scheduled = false;
+  #stopped = false;
+  #untouched = true;
+  #frameBytes = 0;
+  #nextSequence: number;
+  #durableSequence: number;
+  #idleMark: Timer | undefined;
+  #waiters: (() => void)[] = [];
+  /** Called first when a commit fails, so that the store can handle the error. */
+  onFailure: (error: unknown) => void = () => {};
+  /** Called after each successful commit. */
+  onCommitted: () => void = () => {};
+
+  constructor(clock: Clock, wal: WalFiles, config: LocalLogConfig, state: GroupCommitState) {
+    this.#clock = clock;
+    this.#wal = wal;
+    this.#config = config;
+    this.#nextSequence = state.nextSequence;
+    this.#durableSequence = state.durableSequence;
+  }
+
+  /** The sequence number of the next frame. All earlier frames are durable. */
+  get nextSequence(): number {
+    return this.#nextSequence;
+  }
+
+  /** True if every appended batch is durable or discarded. */
+  get idle(): boolean {
+    return !this.#running && this.#pending.length === 0;
+  }
+
+  add(member: CommitMember): void {
+    if (!member.waiting) {
+      member.waiting = true;
+      this.#pending.push(member);
+    }
+    this.#schedule();
+  }
+
+  /** Resolves when the in-flight commit succeeds or fails, or the next one if none is in flight. */
+  next(): Promise<void> {
+    return new Promise((resolve) => this.#waiters.push(resolve));
+  }
+
+  /** Records that an fsync of the WAL has made all frames up to `sequence` durable. */
+  synced(sequence: number): void {
+    this.#durableSequence = Math.max(this.#durableSequence, sequence);
+  }
+
+  /** The number of successful commits. */
+  count = 0;
+  /** Bytes written directly since the last checkpoint, which resets this counter. */
+  directBytes = 0;
+
+  /** True if no frame has been written since startup. */
+  get untouched(): boolean {
+    return this.#untouched;
+  }
+
+  /** Clears the pending queue after its batches were discarded. */
+  clearPending(): void {
+    for (const member of this.#pending) member.waiting = false;
+    this.#pending = [];
+  }
+
+  /** Stops committing. */
+  stop(): void {
+    this.#stopped = true;
+    this.#idleMark?.cancel();
+    this.clearPending();
+    this.#wake();
+  }
+
+  #schedule(): void {
+    if (!this.#scheduled && !this.#running && !this.#stopped) {
+      this.#scheduled = true;
+      this.#clock.defer(() => {
+        this.#scheduled = false;
+        void this.#run();
+      });
+    }
+  }
+
+  async #run(): Promise<void> {
+    if (this.#running || this.#stopped || this.#pending.length === 0) return;
+    this.#running = true;
+    this.#idleMark?.cancel();
+    const { entries, maxFrameBytes } = this.#take();
+    try {
+      const direct = await this.#write(entries, maxFrameBytes);
+      if (this.#stopped) {
+        // The store failed during the write and has discarded all non-durable batches.
+        for (const write of direct) write.abandon();
+        return;
+      }
+      const sequence = this.#nextSequence - 1;
+      for (const { member, upTo, start } of entries) member.committed(upTo, start, sequence);
+      for (const write of direct) write.commit();
+      this.count += 1;
+      this.onCommitted();
+      if (this.#pending.length === 0) this.#scheduleIdleMark();
+    } catch (error) {
+      for (const { member } of entries) member.definedInEpoch = 0;
+      this.onFailure(error);
+    } finally {
+      this.#running = false;
+      this.#wake();
+      if (this.#pending.length > 0) this.#schedule();
+    }
+  }
+
+  #take(): { entries: GroupEntry[]; maxFrameBytes: number } {
+    const entries: GroupEntry[] = [];
+    let bytes = 0;
+    let maxFrameBytes = FRAME_FIXED_BYTES + WAL_ALIGNMENT;
+    let count = 0;
+    for (const member of this.#pending) {
+      if (bytes >= this.#config.commitMaxBytes) break;
+      count += 1;
+      member.waiting = false;
+      const { tail } = member;
+      const from = tail.taken;
+      const upTo = tail.end;
+      for (let i = from; i < upTo; i++) bytes += tail.at(i).bytes.length;
+      tail.taken = upTo;
+      // Each partition has up to two sections: batches and start offset.
+      maxFrameBytes += 2 * sectionBytesBound(member.id, 0) + (upTo - from) * 28;
+      entries.push({ member, from, upTo, start: member.pendingStart, target: undefined });
+    }
+    this.#pending.splice(0, count);
+    if (this.#planDirectWrites(entries, bytes)) {
+      this.directBytes += bytes;
+      return { entries, maxFrameBytes };
+    }
+    return { entries, maxFrameBytes: maxFrameBytes + bytes };
+  }
+
+  /**
+   * Chooses direct writes if the group has many bytes for few partitions and each partition has a target
+   * segment.
+   */
+  #planDirectWrites(entries: readonly GroupEntry[], bytes: number): boolean {
+    const { directMaxPartitions, directMinBytes } = this.#config;
+    if (entries.length > directMaxPartitions || bytes < directMinBytes * entries.length) return false;
+    for (const entry of entries) {
+      if (entry.from === entry.upTo) continue;
+      entry.target = entry.member.directTarget(entry.from);
+      if (entry.target === undefined) {
+        for (const other of entries) other.target = undefined;
+        return false;
+      }
+    }
+    return true;
+  }
+
+  async #write(entries: readonly GroupEntry[], maxFrameBytes: number): Promise<readonly DirectWrite[]> {
+    const file = this.#wal.current(maxFrameBytes) ?? (await this.#wal.advance(maxFrameBytes));
+    const frame = this.#frame;
+    frame.begin(this.#nextSequence, this.#durableSequence, file.epoch);
+    for (const entry of entries) this.#addToFrame(entry);
+    const direct = entries.filter((entry) => entry.target !== undefined);
+    if (direct.length === 0) {
+      await this.#writeFrame(file);
+      this.#onFrameWritten(file);
+      return [];
+    }
+    const writes = direct.map(({ member, upTo, target }) => member.writeDirect(upTo, target!));
+    const outcomes = await Promise.allSettled([this.#writeFrame(file), ...writes]);
+    const failed = outcomes.find((outcome) => outcome.status === 'rejected');
+    const written = outcomes.flatMap((outcome) =>
+      outcome.status === 'fulfilled' && outcome.value !== undefined ? [outcome.value] : [],
+    );
+    if (failed === undefined) {
+      this.#onFrameWritten(file);
+      return written;
+    }
+    for (const write of written) write.abandon();
+    throw failed.reason;
+  }
+
+  #addToFrame({ member, from, upTo, start, target }: GroupEntry): void {
+    const frame = this.#frame;
+    if (target !== undefined) {
+      frame.segmentBatches(member, target.segmentBase, target.position);
+      for (let i = from; i < upTo; i++) frame.batchInSegment(member.tail.at(i), false);
+    } else if (from < upTo) {
+      frame.batches(member);
+      for (let i = from; i < upTo; i++) {
+        const batch = member.tail.at(i);
+        frame.batch(batch, member.beginsSegment(batch.baseOffset));
+      }
+    }
+    if (start !== undefined) frame.startOffset(member, start);
+  }
+
+  async #writeFrame(file: WalFile): Promise<void> {
+    const { buffers, byteLength } = this.#frame.finish();
+    this.#untouched = false;
+    this.#frameBytes = byteLength;
+    if (this.#config.durability === 'fsync') {
+      await file.file.writeDurably(buffers, file.end);
+    } else {
+      await file.file.write(buffers, file.end);
+    }
+  }
+
+  /** Called once the frame and its direct writes are complete. */
+  #onFrameWritten(file: WalFile): void {
+    if (this.#config.durability === 'fsync') this.#durableSequence = this.#nextSequence;
+    this.#wal.recordWrite(file, this.#frameBytes, this.#nextSequence);
+    this.#nextSequence += 1;
+  }
+
+  /**
+   * Schedules an empty frame for when the WAL becomes idle. Recovery can then distinguish corruption of the
+   * last frame from a torn write.
+   */
+  #scheduleIdleMark(): void {
+    if (this.#config.durability !== 'fsync') return;
+    this.#idleMark?.cancel();
+    this.#idleMark = this.#clock.setTimer(this.#config.idleMarkMs, () => void this.writeIdleMark());
+  }
+
+  /** Writes an empty frame, which confirms that all earlier frames are durable. */
+  async writeIdleMark(): Promise<void> {
+    this.#idleMark?.cancel();
+    if (this.#untouched || this.#config.durability !== 'fsync') return;
+    if (this.#running || this.#stopped || this.#pending.length > 0) return;
+    this.#running = true;
+    try {
+      const file = this.#wal.current(WAL_ALIGNMENT) ?? (await this.#wal.advance(WAL_ALIGNMENT));
+      this.#frame.begin(this.#nextSequence, this.#durableSequence, file.epoch);
+      await this.#writeFrame(file);
+      this.#onFrameWritten(file);
+    } catch (error) {
+      this.onFailure(error);
+    } finally {
+      this.#running = false;
+      this.#wake();
+      if (this.#pending.length > 0) this.#schedule();
+    }
+  }
+
+  #wake(): void {
+    const waiters = this.#waiters;
+    this.#waiters = [];
+    for (const wake of waiters) wake();
+  }
+}

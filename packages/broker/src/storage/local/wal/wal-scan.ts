@@ -1,0 +1,361 @@
+// Scans the WAL at startup and yields, in order, every frame that the checkpoint does not cover.
+//
+// Each frame records which earlier frames were durable when it was written. If a frame is invalid and no
+// later frame confirms it as durable, it is a torn write and is ignored. Otherwise it is corruption, and
+// recovery fails.
+//
+// Invariants:
+// - A frame is passed on only after all of its bytes are verified.
+// - When corruption is found, the only change on disk is a copy of the file in `quarantine/`.
+import {
+  BATCH_MAGIC,
+  batchBaseOffset,
+  batchComputedCrc,
+  batchCrc,
+  batchLastOffset,
+  batchLeaderEpoch,
+  batchMagic,
+  batchSizeInBytes,
+} from '@moldau/protocol/records/batch-header.ts';
+import type { Disk, DiskFile } from '@moldau/runtime';
+import { LogError, type PartitionId } from '../../partition-log.ts';
+import type { WalFile } from './wal-files.ts';
+import {
+  alignUp,
+  decodeFrameHeader,
+  FRAME_FIXED_BYTES,
+  type FrameBatchEntry,
+  type FrameHeader,
+  type FrameSection,
+  peekFrame,
+  WAL_ALIGNMENT,
+} from './wal-frame.ts';
+
+/** Returns true if the batch at `at` is intact and matches the WAL frame's entry. */
+export function matchesFrameEntry(bytes: Uint8Array, at: number, entry: FrameBatchEntry): boolean {
+  return (
+    at + entry.length <= bytes.length &&
+    batchSizeInBytes(bytes, at) === entry.length &&
+    batchMagic(bytes, at) === BATCH_MAGIC &&
+    batchBaseOffset(bytes, at) === entry.baseOffset &&
+    batchLastOffset(bytes, at) === entry.lastOffset &&
+    batchLeaderEpoch(bytes, at) === entry.leaderEpoch &&
+    batchCrc(bytes, at) === entry.crc &&
+    batchComputedCrc(bytes, at) === entry.crc
+  );
+}
+
+// Copies a corrupt file to `quarantine/<directory>-<name>` in the store's directory before any repair. An
+// existing copy is kept.
+
+const COPY_BYTES = 1024 * 1024;
+
+/**
+ * Returns the path of the copy. If copying fails, returns the original path with a note, so that the
+ * corruption is still reported.
+ */
+export async function quarantine(disk: Disk, storeDirectory: string, path: string): Promise<string> {
+  const directory = `${storeDirectory}/quarantine`;
+  const target = `${directory}/${path.split('/').slice(-2).join('-')}`;
+  try {
+    if (await disk.exists(target)) {
+      return target;
+    }
+    await disk.makeDirectory(directory);
+    const from = await disk.open(path, { mode: 'read' });
+    const to = await disk.open(target, { mode: 'create' });
+    const block = new Uint8Array(COPY_BYTES);
+    for (let position = 0; ;) {
+      const bytesRead = await from.read(block, position);
+      if (bytesRead === 0) break;
+      await to.write([block.subarray(0, bytesRead)], position);
+      position += bytesRead;
+    }
+    await to.sync();
+    await to.close();
+    await from.close();
+    await disk.syncDirectory(directory);
+    return target;
+  } catch (error) {
+    return `${path} itself (copying it failed: ${(error as Error).message})`;
+  }
+}
+
+export type SegmentSection = Extract<FrameSection, { kind: 'segment' }>;
+
+/** A verified frame. */
+export interface ScannedFrame {
+  readonly header: FrameHeader;
+  /** The concatenated batches. The scan does not reuse this buffer. */
+  readonly body: Uint8Array;
+  /** Maps the frame's WAL numbers to partitions. */
+  readonly partitions: ReadonlyMap<number, PartitionId>;
+}
+
+export interface WalScanOptions {
+  readonly disk: Disk;
+  /** The store's directory, which contains `quarantine/`. */
+  readonly storeDirectory: string;
+  readonly walDirectory: string;
+  /** The first sequence that is still needed. */
+  readonly fromSequence: number;
+  /** Files with an older epoch are obsolete. */
+  readonly fromEpoch: number;
+  /** Verifies a direct write against its segment. Returns a description of the problem, or undefined. */
+  readonly checkSegment: (
+    section: SegmentSection,
+    id: PartitionId | undefined,
+  ) => Promise<string | undefined>;
+  /**
+   * Called before `onFrame` if a direct write failed verification although a later frame confirms it as
+   * durable.
+   */
+  readonly segmentLost: (section: SegmentSection, reason: string) => void;
+  readonly onFrame: (frame: ScannedFrame) => Promise<void>;
+}
+
+export interface WalScanResult {
+  /** The sequence number for the next frame. */
+  readonly nextSequence: number;
+  readonly nextEpoch: number;
+  readonly nextFileNumber: number;
+  /** All WAL files. The caller may reuse them once the recovered data is durable elsewhere. */
+  readonly files: WalFile[];
+  /** True if the WAL ended with a torn write. */
+  readonly torn: boolean;
+}
+
+const RESYNC_BLOCK_BYTES = 1024 * 1024;
+/** The size of the first read of a frame. Most headers fit in it. */
+const FIRST_READ_BYTES = 64 * 1024;
+
+interface ScannedFile extends WalFile {
+  /** The header at position 0, if it is valid. */
+  first: FrameHeader | undefined;
+  /** True if the first page is all zeros, as after allocation. */
+  blank: boolean;
+}
+
+export async function scanWal(options: WalScanOptions): Promise<WalScanResult> {
+  const { files, nextFileNumber } = await openFiles(options);
+  const scan = new WalScan(options, files);
+  const torn = await scan.run();
+  let nextEpoch = options.fromEpoch;
+  for (const file of files) {
+    nextEpoch = Math.max(nextEpoch, (file.first?.epoch ?? 0) + 1);
+  }
+  // Skip the sequence number of a torn frame, because the frame may still be on disk.
+  return { nextSequence: torn ? scan.expected + 1 : scan.expected, nextEpoch, nextFileNumber, files, torn };
+}
+
+async function openFiles(options: WalScanOptions): Promise<{ files: ScannedFile[]; nextFileNumber: number }> {
+  const { disk, walDirectory } = options;
+  const files: ScannedFile[] = [];
+  let nextFileNumber = 1;
+  if (!(await disk.exists(walDirectory))) {
+    return { files, nextFileNumber };
+  }
+  for (const entry of await disk.list(walDirectory)) {
+    const fileNumber = /^(\d+)\.wal$/.exec(entry.name)?.[1];
+    if (fileNumber === undefined) continue;
+    nextFileNumber = Math.max(nextFileNumber, Number(fileNumber) + 1);
+    const path = `${walDirectory}/${entry.name}`;
+    const file = await disk.open(path, { mode: 'write' });
+    const capacity = await file.size();
+    if (capacity < WAL_ALIGNMENT) {
+      // The file's allocation was interrupted.
+      await file.close();
+      await disk.remove(path);
+      continue;
+    }
+    const first = await readHeader(file, 0, capacity);
+    const page = new Uint8Array(WAL_ALIGNMENT);
+    await file.read(page, 0);
+    files.push({
+      path,
+      file,
+      capacity: Math.floor(capacity / WAL_ALIGNMENT) * WAL_ALIGNMENT,
+      epoch: first?.epoch ?? 0,
+      end: 0,
+      lastSequence: 0,
+      first,
+      blank: page.every((byte) => byte === 0),
+    });
+  }
+  return { files, nextFileNumber };
+}
+
+async function readHeader(
+  file: DiskFile,
+  position: number,
+  capacity: number,
+): Promise<FrameHeader | undefined> {
+  let bytes = new Uint8Array(Math.min(FIRST_READ_BYTES, capacity - position));
+  if (bytes.length < FRAME_FIXED_BYTES) return undefined;
+  bytes = bytes.subarray(0, await file.read(bytes, position));
+  const peeked = peekFrame(bytes);
+  if (peeked === undefined || position + peeked.headerBytes > capacity) return undefined;
+  if (peeked.headerBytes > bytes.length) {
+    bytes = new Uint8Array(peeked.headerBytes);
+    if ((await file.read(bytes, position)) < bytes.length) return undefined;
+  }
+  return decodeFrameHeader(bytes);
+}
+
+class WalScan {
+  /** The next expected sequence number. */
+  expected: number;
+  readonly #options: WalScanOptions;
+  readonly #files: readonly ScannedFile[];
+  /** Where and why the next expected frame is invalid, if known. */
+  #failure: { readonly path: string; readonly position: number; readonly reason: string } | undefined;
+
+  constructor(options: WalScanOptions, files: readonly ScannedFile[]) {
+    this.#options = options;
+    this.#files = files;
+    this.expected = options.fromSequence;
+  }
+
+  /** Returns true if the WAL ended with a torn write. */
+  async run(): Promise<boolean> {
+    const live = this.#files
+      .filter((file) => file.first !== undefined && file.first.epoch >= this.#options.fromEpoch)
+      .sort((a, b) => a.first!.sequence - b.first!.sequence);
+    let brokenIn: ScannedFile | undefined;
+    let brokenAt = 0;
+    for (const [i, file] of live.entries()) {
+      const following = live[i + 1];
+      if (following !== undefined && following.first!.sequence <= this.expected) continue;
+      if (file.first!.sequence > this.expected) break;
+      brokenIn = file;
+      brokenAt = await this.#scanFile(file);
+    }
+    await this.#throwIfConfirmedDurable(brokenIn, brokenAt);
+    return this.#failure !== undefined;
+  }
+
+  /** Passes on the frames of one file. Returns the position of the first invalid frame. */
+  async #scanFile(file: ScannedFile): Promise<number> {
+    const partitions = new Map<number, PartitionId>();
+    let position = 0;
+    let header = file.first;
+    let previous = 0;
+    while (header !== undefined && header.epoch === file.first!.epoch) {
+      if (previous !== 0 && header.sequence !== previous + 1) break;
+      for (const [walNumber, id] of header.definitions) partitions.set(walNumber, id);
+      if (header.sequence >= this.expected) {
+        if (header.sequence !== this.expected) break;
+        const body = await this.#readBody(file, position, header, partitions);
+        if (body === undefined) return position;
+        this.expected += 1;
+        this.#failure = undefined;
+        await this.#options.onFrame({ header, body, partitions });
+      }
+      previous = header.sequence;
+      position += alignUp(header.headerBytes + header.bodyBytes);
+      header = position < file.capacity ? await readHeader(file.file, position, file.capacity) : undefined;
+    }
+    return position;
+  }
+
+  async #readBody(
+    file: ScannedFile,
+    position: number,
+    header: FrameHeader,
+    partitions: ReadonlyMap<number, PartitionId>,
+  ): Promise<Uint8Array | undefined> {
+    const body = new Uint8Array(header.bodyBytes);
+    const bytesRead = await file.file.read(body, position + header.headerBytes);
+    let at = 0;
+    let reason = bytesRead < body.length ? 'the file ends in the middle of the frame' : undefined;
+    for (const section of header.sections) {
+      if (reason !== undefined) break;
+      if (section.kind === 'segment') {
+        reason = await this.#options.checkSegment(section, partitions.get(section.walNumber));
+        if (reason !== undefined && (await this.#findLaterFrame(file, position)) !== undefined) {
+          this.#options.segmentLost(section, reason);
+          reason = undefined;
+        }
+      } else if (section.kind === 'batches') {
+        reason = findCorruptBatch(body, at, section.batches, position + header.headerBytes);
+        for (const batch of section.batches) at += batch.length;
+      }
+    }
+    if (reason === undefined) return body;
+    this.#failure = { path: file.path, position, reason };
+    return undefined;
+  }
+
+  /** Throws if a later frame confirms that the invalid frame was durable. */
+  async #throwIfConfirmedDurable(brokenIn: ScannedFile | undefined, brokenAt: number): Promise<void> {
+    const proof = await this.#findLaterFrame(brokenIn, brokenAt);
+    if (proof === undefined) return;
+    const at = this.#failure ?? {
+      path: (brokenIn ?? proof.file).path,
+      position: brokenIn === undefined ? 0 : brokenAt,
+      reason: 'invalid frame header',
+    };
+    const copy = await quarantine(this.#options.disk, this.#options.storeDirectory, at.path);
+    throw new LogError(
+      'CORRUPT',
+      `The write-ahead log is corrupt: frame ${this.expected} in ${at.path} at byte ${at.position}: ${at.reason}. ` +
+        `It was acknowledged, according to frame ${proof.sequence} in ${proof.file.path} at byte ${proof.position}. ` +
+        `Nothing was changed. A copy is in ${copy}.`,
+    );
+  }
+
+  /** Finds a frame that confirms the next expected frame as durable. */
+  async #findLaterFrame(
+    brokenIn: ScannedFile | undefined,
+    brokenAt: number,
+  ): Promise<{ file: ScannedFile; sequence: number; position: number } | undefined> {
+    for (const file of this.#files) {
+      const { first } = file;
+      const mayHold = first === undefined ? !file.blank : first.sequence > this.expected;
+      if (file !== brokenIn && !mayHold) continue;
+      const proof = await this.#findConfirmingFrame(file, file === brokenIn ? brokenAt : 0);
+      if (proof !== undefined) return { file, ...proof };
+    }
+    return undefined;
+  }
+
+  async #findConfirmingFrame(
+    file: ScannedFile,
+    from: number,
+  ): Promise<{ sequence: number; position: number } | undefined> {
+    const block = new Uint8Array(RESYNC_BLOCK_BYTES);
+    for (let position = from; position < file.capacity; position += block.length) {
+      const bytesRead = await file.file.read(block, position);
+      for (let at = 0; at + FRAME_FIXED_BYTES <= bytesRead; at += WAL_ALIGNMENT) {
+        const peeked = peekFrame(block.subarray(at, at + FRAME_FIXED_BYTES));
+        if (
+          peeked === undefined ||
+          peeked.sequence <= this.expected ||
+          peeked.epoch < this.#options.fromEpoch
+        )
+          continue;
+        const header = await readHeader(file.file, position + at, file.capacity);
+        if (header !== undefined && header.durableSequence >= this.expected) {
+          return { sequence: header.sequence, position: position + at };
+        }
+      }
+    }
+    return undefined;
+  }
+}
+
+function findCorruptBatch(
+  body: Uint8Array,
+  from: number,
+  batches: readonly FrameBatchEntry[],
+  base: number,
+): string | undefined {
+  let at = from;
+  for (const batch of batches) {
+    if (!matchesFrameEntry(body, at, batch)) {
+      return `the batch with offsets ${batch.baseOffset} to ${batch.lastOffset} at byte ${base + at} is corrupt`;
+    }
+    at += batch.length;
+  }
+  return undefined;
+}

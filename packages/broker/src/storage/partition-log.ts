@@ -1,0 +1,365 @@
+// The storage interface. The rest of the broker uses these types and does not depend on the storage engine.
+//
+//   log start offset          durable end offset         end offset
+//        |                           |                        |
+//   .....[ durable, readable ........][ appended, in memory ..)
+//
+// A log treats record batches (format v2) as opaque bytes and reads only their 61-byte header. Before
+// appending, the caller validates each batch and sets its base offset, leader epoch and timestamps.
+//
+// Invariants:
+// - Appended batches have contiguous offsets. Only compaction creates gaps.
+// - `LogObserver.durable` is called only after the data below that offset would survive a power failure. The
+//   durable offset never decreases.
+// - A failed group commit discards all non-durable batches of every partition in the group and calls
+//   `LogObserver.discarded`. Discarded batches are never read or reported as written.
+// - `read` never returns data at or above the durable end offset.
+import type { AbortedTransaction } from './aborted-transaction.ts';
+import type { PooledBuffer } from './buffer-pool.ts';
+
+/**
+ * Identifies a partition. The topic name determines the directory. The topic ID distinguishes a recreated
+ * topic with the same name.
+ */
+export interface PartitionId {
+  readonly topic: string;
+  /** 16 bytes as base64url. */
+  readonly topicId: string;
+  readonly partition: number;
+}
+
+/** A record batch that is ready to be stored unchanged. */
+export interface AppendedBatch {
+  /**
+   * The entire batch, including the header. The log does not copy it. It must not change while the log
+   * retains `memory`, and must never change if `memory` is undefined.
+   */
+  readonly bytes: Uint8Array;
+  /** The pooled buffer that backs `bytes`, if any. The log retains it while the batch is in memory. */
+  readonly memory?: PooledBuffer | undefined;
+  readonly baseOffset: number;
+  readonly lastOffset: number;
+  readonly leaderEpoch: number;
+  /** Milliseconds since the Unix epoch, or -1 if no record has a timestamp. */
+  readonly maxTimestamp: number;
+}
+
+export interface LogSlice {
+  /** Complete batches in offset order. Empty if there is no data at the requested offset. */
+  readonly buffers: readonly Uint8Array[];
+  readonly byteLength: number;
+  /**
+   * References retained for the reader, which should release each after using the buffers. A missed release
+   * is harmless.
+   */
+  readonly memory?: readonly PooledBuffer[] | undefined;
+}
+
+export interface ReadLimits {
+  /** The read stops before the batch that would exceed this size. */
+  readonly maxBytes: number;
+  /** If true, the first batch is returned even if it exceeds `maxBytes`. */
+  readonly atLeastOneBatch: boolean;
+  /**
+   * Only batches with a base offset below this are returned. Usually the high watermark or last stable
+   * offset. Must not exceed the durable end offset.
+   */
+  readonly upToOffset: number;
+}
+
+/** The result of a timestamp lookup. The caller decodes the batch to find the exact record. */
+export interface FoundBatch {
+  readonly bytes: Uint8Array;
+  readonly baseOffset: number;
+}
+
+/** The config of one log, resolved from the topic and broker configs. Names and units follow Kafka. */
+export interface LogConfig {
+  readonly segmentBytes: number;
+  readonly segmentMs: number;
+  readonly segmentJitterMs: number;
+  readonly segmentIndexBytes: number;
+  readonly indexIntervalBytes: number;
+  /** -1 means unlimited. */
+  readonly retentionMs: number;
+  /** -1 means unlimited. */
+  readonly retentionBytes: number;
+  readonly fileDeleteDelayMs: number;
+  /** True if `cleanup.policy` includes `delete`. */
+  readonly deletes: boolean;
+  /** True if `cleanup.policy` includes `compact`. */
+  readonly compacts: boolean;
+  /** How long compaction keeps tombstones, and markers of transactions that have no data left. */
+  readonly deleteRetentionMs: number;
+  /** The minimum age of a record before it may be compacted. */
+  readonly minCompactionLagMs: number;
+  /** A log with an uncompacted record of this age is compacted regardless of its dirty ratio. */
+  readonly maxCompactionLagMs: number;
+  /** The fraction of uncompacted bytes (0 to 1) at which the log is compacted. */
+  readonly minCleanableDirtyRatio: number;
+}
+
+/**
+ * The last batch of an active producer. Compaction keeps this batch even if it removes all of its records.
+ */
+export interface ProducerLastRecord {
+  /** The last offset of the producer's last data batch, or -1 if only a marker is known. */
+  readonly lastDataOffset: number;
+  readonly epoch: number;
+}
+
+export interface CompactionResult {
+  /** False if there was nothing to compact, or if the log was closed or removed during compaction. */
+  readonly compacted: boolean;
+  /** All offsets below this have been compacted. */
+  readonly cleanedTo: number;
+  readonly bytesBefore: number;
+  readonly bytesAfter: number;
+  /** The number of times the key map was built. */
+  readonly passes: number;
+}
+
+/**
+ * Receives events from a log. The observer owns the producer state derived from the batches. The log stores
+ * snapshots of that state and returns them during recovery. All methods are synchronous and must not throw.
+ */
+export interface LogObserver {
+  /** Called when all offsets below `endOffset` have become durable. */
+  durable(endOffset: number): void;
+  /** Called when a commit has failed and the log has been truncated to `endOffset`. */
+  discarded(endOffset: number, error: LogError): void;
+  /** Called when retention or DeleteRecords has advanced the log start offset. */
+  startMoved(startOffset: number): void;
+  /** Returns the last stable offset. Records at or above it are not compacted. */
+  stableEndOffset(): number;
+  /** Returns undefined if the producer is not active. */
+  lastRecordForProducer(producerId: number): ProducerLastRecord | undefined;
+  /**
+   * Returns the producer state to store in `<offset>.snapshot`. Called before a new segment starts at
+   * `offset`, the log end offset.
+   */
+  takeSnapshot(offset: number): Uint8Array | undefined;
+  /**
+   * The first step of recovery. Resets the state to the snapshot taken at `offset`, or to empty if `snapshot`
+   * is undefined. Returns false if the snapshot is unusable, in which case the log tries an older one.
+   */
+  restore(snapshot: Uint8Array | undefined, offset: number): boolean;
+  /**
+   * The second step of recovery. Called for each batch after the snapshot, with the batch at position `at`.
+   * `bytes` is reused after the call.
+   */
+  replay(bytes: Uint8Array, at: number): void;
+}
+
+export interface PartitionLog {
+  readonly id: PartitionId;
+  /** The first offset that can be read. */
+  readonly startOffset: number;
+  /** Set if the partition is offline because its files are missing or corrupt. */
+  readonly offlineError: LogError | undefined;
+  /** The offset of the next record to be appended. */
+  readonly endOffset: number;
+  /** All offsets below this survive a power failure. */
+  readonly durableEndOffset: number;
+  /** Bytes on disk and in memory, for DescribeLogDirs and retention. */
+  readonly sizeInBytes: number;
+  /**
+   * Appends batches and adds them to the next group commit. The observer later receives `durable` or
+   * `discarded`.
+   * @throws LogError if the disk is full or the log has failed or is closed. Nothing is appended in that
+   *   case.
+   */
+  append(batches: readonly AppendedBatch[]): void;
+  /**
+   * Resolves after verifying that this process was still the leader at the time of the call. The local engine
+   * does not need or implement this.
+   * @throws LogError `FENCED`, or `IO` if leadership cannot be verified
+   */
+  confirmLeadership?(): Promise<void>;
+  /**
+   * Like `append`, for batches copied from another log of this partition. The batches keep their original
+   * leader epochs, which must not exceed the current epoch.
+   */
+  importBatches(batches: readonly AppendedBatch[]): void;
+  /**
+   * Reads complete batches, starting with the batch that contains `offset`. Returns synchronously if they are
+   * in memory. `offset` must be between `startOffset` and `durableEndOffset`.
+   * @throws LogError `CORRUPT` or `IO`, either synchronously or as a rejection
+   */
+  read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice>;
+  /**
+   * Starts the remote lookup that an upcoming `read` at `offset` will need. Returns false if that read is at
+   * the tail of the log.
+   */
+  prefetch?(offset: number): boolean;
+  /**
+   * Returns the first batch with a max timestamp at or after `timestamp`, or undefined if there is none.
+   * @param fromOffset batches that end before this offset are ignored. The default and minimum is
+   *   `startOffset`.
+   */
+  findByTimestamp(timestamp: number, fromOffset?: number): Promise<FoundBatch | undefined>;
+  /**
+   * Returns the first batch with the largest max timestamp, or undefined if there is none. Ignores batches
+   * that end before `fromOffset`.
+   */
+  findMaxTimestamp(fromOffset?: number): Promise<FoundBatch | undefined>;
+  /**
+   * Returns the largest leader epoch at or below `epoch` and its end offset (OffsetForLeaderEpoch, KIP-101),
+   * or undefined if there is no such epoch.
+   */
+  endOffsetForEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined;
+  /** The epoch of the last batch, or undefined for an empty log. */
+  readonly latestEpoch: number | undefined;
+  /**
+   * Records an aborted transaction whose marker was just appended or replayed. The entry is durable by the
+   * time the marker's segment is. Until then, recovery rebuilds it by replay.
+   */
+  recordAborted(transaction: AbortedTransaction): void;
+  /**
+   * Returns the aborted transactions that have records in [fromOffset, upToOffset), in marker order.
+   * @throws LogError `CORRUPT` or `IO`
+   */
+  abortedTransactions(
+    fromOffset: number,
+    upToOffset: number,
+  ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]>;
+  /**
+   * Advances the log start offset (DeleteRecords) and resolves once the change is durable. Segments entirely
+   * below `offset` are deleted.
+   */
+  deleteBefore(offset: number): Promise<void>;
+  /**
+   * Deletes segments that exceed time or size retention or are below the log start offset. Resolves to the
+   * number deleted.
+   */
+  applyRetention(nowMs: number): Promise<number>;
+  /**
+   * Compacts all eligible records, regardless of the dirty ratio. Only one compaction of a log runs at a
+   * time.
+   * @throws LogError `CORRUPT` or `IO` (the log is unchanged), or `FAILED` (the engine has stopped)
+   */
+  compact(nowMs: number): Promise<CompactionResult>;
+  /** Replaces the config. It takes effect at the next append or retention check. */
+  configure(config: LogConfig): void;
+}
+
+/** All logs of one process. They share the group commit and the memory budget. */
+export interface LogStore {
+  /** True on a copy of a cluster's database (`--read-only`). Produce requests are rejected. */
+  readonly readOnly?: boolean;
+  /**
+   * Opens and recovers a log. Calls `observer.restore` and `observer.replay` before it resolves. Creates no
+   * files until the first append.
+   * @param leaderEpoch the epoch in which this process leads the partition. Batches of other epochs are not
+   *   appended. The local engine ignores it.
+   * @throws LogError `FENCED` if the epoch is stale
+   */
+  open(id: PartitionId, config: LogConfig, observer: LogObserver, leaderEpoch: number): Promise<PartitionLog>;
+  /** Closes the log if it is open and frees its disk space. */
+  remove(id: PartitionId): Promise<void>;
+  /** Lists the partitions that have data in the store, including those that are not open. */
+  listPartitions(): Promise<readonly PartitionId[]>;
+  /** Returns the free and total bytes of the underlying disk. */
+  space(): Promise<{ readonly free: number; readonly total: number }>;
+  /** Tests the write and read paths to remote storage. Never rejects. Local storage has no such method. */
+  checkHealth?(): Promise<readonly StorageProblem[]>;
+  /**
+   * True while appends arrive faster than they can be stored. Appends are still accepted, but the caller
+   * should pause producers.
+   */
+  readonly pressure: boolean;
+  /** Calls `listener` when `pressure` changes. Returns a function that unsubscribes. */
+  onPressure(listener: (pressure: boolean) => void): () => void;
+  /** Commits pending appends, flushes buffered batches to the segments and closes all logs. */
+  close(): Promise<void>;
+}
+
+/**
+ * A log store whose data is shared by the processes of a cluster. Each process opens the logs that it leads.
+ */
+export interface SharedLogStore extends LogStore {
+  /**
+   * Closes a log after a change of leader or epoch, without deleting any data. Resolves once every appended
+   * batch is durable or discarded.
+   */
+  release(id: PartitionId): Promise<void>;
+  /** Read access to logs that other processes lead. */
+  readonly followed: FollowedLogs;
+}
+
+export interface StorageProblem {
+  /** Names the database, the bucket or an object, without credentials. */
+  readonly location: string;
+  readonly message: string;
+}
+
+/**
+ * Read-only views of logs that other processes lead. `catchUp` replays newly committed batches to the
+ * observers.
+ */
+export interface FollowedLogs<Log extends PartitionLog = PartitionLog> {
+  /**
+   * Resolves to undefined if the partition does not exist.
+   * @throws LogError `IO` or `CORRUPT`
+   */
+  open(id: PartitionId, observer: LogObserver): Promise<Log | undefined>;
+  /**
+   * Updates all given logs with one query. Resolves to the logs that can no longer be followed, which the
+   * caller must close.
+   * @throws LogError `IO`
+   */
+  catchUp(logs: readonly Log[]): Promise<readonly Log[]>;
+  close(log: Log): void;
+}
+
+/**
+ * - `NO_SPACE`: the disk is full. Clients get KAFKA_STORAGE_ERROR. Appends resume when space is available.
+ * - `FAILED`: an fsync failed or the engine has stopped. The broker must restart and recover.
+ * - `IO`: a read failed.
+ * - `CORRUPT`: stored data failed verification. The message names the file and position.
+ * - `DAMAGED`: the partition is offline because its files are missing or corrupt. Other partitions are
+ *   unaffected.
+ * - `CLOSED`: the log was closed or removed.
+ * - `UNAVAILABLE`: too much data is waiting for an unreachable database or object store. Appends resume when
+ *   it responds.
+ * - `FENCED`: the leader or epoch has changed and nothing was written. Clients get NOT_LEADER_OR_FOLLOWER.
+ */
+export type LogErrorCode =
+  | 'NO_SPACE'
+  | 'FAILED'
+  | 'IO'
+  | 'CORRUPT'
+  | 'DAMAGED'
+  | 'CLOSED'
+  | 'UNAVAILABLE'
+  | 'FENCED';
+
+export class LogError extends Error {
+  override readonly name = 'LogError';
+  readonly code: LogErrorCode;
+  constructor(code: LogErrorCode, message: string, options?: { cause?: unknown }) {
+    super(message, options);
+    this.code = code;
+  }
+}
+
+// Distinguishes transient storage errors from permanent ones. Callers should retry during a database or
+// object storage outage.
+
+/** The retriable codes of DatabaseError and ObjectStoreError. */
+const TRANSIENT_CODES: ReadonlySet<unknown> = new Set(['UNAVAILABLE', 'UNKNOWN', 'CONFLICT']);
+
+export function isOutage(error: unknown): boolean {
+  if (!(error instanceof LogError)) return false;
+  return (
+    error.code === 'UNAVAILABLE' || TRANSIENT_CODES.has((error.cause as { code?: unknown } | undefined)?.code)
+  );
+}
+
+// The subset of the broker's logger that the storage layer uses.
+
+export interface StorageLogger {
+  info?(details: Readonly<Record<string, unknown>>, message: string): void;
+  warn(details: Readonly<Record<string, unknown>>, message: string): void;
+  error?(details: Readonly<Record<string, unknown>>, message: string): void;
+}

@@ -1,0 +1,105 @@
+// Checks at startup that PostgreSQL, and any pooler in front of it, provides what a broker needs: enough
+// connections, each with a server session of its own.
+//
+// Prepared statements, LISTEN and the pinned synchronous_commit are session state. A pooler in transaction or
+// statement mode silently moves a client between sessions. Both checks observe behavior instead of reading
+// a config, so they work for any pooler.
+//
+// Invariants: every connection is closed again. A cause that only an operator can fix is `REFUSED`.
+import { type Connect, type Connection, DatabaseError, type Statement } from './database.ts';
+
+/** Five pooled connections, plus one each for commits, lease renewal and LISTEN. */
+export const CONNECTIONS_PER_PROCESS = 8;
+
+const TOO_MANY_CONNECTIONS = '53300';
+
+const statement = (text: string): Statement => ({ name: '', text });
+const BACKEND = statement('select pg_backend_pid() as pid');
+/** The lowest limit that applies to this role and database. Superusers are exempt from all but one. */
+const LIMIT = statement(`
+  select name, value from pg_roles r, pg_database d, lateral (values
+    ('max_connections', current_setting('max_connections')::int - case when r.rolsuper then 0 else
+      current_setting('superuser_reserved_connections')::int
+        + coalesce(current_setting('reserved_connections', true)::int, 0) end),
+    ('the CONNECTION LIMIT of role ' || r.rolname, case when not r.rolsuper then r.rolconnlimit end),
+    ('the CONNECTION LIMIT of database ' || d.datname, case when not r.rolsuper then d.datconnlimit end)
+  ) as limits (name, value)
+  where r.rolname = session_user and d.datname = current_database() and value >= 0
+  order by value limit 1`);
+
+export interface ConnectionLimit {
+  /** The name of the limit, for messages. */
+  readonly name: string;
+  readonly value: number;
+}
+
+/**
+ * @param database its name, for messages
+ * @returns the lowest connection limit of the server
+ * @throws DatabaseError (rejects)
+ */
+export async function checkConnections(database: string, connect: Connect): Promise<ConnectionLimit> {
+  const connections = [await connect(false)];
+  try {
+    const limit = (await connections[0]!.query<ConnectionLimit>(LIMIT))[0]!;
+    if (limit.value < CONNECTIONS_PER_PROCESS) {
+      throw new DatabaseError(
+        'REFUSED',
+        `The connection limit of PostgreSQL ${database} is too low: ${limit.name} allows ${limit.value}, and each Moldau process needs up to ${CONNECTIONS_PER_PROCESS}. Raise the limit.`,
+      );
+    }
+    const attempts = Array.from({ length: CONNECTIONS_PER_PROCESS - 1 }, () => connect(false));
+    const results = await Promise.allSettled(attempts);
+    for (const result of results) if (result.status === 'fulfilled') connections.push(result.value);
+    const failed = results.find((result) => result.status === 'rejected');
+    if (failed !== undefined) {
+      // If the first connection is dead too, this is an outage and not a limit.
+      await connections[0]!.query(BACKEND).catch((cause: unknown) => {
+        throw new DatabaseError('UNAVAILABLE', (cause as Error).message, { cause });
+      });
+      throw tooFewConnections(database, connections.length, limit, failed.reason as DatabaseError);
+    }
+    if (!(await hasOwnSessions(connections))) {
+      throw new DatabaseError(
+        'REFUSED',
+        `PostgreSQL ${database} is reached through a connection pooler in transaction or statement mode, such as PgBouncer with pool_mode = transaction. Moldau needs a server session for each connection. Set pool_mode = session, or connect to PostgreSQL directly.`,
+      );
+    }
+    return limit;
+  } finally {
+    for (const connection of connections) connection.close();
+  }
+}
+
+/** `UNAVAILABLE`, because other clients may release their connections. */
+function tooFewConnections(
+  database: string,
+  opened: number,
+  limit: ConnectionLimit,
+  cause: DatabaseError,
+): DatabaseError {
+  const advice =
+    cause.sqlState === TOO_MANY_CONNECTIONS
+      ? `The connection limit is reached: ${limit.name} allows ${limit.value}. Raise it`
+      : 'If a connection pooler is in between, raise its connection limit (PgBouncer: default_pool_size, max_client_conn)';
+  return new DatabaseError(
+    'UNAVAILABLE',
+    `Only ${opened} of ${CONNECTIONS_PER_PROCESS} connections to PostgreSQL ${database} could be opened. ${advice} to at least ${CONNECTIONS_PER_PROCESS} for each Moldau process. Cause: ${cause.message}`,
+    { cause, sqlState: cause.sqlState },
+  );
+}
+
+/**
+ * A pooler that reuses the most recent session gives two clients the same backend. A pooler that rotates its
+ * sessions gives one client different backends. Querying the connections forwards and then backwards detects
+ * both.
+ */
+async function hasOwnSessions(connections: readonly Connection[]): Promise<boolean> {
+  const backends = new Map<Connection, number>();
+  for (const connection of [...connections, ...connections.toReversed()]) {
+    const { pid } = (await connection.query<{ pid: number }>(BACKEND))[0]!;
+    if ((backends.get(connection) ?? pid) !== pid) return false;
+    backends.set(connection, pid);
+  }
+  return new Set(backends.values()).size === connections.length;
+}

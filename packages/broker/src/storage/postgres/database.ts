@@ -1,0 +1,128 @@
+// The cluster engine's interface to PostgreSQL: prepared statements, transactions, notifications and
+// classified errors.
+//
+// Invariants:
+// - An error never hides that a statement may have taken effect.
+// - After `UNKNOWN` for a write, the caller must determine the outcome with a statement that also writes.
+//   After a server crash, a read can see rows that the synchronous standby lacks. Only a later acknowledged
+//   commit proves that the standby has them.
+
+/**
+ * A statement parameter. Numbers must be safe integers. Arrays become PostgreSQL arrays, as in
+ * `unnest($1::bigint[])`.
+ */
+export type SqlValue =
+  | null
+  | boolean
+  | number
+  | string
+  | Uint8Array
+  | readonly (null | boolean | number | string)[]
+  /** Sent as a binary `bytea[]`. */
+  | readonly Uint8Array[];
+
+export interface Statement {
+  /**
+   * The name under which each connection prepares the statement. If empty, it is not prepared, and a text
+   * without parameters may contain several statements.
+   */
+  readonly name: string;
+  /**
+   * The SQL, with `$1`, `$2` and so on as placeholders. List columns explicitly, because `*` breaks when a
+   * migration adds one.
+   */
+  readonly text: string;
+  /**
+   * The client-side timeout. On expiry the result is `UNKNOWN` and the connection is closed. Defaults to the
+   * database's timeout.
+   */
+  readonly limitMs?: number;
+}
+
+export interface Queries {
+  /**
+   * Returns the rows, keyed by column name. int8 and numeric become numbers, bytea becomes bytes, and json is
+   * parsed. Selecting large values as `encode(bytes, 'base64')` is about three times cheaper.
+   * @throws DatabaseError
+   */
+  query<Row extends object>(statement: Statement, values?: readonly SqlValue[]): Promise<readonly Row[]>;
+}
+
+export interface Database extends Queries {
+  /** The host, port and database name, for messages. Contains no credentials. */
+  readonly name: string;
+  /**
+   * Runs `work` in a transaction, and reruns it after a conflict. `UNKNOWN` is thrown only if the commit
+   * itself got no response. Prefer a single statement, because a process that pauses inside a transaction
+   * blocks others for seconds.
+   * @throws DatabaseError, or the error from `work`
+   */
+  transaction<Result>(work: (queries: Queries) => Promise<Result>): Promise<Result>;
+  /**
+   * Opens a dedicated connection that pipelines statements and executes them in order. A failed statement
+   * does not affect later ones. If the connection fails, in-flight statements fail with `UNKNOWN` and the
+   * next statement reconnects.
+   */
+  ordered(): OrderedQueries;
+  /**
+   * Calls `listener` for each notification on the channel, and after each connect in case one was missed.
+   * NOTIFY serializes commits, so use it only for rare events.
+   * @returns a function that unsubscribes
+   */
+  listen(channel: string, listener: () => void): () => void;
+  /** In-flight statements may still complete. Later ones fail. */
+  close(): Promise<void>;
+}
+
+export interface OrderedQueries extends Queries {
+  close(): void;
+}
+
+/**
+ * - `UNAVAILABLE`: the server is unreachable or not serving. Nothing was executed. Retry later.
+ * - `UNKNOWN`: the connection failed or timed out during the statement. It may have been executed, or may
+ *   still be.
+ * - `CONFLICT`: a deadlock, serialization failure or lock timeout. Nothing was executed. Retry now.
+ * - `REFUSED`: a permanent error, such as a constraint violation or missing permission. Nothing was executed.
+ *   See `sqlState`.
+ */
+export type DatabaseErrorCode = 'UNAVAILABLE' | 'UNKNOWN' | 'CONFLICT' | 'REFUSED';
+
+export class DatabaseError extends Error {
+  override readonly name = 'DatabaseError';
+  readonly code: DatabaseErrorCode;
+  /** The SQLSTATE code, if the server responded. */
+  readonly sqlState: string | undefined;
+  constructor(
+    code: DatabaseErrorCode,
+    message: string,
+    options?: { cause?: unknown; sqlState?: string | undefined },
+  ) {
+    super(message, options);
+    this.code = code;
+    this.sqlState = options?.sqlState;
+  }
+}
+
+// The interface of a single database connection.
+
+export interface Connection extends Queries {
+  /** True once the connection is closed or has failed. */
+  readonly ended: boolean;
+  /**
+   * Commits the current transaction.
+   * @throws DatabaseError `REFUSED` if one of its statements had failed, so that it was rolled back
+   */
+  commit(): Promise<void>;
+  /** Registers a callback that runs once when the connection fails or is closed. */
+  onEnded(callback: () => void): void;
+  onNotification(callback: () => void): void;
+  /** In-flight statements complete first if the connection still works. */
+  close(): void;
+}
+
+/**
+ * @param ordered if true, statements are pipelined
+ * @throws DatabaseError
+ */
+export type Connect = (ordered: boolean) => Promise<Connection>;

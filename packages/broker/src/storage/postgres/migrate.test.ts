@@ -1,0 +1,105 @@
+import assert from 'node:assert/strict';
+import { after, describe, it } from 'node:test';
+import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
+import { testDatabase } from '../../../test-support/test-database.ts';
+import type { Database } from './database.ts';
+import { lockOutOlder, migrate } from './migrate.ts';
+import { openPostgres } from './postgres-database.ts';
+import { MIGRATIONS, type Migration } from './schema.ts';
+
+const real = await testDatabase('migrate');
+const opened: Database[] = [];
+after(async () => {
+  for (const database of opened) await database.close();
+  await real.drop();
+});
+
+const open = async (schema: string): Promise<Database> => {
+  const database = await openPostgres({ url: real.url, clock: new NodeClock(), schema });
+  opened.push(database);
+  return database;
+};
+const step = (version: number, needs: number, sql = `create table t${version} (x int)`): Migration => ({
+  version,
+  name: `step ${version}`,
+  needs,
+  sql,
+});
+const versions = (database: Database): Promise<readonly object[]> =>
+  database.query({ name: '', text: 'select version from migrations order by version' });
+
+describe('schema migrations', { skip: real.missing }, () => {
+  it('run once when processes start concurrently', async () => {
+    const databases = await Promise.all(Array.from({ length: 5 }, () => open('together')));
+    await Promise.all(databases.map((database) => migrate(database)));
+    const [database] = databases as [Database];
+    assert.deepEqual(
+      await versions(database),
+      MIGRATIONS.map(({ version }) => ({ version })),
+    );
+  });
+
+  it('allow an older version unless a migration requires a newer one', async () => {
+    const database = await open('versions');
+    await migrate(database, [step(1, 1)]);
+    await migrate(database, [step(1, 1), step(2, 1)]);
+    await migrate(database, [step(1, 1)]);
+    await database.query({
+      name: '',
+      text: 'create table sessions (host text, schema_version int, lease_end timestamptz)',
+    });
+    await migrate(database, [step(1, 1), step(2, 1), step(3, 2)]);
+    await assert.rejects(
+      migrate(database, [step(1, 1)]),
+      /has version 3 .*supports version 2, but this one supports only 1/,
+    );
+    assert.equal((await versions(database)).length, 3);
+  });
+
+  it('are not applied while an incompatible older process is running', async () => {
+    const database = await open('upgrade');
+    const newer = [...MIGRATIONS, step(MIGRATIONS.length + 1, MIGRATIONS.length + 1)];
+    await migrate(database);
+    const insertSession = (version: number, lease: string): { name: string; text: string } => ({
+      name: '',
+      text: `insert into sessions (id, folder, host, program, schema_version, broker_ids, secret, lease_end)
+        values (${version}, '', 'host-${version}', '', ${version}, '{}', '', now() + interval '${lease}')`,
+    });
+    await database.query(insertSession(newer.length, '1 minute'));
+    await database.query(insertSession(1, '-1 minute'));
+    await database.query(insertSession(2, '1 minute'));
+    await assert.rejects(migrate(database, newer), /that runs on host-2\. Nothing was changed/);
+    await database.query({ name: '', text: 'delete from sessions where schema_version = 2' });
+    await migrate(database, newer);
+  });
+
+  it('lock out older versions only after the last one has left', async () => {
+    const database = await open('rolling');
+    const steps = [...MIGRATIONS, step(MIGRATIONS.length + 1, MIGRATIONS.at(-1)!.needs)];
+    await migrate(database, steps);
+    const run = (text: string) => database.query({ name: '', text });
+    await run(`insert into sessions (id, folder, host, program, schema_version, broker_ids, secret, lease_end)
+      values ('old', '', '', '', ${MIGRATIONS.length}, '{0}', '', now() - interval '1 minute')`);
+    assert.equal(await lockOutOlder(database, steps.length), false);
+    await migrate(database);
+    await run('delete from sessions');
+    assert.equal(await lockOutOlder(database, steps.length), true);
+    await assert.rejects(migrate(database), { code: 'REFUSED' });
+  });
+
+  it('roll back if a step fails', async () => {
+    const database = await open('failing');
+    await migrate(database, [step(1, 1)]);
+    const broken = [step(1, 1), step(2, 1), step(3, 1, 'create table t4 (x int); create table t1 (x int)')];
+    await assert.rejects(migrate(database, broken), { code: 'REFUSED', sqlState: '42P07' });
+    assert.deepEqual(await versions(database), [{ version: 1 }]);
+    await migrate(database, [step(1, 1), step(2, 1)]);
+  });
+});
+
+it('migration versions are contiguous, and `needs` never decreases or exceeds the version', () => {
+  for (const [index, { version, needs }] of MIGRATIONS.entries()) {
+    assert.equal(version, index + 1);
+    assert.ok(needs <= version && needs >= (MIGRATIONS[index - 1]?.needs ?? 1));
+  }
+});

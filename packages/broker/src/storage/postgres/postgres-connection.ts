@@ -1,0 +1,320 @@
+// A single connection to the first PostgreSQL server that is not a standby. It cannot be reused after a
+// failure.
+//
+// Invariants: a statement succeeds only after the server, and its synchronous standby if any, has committed.
+// If the wait for the standby is canceled, PostgreSQL reports success and only sends a notice. This module
+// turns that into `UNKNOWN`.
+import type { Clock } from '@moldau/runtime';
+import { Client, type CustomTypesConfig, type QueryResult, types } from 'pg';
+import {
+  type Connection,
+  DatabaseError,
+  type DatabaseErrorCode,
+  type SqlValue,
+  type Statement,
+} from './database.ts';
+import type { PostgresAddress } from './postgres-address.ts';
+
+// Encodes byte strings in PostgreSQL's binary `bytea[]` format, which avoids escaping. All numbers are
+// big-endian int32.
+//
+//   dimensions 1 | has nulls 0 | element type 17 | count | lower bound 1 | length, bytes | length, bytes ...
+
+const HEADER_BYTES = 20;
+const BYTEA = 17;
+
+export function encodeByteArrays(list: readonly Uint8Array[]): Buffer {
+  const size = list.reduce((sum, bytes) => sum + 4 + bytes.length, HEADER_BYTES);
+  const encoded = Buffer.allocUnsafe(size);
+  let at = 0;
+  for (const value of [1, 0, BYTEA, list.length, 1]) at = encoded.writeInt32BE(value, at);
+  for (const bytes of list) {
+    at = encoded.writeInt32BE(bytes.length, at);
+    encoded.set(bytes, at);
+    at += bytes.length;
+  }
+  return encoded;
+}
+
+// Classifies PostgreSQL and connection errors by SQLSTATE. Message texts are localized and never inspected.
+
+/** SQLSTATE prefixes. The longest match wins. Unlisted states are `REFUSED`. */
+const CODES_BY_SQLSTATE: Readonly<Record<string, DatabaseErrorCode>> = {
+  // The connection or server failed during the statement, possibly after the commit.
+  '08': 'UNKNOWN',
+  '57P': 'UNKNOWN',
+  '40003': 'UNKNOWN',
+  // Serialization failure, deadlock, lock timeout, or a statement that must be prepared again.
+  '40': 'CONFLICT',
+  '55P03': 'CONFLICT',
+  '26000': 'CONFLICT',
+  // Out of memory, disk or connections; I/O error; timeout; or the server has become a standby.
+  '53': 'UNAVAILABLE',
+  '58': 'UNAVAILABLE',
+  '57014': 'UNAVAILABLE',
+  '25006': 'UNAVAILABLE',
+  '25P03': 'UNAVAILABLE',
+};
+
+/** Connection errors that need an operator: wrong credentials, missing permission or an unknown database. */
+const PERMANENT_CONNECT_ERRORS = /^(28|3D|42501)/;
+
+/** Returns the SQLSTATE if the error came from the server. */
+export function getSqlState(error: unknown): string | undefined {
+  const code = (error as { code?: unknown } | null)?.code;
+  // Node's own codes, such as EPIPE, contain no digits.
+  return typeof code === 'string' && /^(?=.*\d)[0-9A-Z]{5}$/.test(code) ? code : undefined;
+}
+
+/** Classifies the error of a statement that was sent. */
+export function statementError(database: string, statement: string, error: unknown): DatabaseError {
+  if (error instanceof DatabaseError) return error;
+  const sqlState = getSqlState(error);
+  const code = sqlState === undefined ? 'UNKNOWN' : classifySqlState(sqlState);
+  const subject = statement === '' ? 'a statement' : `the statement ${statement}`;
+  const outcome = sqlState === undefined ? 'got no response' : 'failed';
+  return new DatabaseError(code, `${subject} ${outcome} at PostgreSQL ${database}: ${errorText(error)}`, {
+    cause: error,
+    sqlState,
+  });
+}
+
+/** Classifies the error of a connection attempt. */
+export function connectionError(database: string, error: unknown): DatabaseError {
+  if (error instanceof DatabaseError) return error;
+  const sqlState = getSqlState(error);
+  const isPermanent = sqlState !== undefined && PERMANENT_CONNECT_ERRORS.test(sqlState);
+  return new DatabaseError(
+    isPermanent ? 'REFUSED' : 'UNAVAILABLE',
+    `PostgreSQL ${database} ${isPermanent ? 'refused the connection' : 'is unreachable'}: ${errorText(error)}`,
+    { cause: error, sqlState },
+  );
+}
+
+function classifySqlState(sqlState: string): DatabaseErrorCode {
+  return (
+    CODES_BY_SQLSTATE[sqlState] ??
+    CODES_BY_SQLSTATE[sqlState.slice(0, 3)] ??
+    CODES_BY_SQLSTATE[sqlState.slice(0, 2)] ??
+    'REFUSED'
+  );
+}
+
+/** If all addresses of a host name fail, Node throws an AggregateError with an empty message. */
+function errorText(error: unknown): string {
+  if (error instanceof AggregateError && error.message === '') return error.errors.map(errorText).join('; ');
+  return error instanceof Error ? error.message : String(error);
+}
+
+export interface ConnectionConfig {
+  readonly schema: string;
+  readonly clock: Clock;
+  /** The connect timeout. */
+  readonly connectMs: number;
+  /** The server-side statement timeout. The client waits one second longer. */
+  readonly statementMs: number;
+}
+
+/** A process that pauses inside a transaction blocks others, so the server rolls back after this time. */
+const IDLE_IN_TRANSACTION_MS = 3000;
+const CLIENT_TIMEOUT_MARGIN_MS = 1000;
+const KEEP_ALIVE_AFTER_MS = 10_000;
+
+/**
+ * Pins synchronous_commit for the session, so that a config reload cannot weaken it. `remote_apply` is the
+ * only value that is stronger than `on`. `reset_val` is what the server, database or role asks for.
+ */
+const PIN = `set_config('synchronous_commit', (
+  select case reset_val when 'remote_apply' then reset_val else 'on' end
+  from pg_settings where name = 'synchronous_commit'), false)`;
+const REPIN = { name: '', text: `select ${PIN}` };
+/** A session follows a server that was switched to `remote_apply` within this time. */
+const REPIN_MS = 10_000;
+
+const BEGIN_SESSION = {
+  name: '',
+  text: `select set_config('search_path', $1, false), set_config('statement_timeout', $2, false),
+    set_config('idle_in_transaction_session_timeout', $3, false),
+    set_config('default_transaction_isolation', 'read committed', false),
+    set_config('bytea_output', 'hex', false), ${PIN}, pg_is_in_recovery() as standby`,
+};
+const COMMIT = { name: '', text: 'commit' };
+/**
+ * The server routine that reports a canceled wait for the standby. Unlike the message text, this name is not
+ * localized.
+ */
+const SYNC_REP_WAIT_ROUTINE = 'SyncRepWaitForLSN';
+/** SQLSTATE for a write on a standby. The next connection may find the new primary. */
+const READ_ONLY = '25006';
+
+/** @throws DatabaseError */
+export async function connectPostgres(
+  addresses: readonly PostgresAddress[],
+  config: ConnectionConfig,
+  ordered: boolean,
+): Promise<Connection> {
+  const failures: DatabaseError[] = [];
+  for (const address of addresses) {
+    try {
+      return await connectTo(address, config, ordered);
+    } catch (error) {
+      failures.push(connectionError(address.name, error));
+    }
+  }
+  const [first] = failures;
+  if (first !== undefined && failures.length === 1) throw first;
+  throw new DatabaseError('UNAVAILABLE', failures.map(({ message }) => message).join('; '), { cause: first });
+}
+
+async function connectTo(
+  { name, config }: PostgresAddress,
+  configs: ConnectionConfig,
+  ordered: boolean,
+): Promise<Connection> {
+  const client = new Client({
+    application_name: 'moldau',
+    ...config,
+    pipeline: ordered,
+    keepAlive: true,
+    keepAliveInitialDelayMillis: KEEP_ALIVE_AFTER_MS,
+    connectionTimeoutMillis: configs.connectMs,
+    query_timeout: configs.statementMs + CLIENT_TIMEOUT_MARGIN_MS,
+    types: PARSERS,
+  });
+  const connection = new PostgresConnection(name, client, configs.clock, ordered);
+  try {
+    await client.connect();
+    const [session] = await connection.query<{ standby: boolean }>(BEGIN_SESSION, [
+      configs.schema,
+      configs.statementMs,
+      IDLE_IN_TRANSACTION_MS,
+    ]);
+    if (session?.standby === true) {
+      throw new DatabaseError(
+        'UNAVAILABLE',
+        `PostgreSQL ${name} is a read-only standby. Put the primary in the URL, or list all servers: ` +
+          'a:5432,b:5432.',
+      );
+    }
+    return connection;
+  } catch (error) {
+    connection.close();
+    throw error;
+  }
+}
+
+class PostgresConnection implements Connection {
+  readonly #database: string;
+  readonly #client: Client;
+  readonly #clock: Clock;
+  readonly #pipelined: boolean;
+  #pinnedAtMs: number;
+  readonly #endCallbacks: (() => void)[] = [];
+  #ended = false;
+  #standbyWaitCanceled = false;
+
+  constructor(database: string, client: Client, clock: Clock, pipelined: boolean) {
+    this.#clock = clock;
+    this.#pipelined = pipelined;
+    this.#pinnedAtMs = clock.monotonic();
+    this.#database = database;
+    this.#client = client;
+    // Pending queries also receive the error.
+    client.on('error', () => this.close());
+    client.on('end', () => this.close());
+    client.on('notice', ({ routine }) => {
+      if (routine === SYNC_REP_WAIT_ROUTINE) this.#standbyWaitCanceled = true;
+    });
+  }
+
+  get ended(): boolean {
+    return this.#ended;
+  }
+
+  async query<Row extends object>(
+    statement: Statement,
+    values: readonly SqlValue[] = [],
+  ): Promise<readonly Row[]> {
+    if (this.#clock.monotonic() - this.#pinnedAtMs >= REPIN_MS) {
+      this.#pinnedAtMs = this.#clock.monotonic();
+      const repinned = this.#run(REPIN, []);
+      // Waiting on a pipelined connection would let later statements overtake this one. A failure leaves
+      // the previous pin in place.
+      if (this.#pipelined) repinned.catch(() => {});
+      else await repinned;
+    }
+    const result = await this.#run(statement, values);
+    // A multi-statement text returns several results, which no caller needs.
+    return Array.isArray(result) ? [] : (result.rows as Row[]);
+  }
+
+  async commit(): Promise<void> {
+    const { command } = await this.#run(COMMIT, []);
+    if (command === 'COMMIT') return;
+    throw new DatabaseError(
+      'REFUSED',
+      'The transaction was rolled back because one of its statements failed.',
+    );
+  }
+
+  onEnded(callback: () => void): void {
+    if (this.#ended) callback();
+    else this.#endCallbacks.push(callback);
+  }
+
+  onNotification(callback: () => void): void {
+    this.#client.on('notification', callback);
+  }
+
+  close(): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    // Errors during close are irrelevant.
+    this.#client.end().catch(() => undefined);
+    for (const callback of this.#endCallbacks) callback();
+  }
+
+  async #run({ name, text, limitMs }: Statement, values: readonly SqlValue[]): Promise<QueryResult> {
+    if (this.#ended) {
+      throw new DatabaseError('UNAVAILABLE', `The connection to PostgreSQL ${this.#database} is closed.`);
+    }
+    try {
+      const limit = limitMs === undefined ? {} : { query_timeout: limitMs };
+      const result = await this.#client.query({ name, text, values: values.map(encodeParameter), ...limit });
+      if (!this.#standbyWaitCanceled) return result;
+      throw new Error('the wait for the synchronous standby was canceled');
+    } catch (error) {
+      const sqlState = getSqlState(error);
+      if (sqlState === undefined || sqlState === READ_ONLY) this.close();
+      throw statementError(this.#database, name, error);
+    }
+  }
+}
+
+function encodeParameter(value: SqlValue): unknown {
+  if (!Array.isArray(value)) return value;
+  const list = value as readonly unknown[];
+  if (list[0] instanceof Uint8Array) return encodeByteArrays(list as readonly Uint8Array[]);
+  // Format number arrays here. pg checks every element for quoting, which is slow for a commit of 1,000
+  // partitions.
+  if (typeof list[0] !== 'number') return list;
+  return `{${(list as readonly (number | null)[]).map((item) => item ?? 'NULL').join(',')}}`;
+}
+
+/** The type OIDs of int8 and numeric, which pg would return as strings. */
+const NUMBER_TYPES: ReadonlySet<number> = new Set([20, 1700]);
+const NUMBER_ARRAY_TYPES: ReadonlySet<number> = new Set([1016, 1231]);
+
+const PARSERS: CustomTypesConfig = {
+  getTypeParser: ((type: Parameters<typeof types.getTypeParser>[0], format?: 'text') => {
+    if (NUMBER_TYPES.has(type)) return Number;
+    if (NUMBER_ARRAY_TYPES.has(type)) return parseNumberArray;
+    return types.getTypeParser(type, format);
+  }) as CustomTypesConfig['getTypeParser'],
+};
+
+/** Parses a one-dimensional array such as `{1,2,NULL}`. */
+function parseNumberArray(text: string): (number | null)[] {
+  const list = text.slice(1, -1);
+  return list === '' ? [] : list.split(',').map((item) => (item === 'NULL' ? null : Number(item)));
+}

@@ -1,0 +1,36 @@
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import type { DatabaseErrorCode } from './database.ts';
+import { connectionError, statementError } from './postgres-connection.ts';
+
+const withCode = (code: string): Error => Object.assign(new Error('no'), { code });
+
+it('classifies statement errors by SQLSTATE', () => {
+  const expected: Record<string, DatabaseErrorCode> = {
+    ECONNRESET: 'UNKNOWN', // no response
+    EPIPE: 'UNKNOWN',
+    '08006': 'UNKNOWN', // connection failure
+    '57P01': 'UNKNOWN', // server shutdown
+    '40003': 'UNKNOWN', // completion unknown
+    '40001': 'CONFLICT', // serialization
+    '40P01': 'CONFLICT', // deadlock
+    '55P03': 'CONFLICT', // lock timeout
+    '53100': 'UNAVAILABLE', // disk full
+    '57014': 'UNAVAILABLE', // statement timeout
+    '25006': 'UNAVAILABLE', // read-only standby
+    '23505': 'REFUSED', // unique violation
+    '42P01': 'REFUSED', // no such table
+    XX000: 'REFUSED', // internal error
+  };
+  for (const [code, meaning] of Object.entries(expected)) {
+    assert.equal(statementError('db', 's', withCode(code)).code, meaning, code);
+  }
+});
+
+it('treats only authentication failures and unknown databases as permanent connection errors', () => {
+  const codes = ['ECONNREFUSED', '57P03', '53300', '28P01', '3D000'];
+  assert.deepEqual(
+    codes.map((code) => connectionError('db', withCode(code)).code),
+    ['UNAVAILABLE', 'UNAVAILABLE', 'UNAVAILABLE', 'REFUSED', 'REFUSED'],
+  );
+});

@@ -1,0 +1,294 @@
+// The tail of a partition: its in-memory batches, oldest first, with a cursor for each stage of the write
+// path.
+//
+//      evicted        written           durable          taken            end
+//   ......|--------------|-----------------|---------------|---------------|
+//           also in a       in the WAL, not   being           waiting for
+//           segment         yet in a segment  committed       the next commit
+//
+// Batches have consecutive indexes. Each cursor is such an index.
+//
+// Invariants:
+// - evicted <= written <= durable <= taken <= end
+// - Only batches below `durable` are read.
+import assert from 'node:assert/strict';
+import type { PooledBuffer } from './buffer-pool.ts';
+import type { AppendedBatch, LogSlice, ReadLimits } from './partition-log.ts';
+
+/** Evicted slots are removed from the front of the array once there are this many. */
+const TRIM_THRESHOLD = 256;
+
+export class Tail {
+  #batches: (AppendedBatch | undefined)[] = [];
+  /** The tail index of the first array element. */
+  #first = 0;
+  evicted = 0;
+  written = 0;
+  durable = 0;
+  taken = 0;
+
+  get end(): number {
+    return this.#first + this.#batches.length;
+  }
+
+  push(batch: AppendedBatch): void {
+    batch.memory?.retain();
+    this.#batches.push(batch);
+  }
+
+  at(index: number): AppendedBatch {
+    const batch = this.#batches[index - this.#first];
+    assert(batch !== undefined && index >= this.evicted, `batch ${index} is not in the tail`);
+    return batch;
+  }
+
+  /**
+   * Returns the index of the batch that contains `offset`, or of the first batch after it. Returns undefined
+   * if the offset may be in a batch that is not in memory.
+   */
+  find(offset: number): number | undefined {
+    if (this.evicted === this.end || this.at(this.evicted).baseOffset > offset) {
+      return undefined;
+    }
+    let low = this.evicted;
+    let high = this.end;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (this.at(middle).lastOffset < offset) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Returns the bytes in memory, and how many of them have not been written to a segment. */
+  bytes(): { readonly held: number; readonly unwritten: number } {
+    let held = 0;
+    let unwritten = 0;
+    for (let i = this.evicted; i < this.end; i++) {
+      const { length } = this.at(i).bytes;
+      held += length;
+      if (i >= this.written) unwritten += length;
+    }
+    return { held, unwritten };
+  }
+
+  /** Returns the index after the written batches that end below `offset`. */
+  writtenBelow(offset: number): number {
+    let index = this.evicted;
+    while (index < this.written && this.at(index).lastOffset < offset) index += 1;
+    return index;
+  }
+
+  /**
+   * Evicts the batches below `index` and returns their total size. They must be completely written to a
+   * segment.
+   */
+  evictTo(index: number): number {
+    return this.#dropTo(index, true);
+  }
+
+  /** Drops all batches without releasing their pooled buffers, which in-flight writes may still be using. */
+  abandon(): void {
+    this.written = this.durable = this.taken = this.end;
+    this.#dropTo(this.end, false);
+  }
+
+  #dropTo(index: number, release: boolean): number {
+    assert(index <= this.written, 'a batch must be written to a segment before it is evicted');
+    let bytes = 0;
+    for (let i = this.evicted; i < index; i++) {
+      const batch = this.#batches[i - this.#first]!;
+      bytes += batch.bytes.length;
+      if (release) batch.memory?.release();
+      this.#batches[i - this.#first] = undefined;
+    }
+    this.evicted = Math.max(this.evicted, index);
+    if (
+      this.evicted - this.#first >= TRIM_THRESHOLD &&
+      (this.evicted - this.#first) * 2 >= this.#batches.length
+    ) {
+      this.#batches.splice(0, this.evicted - this.#first);
+      this.#first = this.evicted;
+    } else if (this.evicted === this.end) {
+      this.#batches.length = 0;
+      this.#first = this.evicted;
+    }
+    return bytes;
+  }
+
+  /** Drops the non-durable batches and returns their total size. */
+  discard(): number {
+    let bytes = 0;
+    for (let i = this.durable; i < this.end; i++) bytes += this.at(i).bytes.length;
+    this.#batches.length = this.durable - this.#first;
+    this.taken = this.durable;
+    return bytes;
+  }
+}
+
+/**
+ * Returns the durable batches from index `from` on, within the limits, and retains their buffers for the
+ * reader.
+ */
+export function readTail(tail: Tail, from: number, limits: ReadLimits): LogSlice {
+  const buffers: Uint8Array[] = [];
+  const memory: PooledBuffer[] = [];
+  let byteLength = 0;
+  for (let i = from; i < tail.durable; i++) {
+    const batch = tail.at(i);
+    if (batch.baseOffset >= limits.upToOffset) break;
+    const next = byteLength + batch.bytes.length;
+    if (next > limits.maxBytes && !(buffers.length === 0 && limits.atLeastOneBatch)) break;
+    buffers.push(batch.bytes);
+    byteLength = next;
+    if (batch.memory !== undefined) {
+      batch.memory.retain();
+      memory.push(batch.memory);
+    }
+  }
+  return { buffers, byteLength, memory };
+}
+
+// The memory budget shared by the tails of all partitions. Tracks usage, evicts batches and signals
+// backpressure.
+//
+//   commits, oldest first:   [p1: 3 batches][p2: 1][p1: 2] ... [p7: 4]
+//                             ^ evicted first, once written     ^ caught-up consumers read here
+//
+// While `pressure` is true, the network layer stops reading from producers.
+
+export interface TailLimits {
+  /**
+   * Limit on the batches in memory, across all partitions. This covers unwritten batches and recent batches
+   * cached for consumers.
+   */
+  readonly tailMaxBytes: number;
+  /** Backpressure starts when the unwritten bytes exceed this value and stops at half of it. */
+  readonly pressureBytes: number;
+  /**
+   * Appends are rejected when the unwritten bytes exceed this value. Protects against callers that ignore
+   * `pressure`.
+   */
+  readonly unwrittenMaxBytes: number;
+}
+
+/** The partition that a tail belongs to. */
+export interface TailOwner {
+  readonly tail: Tail;
+}
+
+interface CommitEntry<Owner extends TailOwner> {
+  readonly owner: Owner;
+  /** The tail index after the last batch of this commit. */
+  readonly upTo: number;
+}
+
+/** Finished entries are removed from the front of the queue once there are this many. */
+const QUEUE_TRIM_THRESHOLD = 1024;
+
+export class TailMemory<Owner extends TailOwner> {
+  readonly #limits: TailLimits;
+  #queue: CommitEntry<Owner>[] = [];
+  #evictFrom = 0;
+  #writeFrom = 0;
+  #held = 0;
+  #unwritten = 0;
+  #pressure = false;
+  readonly #listeners = new Set<(pressure: boolean) => void>();
+
+  constructor(limits: TailLimits) {
+    this.#limits = limits;
+  }
+
+  /** Total size of the batches in memory. */
+  get heldBytes(): number {
+    return this.#held;
+  }
+
+  /** Total size of the batches that have not been written to a segment. */
+  get unwrittenBytes(): number {
+    return this.#unwritten;
+  }
+
+  get pressure(): boolean {
+    return this.#pressure;
+  }
+
+  onPressure(listener: (pressure: boolean) => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  /** True if appends must be rejected. */
+  get exhausted(): boolean {
+    return this.#unwritten > this.#limits.unwrittenMaxBytes;
+  }
+
+  appended(bytes: number): void {
+    this.#held += bytes;
+    this.#unwritten += bytes;
+    this.#updatePressure();
+  }
+
+  discarded(bytes: number): void {
+    this.#held -= bytes;
+    this.#unwritten -= bytes;
+    this.#updatePressure();
+  }
+
+  committed(owner: Owner, upTo: number): void {
+    this.#queue.push({ owner, upTo });
+  }
+
+  /** Records that `bytes` have been written to a segment. */
+  written(bytes: number): void {
+    this.#unwritten -= bytes;
+    this.evict();
+    this.#updatePressure();
+  }
+
+  /** Records that a removed partition has dropped its batches. */
+  released(held: number, unwritten: number): void {
+    this.#held -= held;
+    this.#unwritten -= unwritten;
+    this.#updatePressure();
+  }
+
+  /** Evicts the oldest written batches until usage is within the limit. */
+  evict(): void {
+    while (this.#held > this.#limits.tailMaxBytes && this.#evictFrom < this.#queue.length) {
+      const { owner, upTo } = this.#queue[this.#evictFrom]!;
+      if (owner.tail.written < upTo) break;
+      this.#held -= owner.tail.evictTo(upTo);
+      this.#evictFrom += 1;
+    }
+    this.#trimQueue();
+  }
+
+  /** The partition with the oldest durable batch that has not been written to a segment. */
+  get oldestUnwritten(): Owner | undefined {
+    this.#writeFrom = Math.max(this.#writeFrom, this.#evictFrom);
+    while (this.#writeFrom < this.#queue.length) {
+      const { owner, upTo } = this.#queue[this.#writeFrom]!;
+      if (owner.tail.written < upTo) return owner;
+      this.#writeFrom += 1;
+    }
+    return undefined;
+  }
+
+  #trimQueue(): void {
+    if (this.#evictFrom < QUEUE_TRIM_THRESHOLD || this.#evictFrom * 2 < this.#queue.length) return;
+    this.#queue.splice(0, this.#evictFrom);
+    this.#writeFrom = Math.max(0, this.#writeFrom - this.#evictFrom);
+    this.#evictFrom = 0;
+  }
+
+  #updatePressure(): void {
+    const limit = this.#limits.pressureBytes;
+    const pressure = this.#pressure ? this.#unwritten > limit / 2 : this.#unwritten > limit;
+    if (pressure !== this.#pressure) {
+      this.#pressure = pressure;
+      for (const listener of this.#listeners) listener(pressure);
+    }
+  }
+}

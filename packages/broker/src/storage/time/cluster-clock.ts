@@ -1,0 +1,80 @@
+// The clock of a cluster process: PostgreSQL's wall clock, extrapolated with the local monotonic clock.
+//
+// The whole broker runs on it, not only deletion. A broker whose own clock is behind would otherwise write
+// old commit and append timestamps, and a healthy broker would expire that data early after a failover.
+//
+// Invariants: now() differs from PostgreSQL's clock by at most the last round trip plus AGREEMENT_MS,
+// whatever the local wall clock does.
+import type { Clock, Timer } from '@moldau/runtime';
+import type { Logger } from '../../observability/logger.ts';
+
+/** Within this distance the local wall clock is used, because it has no network jitter. */
+const AGREEMENT_MS = 100;
+/** A warning is logged at this skew. The skew is considered resolved below half of it. */
+const SKEW_WARNING_MS = 5000;
+const SKEW_REMINDER_MS = 600_000;
+
+export class ClusterClock implements Clock {
+  readonly #local: Clock;
+  readonly #logger: Logger;
+  /** PostgreSQL's wall clock minus the local monotonic clock. */
+  #offsetMs: number;
+  /** Monotonic time of the last warning, while the skew lasts. */
+  #warnedAtMs: number | undefined;
+
+  constructor(local: Clock, logger: Logger) {
+    this.#local = local;
+    this.#logger = logger;
+    this.#offsetMs = local.now() - local.monotonic();
+  }
+
+  /**
+   * Applies a reading of PostgreSQL's clock. Call it as soon as the response arrives.
+   *
+   * @param serverMs the reading, in milliseconds since the Unix epoch
+   * @param sentAtMs monotonic time at which the query was sent
+   */
+  synchronize(serverMs: number, sentAtMs: number): void {
+    const monotonicMs = this.#local.monotonic();
+    const localMs = this.#local.now();
+    // The server read its clock during the round trip, so its current time is within this interval.
+    const withinRoundTrip = (ms: number): number =>
+      Math.min(Math.max(ms, serverMs), serverMs + monotonicMs - sentAtMs);
+    // Correcting the estimate as little as possible keeps a slow response from disturbing it.
+    this.#offsetMs = withinRoundTrip(monotonicMs + this.#offsetMs) - monotonicMs;
+    this.#reportSkew(Math.round(localMs - (monotonicMs + this.#offsetMs)), monotonicMs);
+  }
+
+  now(): number {
+    const localMs = this.#local.now();
+    const serverMs = this.#local.monotonic() + this.#offsetMs;
+    return Math.abs(localMs - serverMs) <= AGREEMENT_MS ? localMs : Math.floor(serverMs);
+  }
+
+  monotonic(): number {
+    return this.#local.monotonic();
+  }
+
+  setTimer(delayMs: number, callback: () => void): Timer {
+    return this.#local.setTimer(delayMs, callback);
+  }
+
+  defer(callback: () => void): void {
+    this.#local.defer(callback);
+  }
+
+  /** @param skewMs positive if the local clock is ahead */
+  #reportSkew(skewMs: number, monotonicMs: number): void {
+    if (Math.abs(skewMs) >= SKEW_WARNING_MS) {
+      if (monotonicMs - (this.#warnedAtMs ?? -Infinity) < SKEW_REMINDER_MS) return;
+      this.#warnedAtMs = monotonicMs;
+      this.#logger.warn(
+        { event: 'clock.skew', skewMs },
+        'clock skew between this machine and PostgreSQL, using the PostgreSQL clock',
+      );
+    } else if (this.#warnedAtMs !== undefined && Math.abs(skewMs) < SKEW_WARNING_MS / 2) {
+      this.#warnedAtMs = undefined;
+      this.#logger.info({ event: 'clock.skew_resolved', skewMs }, 'clock agrees with PostgreSQL again');
+    }
+  }
+}

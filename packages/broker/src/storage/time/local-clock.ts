@@ -1,0 +1,78 @@
+// The clock of a single node: a JumpGuard whose state survives restarts in `<data>/clock.json`.
+//
+// A long downtime and a clock that is wrong after a reboot look the same, so both delay deletion.
+//
+// Invariants: a failed write never stops the broker. An outdated checkpoint only delays deletion further.
+import { DiskError, type Clock, type Disk, type Timer } from '@moldau/runtime';
+import { readFileIfExists, replaceFileAtomically } from '@moldau/runtime/small-files.ts';
+import type { Logger } from '../../observability/logger.ts';
+import { JumpGuard, type ClockCheckpoint, type JumpLimits } from './jump-guard.ts';
+
+/** Often enough that a crash and a quick restart stay below the threshold. */
+const SAVES_PER_THRESHOLD = 6;
+
+export interface LocalClockOptions {
+  readonly clock: Clock;
+  readonly disk: Disk;
+  /** The data directory. The caller holds its lock. */
+  readonly directory: string;
+  readonly limits: JumpLimits;
+  readonly logger: Logger;
+}
+
+export interface LocalClock {
+  readonly clock: Clock;
+  /** Saves the checkpoint now and periodically. Offline tools do not call it. */
+  startSaving(): Promise<void>;
+  /** Saves a final checkpoint if saving was started. */
+  close(): Promise<void>;
+}
+
+/** @throws DiskError (rejects) if the checkpoint exists and cannot be read */
+export async function openLocalClock(options: LocalClockOptions): Promise<LocalClock> {
+  const { clock, disk, directory, limits, logger } = options;
+  if (limits.delayMs === 0) return { clock, startSaving: async () => {}, close: async () => {} };
+  const path = `${directory}/clock.json`;
+  const guard = new JumpGuard(clock, limits, logger);
+  const saved = await readFileIfExists(disk, path);
+  const checkpoint = saved && parseCheckpoint(saved);
+  if (checkpoint !== undefined) {
+    guard.resumeFrom(checkpoint, 'the broker was stopped for a long time, or the clock is wrong');
+  } else if (saved !== undefined) {
+    logger.warn({ event: 'clock.checkpoint_invalid', path }, 'clock checkpoint is invalid and is replaced');
+  }
+  const save = async (): Promise<void> => {
+    try {
+      await replaceFileAtomically(disk, path, Buffer.from(`${JSON.stringify(guard.checkpoint())}\n`));
+      await disk.syncDirectory(directory);
+    } catch (err) {
+      if (!(err instanceof DiskError)) throw err;
+      logger.debug({ event: 'clock.checkpoint_failed', path, err }, 'clock checkpoint was not saved');
+    }
+  };
+  let saving: Promise<void> | undefined;
+  let timer: Timer | undefined;
+  const savePeriodically = (): Promise<void> => {
+    timer = clock.setTimer(limits.thresholdMs / SAVES_PER_THRESHOLD, () => void savePeriodically());
+    saving = saving?.then(save) ?? save();
+    return saving;
+  };
+  return {
+    clock: guard,
+    startSaving: savePeriodically,
+    close: async () => {
+      timer?.cancel();
+      await saving?.then(save);
+    },
+  };
+}
+
+function parseCheckpoint(bytes: Uint8Array): ClockCheckpoint | undefined {
+  try {
+    const checkpoint = JSON.parse(Buffer.from(bytes).toString()) as ClockCheckpoint;
+    const values = checkpoint.holds.flatMap(({ lagMs, remainingMs }) => [lagMs, remainingMs]);
+    return [checkpoint.wallMs, ...values].every((n) => Number.isFinite(n) && n >= 0) ? checkpoint : undefined;
+  } catch {
+    return undefined;
+  }
+}

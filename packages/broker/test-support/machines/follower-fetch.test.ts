@@ -1,0 +1,115 @@
+// Tests fetching from a follower in the client's rack (KIP-392).
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { ErrorCode } from '@moldau/protocol';
+import type { PartitionData } from '@moldau/protocol/generated/fetch.ts';
+import { testBatch, recordsIn, concatRecords } from '../batches.ts';
+import { createTopic, fetch, findLeaderIndex, produce } from '../requests/topics.ts';
+import type { SimulatedClient } from '../simulation/simulated-client.ts';
+import { SimulatedMachines } from './simulated-machines.ts';
+
+const TOPIC = 'clicks';
+
+test('a follower in the rack of the client serves both old and new records', async () => {
+  const machines = new SimulatedMachines({ seed: 1, machines: 3 });
+  await machines.scheduler.run(
+    (async () => {
+      await machines.startAll();
+      const first = await machines.connect();
+      await createTopic(first, TOPIC, 1, {}, 3);
+      const leader = await findLeaderIndex(machines, first, TOPIC, 0);
+      const follower = (leader + 1) % 3;
+      const rackId = machines.getRack(follower);
+      const atLeader = await machines.connect(leader);
+      await produce(atLeader, TOPIC, testBatch(['before']));
+
+      const redirect = await fetch(atLeader, TOPIC, 0, { rackId, maxWaitMs: 5000 });
+      assert.equal(redirect.preferredReadReplica, follower);
+      assert.deepEqual(recordValues(redirect), []);
+
+      const atFollower = await machines.connect(follower);
+      assert.deepEqual(recordValues(await fetchWhenAvailable(machines, atFollower, 0, rackId)), ['before']);
+      const pending = fetch(atFollower, TOPIC, 1, { rackId, maxWaitMs: 5000 });
+      await produce(atLeader, TOPIC, testBatch(['after']));
+      assert.deepEqual(recordValues(await pending), ['after']);
+    })(),
+  );
+});
+
+test('a lagging follower returns OFFSET_NOT_AVAILABLE until it catches up', async () => {
+  const machines = new SimulatedMachines({ seed: 1, machines: 2 });
+  await machines.scheduler.run(
+    (async () => {
+      await machines.startAll();
+      const client = await machines.connect();
+      await createTopic(client, TOPIC, 1, {}, 2);
+      const leader = await findLeaderIndex(machines, client, TOPIC, 0);
+      const follower = 1 - leader;
+      const rackId = machines.getRack(follower);
+      const [atLeader, atFollower] = [await machines.connect(leader), await machines.connect(follower)];
+      await produce(atLeader, TOPIC, testBatch(['0']));
+      await fetchWhenAvailable(machines, atFollower, 0, rackId);
+
+      machines.process(follower)!.database.pause();
+      for (const value of ['1', '2']) await produce(atLeader, TOPIC, testBatch([value]));
+      const early = await fetch(atFollower, TOPIC, 2, { rackId });
+      assert.equal(early.errorCode, ErrorCode.OFFSET_NOT_AVAILABLE);
+      machines.process(follower)!.database.resume();
+      assert.deepEqual(recordValues(await fetchWhenAvailable(machines, atFollower, 2, rackId)), ['2']);
+    })(),
+  );
+});
+
+test('a client without a matching follower rack reads only from the leader', async () => {
+  const machines = new SimulatedMachines({ seed: 1, machines: 2 });
+  await machines.scheduler.run(
+    (async () => {
+      await machines.startAll();
+      const client = await machines.connect();
+      await createTopic(client, TOPIC, 1, {}, 2);
+      const leader = await findLeaderIndex(machines, client, TOPIC, 0);
+      for (const rackId of ['', 'far', machines.getRack(leader)]) {
+        const data = await fetch(await machines.connect(leader), TOPIC, 0, { rackId });
+        assert.deepEqual([data.errorCode, data.preferredReadReplica], [ErrorCode.NONE, -1]);
+        const elsewhere = await fetch(await machines.connect(1 - leader), TOPIC, 0, { rackId });
+        assert.equal(elsewhere.errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+      }
+    })(),
+  );
+});
+
+test('a compacted topic is always read from the leader', async () => {
+  const machines = new SimulatedMachines({ seed: 1, machines: 2 });
+  await machines.scheduler.run(
+    (async () => {
+      await machines.startAll();
+      const client = await machines.connect();
+      await createTopic(client, TOPIC, 1, { 'cleanup.policy': 'compact' }, 2);
+      const leader = await findLeaderIndex(machines, client, TOPIC, 0);
+      const rackId = machines.getRack(1 - leader);
+      const atLeader = await fetch(await machines.connect(leader), TOPIC, 0, { rackId });
+      const follower = await fetch(await machines.connect(1 - leader), TOPIC, 0, { rackId });
+      assert.deepEqual(
+        [atLeader.preferredReadReplica, follower.errorCode],
+        [-1, ErrorCode.NOT_LEADER_OR_FOLLOWER],
+      );
+    })(),
+  );
+});
+
+const recordValues = (data: PartitionData): string[] =>
+  recordsIn(concatRecords(data.records)).map(({ value }) => value);
+
+/** Retries on OFFSET_NOT_AVAILABLE, as clients do. */
+async function fetchWhenAvailable(
+  machines: SimulatedMachines,
+  client: SimulatedClient,
+  offset: number,
+  rackId: string,
+): Promise<PartitionData> {
+  for (;;) {
+    const data = await fetch(client, TOPIC, offset, { rackId });
+    if (data.errorCode !== ErrorCode.OFFSET_NOT_AVAILABLE) return data;
+    await machines.sleep(10);
+  }
+}

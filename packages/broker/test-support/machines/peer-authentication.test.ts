@@ -1,0 +1,96 @@
+// Tests that brokers authenticate to each other and are not subject to client ACLs.
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import {
+  createAclsRequest,
+  createAclsResponse,
+  newAclCreation,
+} from '@moldau/protocol/generated/create-acls.ts';
+import {
+  AclOperation,
+  CLUSTER_NAME,
+  WILDCARD_PRINCIPAL,
+  PermissionType,
+  ResourceType,
+} from '../../src/metadata/image/acl-binding.ts';
+import { testAcl } from '../acls.ts';
+import { sendRequest } from '../requests/send-request.ts';
+import { createTopic, findLeaderIndex, produce } from '../requests/topics.ts';
+import {
+  addPartitions,
+  endTransaction,
+  initProducerWithRetry,
+  transactional,
+  connectToTxnCoordinator,
+  transactionState,
+} from '../requests/transactions.ts';
+import { SimulatedMachines } from './simulated-machines.ts';
+
+const TOPIC = 'orders';
+
+for (const [description, config] of [
+  ['plaintext listener', []],
+  [
+    'SASL listener',
+    [
+      'listeners=PLAINTEXT://:9092,IN://{machine}:9093',
+      'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,IN:SASL_PLAINTEXT',
+      'sasl.enabled.mechanisms=PLAIN',
+      'inter.broker.listener.name=IN',
+    ],
+  ],
+] as const) {
+  test(`${description}: a transaction across machines completes although CLUSTER_ACTION is denied to all users`, async () => {
+    const machines = new SimulatedMachines({
+      seed: 1,
+      machines: 3,
+      config: [
+        'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+        'allow.everyone.if.no.acl.found=true',
+        ...config,
+      ],
+    });
+    await machines.scheduler.run(
+      (async () => {
+        await machines.startAll();
+        const client = await machines.connect();
+        await createTopic(client, TOPIC, 3);
+        const acl = testAcl({
+          principal: WILDCARD_PRINCIPAL,
+          resourceType: ResourceType.CLUSTER,
+          resourceName: CLUSTER_NAME,
+          operation: AclOperation.CLUSTER_ACTION,
+          permissionType: PermissionType.DENY,
+        });
+        const creation = newAclCreation({ ...acl, resourcePatternType: acl.patternType });
+        const { results } = await sendRequest(client, createAclsRequest, createAclsResponse, {
+          creations: [creation],
+        });
+        assert.equal(results[0]?.errorCode, 0);
+        await machines.sleep(1000);
+        const coordinator = await connectToTxnCoordinator(machines, client, 'copy');
+        const producer = await initProducerWithRetry(machines, coordinator, 'copy');
+        await addPartitions(coordinator, producer, TOPIC, [0, 1, 2]);
+        const leaders = new Set<number>();
+        for (const partition of [0, 1, 2]) {
+          const leader = await findLeaderIndex(machines, client, TOPIC, partition);
+          leaders.add(leader);
+          const { errorCode } = await produce(
+            await machines.connect(leader),
+            TOPIC,
+            transactional(['a'], producer),
+            {
+              partition,
+              transactionalId: 'copy',
+            },
+          );
+          assert.equal(errorCode, 0);
+        }
+        assert.equal(leaders.size, 3);
+        await endTransaction(coordinator, producer, true);
+        await machines.sleep(2000);
+        assert.equal(await transactionState(coordinator, 'copy'), 'CompleteCommit');
+      })(),
+    );
+  });
+}

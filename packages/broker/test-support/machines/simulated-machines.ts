@@ -1,0 +1,248 @@
+// Simulates a cluster of machines. Each runs the real broker process (startBrokers) with one broker on the
+// cluster engine. They share a simulated sequencer, object store and metadata store.
+//
+//   clients --network--> machine 0: startBrokers --+--> metadata, leases
+//                        machine 1: startBrokers --+--> sequencer
+//                        machine 2: startBrokers --+--> object store
+//
+// Invariants:
+// - The same seed gives the same run.
+// - A crashed process does nothing further, but operations that it had already sent may still take effect.
+import assert from 'node:assert/strict';
+import type { Address } from '@moldau/runtime';
+import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import type { SimulatedProcessClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
+import { SimulatedNetwork } from '@moldau/runtime/simulated/simulated-network.ts';
+import {
+  SimulatedObjectStore,
+  type SimulatedProcessObjectStore,
+} from '@moldau/runtime/simulated/simulated-object-store.ts';
+import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import { parseBrokerConfig } from '../../src/config/broker-config.ts';
+import type { Broker } from '../../src/process/broker.ts';
+import { type RunningBrokers, startBrokers } from '../../src/process/start-brokers.ts';
+import type { OpenStorage } from '../../src/process/storage.ts';
+import { ClusterLogStore } from '../../src/storage/cluster/cluster-log-store.ts';
+import { UNGUARDED_DELETION } from '../../src/storage/cluster/maintenance/garbage-collector.ts';
+import { recordingLogger } from '../recording-logger.ts';
+import type { SimulatedBrokers } from '../simulation/run-state.ts';
+import { SimulatedClient } from '../simulation/simulated-client.ts';
+import { CLIENT_HOST, TEST_CONFIG } from '../simulation/simulated-cluster.ts';
+import { databaseFaults, FaultyConnection } from '../storage/cluster/faulty-connection.ts';
+import {
+  type DisabledChecks,
+  SimulatedMaintenance,
+  SimulatedSequencer,
+} from '../storage/cluster/simulated-sequencer.ts';
+import { type MetadataMember, SimulatedMetadata } from './simulated-metadata.ts';
+
+const PORT = 9092;
+const LEASE_CHECK_INTERVAL_MS = 50;
+/** Background tasks run far more often than in production, because simulations are short. */
+const ENGINE_CONFIG = { snapshotIntervalMs: 40, mergeIntervalMs: 60, mergeMinRows: 4, gcIntervalMs: 200 };
+
+export interface MachinesOptions {
+  readonly seed: number;
+  readonly machines: number;
+  /** Broker configs as `key=value`. `{machine}` is replaced by the machine's host name. */
+  readonly config?: readonly string[];
+  /** A safeguard to disable, to verify that the simulation detects its absence. */
+  readonly disabledSafeguard?: DisabledChecks | undefined;
+}
+
+interface MachineProcess {
+  readonly clock: SimulatedProcessClock;
+  readonly metadata: MetadataMember;
+  /** The process's connection to the sequencer tables. */
+  readonly database: FaultyConnection;
+  readonly objects: SimulatedProcessObjectStore;
+  running: RunningBrokers | undefined;
+  fatal: Error | undefined;
+}
+
+export class SimulatedMachines implements SimulatedBrokers {
+  readonly hasMetadataLag = true;
+  readonly scheduler: SimulatedScheduler;
+  readonly network: SimulatedNetwork;
+  readonly random: SeededRandom;
+  readonly sequencer: SimulatedSequencer;
+  readonly faults = databaseFaults();
+  readonly objects: SimulatedObjectStore;
+  readonly metadata: SimulatedMetadata;
+  readonly logged: string[] = [];
+  readonly #options: MachinesOptions;
+  readonly #processes: (MachineProcess | undefined)[];
+
+  constructor(options: MachinesOptions) {
+    this.#options = options;
+    this.scheduler = SimulatedScheduler.fromSeed(options.seed);
+    this.random = this.scheduler.random.fork();
+    this.network = new SimulatedNetwork({ scheduler: this.scheduler });
+    this.sequencer = new SimulatedSequencer(options.disabledSafeguard, () =>
+      this.scheduler.clock.monotonic(),
+    );
+    this.objects = new SimulatedObjectStore({ scheduler: this.scheduler });
+    this.metadata = new SimulatedMetadata(this.scheduler, this.sequencer);
+    this.#processes = Array.from({ length: options.machines });
+    const expire = (): void => {
+      this.metadata.expire();
+      this.scheduler.clock.setTimer(LEASE_CHECK_INTERVAL_MS, expire);
+    };
+    expire();
+  }
+
+  get machines(): number {
+    return this.#processes.length;
+  }
+
+  get alive(): boolean {
+    return this.#processes.some((process) => process?.running !== undefined);
+  }
+
+  /** Returns the brokers whose metadata is up to date. */
+  current(): readonly Broker[] {
+    return this.#processes.flatMap((process) =>
+      process?.metadata.image === this.metadata.image ? (process.running?.brokers ?? []) : [],
+    );
+  }
+
+  process(machine: number): MachineProcess | undefined {
+    return this.#processes[machine];
+  }
+
+  async startAll(): Promise<void> {
+    await Promise.all([...this.#processes.keys()].map((machine) => this.start(machine)));
+  }
+
+  /** Starts a machine's process. Rejects if startup fails, and never settles if the process crashes first. */
+  async start(machine: number): Promise<void> {
+    assert(this.#processes[machine] === undefined, 'the machine is already running');
+    const { scheduler } = this;
+    const process: MachineProcess = {
+      clock: scheduler.clock.forProcess(),
+      metadata: this.metadata.member(),
+      database: new FaultyConnection({ faults: this.faults, scheduler, random: scheduler.random.fork() }),
+      objects: this.objects.forProcess(),
+      running: undefined,
+      fatal: undefined,
+    };
+    this.#processes[machine] = process;
+    const { config, errors } = parseBrokerConfig('', [
+      ...TEST_CONFIG,
+      ...(this.#options.config ?? []).map((line) => line.replaceAll('{machine}', machineHost(machine))),
+      `broker.rack=${this.getRack(machine)}`,
+    ]);
+    assert.deepEqual(errors, []);
+    try {
+      process.running = await startBrokers({
+        runtime: {
+          clock: process.clock,
+          random: scheduler.random.fork(),
+          disk: new SimulatedDisk({ scheduler }),
+          network: this.network.host(machineHost(machine)),
+          threads: false,
+        },
+        dir: '/data',
+        storage: this.#storage(process, machine),
+        listen: this.address(machine),
+        brokers: 1,
+        durability: 'fsync',
+        config,
+        logger: recordingLogger(this.logged),
+        onFatal: (reason) => {
+          process.fatal ??= reason;
+        },
+      });
+    } catch (error) {
+      if (this.#processes[machine] === process) this.crash(machine);
+      throw error;
+    }
+  }
+
+  #storage({ metadata, database, objects, clock }: MachineProcess, machine: number): OpenStorage {
+    return async ({ random, onFatal }) => {
+      const sequencer = database.wrap(this.sequencer);
+      const maintenance = database.wrap(new SimulatedMaintenance(this.sequencer));
+      const logs = new ClusterLogStore(
+        { objects, clock, random, onFatal, config: ENGINE_CONFIG, deletion: UNGUARDED_DELETION },
+        { sequencer, maintenance },
+      );
+      return {
+        clock,
+        metadata,
+        logs,
+        shared: logs,
+        membership: {
+          id: machineHost(machine),
+          secret: machineSecret(machineHost(machine)),
+          findSecret: async (id) => machineSecret(id),
+        },
+        brokerIds: [machine],
+        logDir: 's3://simulated',
+        join: ([broker]) => metadata.join(broker!),
+        onClusterUnreachable: (callback) => metadata.onSilence(callback),
+        holdsLease: () => metadata.holdsLease,
+        ready: async () => {},
+        leave: () => metadata.leave(),
+        close: () => logs.close().then(() => metadata.close()),
+      };
+    };
+  }
+
+  /** Shuts the process down gracefully. */
+  async stop(machine: number): Promise<void> {
+    const process = this.#processes[machine];
+    await process?.running?.stop();
+    if (this.#processes[machine] === process) this.crash(machine);
+  }
+
+  /** Kills the process. */
+  crash(machine: number): void {
+    const process = this.#processes[machine];
+    if (process === undefined) return;
+    this.#processes[machine] = undefined;
+    process.clock.kill();
+    process.metadata.kill();
+    process.database.kill();
+    process.objects.kill();
+    this.network.crash(machineHost(machine));
+  }
+
+  /** Disconnects the process from PostgreSQL without stopping it. */
+  disconnectFromDatabase(machine: number): void {
+    this.#processes[machine]?.metadata.disconnect();
+    this.#processes[machine]?.database.pause();
+  }
+
+  reconnect(machine: number): void {
+    this.#processes[machine]?.metadata.heal();
+    this.#processes[machine]?.database.resume();
+  }
+
+  connect(broker = 0, host = CLIENT_HOST): Promise<SimulatedClient> {
+    return SimulatedClient.connect(this.network.host(host), this.address(broker));
+  }
+
+  address(machine: number): Address {
+    return { host: machineHost(machine), port: PORT };
+  }
+
+  getRack(machine: number): string {
+    return `rack-${machine}`;
+  }
+
+  indexOf(brokerId: number): number {
+    return brokerId;
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      this.scheduler.clock.setTimer(ms, resolve);
+    });
+  }
+}
+
+const machineSecret = (host: string): string => `secret of ${host}`;
+
+export const machineHost = (machine: number): string => `machine-${machine}`;

@@ -1,0 +1,75 @@
+// Tests that a broker which may have been replaced does not report stale committed offsets or log end
+// offsets.
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { ErrorCode } from '@moldau/protocol';
+import {
+  newOffsetFetchRequest,
+  newOffsetFetchRequestTopic,
+  offsetFetchRequest,
+  offsetFetchResponse,
+} from '@moldau/protocol/generated/offset-fetch.ts';
+import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/generated/list-offsets.ts';
+import { sendRequest } from '../requests/send-request.ts';
+import { createTopic, fetch, findLeaderIndex } from '../requests/topics.ts';
+import { findCoordinator } from '../requests/groups.ts';
+import { LEASE_MS } from './simulated-metadata.ts';
+import { SimulatedMachines } from './simulated-machines.ts';
+
+test('a replaced coordinator returns NOT_COORDINATOR in OffsetFetch v1, which has no top-level error', async () => {
+  const machines = new SimulatedMachines({ seed: 1, machines: 3 });
+  await machines.scheduler.run(
+    (async () => {
+      await machines.startAll();
+      const client = await machines.connect();
+      let found = await findCoordinator(client, 'group');
+      while (found.errorCode !== ErrorCode.NONE) {
+        await machines.sleep(10);
+        found = await findCoordinator(client, 'group');
+      }
+      const coordinator = await machines.connect(found.nodeId);
+      const topics = [newOffsetFetchRequestTopic({ name: 'clicks', partitionIndexes: [0] })];
+      const request = newOffsetFetchRequest({ groupId: 'group', topics });
+      const offsets = () => coordinator.request(offsetFetchRequest, offsetFetchResponse, request, 1);
+      const offsetFetchError = async () => (await offsets()).topics[0]?.partitions[0]?.errorCode;
+      while ((await offsetFetchError()) !== ErrorCode.NONE) await machines.sleep(10);
+
+      // The broker's metadata is frozen, but it can still reach the sequencer.
+      machines.process(found.nodeId)!.metadata.disconnect();
+      await machines.sleep(LEASE_MS + 100);
+      assert.equal(await offsetFetchError(), ErrorCode.NOT_COORDINATOR);
+    })(),
+  );
+});
+
+test('a leader with an expired lease reports neither a log end offset nor OFFSET_OUT_OF_RANGE', async () => {
+  const machines = new SimulatedMachines({ seed: 1, machines: 3 });
+  await machines.scheduler.run(
+    (async () => {
+      await machines.startAll();
+      const first = await machines.connect();
+      await createTopic(first, 'clicks', 1, {}, 3);
+      const leader = await machines.connect(await findLeaderIndex(machines, first, 'clicks', 0));
+      const latest = { topics: [{ name: 'clicks', partitions: [{ partitionIndex: 0, timestamp: -1 }] }] };
+      const listOffsetsError = async (version: number) => {
+        const { topics } = await sendRequest(
+          leader,
+          listOffsetsRequest,
+          listOffsetsResponse,
+          latest,
+          version,
+        );
+        return topics[0]?.partitions[0]?.errorCode;
+      };
+      const fetchError = async (offset: number) => (await fetch(leader, 'clicks', offset)).errorCode;
+
+      // The leader cannot know that the other machines are disconnected too.
+      for (const machine of [0, 1, 2]) machines.disconnectFromDatabase(machine);
+      await machines.sleep(LEASE_MS + 100);
+      assert.equal(await listOffsetsError(5), ErrorCode.OFFSET_NOT_AVAILABLE);
+      assert.equal(await listOffsetsError(4), ErrorCode.LEADER_NOT_AVAILABLE);
+      assert.equal(await fetchError(1), ErrorCode.NOT_LEADER_OR_FOLLOWER);
+      assert.equal(await fetchError(0), ErrorCode.NONE);
+    })(),
+  );
+});

@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { runClusterSimulation } from './cluster-simulation.ts';
+import { withoutSync } from './without-sync.ts';
+
+/** `npm run test:crash` runs more seeds. */
+const SEEDS = 2;
+
+for (let seed = 1; seed <= SEEDS; seed++) {
+  test(`all guarantees hold under faults, seed ${seed}`, async () => {
+    const result = await runClusterSimulation(seed);
+    assert.deepEqual(result.violations, []);
+    assert.ok(
+      result.acknowledged > 50 && result.commits > 0,
+      `the run made too little progress: ${JSON.stringify(result)}`,
+    );
+  });
+}
+
+test('the same seed gives the same run', async () => {
+  // Seed 3 recompresses batches that a real process would hand to a thread.
+  assert.deepEqual(await runClusterSimulation(3), await runClusterSimulation(3));
+});
+
+test('detects records that are acknowledged before they are durable', async () => {
+  let detected = 0;
+  for (let seed = 1; seed <= 4; seed++) {
+    if ((await runClusterSimulation(seed, { wrapDisk: withoutSync })).violations.length > 0) detected += 1;
+  }
+  assert.ok(detected >= 2, `detected in ${detected} of 4 runs`);
+});

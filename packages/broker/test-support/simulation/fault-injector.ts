@@ -1,0 +1,213 @@
+// Injects seeded power, process, network and disk faults into a single-process simulation. Also restarts the
+// broker whenever it is down. The next fault may hit during that startup.
+import { LogError } from '../../src/storage/partition-log.ts';
+import { MetadataError } from '../../src/metadata/metadata-store.ts';
+import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { BROKER_HOST, type SimulatedCluster } from './simulated-cluster.ts';
+import { recordViolation, type SimulatedRun } from './run-state.ts';
+
+const SUPERVISION_MS = 5;
+const SHUTDOWN_TIMEOUT_MS = 5000;
+const UNLIMITED_CAPACITY = 2 ** 40;
+/**
+ * The probability that an in-flight operation triggers a fault, the range of its delay, and the maximum disk
+ * slowdown until then.
+ */
+const PROVOKE_PROBABILITY = 0.12;
+const MIN_PROVOKE_WINDOW_MS = 20;
+const DOUBLINGS = 5;
+const MAX_SLOWDOWN = 60;
+
+/** Is notified when the broker crashes or starts. */
+export interface FaultObserver {
+  /** Called just before a crash. */
+  beforeCrash(): void;
+  started(): void;
+}
+
+export class FaultInjector {
+  readonly #state: SimulatedRun;
+  readonly #cluster: SimulatedCluster;
+  readonly #hosts: readonly string[];
+  readonly #random: SeededRandom;
+  readonly #observer: FaultObserver | undefined;
+  /** True once faults have ended. A failed startup is then a violation. */
+  #healed = false;
+  #stopping = false;
+  /** True while faults are being injected. */
+  #active = false;
+  readonly counts: Record<string, number> = {};
+
+  constructor(
+    state: SimulatedRun,
+    cluster: SimulatedCluster,
+    hosts: readonly string[],
+    observer?: FaultObserver,
+  ) {
+    this.#observer = observer;
+    this.#state = state;
+    this.#cluster = cluster;
+    this.#hosts = hosts;
+    this.#random = cluster.random.fork();
+  }
+
+  /** Restarts the broker whenever it is down, until the run ends. */
+  async supervise(): Promise<void> {
+    const cluster = this.#cluster;
+    while (!this.#state.finished) {
+      if (cluster.fatal !== undefined && !cluster.down) {
+        this.#count('fatal disk errors');
+        if (this.#healed)
+          recordViolation(
+            this.#state,
+            `the broker had a fatal error without a fault: ${cluster.fatal.message}`,
+          );
+        cluster.processCrash();
+      }
+      if (cluster.down && !this.#stopping) void this.#start();
+      await cluster.sleep(SUPERVISION_MS);
+    }
+  }
+
+  async #start(): Promise<void> {
+    const cluster = this.#cluster;
+    this.#count('started');
+    try {
+      await cluster.start();
+      this.#observer?.started();
+    } catch (error) {
+      const corrupt =
+        (error instanceof LogError || error instanceof MetadataError) && error.code === 'CORRUPT';
+      if (corrupt || this.#healed) {
+        recordViolation(this.#state, `the broker failed to start: ${(error as Error).message}`);
+        this.#state.abandon();
+      }
+      await cluster.sleep(50);
+    }
+  }
+
+  /** Injects faults for about `durationMs`, then heals everything. */
+  async run(durationMs: number): Promise<void> {
+    const cluster = this.#cluster;
+    this.#active = true;
+    const end = cluster.scheduler.clock.monotonic() + durationMs;
+    while (cluster.scheduler.clock.monotonic() < end) {
+      await cluster.sleep(10 + this.#random.integer(600));
+      await this.#injectFault();
+    }
+    this.#active = false;
+    this.#heal();
+    // An earlier disk fault may still stop the broker. After this, nothing may.
+    await cluster.sleep(200);
+    if (cluster.fatal !== undefined) cluster.processCrash();
+    this.#heal();
+    this.#healed = true;
+  }
+
+  /**
+   * Called while an atomic operation is in flight. Sometimes slows the disk, and shortly afterwards causes a
+   * power failure, a crash or a full disk.
+   */
+  provoke(): void {
+    const cluster = this.#cluster;
+    if (!this.#active || cluster.down || !this.#random.chance(PROVOKE_PROBABILITY)) return;
+    this.#count('provoked faults');
+    cluster.disk.faults.slowDown(1 + this.#random.integer(MAX_SLOWDOWN));
+    const kind = this.#random.integer(4);
+    // The process survives a full disk, and the failed appends are rolled back.
+    if (kind === 0)
+      cluster.disk.faults.fail({
+        operation: 'write',
+        code: 'NO_SPACE',
+        after: this.#random.integer(4),
+        times: 1 + this.#random.integer(3),
+      });
+    const withinMs = MIN_PROVOKE_WINDOW_MS * 2 ** this.#random.integer(DOUBLINGS);
+    cluster.scheduler.clock.setTimer(this.#random.integer(withinMs), () => {
+      cluster.disk.faults.slowDown(1);
+      if (!this.#active) return;
+      if (kind > 0) this.#observer?.beforeCrash();
+      if (kind === 1 && !cluster.down) cluster.processCrash();
+      else if (kind > 1) cluster.powerCut();
+    });
+  }
+
+  #heal(): void {
+    const cluster = this.#cluster;
+    cluster.disk.faults.clear();
+    cluster.disk.setCapacity(UNLIMITED_CAPACITY);
+    cluster.network.slowDown(1);
+    for (const host of this.#hosts) cluster.network.heal(host, BROKER_HOST);
+  }
+
+  async #injectFault(): Promise<void> {
+    const cluster = this.#cluster;
+    const { disk, network } = cluster;
+    const host = this.#hosts[this.#random.integer(this.#hosts.length)]!;
+    const later = (action: () => void) => cluster.scheduler.clock.setTimer(this.#random.integer(800), action);
+    switch (this.#random.integer(12)) {
+      case 0:
+      case 1:
+      case 2:
+        this.#count('power failures');
+        this.#observer?.beforeCrash();
+        return cluster.powerCut();
+      case 3:
+      case 4:
+        if (cluster.down) return undefined;
+        this.#count('process crashes');
+        this.#observer?.beforeCrash();
+        return cluster.processCrash();
+      case 5:
+        return this.#stop();
+      case 6:
+        this.#count('connections dropped');
+        return network.resetConnections(host, BROKER_HOST);
+      case 7:
+        this.#count('partitions');
+        network.partition(host, BROKER_HOST);
+        later(() => network.heal(host, BROKER_HOST));
+        return undefined;
+      case 8:
+        this.#count('slow networks');
+        network.slowDown(1 + this.#random.integer(20));
+        later(() => network.slowDown(1));
+        return undefined;
+      case 9:
+        this.#count('slow disks');
+        disk.faults.slowDown(1 + this.#random.integer(50));
+        later(() => disk.faults.slowDown(1));
+        return undefined;
+      case 10:
+        this.#count('disk failures');
+        disk.faults.fail({
+          operation: (['sync', 'write', 'metadata', 'open', 'resize'] as const)[this.#random.integer(5)]!,
+          after: this.#random.integer(20),
+        });
+        return undefined;
+      default:
+        this.#count('full disks');
+        disk.setCapacity(this.#random.integer(2_000_000));
+        later(() => cluster.disk.setCapacity(UNLIMITED_CAPACITY));
+        return undefined;
+    }
+  }
+
+  async #stop(): Promise<void> {
+    const cluster = this.#cluster;
+    if (!cluster.alive || cluster.fatal !== undefined) return;
+    this.#count('graceful shutdowns');
+    this.#stopping = true;
+    const ended = cluster.stop().then(
+      () => true,
+      () => false,
+    );
+    const outcome = await Promise.race([ended, cluster.sleep(SHUTDOWN_TIMEOUT_MS).then(() => undefined)]);
+    if (outcome !== true && !cluster.down) cluster.processCrash();
+    this.#stopping = false;
+  }
+
+  #count(fault: string): void {
+    this.counts[fault] = (this.counts[fault] ?? 0) + 1;
+  }
+}

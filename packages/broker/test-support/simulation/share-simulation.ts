@@ -1,0 +1,194 @@
+// A deterministic simulation of a share group under faults. Members accept, release, reject or abandon
+// records, while the broker crashes and loses power. The run checks that:
+//
+// - a record is never redelivered after its acceptance or rejection was confirmed;
+// - a record is never held by two members at the same time;
+// - every record is eventually delivered and completed.
+import { ErrorCode } from '@moldau/protocol';
+import type { ShareFetchResponse } from '@moldau/protocol/generated/share-fetch.ts';
+import { testBatch } from '../batches.ts';
+import { createTopic, produce } from '../requests/topics.ts';
+import { ShareMember } from '../requests/share.ts';
+import { DisconnectedError } from './simulated-client.ts';
+import { simulate, type ClusterOptions, type SimulatedCluster } from './simulated-cluster.ts';
+
+export interface ShareSimulationResult {
+  readonly violations: readonly string[];
+  readonly deliveries: number;
+  readonly crashes: number;
+}
+
+const RECORDS = 60;
+const WORKERS = 3;
+const LOCK_MS = 1_000;
+const FAULTS_MS = 20_000;
+const ACCEPT = 1;
+const RELEASE = 2;
+const REJECT = 3;
+
+interface Holder {
+  readonly member: ShareMember;
+  readonly untilMs: number;
+}
+
+class ShareGroupSimulation {
+  readonly #cluster: SimulatedCluster;
+  readonly violations: string[] = [];
+  readonly #holders = new Map<number, Holder>();
+  readonly #done = new Set<number>();
+  readonly #delivered = new Set<number>();
+  deliveries = 0;
+  crashes = 0;
+  #isFinished = false;
+
+  constructor(cluster: SimulatedCluster) {
+    this.#cluster = cluster;
+  }
+
+  async run(): Promise<void> {
+    const cluster = this.#cluster;
+    const client = await cluster.connect();
+    await createTopic(client, 'jobs');
+    for (let from = 0; from < RECORDS; from += 4)
+      await produce(client, 'jobs', testBatch(['a', 'b', 'c', 'd']));
+    await (await ShareMember.create(client, 'jobs')).initializeState();
+    const workers = Array.from({ length: WORKERS }, (_, at) => this.#work(at + 1));
+    const endMs = cluster.now() + FAULTS_MS;
+    while (cluster.now() < endMs) {
+      await cluster.sleep(cluster.random.integer(3_000));
+      await this.#crash();
+    }
+    this.#isFinished = true;
+    await Promise.all(workers);
+    await this.#finish();
+  }
+
+  async #crash(): Promise<void> {
+    const cluster = this.#cluster;
+    this.crashes++;
+    if (cluster.random.integer(2) === 0) cluster.powerCut();
+    else cluster.processCrash();
+    // A crash releases all acquired records.
+    this.#holders.clear();
+    await cluster.start();
+  }
+
+  async #work(number: number): Promise<void> {
+    while (!this.#isFinished) {
+      try {
+        const member = await ShareMember.create(await this.#cluster.connect(), 'jobs', number);
+        await this.#session(member);
+      } catch (error) {
+        if (!(error instanceof DisconnectedError)) throw error;
+        await this.#cluster.sleep(100);
+      }
+    }
+  }
+
+  /** Fetches a few times, then either closes the session or just disconnects. */
+  async #session(member: ShareMember): Promise<void> {
+    const { random } = this.#cluster;
+    for (let remaining = 1 + random.integer(8); remaining > 0 && !this.#isFinished; remaining--) {
+      const strict = random.integer(2);
+      const response = await member.fetch([], {
+        maxWaitMs: 200,
+        maxRecords: 1 + random.integer(10),
+        shareAcquireMode: strict,
+      });
+      if (response.errorCode !== ErrorCode.NONE) break;
+      const offsets = this.#recordDelivery(member, response);
+      if (random.integer(4) === 0) await this.#cluster.sleep(random.integer(2 * LOCK_MS));
+      await this.#acknowledge(
+        member,
+        offsets.filter(() => random.integer(5) > 0),
+      );
+    }
+    this.#releaseAll(member);
+    if (random.integer(2) === 0) await member.acknowledge([], true);
+    member.client.disconnect();
+  }
+
+  #recordDelivery(member: ShareMember, { responses }: ShareFetchResponse): number[] {
+    const nowMs = this.#cluster.now();
+    const offsets: number[] = [];
+    for (const { firstOffset, lastOffset } of responses[0]?.partitions[0]?.acquiredRecords ?? [])
+      for (let offset = firstOffset; offset <= lastOffset; offset++) offsets.push(offset);
+    for (const offset of offsets) {
+      const holder = this.#holders.get(offset);
+      if (this.#done.has(offset)) this.violations.push(`${offset} was delivered after it was completed`);
+      if (holder !== undefined && holder.untilMs > nowMs)
+        this.violations.push(
+          `${offset} was delivered to ${member.memberId} while ${holder.member.memberId} holds it`,
+        );
+      this.#holders.set(offset, { member, untilMs: nowMs + LOCK_MS - 50 });
+      this.#delivered.add(offset);
+      this.deliveries++;
+    }
+    return offsets;
+  }
+
+  async #acknowledge(member: ShareMember, offsets: readonly number[]): Promise<void> {
+    const { random } = this.#cluster;
+    const acks = offsets.map((offset) => {
+      const type = [ACCEPT, ACCEPT, ACCEPT, REJECT, RELEASE][random.integer(5)] ?? ACCEPT;
+      return { firstOffset: offset, lastOffset: offset, acknowledgeTypes: [type] };
+    });
+    if (acks.length === 0) return;
+    // Another member may acquire a released record before the response arrives.
+    for (const { firstOffset } of acks) this.#holders.delete(firstOffset);
+    const response = await member.acknowledge(acks);
+    if (response.errorCode !== 0 || response.responses[0]?.partitions[0]?.errorCode !== ErrorCode.NONE)
+      return;
+    for (const { firstOffset, acknowledgeTypes } of acks)
+      if (acknowledgeTypes[0] !== RELEASE) this.#done.add(firstOffset);
+  }
+
+  #releaseAll(member: ShareMember): void {
+    for (const [offset, holder] of this.#holders) if (holder.member === member) this.#holders.delete(offset);
+  }
+
+  /** After the faults, one member completes all remaining records. */
+  async #finish(): Promise<void> {
+    await this.#cluster.sleep(2 * LOCK_MS);
+    const member = await ShareMember.create(await this.#cluster.connect(), 'jobs', WORKERS + 1);
+    for (let emptyFetches = 0; emptyFetches < 3;) {
+      const offsets = this.#recordDelivery(member, await member.fetch([], { maxWaitMs: LOCK_MS }));
+      emptyFetches = offsets.length === 0 ? emptyFetches + 1 : 0;
+      if (offsets.length === 0) continue;
+      const accepted = {
+        firstOffset: offsets[0] ?? 0,
+        lastOffset: offsets.at(-1) ?? 0,
+        acknowledgeTypes: [ACCEPT],
+      };
+      // Use one range only if the offsets are contiguous.
+      const acks =
+        offsets.length === accepted.lastOffset - accepted.firstOffset + 1 ? [accepted] : acceptEach(offsets);
+      const response = await member.acknowledge(acks);
+      if (response.responses[0]?.partitions[0]?.errorCode !== ErrorCode.NONE)
+        this.violations.push(`the only member cannot accept ${offsets.join(' ')}`);
+    }
+    for (let offset = 0; offset < RECORDS; offset++)
+      if (!this.#delivered.has(offset)) this.violations.push(`${offset} was never delivered`);
+  }
+}
+
+const acceptEach = (offsets: readonly number[]) =>
+  offsets.map((offset) => ({ firstOffset: offset, lastOffset: offset, acknowledgeTypes: [ACCEPT] }));
+
+/** @param options `wrapDisk` wraps the disk, to verify that the simulation detects a broken guarantee */
+export async function runShareSimulation(
+  seed: number,
+  options: Pick<ClusterOptions, 'wrapDisk'> = {},
+): Promise<ShareSimulationResult> {
+  let result: ShareSimulationResult | undefined;
+  const config = ['group.share.record.lock.duration.ms=1000', 'group.share.delivery.count.limit=10'];
+  await simulate(
+    { ...options, seed, config: [...config, 'share.coordinator.state.topic.num.partitions=2'] },
+    async (cluster) => {
+      const simulation = new ShareGroupSimulation(cluster);
+      await simulation.run();
+      result = simulation;
+    },
+  );
+  return result as ShareSimulationResult;
+}

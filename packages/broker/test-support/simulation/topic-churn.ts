@@ -1,0 +1,126 @@
+// A simulated administrator that repeatedly creates a topic, writes to it, reads it back and deletes it. It
+// checks that a created topic exists, a deleted topic does not, and a recreated topic has no records from its
+// predecessor.
+import { ErrorCode } from '@moldau/protocol';
+import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { testBatch } from '../batches.ts';
+import { createTopic, deleteTopic, describeTopic, produce, readAll } from '../requests/topics.ts';
+import { retryUntilResponse, type BrokerConnections } from './broker-connections.ts';
+import { checkRetriable, recordViolation, type ClusterRun } from './run-state.ts';
+
+const TOPIC = 'churn';
+const PARTITIONS = 2;
+
+export class TopicChurn {
+  readonly #state: ClusterRun;
+  readonly #connections: BrokerConnections;
+  readonly #random: SeededRandom;
+  rounds = 0;
+
+  constructor(state: ClusterRun, connections: BrokerConnections) {
+    this.#state = state;
+    this.#connections = connections;
+    this.#random = state.cluster.random.fork();
+  }
+
+  async run(): Promise<void> {
+    while (!this.#state.draining) {
+      const id = await this.#create();
+      if (id === undefined) return;
+      for (let i = this.#random.integer(4); i > 0; i--) await this.#write(id);
+      await this.#verify(id);
+      await this.#delete();
+      this.rounds += 1;
+      await this.#state.cluster.sleep(this.#random.integer(200));
+    }
+  }
+
+  /** Creates the topic and returns its ID. */
+  #create(): Promise<string | undefined> {
+    return this.#retry(async () => {
+      const created = await this.#connections.use(0, (client) => createTopic(client, TOPIC, PARTITIONS));
+      // An earlier attempt may have succeeded without a response.
+      if (created.errorCode !== ErrorCode.NONE && created.errorCode !== ErrorCode.TOPIC_ALREADY_EXISTS) {
+        checkRetriable(this.#state, 'CreateTopics', created.errorCode);
+        return undefined;
+      }
+      const found = await this.#connections.use(0, (client) => describeTopic(client, TOPIC));
+      if (found.errorCode !== ErrorCode.NONE) {
+        recordViolation(
+          this.#state,
+          `topic ${TOPIC} was created but does not exist (error ${found.errorCode})`,
+        );
+        return undefined;
+      }
+      return idText(found.topicId);
+    });
+  }
+
+  /** Writes a record that contains the topic ID. Retries may duplicate it. */
+  async #write(id: string): Promise<void> {
+    const partition = this.#random.integer(PARTITIONS);
+    await this.#retry(async () => {
+      const leader = await this.#connections.leader(TOPIC, partition);
+      const { errorCode } = await this.#connections.use(leader, (client) =>
+        produce(client, TOPIC, testBatch([id]), { partition }),
+      );
+      if (errorCode === ErrorCode.NONE) return true;
+      checkRetriable(this.#state, `Produce to ${TOPIC}`, errorCode);
+      this.#connections.invalidateLeaders();
+      return undefined;
+    });
+  }
+
+  async #verify(id: string): Promise<void> {
+    await this.#retry(async () => {
+      const found = await this.#connections.use(0, (client) => describeTopic(client, TOPIC));
+      if (found.errorCode !== ErrorCode.NONE || idText(found.topicId) !== id) {
+        recordViolation(
+          this.#state,
+          `topic ${TOPIC} changed its ID from ${id} to ${idText(found.topicId)} (error ${found.errorCode})`,
+        );
+        return true;
+      }
+      const partition = this.#random.integer(PARTITIONS);
+      const leader = await this.#connections.leader(TOPIC, partition);
+      const records = await this.#connections.use(leader, async (client) => {
+        // In a cluster, the leader's metadata may still have the previous topic.
+        const isCurrent = idText((await describeTopic(client, TOPIC)).topicId) === id;
+        return isCurrent ? readAll(client, TOPIC, partition) : undefined;
+      });
+      if (records === undefined) return undefined;
+      for (const { offset, value } of records) {
+        if (value !== id)
+          recordViolation(
+            this.#state,
+            `${TOPIC}/${partition} with ID ${id} has a record from topic ID ${value} at offset ${offset}`,
+          );
+      }
+      return true;
+    });
+  }
+
+  async #delete(): Promise<void> {
+    await this.#retry(async () => {
+      const error = await this.#connections.use(0, (client) => deleteTopic(client, TOPIC));
+      if (error === ErrorCode.NONE || error === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) return true;
+      checkRetriable(this.#state, 'DeleteTopics', error);
+      return undefined;
+    });
+    await this.#retry(async () => {
+      const { errorCode } = await this.#connections.use(0, (client) => describeTopic(client, TOPIC));
+      if (errorCode !== ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        recordViolation(this.#state, `topic ${TOPIC} was deleted but still exists (error ${errorCode})`);
+      this.#connections.invalidateLeaders();
+      return true;
+    });
+  }
+
+  #retry<Result>(attempt: () => Promise<Result | undefined>): Promise<Result | undefined> {
+    return retryUntilResponse(this.#state.cluster, () => this.#state.finished, attempt);
+  }
+}
+
+function idText(id: Uint8Array): string {
+  return Buffer.from(id).toString('base64url');
+}

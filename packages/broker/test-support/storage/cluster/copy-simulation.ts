@@ -1,0 +1,361 @@
+// A cluster simulation in which the database is copied, restored and failed over while requests fail and
+// brokers crash. All random choices derive from the seed.
+//
+// The checker verifies that:
+// - the database that owns the bucket references only objects that exist;
+// - the same holds for every backup that is younger than the grace period;
+// - a copy never serves while the original is healthy, and a logical copy never serves at all;
+// - an acknowledged batch is in the final log, unless a loss was reported and the operator accepted it;
+// - a cluster that has lost nothing is never blocked.
+import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
+import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
+import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
+import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import { objectKey } from '../../../src/storage/cluster/object-ids.ts';
+import { assessTakeover, claimBucket } from '../../../src/storage/cluster/ownership/claim-bucket.ts';
+import { Generations } from '../../../src/storage/cluster/ownership/generations.ts';
+import type { LogEnd } from '../../../src/storage/cluster/ownership/ownership-tables.ts';
+import { TOPIC_ID } from '../log-fixture.ts';
+import { databaseFaults } from './faulty-connection.ts';
+import {
+  BROKERS,
+  type CopyKind,
+  INTERVAL_MS,
+  SimulatedBrokers,
+  SimulatedDatabase,
+  type SimulatedEnvironment,
+  type SimulatedGuards,
+  STORE_ID,
+} from './simulated-brokers.ts';
+import { SimulatedSequencer } from './simulated-sequencer.ts';
+import { type Append, ID_AT, type Leadership } from './simulation.ts';
+
+const KB = 1024;
+const GRACE_MS = 15_000;
+const EVENTS = 3;
+const EVENT_KINDS = ['copy', 'failover', 'restore', 'restart'] as const;
+export type EventKind = (typeof EVENT_KINDS)[number];
+/** Long enough for a probation, and for a copy to delete objects if nothing stops it. */
+const EVENT_MS = 25_000;
+const RECOVERY_LIMIT_MS = 120_000;
+const COPY_KINDS: readonly CopyKind[] = ['dump', 'snapshot', 'promotion'];
+
+const CONFIG = {
+  inlineMaxBytes: 2 * KB,
+  inlinePartitionMaxBytes: KB,
+  objectBytes: 8 * KB,
+  tailMaxBytes: 16 * KB,
+  snapshotIntervalMs: 3000,
+  reservedObjects: 8,
+  reservationMs: 2000,
+  mergeIntervalMs: 1000,
+  mergeMinRows: 4,
+  mergedMaxBytes: 64 * KB,
+  mergedInlineMaxBytes: KB,
+  gcIntervalMs: 2000,
+  intentMs: 5000,
+  graceMs: 1000,
+};
+
+export interface CopySimulationOptions {
+  readonly seed: number;
+  readonly disabled?: SimulatedGuards;
+  /** Default: three events drawn from the seed. */
+  readonly events?: readonly EventKind[];
+}
+
+export interface CopySimulationResult {
+  readonly problems: readonly string[];
+  /** How often each kind of event and outcome occurred. */
+  readonly counts: Readonly<Record<string, number>>;
+}
+
+export function simulateCopies(options: CopySimulationOptions): Promise<CopySimulationResult> {
+  return new CopySimulation(options).run(options.events);
+}
+
+class CopySimulation {
+  readonly #environment: SimulatedEnvironment;
+  readonly #graceMs: number;
+  /** The brokers that clients use. */
+  #production: SimulatedBrokers;
+  /** Appends that must survive if they were acknowledged. */
+  #appends: Append[] = [];
+  #nextId = 1;
+  /** Brokers that clients still write to, although what they acknowledge is not protected. */
+  #strays: SimulatedBrokers[] = [];
+  #backups: { readonly atMs: number; readonly objects: ReadonlySet<string> }[] = [];
+  readonly #problems = new Set<string>();
+  readonly #counts: Record<string, number> = {};
+  #isProducing = true;
+
+  constructor({ seed, disabled = {} }: CopySimulationOptions) {
+    const scheduler = SimulatedScheduler.fromSeed(seed);
+    const random = scheduler.random.fork();
+    const objects = new SimulatedObjectStore({ scheduler });
+    this.#environment = {
+      scheduler,
+      random,
+      objects,
+      faults: databaseFaults(),
+      config: CONFIG,
+      disabled,
+    };
+    this.#graceMs = disabled.grace ? 0 : GRACE_MS;
+    const database = new SimulatedDatabase(new SimulatedSequencer({}, () => scheduler.clock.monotonic()));
+    database.server = { ...database.server, synchronous: random.chance(0.3) };
+    for (let partition = 0; partition < BROKERS; partition++) database.sequencer.lead(TOPIC_ID, partition, 0);
+    this.#production = new SimulatedBrokers(this.#environment, database, this.#graceMs);
+  }
+
+  async run(chosen?: readonly EventKind[]): Promise<CopySimulationResult> {
+    const { random } = this.#environment;
+    this.#every(60, () => this.#produce());
+    this.#every(1000, () => this.#checkObjects());
+    const events = {
+      copy: () => this.#copy(),
+      failover: () => this.#failOver(),
+      restore: () => this.#restore(),
+      restart: () => this.#restart(),
+    };
+    const drawn = Array.from({ length: EVENTS }, () => EVENT_KINDS[random.integer(EVENT_KINDS.length)]!);
+    for (const kind of chosen ?? drawn) {
+      if (this.#problems.size > 0) break;
+      await this.#recover();
+      await this.#wait(2000 + random.integer(2 * INTERVAL_MS));
+      await events[kind]();
+      for (const brokers of this.#strays.splice(0)) brokers.stop();
+    }
+    await this.#recover();
+    this.#isProducing = false;
+    await this.#wait(1000);
+    this.#checkObjects();
+    for (const lead of this.#production.leaderships) await this.#checkLog(lead);
+    return { problems: [...this.#problems], counts: this.#counts };
+  }
+
+  /** Brokers are started on a copy, often before the next generation. */
+  async #copy(): Promise<void> {
+    const { random } = this.#environment;
+    const kind = COPY_KINDS[random.integer(COPY_KINDS.length)]!;
+    const original = this.#production;
+    const isOriginalHealthy = random.chance(0.6);
+    // A copy taken while an advance is between its two writes shares the token with the original.
+    if (random.chance(0.4)) await this.#waitUntil(() => original.database.row.nextToken !== null, 10);
+    const database = original.database.copy(kind);
+    const copyEnds = await database.logEnds(true);
+    this.#count(database.row.nextToken === null ? `copy: ${kind}` : 'copy: in the middle of an advance');
+    if (!isOriginalHealthy) {
+      this.#injectFaults();
+      original.reachesGenerations = random.chance(0.4);
+    }
+    await this.#wait(random.chance(0.7) ? 0 : random.integer(3 * INTERVAL_MS));
+    const copy = new SimulatedBrokers(this.#environment, database, this.#graceMs);
+    this.#strays.push(copy);
+    await this.#wait(2 * EVENT_MS);
+    original.reachesGenerations = true;
+    if (!copy.hasServed) return;
+    if (isOriginalHealthy || kind === 'dump') {
+      this.#problems.add(`a copy (${kind}) took the bucket from its original`);
+      return;
+    }
+    // The documented limit: the original did not advance for a whole probation, so the copy may win.
+    this.#count('copy won against a stalled original');
+    await this.#switchTo(copy, copyEnds);
+    await this.#wait(EVENT_MS);
+  }
+
+  /** The standby takes over. An asynchronous one is stale, and brokers may die with the primary. */
+  async #failOver(): Promise<void> {
+    const { random } = this.#environment;
+    const brokers = this.#production;
+    const { synchronous } = brokers.database.server;
+    this.#count(synchronous ? 'synchronous failover' : 'stale promotion');
+    const standby = synchronous ? brokers.database : brokers.database.copy('promotion');
+    await this.#wait(random.integer(random.chance(0.7) ? INTERVAL_MS / 4 : 3 * INTERVAL_MS));
+    brokers.isDatabaseUp = false;
+    for (let index = 0; index < BROKERS; index++) if (random.chance(0.4)) brokers.crash(index);
+    await this.#wait(100 + random.integer(INTERVAL_MS));
+    if (synchronous) standby.restart('promotion');
+    brokers.database = standby;
+    brokers.isDatabaseUp = true;
+    if (random.chance(0.5)) this.#injectFaults();
+    await this.#wait(EVENT_MS);
+    await this.#recover(!synchronous);
+  }
+
+  /** A backup younger than the grace period takes over while the old cluster is still running. */
+  async #restore(): Promise<void> {
+    const { random } = this.#environment;
+    this.#count('restore');
+    const old = this.#production;
+    const backup = old.database.copy(COPY_KINDS[random.integer(COPY_KINDS.length)]!);
+    await this.#wait(random.integer(GRACE_MS - 2000));
+    await this.#takeOver(backup);
+    old.reachesGenerations = random.chance(0.5);
+    await this.#switchTo(new SimulatedBrokers(this.#environment, backup, this.#graceMs));
+    this.#injectFaults();
+    await this.#wait(EVENT_MS);
+  }
+
+  /** Nothing is lost: PostgreSQL restarts and brokers crash, also between the two writes of an advance. */
+  async #restart(): Promise<void> {
+    const { random } = this.#environment;
+    this.#count('restart');
+    const brokers = this.#production;
+    this.#injectFaults();
+    for (let crashes = 0; crashes < 3; crashes++) {
+      await this.#waitUntil(() => brokers.database.row.nextToken !== null, 10);
+      await this.#wait(random.integer(100));
+      for (let index = 0; index < BROKERS; index++) if (random.chance(0.7)) brokers.crash(index);
+      if (random.chance(0.5)) brokers.database.restart();
+      await this.#wait(random.integer(4 * INTERVAL_MS));
+    }
+  }
+
+  /** Ends the faults and waits until production serves and advances. The operator acts if it is blocked. */
+  async #recover(mayBeBlocked = false): Promise<void> {
+    const { faults, objects } = this.#environment;
+    faults.clear();
+    objects.faults.clear();
+    const brokers = this.#production;
+    const { database } = brokers;
+    const isBlocked = (): boolean => database.row.blocked !== null;
+    // Requests that were lost take 10 s to time out.
+    await this.#wait(11_000);
+    const { generation } = database.row;
+    const isHealthy = (): boolean =>
+      brokers.leaderships.length === BROKERS && database.row.generation > generation + 1;
+    await this.#waitUntil(() => isHealthy() || isBlocked());
+    if (isBlocked()) {
+      this.#count(`blocked: ${database.row.blocked}`);
+      if (!mayBeBlocked) this.#problems.add(`blocked as ${database.row.blocked}, although nothing was lost`);
+      brokers.stop();
+      await this.#wait(100);
+      await this.#takeOver(database);
+      await this.#switchTo(new SimulatedBrokers(this.#environment, database, this.#graceMs));
+      await this.#waitUntil(() => this.#production.leaderships.length === BROKERS);
+    }
+    if (this.#production.leaderships.length < BROKERS) this.#problems.add('the cluster does not recover');
+  }
+
+  /** `moldau cluster takeover --accept-data-loss`. */
+  async #takeOver(database: SimulatedDatabase): Promise<void> {
+    const { scheduler, objects, random } = this.#environment;
+    const generations = new Generations(objects, STORE_ID);
+    const { state, isLossless } = await scheduler.run(assessTakeover(database, generations));
+    if (isLossless) this.#problems.add('a takeover from a running cluster claims to be lossless');
+    await database.block(state, 'takeover', []);
+    // An interrupted takeover is repeated.
+    if (random.chance(0.3)) await scheduler.run(claimBucket(database, generations, random));
+    const { generation, token } = await scheduler.run(claimBucket(database, generations, random));
+    database.sessionRows.clear();
+    await database.finishTakeover(generation, token);
+  }
+
+  /** Moves clients to other brokers. Only the appends that exist in the new database must survive. */
+  async #switchTo(brokers: SimulatedBrokers, ends?: readonly LogEnd[]): Promise<void> {
+    this.#strays = [...this.#strays.filter((stray) => stray !== brokers), this.#production];
+    this.#production = brokers;
+    ends ??= await brokers.database.logEnds(true);
+    this.#appends = this.#appends.filter(
+      ({ acknowledged, partition, lastOffset }) => acknowledged && lastOffset < ends[partition]!.endOffset,
+    );
+  }
+
+  #injectFaults(): void {
+    const { faults, objects } = this.#environment;
+    const ownership = {
+      read: 0.01,
+      prepare: 0.1,
+      confirmGeneration: 0.1,
+      block: 0.2,
+      logEnds: 0.05,
+      vouch: 0.1,
+    };
+    faults.setRates({
+      ...ownership,
+      commit: 0.005,
+      replace: 0.05,
+      markForDeletion: 0.05,
+      listDeletable: 0.05,
+      markRemoved: 0.1,
+    });
+    objects.faults.setRates({ put: 0.03, get: 0.01, list: 0.01, remove: 0.1 });
+  }
+
+  #produce(): void {
+    const { random } = this.#environment;
+    if (!this.#isProducing) return;
+    for (const brokers of [this.#production, ...this.#strays]) {
+      for (const lead of brokers.leaderships) {
+        const size = random.chance(0.3) ? KB + random.integer(2 * KB) : random.integer(100);
+        const append = lead.append(this.#nextId++, 1 + random.integer(3), size, 0);
+        if (append !== undefined && brokers === this.#production) this.#appends.push(append);
+      }
+    }
+  }
+
+  #checkObjects(): void {
+    const { scheduler, objects } = this.#environment;
+    const nowMs = scheduler.clock.monotonic();
+    const isMissing = (id: string): boolean => !objects.objects.has(objectKey(id));
+    const getGeneration = ({ database }: SimulatedBrokers): number => database.row.generation;
+    // A copy that has won against a stalled original is the owner before clients move to it.
+    const owner = this.#strays.find((stray) => getGeneration(stray) > getGeneration(this.#production) + 1);
+    const referenced = (owner ?? this.#production).database.referencedObjects();
+    if ([...referenced].some(isMissing)) this.#problems.add('the owner references a deleted object');
+    this.#backups = this.#backups.filter(({ atMs }) => nowMs - atMs < GRACE_MS);
+    if (this.#backups.some((backup) => [...backup.objects].some(isMissing)))
+      this.#problems.add('a backup within the grace period references a deleted object');
+    this.#backups.push({ atMs: nowMs, objects: referenced });
+  }
+
+  async #checkLog({ partition, log }: Leadership): Promise<void> {
+    const idAt = new Map<number, number>();
+    const read = async (): Promise<void> => {
+      const upToOffset = log!.durableEndOffset;
+      for (let offset = 0, from = -1; offset < upToOffset && offset > from;) {
+        from = offset;
+        const { buffers } = await log!.read(offset, { maxBytes: 64 * KB, atLeastOneBatch: true, upToOffset });
+        for (const bytes of buffers) {
+          for (const at of batchPositions(bytes)) {
+            idAt.set(
+              batchBaseOffset(bytes, at),
+              new DataView(bytes.buffer, bytes.byteOffset + at).getUint32(ID_AT),
+            );
+            offset = batchLastOffset(bytes, at) + 1;
+          }
+        }
+      }
+    };
+    await this.#environment.scheduler
+      .run(read())
+      .catch((error: unknown) => this.#problems.add(String(error)));
+    const lost = this.#appends.filter(
+      (append) =>
+        append.partition === partition && append.acknowledged && idAt.get(append.baseOffset) !== append.id,
+    );
+    if (lost.length > 0)
+      this.#problems.add(`${lost.length} acknowledged batches of partition ${partition} were lost silently`);
+  }
+
+  #count(event: string): void {
+    this.#counts[event] = (this.#counts[event] ?? 0) + 1;
+  }
+
+  #wait(ms: number): Promise<void> {
+    return this.#environment.scheduler.runFor(ms);
+  }
+
+  async #waitUntil(condition: () => boolean, stepMs = 500): Promise<void> {
+    for (let ms = 0; ms < RECOVERY_LIMIT_MS && !condition(); ms += stepMs) await this.#wait(stepMs);
+  }
+
+  #every(ms: number, work: () => void): void {
+    this.#environment.scheduler.clock.setTimer(ms, () => {
+      work();
+      this.#every(ms, work);
+    });
+  }
+}

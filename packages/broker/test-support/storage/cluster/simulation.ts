@@ -1,0 +1,564 @@
+// Simulates a small cluster with a faulty database and object store. Leaders change while deposed leaders
+// keep writing. All random choices derive from the seed.
+//
+// Each append has a unique ID and is attempted once. The checker verifies that:
+// - an acknowledged append is in the log exactly once, at the acknowledged offset;
+// - a rejected append is in the log at most once;
+// - all reads of an offset return the same batch.
+import {
+  batchBaseOffset,
+  batchLastOffset,
+  batchLeaderEpoch,
+  writeBatchHeader,
+} from '@moldau/protocol/records/batch-header.ts';
+import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
+import type { Clock } from '@moldau/runtime';
+import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import type { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
+import { silentLogger } from '../../../src/observability/logger.ts';
+import type { FollowedPartitionLog, Followers } from '../../../src/storage/cluster/followers.ts';
+import {
+  type AppendedBatch,
+  LogError,
+  type LogObserver,
+  type PartitionLog,
+} from '../../../src/storage/partition-log.ts';
+import { ClusterClock } from '../../../src/storage/time/cluster-clock.ts';
+import { JumpGuard } from '../../../src/storage/time/jump-guard.ts';
+import { TEST_CONFIG, TOPIC_ID } from '../log-fixture.ts';
+import { ClusterFixture, type ClusterProcess, partitionId } from './cluster-fixture.ts';
+import type { DisabledChecks } from './simulated-sequencer.ts';
+
+// Faults for the cluster simulation: wrong wall clocks, and corrupt or swapped responses from object storage.
+//
+// In a simulation, no record is older than the retention time and no stored data is corrupt. The checker can
+// therefore treat every deleted record, wrong read and CORRUPT error as an anomaly.
+//
+// Invariants:
+// - All random choices derive from the seed.
+// - A response is tampered with only if the previous response for that object was correct, so a retry
+//   succeeds.
+
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+export const RETENTION_MS = 7 * DAY_MS;
+const SKEWS_MS = [0, 3000, 8 * DAY_MS, -8 * DAY_MS, 400 * DAY_MS];
+const SYNCHRONIZE_MS = 1000;
+const BAD_READ_RATE = 0.05;
+/** After a bad response, this many responses for the object are correct. Readers share blocks and retries. */
+const CLEAN_READS_AFTER = 8;
+
+/** Guards that a test removes, to show that the checker would notice. */
+export interface RemovedClockAndReadGuards {
+  /** Processes use their own wall clocks instead of PostgreSQL's. */
+  readonly clusterClock?: boolean;
+  /** A forward jump of PostgreSQL's clock is trusted immediately. */
+  readonly jumpGuard?: boolean;
+  /** Objects carry plain Kafka checksums. */
+  readonly boundChecksums?: boolean;
+  /** A read that fails verification is not repeated. */
+  readonly readRetries?: boolean;
+}
+
+export class ClockAndReadFaults {
+  readonly #trueClock: Clock;
+  readonly #random: SeededRandom;
+  readonly #removed: RemovedClockAndReadGuards;
+  /** One per process. */
+  readonly #skews: { ms: number }[] = [];
+  readonly #postgresSkew = { ms: 0 };
+  readonly #cleanReads = new Map<string, number>();
+  /** The number of responses that were tampered with. */
+  badReads = 0;
+
+  constructor(trueClock: Clock, random: SeededRandom, removed: RemovedClockAndReadGuards) {
+    this.#trueClock = trueClock;
+    this.#random = random;
+    this.#removed = removed;
+  }
+
+  /** The clock of a new process on a machine with a wrong clock, assembled as in server-monitor.ts. */
+  processClock(): Clock {
+    const skew = { ms: this.#randomSkew() };
+    this.#skews.push(skew);
+    const local = this.#skewed(skew);
+    if (this.#removed.clusterClock === true) return local;
+    const logger = silentLogger();
+    const postgres = this.#skewed(this.#postgresSkew);
+    const clock = new ClusterClock(local, logger);
+    const synchronize = (): void => {
+      clock.synchronize(postgres.now(), local.monotonic());
+      local.setTimer(SYNCHRONIZE_MS, synchronize);
+    };
+    synchronize();
+    const delayMs = this.#removed.jumpGuard === true ? 0 : DAY_MS;
+    const guard = new JumpGuard(clock, { thresholdMs: HOUR_MS, delayMs }, logger);
+    guard.resumeFrom({ wallMs: local.now(), holds: [] }, 'skew');
+    return guard;
+  }
+
+  /**
+   * Skews the clock of a random process, or toggles PostgreSQL's clock between the true time and a time in
+   * the future.
+   */
+  skewRandomClock(): void {
+    const skew = this.#skews[this.#random.integer(this.#skews.length + 1)];
+    if (skew !== undefined) skew.ms = this.#randomSkew();
+    else this.#postgresSkew.ms = this.#postgresSkew.ms === 0 ? 8 * DAY_MS : 0;
+  }
+
+  startBadReads(store: SimulatedObjectStore): void {
+    store.tamper = (key, bytes, start) => {
+      const clean = this.#cleanReads.get(key) ?? 0;
+      this.#cleanReads.set(key, Math.max(0, clean - 1));
+      if (!key.startsWith('log/') || clean > 0 || !this.#random.chance(BAD_READ_RATE)) return bytes;
+      this.#cleanReads.set(key, CLEAN_READS_AFTER);
+      this.badReads += 1;
+      return this.#corrupt(store, bytes, start);
+    };
+  }
+
+  /** Restores all clocks and stops tampering with responses. */
+  end(store: SimulatedObjectStore): void {
+    for (const skew of [...this.#skews, this.#postgresSkew]) skew.ms = 0;
+    store.tamper = undefined;
+  }
+
+  #corrupt(store: SimulatedObjectStore, bytes: Uint8Array, start: number): Uint8Array {
+    const random = this.#random;
+    const kind = random.integer(3);
+    if (kind === 0) return bytes.subarray(0, random.integer(bytes.length + 1));
+    if (kind === 1) {
+      // Every second flip hits the fields of the first batch that Kafka's CRC does not cover.
+      const at = random.integer(random.chance(0.5) ? 16 : bytes.length + 1);
+      const bit = 1 << random.integer(8);
+      return bytes.map((byte, i) => (i === at ? byte ^ bit : byte));
+    }
+    // The most harmful swap is with an object that has the same offset at the same position.
+    const others = [...store.objects.values()].map((other) => other.subarray(start));
+    const offset = Buffer.from(bytes.subarray(0, 8));
+    const similar = others.find(
+      (other) => offset.equals(other.subarray(0, 8)) && other[61 + 3] !== bytes[61 + 3],
+    );
+    return similar ?? others[random.integer(others.length)]!;
+  }
+
+  #randomSkew(): number {
+    return SKEWS_MS[this.#random.integer(SKEWS_MS.length)]!;
+  }
+
+  #skewed(skew: { readonly ms: number }): Clock {
+    const clock = this.#trueClock;
+    return {
+      now: () => clock.now() + skew.ms,
+      monotonic: () => clock.monotonic(),
+      setTimer: (delayMs, callback) => clock.setTimer(delayMs, callback),
+      defer: (callback) => clock.defer(callback),
+    };
+  }
+}
+
+const PROCESSES = 3;
+const PARTITIONS = 3;
+const KB = 1024;
+export const ID_AT = 61;
+const CONFIG = { ...TEST_CONFIG, retentionMs: RETENTION_MS };
+
+export interface SimulationOptions {
+  readonly seed: number;
+  /** How long to inject faults, in simulated ms. */
+  readonly ms?: number;
+  readonly disabledChecks?: DisabledChecks & RemovedClockAndReadGuards;
+}
+
+export interface Append {
+  readonly id: number;
+  readonly partition: number;
+  readonly baseOffset: number;
+  readonly lastOffset: number;
+  readonly leaderEpoch: number;
+  acknowledged: boolean;
+}
+
+/** One process's leadership of a partition, which may be stale. */
+export class Leadership implements LogObserver {
+  readonly partition: number;
+  readonly epoch: number;
+  log: PartitionLog | undefined;
+  #waiting: Append[] = [];
+
+  constructor(partition: number, epoch: number) {
+    this.partition = partition;
+    this.epoch = epoch;
+  }
+
+  append(id: number, records: number, size: number, timestamp: number): Append | undefined {
+    const log = this.log!;
+    const batch = batchWithId(id, log.endOffset, records, size, this.epoch, timestamp);
+    try {
+      log.append([batch]);
+    } catch (error) {
+      if (error instanceof LogError) return undefined;
+      throw error;
+    }
+    const { baseOffset, lastOffset, leaderEpoch } = batch;
+    const append = {
+      id,
+      partition: this.partition,
+      baseOffset,
+      lastOffset,
+      leaderEpoch,
+      acknowledged: false,
+    };
+    this.#waiting.push(append);
+    return append;
+  }
+
+  durable(endOffset: number): void {
+    for (const append of this.#waiting) if (append.lastOffset < endOffset) append.acknowledged = true;
+    this.#waiting = this.#waiting.filter((append) => !append.acknowledged);
+  }
+
+  discarded(): void {
+    this.#waiting = [];
+  }
+
+  startMoved(): void {}
+  stableEndOffset = (): number => Infinity;
+  lastRecordForProducer = (): undefined => undefined;
+  takeSnapshot = (): undefined => undefined;
+  restore = (): boolean => true;
+  replay(): void {}
+}
+
+export interface SimulationResult {
+  readonly problems: readonly string[];
+  readonly acknowledged: number;
+  readonly rejected: number;
+  readonly leaderChanges: number;
+  readonly badReads: number;
+}
+
+export async function simulate(options: SimulationOptions): Promise<SimulationResult> {
+  return new Simulation(options).run();
+}
+
+class Simulation {
+  readonly #fixture: ClusterFixture;
+  readonly #random: SeededRandom;
+  readonly #ms: number;
+  readonly #clocksAndReads: ClockAndReadFaults;
+  /** Indexed by process. */
+  readonly #clocks: Clock[] = [];
+  readonly #processes: ClusterProcess[] = [];
+  /** Indexed by process, then by partition. */
+  readonly #leaderships: (Leadership | undefined)[][] = [];
+  readonly #epochs: number[] = [];
+  readonly #appends: Append[] = [];
+  /** The append ID that was read at each `partition@offset`. */
+  readonly #seen = new Map<string, number>();
+  readonly #problems: string[] = [];
+  #changes = 0;
+  #finished = false;
+
+  constructor({ seed, ms = 60_000, disabledChecks }: SimulationOptions) {
+    const config = {
+      inlineMaxBytes: 4 * KB,
+      inlinePartitionMaxBytes: 2 * KB,
+      objectBytes: 16 * KB,
+      objectMaxBytes: 32 * KB,
+      tailMaxBytes: 32 * KB,
+      firstReadBytes: 4 * KB,
+      readAheadBytes: 8 * KB,
+      readCacheBytes: 64 * KB,
+      unwrittenMaxBytes: 256 * KB,
+      snapshotBytes: 16 * KB,
+      snapshotIntervalMs: 3000,
+      reservedObjects: 8,
+      reservationMs: 2000,
+      mergeIntervalMs: 1000,
+      mergeMinRows: 4,
+      uploadStalledMs: 300,
+      materializeBytes: 16 * KB,
+      materializedObjectMinBytes: 3 * KB,
+      mergedMaxBytes: 64 * KB,
+      mergedInlineMaxBytes: 2 * KB,
+      gcIntervalMs: 2000,
+      intentMs: 5000,
+      graceMs: 3000,
+      redeleteMs: 90_000,
+      retentionCheckIntervalMs: 3000,
+      ...(disabledChecks?.readRetries === true ? { readAttempts: 1 } : {}),
+    };
+    this.#ms = ms;
+    this.#fixture = new ClusterFixture(config, seed, disabledChecks);
+    this.#random = this.#fixture.scheduler.random.fork();
+    this.#clocksAndReads = new ClockAndReadFaults(
+      this.#fixture.scheduler.clock,
+      this.#random.fork(),
+      disabledChecks ?? {},
+    );
+    if (disabledChecks?.boundChecksums === true) this.#fixture.mayBind = async () => false;
+    for (let i = 0; i < PROCESSES; i++) {
+      this.#clocks.push(this.#clocksAndReads.processClock());
+      this.#processes.push(this.#fixture.start({}, this.#clocks[i]));
+      this.#leaderships.push([]);
+    }
+  }
+
+  async run(): Promise<SimulationResult> {
+    const { faults, objects, scheduler } = this.#fixture;
+    for (let partition = 0; partition < PARTITIONS; partition++)
+      this.#leadership(partition, partition % PROCESSES);
+    await scheduler.runFor(100);
+    faults.setRates({
+      open: 0.05,
+      claim: 0.1,
+      commit: 0.02,
+      reserve: 0.05,
+      rows: 0.02,
+      follow: 0.02,
+      readJournalBytes: 0.05,
+      awaitReplication: 0.05,
+      materialize: 0.05,
+      saveSnapshots: 0.1,
+      listUnmerged: 0.02,
+      inlineBytes: 0.02,
+      replace: 0.1,
+      markForDeletion: 0.1,
+      listDeletable: 0.05,
+      markRemoved: 0.1,
+    });
+    objects.faults.setRates({ put: 0.05, get: 0.02, remove: 0.1 });
+    this.#clocksAndReads.startBadReads(objects);
+    this.#repeat(4000, () => this.#clocksAndReads.skewRandomClock());
+    this.#produce();
+    this.#changeLeaders();
+    this.#pauseSometimes();
+    this.#readSometimes();
+    for (const { store } of this.#processes) this.#follow(store.followed);
+    await scheduler.runFor(this.#ms);
+    this.#finished = true;
+    faults.clear();
+    objects.faults.clear();
+    this.#clocksAndReads.end(objects);
+    for (const { database } of this.#processes) database.resume();
+    // Let delayed operations complete.
+    await scheduler.runFor(120_000);
+    for (let partition = 0; partition < PARTITIONS; partition++) await this.#check(partition);
+    this.#checkObjects();
+    return {
+      problems: [
+        ...this.#processes.flatMap(({ fatal }) => fatal.map(({ message }) => message)),
+        ...this.#problems,
+      ],
+      acknowledged: this.#appends.filter(({ acknowledged }) => acknowledged).length,
+      rejected: this.#appends.filter(({ acknowledged }) => !acknowledged).length,
+      leaderChanges: this.#changes,
+      badReads: this.#clocksAndReads.badReads,
+    };
+  }
+
+  /**
+   * Elects a new leader, which opens the partition after a random delay. The previous leader is not notified.
+   */
+  #leadership(partition: number, process: number): void {
+    const epoch = (this.#epochs[partition] ?? -1) + 1;
+    this.#epochs[partition] = epoch;
+    this.#fixture.sequencer.lead(TOPIC_ID, partition, epoch);
+    const leadership = new Leadership(partition, epoch);
+    this.#later(50, () => {
+      const { store } = this.#processes[process]!;
+      store.open(partitionId(partition), CONFIG, leadership, epoch).then((log) => {
+        leadership.log = log;
+        this.#leaderships[process]![partition] = leadership;
+      }, this.#recordUnexpectedError);
+    });
+  }
+
+  #changeLeaders(): void {
+    this.#repeat(3000, () => {
+      this.#changes += 1;
+      const partition = this.#random.integer(PARTITIONS);
+      this.#leadership(partition, this.#random.integer(PROCESSES));
+    });
+  }
+
+  /** Appends in every process that believes it is the leader. */
+  #produce(): void {
+    this.#repeat(30, () => {
+      const leaderships = this.#leaderships.flatMap((partitions, process) =>
+        partitions
+          .filter((leadership) => leadership !== undefined)
+          .map((leadership) => ({ leadership, process })),
+      );
+      for (const { leadership, process } of leaderships) {
+        if (this.#random.chance(0.5)) continue;
+        const size = this.#random.chance(0.2) ? 1 + this.#random.integer(6 * KB) : this.#random.integer(300);
+        // The leader sets the timestamp, as with LogAppendTime.
+        const timestamp = this.#clocks[process]!.now();
+        const append = leadership.append(
+          this.#appends.length + 1,
+          1 + this.#random.integer(5),
+          size,
+          timestamp,
+        );
+        if (append !== undefined) this.#appends.push(append);
+      }
+    });
+  }
+
+  #pauseSometimes(): void {
+    this.#repeat(8000, () => {
+      const { database } = this.#processes[this.#random.integer(PROCESSES)]!;
+      database.pause();
+      this.#later(6000, () => database.resume());
+    });
+  }
+
+  #readSometimes(): void {
+    this.#repeat(400, () => {
+      const leadership =
+        this.#leaderships[this.#random.integer(PROCESSES)]![this.#random.integer(PARTITIONS)];
+      const end = leadership?.log?.durableEndOffset ?? 0;
+      if (end === 0) return;
+      const from = this.#random.integer(end);
+      this.#read(leadership!.partition, leadership!.log!, from, Math.min(end, from + 50)).catch(
+        this.#recordUnexpectedError,
+      );
+    });
+  }
+
+  /** Reads the end of every partition as a follower. */
+  #follow(followed: Followers): void {
+    let logs: FollowedPartitionLog[] = [];
+    let isPolling = false;
+    const poll = async (): Promise<void> => {
+      const partition = this.#random.integer(PARTITIONS);
+      if (logs.every(({ id }) => id.partition !== partition)) {
+        const log = await followed.open(partitionId(partition), new Leadership(partition, 0));
+        if (log !== undefined) logs.push(log);
+      }
+      const lost = new Set(await followed.catchUp(logs));
+      for (const log of lost) followed.close(log);
+      logs = logs.filter((log) => !lost.has(log));
+      for (const log of logs)
+        await this.#read(log.id.partition, log, Math.max(0, log.endOffset - 20), log.endOffset);
+    };
+    this.#repeat(50, () => {
+      if (isPolling) return;
+      isPolling = true;
+      void poll()
+        .catch(this.#recordUnexpectedError)
+        .finally(() => (isPolling = false));
+    });
+  }
+
+  /** Records an error as a problem unless the injected faults explain it. */
+  readonly #recordUnexpectedError = (error: unknown): void => {
+    if (!(error instanceof LogError) || error.code === 'CORRUPT') this.#problems.push(String(error));
+  };
+
+  async #read(partition: number, log: PartitionLog, from: number, to: number): Promise<void> {
+    for (let offset = from; offset < to;) {
+      const limits = { maxBytes: 8 * KB, atLeastOneBatch: true, upToOffset: to };
+      const { buffers } = await log.read(offset, limits);
+      if (buffers.length === 0)
+        throw new LogError(
+          'CORRUPT',
+          `no data at offset ${offset} of partition ${partition}, which ends at ${to}`,
+        );
+      for (const bytes of buffers) {
+        for (const at of batchPositions(bytes)) {
+          const id = new DataView(bytes.buffer, bytes.byteOffset + at).getUint32(ID_AT);
+          const written = this.#appends[id - 1];
+          if (written?.partition !== partition || written.leaderEpoch !== batchLeaderEpoch(bytes, at))
+            this.#problems.push(`${partition}@${offset}: a batch was served that was never written there`);
+          this.#recordRead(partition, batchBaseOffset(bytes, at), id);
+          offset = batchLastOffset(bytes, at) + 1;
+        }
+      }
+    }
+  }
+
+  #recordRead(partition: number, offset: number, id: number): void {
+    const key = `${partition}@${offset}`;
+    const before = this.#seen.get(key) ?? id;
+    if (before !== id) this.#problems.push(`${key}: ${before} was read first, ${id} later`);
+    this.#seen.set(key, id);
+  }
+
+  async #check(partition: number): Promise<void> {
+    const epoch = this.#epochs[partition]! + 1;
+    this.#fixture.sequencer.lead(TOPIC_ID, partition, epoch);
+    const leadership = new Leadership(partition, epoch);
+    const { store } = this.#fixture.start();
+    try {
+      const log = await this.#fixture.run(store.open(partitionId(partition), TEST_CONFIG, leadership, epoch));
+      if (log.startOffset > 0)
+        this.#problems.push(`retention deleted ${log.startOffset} fresh records of ${partition}`);
+      await this.#fixture.run(this.#read(partition, log, log.startOffset, log.durableEndOffset));
+    } catch (error) {
+      this.#problems.push(String(error));
+    }
+    const offsetsById = new Map<number, number[]>();
+    for (const [key, id] of this.#seen) {
+      const [of, offset] = key.split('@');
+      if (Number(of) === partition) offsetsById.set(id, [...(offsetsById.get(id) ?? []), Number(offset)]);
+    }
+    for (const { id, partition: of, baseOffset, acknowledged } of this.#appends) {
+      if (of !== partition) continue;
+      const found = offsetsById.get(id) ?? [];
+      if (acknowledged && !found.includes(baseOffset))
+        this.#problems.push(`${id} was acknowledged at ${partition}@${baseOffset} and is lost`);
+      if (found.length > 1) this.#problems.push(`${id} is at ${found.join(' and ')} of ${partition}`);
+    }
+  }
+
+  /** Checks that the database tracks every object in the bucket. */
+  #checkObjects(): void {
+    const { sequencer, objects } = this.#fixture;
+    for (const key of objects.objects.keys())
+      if (!sequencer.objects.has(key.slice('log/'.length)))
+        this.#problems.push(`${key} is not tracked in the database`);
+  }
+
+  #later(maxMs: number, work: () => void): void {
+    this.#fixture.scheduler.clock.setTimer(this.#random.integer(maxMs), work);
+  }
+
+  /** Runs `work` every `everyMs` on average until the fault phase ends. */
+  #repeat(everyMs: number, work: () => void): void {
+    this.#later(2 * everyMs, () => {
+      if (this.#finished) return;
+      work();
+      this.#repeat(everyMs, work);
+    });
+  }
+}
+
+export function batchWithId(
+  id: number,
+  baseOffset: number,
+  records: number,
+  extraBytes: number,
+  leaderEpoch: number,
+  timestamp: number,
+): AppendedBatch {
+  const bytes = new Uint8Array(ID_AT + 4 + extraBytes).fill(id);
+  new DataView(bytes.buffer).setUint32(ID_AT, id);
+  writeBatchHeader(bytes, 0, {
+    baseOffset,
+    sizeInBytes: bytes.length,
+    leaderEpoch,
+    attributes: 0,
+    lastOffsetDelta: records - 1,
+    baseTimestamp: timestamp,
+    maxTimestamp: timestamp,
+    producerId: -1,
+    producerEpoch: -1,
+    baseSequence: -1,
+    recordCount: records,
+  });
+  return { bytes, baseOffset, lastOffset: baseOffset + records - 1, leaderEpoch, maxTimestamp: timestamp };
+}

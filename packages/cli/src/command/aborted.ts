@@ -1,9 +1,0 @@
-// Helpers for waiting on an AbortSignal.
-
-/** Resolves when the signal is aborted. */
-export function waitForAbort(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve();
-    else signal.addEventListener('abort', () => resolve(), { once: true });
-  });
-}

@@ -1,0 +1,48 @@
+// Reports connection failures early. The client retries a failed connection until its timeout, so the user
+// would otherwise wait 30 s or more to learn that the broker is down or advertises an unreachable address.
+//
+//   per address:   retriable failure ──> (after 1 s) ──> one note     connected ──> no note
+//
+// Invariants:
+// - Only addresses that were never reached are reported, each at most once.
+// - At most MAX_NOTES addresses are reported.
+
+import { connectionChannel, type ConnectionMessage } from '@moldau/client/diagnostics/channels.ts';
+import { explainError, isRetriable } from './command-failure.ts';
+
+/** Grace period for brokers that start at the same time as the command, in ms. */
+export const GRACE_PERIOD_MS = 1000;
+
+/** Further brokers are probably unreachable for the same reason. */
+const MAX_NOTES = 3;
+
+/** @returns a function that stops watching */
+export function watchFirstConnections(
+  note: (text: string) => void,
+  config: { readonly brokers: readonly string[]; readonly timeout: number },
+  now: () => number = () => performance.now(),
+): () => void {
+  const started = now();
+  const handled = new Set<string>();
+  let notes = 0;
+  const onMessage = (message: unknown): void => {
+    const { event, host, port, error } = message as ConnectionMessage;
+    const address = host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+    if (event === 'closed' || handled.has(address)) return;
+    if (event === 'failed' && (now() - started < GRACE_PERIOD_MS || !isRetriable(error))) return;
+    handled.add(address);
+    if (event === 'connected' || notes === MAX_NOTES) return;
+    notes++;
+    const reason = explainError(error).message.replace(/^[A-Z_]+: /, '');
+    note(
+      config.brokers.includes(address)
+        ? `${reason}; retrying for ${config.timeout / 1000} s, press Ctrl-C to stop`
+        : `${reason}. The broker advertises this address to clients (advertised.listeners). Run "moldau ` +
+            'doctor" for details.',
+    );
+  };
+  connectionChannel.subscribe(onMessage);
+  return () => {
+    connectionChannel.unsubscribe(onMessage);
+  };
+}

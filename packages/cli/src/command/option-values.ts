@@ -1,0 +1,152 @@
+// Parsers for option values: integers, lists, pairs, addresses, durations, times and sizes.
+
+import type { Address } from '@moldau/runtime';
+import { InvalidArgumentError } from 'commander';
+
+/** Creates a parser for integers from `min` to `max`, inclusive. */
+export function integerInRange(min: number, max: number = Number.MAX_SAFE_INTEGER): (text: string) => number {
+  return (text) => {
+    const value = Number(text);
+    if (!/^-?\d+$/.test(text) || !Number.isSafeInteger(value) || value < min || value > max) {
+      const limit = max === Number.MAX_SAFE_INTEGER ? `from ${min}` : `from ${min} to ${max}`;
+      throw new InvalidArgumentError(`Expected an integer ${limit}.`);
+    }
+    return value;
+  };
+}
+
+/** Collects the values of a repeatable option. */
+export const collect = (value: string, previous: readonly string[] = []): string[] => [...previous, value];
+
+/** Collects the values of a repeatable option, each of which may be a comma-separated list. */
+export const collectList = (value: string, previous: readonly string[] = []): string[] => [
+  ...previous,
+  ...value
+    .split(',')
+    .map((part) => part.trim())
+    .filter((part) => part !== ''),
+];
+
+/** Parses a list with ranges, such as `0,3,5-8`. @throws InvalidArgumentError */
+export function parseNumberList(text: string): number[] {
+  const numbers: number[] = [];
+  for (const part of text.split(',')) {
+    const match = /^(\d{1,9})(?:-(\d{1,9}))?$/.exec(part.trim());
+    const from = Number(match?.[1]);
+    const to = Number(match?.[2] ?? match?.[1]);
+    if (match === null || to < from || to - from > 100_000) {
+      throw new InvalidArgumentError('Expected a list of numbers such as 0,3,5-8.');
+    }
+    for (let number = from; number <= to; number++) numbers.push(number);
+  }
+  return [...new Set(numbers)];
+}
+
+/** Collects the `name=value` pairs of a repeatable option. @throws InvalidArgumentError */
+export function collectPairs(
+  text: string,
+  previous: Readonly<Record<string, string>> = {},
+): Record<string, string> {
+  const at = text.indexOf('=');
+  if (at <= 0) throw new InvalidArgumentError('Expected name=value.');
+  return { ...previous, [text.slice(0, at).trim()]: text.slice(at + 1) };
+}
+
+/** Parses `host:port` or `[::1]:port`. @throws InvalidArgumentError */
+export function parseAddress(text: string): Address {
+  const match = /^(?:\[([^\]]+)\]|([^:]+)):(\d+)$/.exec(text);
+  const port = Number(match?.[3]);
+  const host = match?.[1] ?? match?.[2];
+  if (host === undefined || !Number.isInteger(port) || port > 65_535) {
+    throw new InvalidArgumentError('Expected host:port, such as 127.0.0.1:9092 or [::1]:9092.');
+  }
+  return { host, port };
+}
+
+const UNIT_MS: Readonly<Record<string, number>> = {
+  ms: 1,
+  s: 1000,
+  m: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+  w: 604_800_000,
+};
+
+/**
+ * Parses `500ms`, `30s`, `5m`, `2h`, `7d`, a combination (`1h30m`) or a plain number of ms. Returns ms, or
+ * undefined if the text is invalid.
+ */
+export function tryParseDuration(text: string): number | undefined {
+  if (/^\d+$/.test(text)) return Number(text);
+  if (!/^(?:\d+(?:\.\d+)?(?:ms|[smhdw]))+$/.test(text)) return undefined;
+  let sum = 0;
+  for (const [, count, unit] of text.matchAll(/(\d+(?:\.\d+)?)(ms|[smhdw])/g)) {
+    sum += Number(count) * UNIT_MS[unit!]!;
+  }
+  return Number.isSafeInteger(Math.round(sum)) ? Math.round(sum) : undefined;
+}
+
+/** Like tryParseDuration, for options. @throws InvalidArgumentError */
+export function parseDuration(text: string): number {
+  const duration = tryParseDuration(text);
+  if (duration === undefined) {
+    throw new InvalidArgumentError('Expected a duration such as 500ms, 30s, 5m, 2h or 7d.');
+  }
+  return duration;
+}
+
+/**
+ * Parses ISO 8601 (`2026-11-24T10:00`, local time unless it has a zone), a Unix timestamp in ms, `now`, or a
+ * relative time (`-2h`, `now-30m`). Returns a Unix timestamp in ms, or undefined if the text is invalid.
+ */
+export function tryParseTime(text: string, now: number): number | undefined {
+  if (text === 'now') return now;
+  const ago = /^(?:now)?-(.+)$/.exec(text);
+  if (ago !== null) {
+    const duration = tryParseDuration(ago[1]!);
+    return duration === undefined ? undefined : now - duration;
+  }
+  if (/^\d{5,}$/.test(text)) return Number(text);
+  if (!/^\d{4}-\d{2}(?:-\d{2})?/.test(text)) return undefined;
+  // Date.parse() treats a bare date as UTC but a date with a time as local. Treat both as local.
+  const timestamp = Date.parse(/^\d{4}-\d{2}-\d{2}$/.test(text) ? `${text}T00:00` : text);
+  return Number.isNaN(timestamp) ? undefined : timestamp;
+}
+
+/** Lists the accepted time formats, for error messages. */
+export const TIME_FORMATS =
+  '2026-11-24T10:00, 2026-11-24T10:00Z, -2h (two hours ago) or a Unix timestamp in ms';
+
+const UNIT_BYTES: Readonly<Record<string, number>> = {
+  '': 1,
+  b: 1,
+  k: 1000,
+  kb: 1000,
+  kib: 1024,
+  m: 1e6,
+  mb: 1e6,
+  mib: 1024 ** 2,
+  g: 1e9,
+  gb: 1e9,
+  gib: 1024 ** 3,
+};
+
+/**
+ * Parses `1048576`, `64k`, `10MB` (decimal) or `1MiB` (binary). Returns bytes, or undefined if the text is
+ * invalid.
+ */
+export function tryParseSize(text: string): number | undefined {
+  const match = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(text);
+  const unit = UNIT_BYTES[match?.[2]?.toLowerCase() ?? '-'];
+  if (match === null || unit === undefined) return undefined;
+  const size = Math.round(Number(match[1]) * unit);
+  return Number.isSafeInteger(size) ? size : undefined;
+}
+
+/** Like tryParseSize, for options. @throws InvalidArgumentError */
+export function parseSize(text: string): number {
+  const size = tryParseSize(text);
+  if (size === undefined)
+    throw new InvalidArgumentError('Expected a size such as 1000, 64KiB, 10MB or 1GiB.');
+  return size;
+}

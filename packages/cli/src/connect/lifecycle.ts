@@ -1,0 +1,75 @@
+// `moldau connect pause`, `resume`, `stop`, `restart` and `delete`: lifecycle actions on the connectors of a
+// running worker.
+
+import type { Command } from 'commander';
+import { addYesOption, commandAction } from '../command/client-command.ts';
+import { EXIT } from '../command/exit-code.ts';
+import { formatNames } from '../output/format.ts';
+import { WorkerClient, workerCommand, type WorkerOptions } from './worker-client.ts';
+
+interface LifecycleAction {
+  readonly description: string;
+  readonly method: 'PUT' | 'POST' | 'DELETE';
+  readonly path: string;
+  readonly done: string;
+}
+
+const ACTIONS = {
+  pause: {
+    description: 'Pause connectors. Their work is not reassigned.',
+    method: 'PUT',
+    path: '/pause',
+    done: 'paused',
+  },
+  resume: {
+    description: 'Resume paused or stopped connectors.',
+    method: 'PUT',
+    path: '/resume',
+    done: 'resumed',
+  },
+  stop: {
+    description: 'Stop connectors and shut down their tasks, so that their offsets can be changed.',
+    method: 'PUT',
+    path: '/stop',
+    done: 'stopped',
+  },
+  restart: {
+    description: 'Restart connectors and all their tasks.',
+    method: 'POST',
+    path: '/restart?includeTasks=true',
+    done: 'restarted',
+  },
+  delete: {
+    description: 'Delete connectors. Data that they have written is kept.',
+    method: 'DELETE',
+    path: '',
+    done: 'deleted',
+  },
+} as const satisfies Readonly<Record<string, LifecycleAction>>;
+
+export function addConnectLifecycle(parent: Command, name: keyof typeof ACTIONS): void {
+  const { description, method, path, done }: LifecycleAction = ACTIONS[name];
+  const command = workerCommand(parent, `${name} <connectors...>`).description(description);
+  (name === 'delete' ? addYesOption(command) : command).action(
+    commandAction<WorkerOptions>(async (context, options, names: readonly string[]) => {
+      if (name === 'delete') await context.confirm(`${formatNames('connector', names)} will be deleted.`);
+      const client = new WorkerClient(options, context.signal);
+      const changed: string[] = [];
+      for (const connector of names) {
+        try {
+          await client.callConnector(method, connector, path);
+          changed.push(connector);
+        } catch (error) {
+          if (names.length === 1) throw error;
+          context.reportError(error, connector);
+        }
+      }
+      if (changed.length > 0)
+        await context.output.show({
+          data: { [done]: changed },
+          tables: [changed.map((connector) => `${connector} ${done}`).join('\n')],
+        });
+      return changed.length === names.length ? EXIT.ok : changed.length > 0 ? EXIT.partial : EXIT.failed;
+    }),
+  );
+}

@@ -1,0 +1,293 @@
+// The checks of `moldau doctor` that need cluster metadata: advertised addresses, partitions, storage, clocks
+// and reads.
+//
+// A wrong advertised address is the most common setup mistake. A client connects to a bootstrap server,
+// learns the brokers' advertised addresses, and connects to those. They must therefore be valid on the
+// client's machine.
+
+import type { TopicInfo } from '@moldau/client/cluster/cluster.ts';
+import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
+import {
+  fetchRequest,
+  fetchResponse,
+  newFetchPartition,
+  newFetchRequest,
+  newFetchTopic,
+} from '@moldau/protocol/generated/fetch.ts';
+import type { CommandContext } from '../command/client-command.ts';
+import { explainError } from '../command/command-failure.ts';
+import { pluralize } from '../output/format.ts';
+import { isOffline } from '../topics/offline.ts';
+import { failure, type Finding, ok, skipped, warning } from './finding.ts';
+
+export interface BrokerAddress {
+  readonly id: number;
+  readonly host: string;
+  readonly port: number;
+}
+
+const ADVICE = "Set the broker's advertised.listeners to an address that clients can reach, and restart it.";
+
+/** @param bootstrap the hosts of the bootstrap servers */
+export function checkAdvertisedAddress(broker: BrokerAddress, bootstrap: readonly string[]): Finding {
+  const { id, host, port } = broker;
+  const check = `address of broker ${id}`;
+  const address = `${host}:${port}`;
+  if (host === '0.0.0.0' || host === '::') {
+    return failure(
+      check,
+      `advertises the wildcard address ${address}, which clients cannot connect to`,
+      ADVICE,
+    );
+  }
+  if (isLoopback(host) && bootstrap.every((each) => !isLoopback(each))) {
+    return failure(
+      check,
+      `advertises the loopback address ${address}, but was reached at ${bootstrap.join(', ')}`,
+      `Clients will connect to their own machine instead of the broker. ${ADVICE}`,
+    );
+  }
+  if (!isLoopback(host) && bootstrap.every(isLoopback) && isPrivateName(host)) {
+    return warning(
+      check,
+      `advertises ${address}, which may resolve only inside its own network, such as a container network`,
+      `If the DNS check below fails, add a second listener for external clients. ${ADVICE}`,
+    );
+  }
+  return ok(check, `advertises ${address}`);
+}
+
+/** Reports brokers that advertise the same address, so that requests for one reach the other. */
+export function checkDuplicateAddresses(brokers: readonly BrokerAddress[]): readonly Finding[] {
+  const byAddress = Map.groupBy(brokers, ({ host, port }) => `${host}:${port}`);
+  return [...byAddress]
+    .filter(([, same]) => same.length > 1)
+    .map(([address, same]) =>
+      failure(
+        'broker addresses',
+        `brokers ${same.map(({ id }) => id).join(', ')} all advertise ${address}`,
+        'Each broker needs its own advertised address. A load balancer works only for bootstrapping.',
+      ),
+    );
+}
+
+export function isLoopback(host: string): boolean {
+  return host === 'localhost' || host === '::1' || host.startsWith('127.') || host.endsWith('.localhost');
+}
+
+/** A name without dots or colons usually belongs to a container or a local network. */
+function isPrivateName(host: string): boolean {
+  return !host.includes('.') && !host.includes(':');
+}
+
+// Checks based on what the cluster reports: leaderless, offline and under-replicated partitions, storage
+// errors, full disks and clock skew.
+
+/** A record timestamp further in the future than this indicates a wrong clock. */
+const CLOCK_TOLERANCE_MS = 60_000;
+const MAX_NAMES = 3;
+/** After its disk has filled up, a Moldau broker rejects writes until this much space is free. */
+const MIN_FREE_MB = 64;
+
+export function checkPartitions(topics: readonly TopicInfo[]): readonly Finding[] {
+  const all = topics.flatMap(({ name, partitions }) =>
+    partitions.map((partition) => ({ label: `${name}-${partition.partition}`, ...partition })),
+  );
+  const leaderless = all.filter(({ leader }) => leader < 0);
+  const offline = all.filter(isOffline);
+  const underReplicated = all.filter(
+    ({ leader, isr, replicas }) => leader >= 0 && isr.length < replicas.length,
+  );
+  const findings: Finding[] = [];
+  if (leaderless.length > 0) {
+    findings.push(
+      failure(
+        'leaders',
+        `${leaderless.length} of ${all.length} partitions have no leader: ${formatPartitionNames(leaderless)}`,
+        'Start their brokers. Until then, these partitions cannot be read or written.',
+      ),
+    );
+  } else
+    findings.push(
+      ok(
+        'leaders',
+        `all ${pluralize(all.length, 'partition')} of ${pluralize(topics.length, 'topic')} have a leader`,
+      ),
+    );
+  if (offline.length > 0) {
+    findings.push(
+      failure(
+        'storage',
+        `${pluralize(offline.length, 'partition')} offline because of missing or corrupt files: ${formatPartitionNames(offline)}`,
+        'The broker log names the files. Restore them, or stop the broker and run "moldau doctor ' +
+          '--data <dir>" to see what can be recovered.',
+      ),
+    );
+  }
+  if (underReplicated.length > 0) {
+    findings.push(
+      warning(
+        'replicas',
+        `${underReplicated.length} partitions have replicas that are not in sync: ${formatPartitionNames(underReplicated)}`,
+        'A broker is down or slow. "moldau brokers list" shows the live brokers.',
+      ),
+    );
+  }
+  return findings;
+}
+
+function formatPartitionNames(partitions: readonly { readonly label: string }[]): string {
+  const more = partitions.length > MAX_NAMES ? ` and ${partitions.length - MAX_NAMES} more` : '';
+  return `${partitions
+    .slice(0, MAX_NAMES)
+    .map(({ label }) => label)
+    .join(', ')}${more}`;
+}
+
+export interface BrokerStorage {
+  readonly broker: number;
+  /** Set if the whole DescribeLogDirs request failed. */
+  readonly error: { readonly code?: string | undefined; readonly message: string } | undefined;
+  readonly logDirs: readonly {
+    readonly path: string;
+    readonly usableBytes: number;
+    readonly error: unknown;
+  }[];
+}
+
+export function checkStorage(brokers: readonly BrokerStorage[]): readonly Finding[] {
+  const advice = 'The broker log names the cause. In a cluster, "moldau cluster status" shows it too.';
+  const findings = brokers.flatMap(({ broker, error, logDirs }) => {
+    if (error?.code === 'CLUSTER_AUTHORIZATION_FAILED' || error?.code === 'UNSUPPORTED_BY_BROKER')
+      return [skipped('writes', `broker ${broker}: ${error.message}`)];
+    if (error !== undefined) return [failure('writes', `broker ${broker}: ${error.message}`, advice)];
+    const failed = logDirs.filter((logDir) => logDir.error !== undefined).map(({ path }) => path);
+    if (failed.length === 0) return checkFreeSpace(broker, logDirs);
+    return [failure('storage', `broker ${broker} reports a storage error for ${failed.join(', ')}`, advice)];
+  });
+  return findings.length > 0 ? findings : [ok('writes', 'every broker reports working storage')];
+}
+
+/** Reports nearly full log dirs. Skips those for which the broker reports unknown space (-1). */
+export function checkFreeSpace(
+  broker: number,
+  logDirs: readonly { readonly path: string; readonly usableBytes: number }[],
+): readonly Finding[] {
+  return logDirs
+    .filter(({ usableBytes }) => usableBytes >= 0 && usableBytes < MIN_FREE_MB * 2 ** 20)
+    .map(({ path }) =>
+      failure(
+        'space',
+        `the disk of broker ${broker} is full: less than ${MIN_FREE_MB} MB are free for ${path}`,
+        'Free up space outside that directory, or enlarge the volume. Until then, writes may be rejected.',
+      ),
+    );
+}
+
+/** @param newest the highest record timestamp, or undefined if there are no records */
+export function checkClockSkew(
+  newest: { readonly topic: string; readonly timestamp: number } | undefined,
+  now: number,
+): Finding {
+  if (newest === undefined) return ok('clocks', 'no record to compare with');
+  const ahead = newest.timestamp - now;
+  if (ahead <= CLOCK_TOLERANCE_MS) return ok('clocks', 'no record is from the future');
+  return warning(
+    'clocks',
+    `a record in ${newest.topic} is ${Math.round(ahead / 1000)} s from the future (${new Date(newest.timestamp).toISOString()})`,
+    "This machine's clock is slow or a producer's clock is fast. Synchronize both with NTP. Such " +
+      'records outlive retention.ms.',
+  );
+}
+
+// Checks the read path: fetches the oldest and the newest batch of each partition, as a consumer would.
+//
+// Invariants: nothing is written and no group is joined. Record contents are never shown.
+
+/** Larger clusters are sampled evenly. */
+const MAX_PARTITIONS = 200;
+/** During an outage every fetch may run into its timeout, so the check stops early. */
+const MAX_FAILURES = 3;
+const REQUEST_TIMEOUT_MS = 15_000;
+const DENIED = 'TOPIC_AUTHORIZATION_FAILED';
+const FETCH_API = { request: fetchRequest, response: fetchResponse };
+
+interface ReadTarget {
+  readonly topic: TopicInfo;
+  readonly partition: number;
+  readonly leader: number;
+}
+
+export async function checkReads(context: CommandContext, topics: readonly TopicInfo[]): Promise<Finding> {
+  // Other checks report offline partitions.
+  const all = topics.flatMap((topic) =>
+    topic.partitions
+      .filter((each) => each.leader >= 0 && !isOffline(each))
+      .map(({ partition, leader }) => ({ topic, partition, leader })),
+  );
+  const stride = Math.ceil(all.length / MAX_PARTITIONS);
+  const targets = all.filter((_, i) => i % stride === 0);
+  const call = { ...context.call, timeout: Math.min(context.call.timeout, REQUEST_TIMEOUT_MS) };
+  const { offsets } = await context.admin();
+  const listOffsets = async (at: 'earliest' | 'latest') => [
+    ...(await offsets.list(
+      targets.map(({ topic, partition }) => ({ topic: topic.name, partition, at })),
+      call,
+    )),
+  ];
+  const [starts, ends] = await Promise.all([listOffsets('earliest'), listOffsets('latest')]);
+  const failures: string[] = [];
+  let [read, denied] = [0, 0];
+  for (const [i, target] of targets.entries()) {
+    const [start, end] = [starts[i]!, ends[i]!];
+    const error =
+      start.value === undefined || end.value === undefined
+        ? toErrorName(start.error ?? end.error)
+        : await readEnds(context, target, start.value.offset, end.value.offset, call);
+    if (error === undefined) read += 1;
+    else if (error === DENIED) denied += 1;
+    else failures.push(`${target.topic.name}-${target.partition} (${error})`);
+    if (failures.length === MAX_FAILURES) break;
+  }
+  if (failures.length > 0) {
+    return failure(
+      'reads',
+      `cannot read ${failures.join(', ')}${failures.length === MAX_FAILURES ? ' and possibly more' : ''}`,
+      'The broker log names the cause. In a cluster, run "moldau cluster status" and "moldau cluster verify".',
+    );
+  }
+  if (read === 0 && denied > 0) return skipped('reads', 'no permission to read any topic');
+  const scope = read < all.length ? `${read} of ${all.length} partitions` : pluralize(read, 'partition');
+  return ok('reads', `the oldest and newest records of ${scope} are readable`);
+}
+
+/** Returns the name of the error, or undefined if both ends are readable. */
+async function readEnds(
+  context: CommandContext,
+  { topic, partition, leader }: ReadTarget,
+  startOffset: number,
+  endOffset: number,
+  call: CommandContext['call'],
+): Promise<string | undefined> {
+  const cluster = await context.cluster();
+  for (const fetchOffset of startOffset < endOffset ? new Set([startOffset, endOffset - 1]) : []) {
+    const partitions = [newFetchPartition({ partition, fetchOffset, partitionMaxBytes: 1 })];
+    const topics = [newFetchTopic({ topic: topic.name, topicId: topic.id, partitions })];
+    try {
+      const request = newFetchRequest({ maxWaitMs: 0, minBytes: 0, maxBytes: 1, topics });
+      const { message } = await cluster.request(leader, FETCH_API, request, call);
+      const code = message.errorCode || (message.responses[0]?.partitions[0]?.errorCode ?? ErrorCode.NONE);
+      // Retention may have moved the start offset meanwhile.
+      if (code !== ErrorCode.NONE && code !== ErrorCode.OFFSET_OUT_OF_RANGE) return errorName(code);
+    } catch (error) {
+      context.signal.throwIfAborted();
+      return toErrorName(error);
+    }
+  }
+  return undefined;
+}
+
+function toErrorName(error: unknown): string {
+  const { code, message } = explainError(error);
+  return code ?? message;
+}

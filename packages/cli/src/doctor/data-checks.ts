@@ -1,0 +1,71 @@
+// Checks and optionally repairs the data directory of a stopped broker, and converts the result to findings.
+import { resolve } from 'node:path';
+import type { CorruptPartition } from '@moldau/storage-tools/repair/repair-store.ts';
+import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
+import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
+import { EXIT } from '../command/exit-code.ts';
+import { CommandFailure } from '../command/command-failure.ts';
+import { pluralize } from '../output/format.ts';
+import { failure, ok, warning, type Finding } from './finding.ts';
+
+const ALL = 'all';
+
+/**
+ * @param toRepair partition names, such as `topic-0`, or `all`
+ * @throws CommandFailure if a named partition does not exist
+ */
+export async function checkDataDirectory(
+  directory: string,
+  toRepair: readonly string[],
+): Promise<readonly Finding[]> {
+  const { repairStore } = await import('@moldau/storage-tools/repair/repair-store.ts');
+  const data = resolve(directory);
+  const { partitions, corrupt } = await repairStore({
+    disk: new NodeDisk(),
+    clock: new NodeClock(),
+    data,
+    shouldRepair: (partition) => toRepair.includes(ALL) || toRepair.includes(partition),
+  });
+  const unknown = toRepair.filter((name) => name !== ALL && !partitions.includes(name));
+  if (unknown.length > 0)
+    throw new CommandFailure(
+      EXIT.notFound,
+      `${data} has no partition ${unknown.join(', ')}.`,
+      'Specify a partition as TOPIC-NUMBER, such as orders-0.',
+    );
+  const intactCount = partitions.length - corrupt.length;
+  const findings = corrupt.map((partition) => toPartitionFinding(partition, data));
+  if (intactCount > 0 || corrupt.length === 0)
+    findings.unshift(
+      ok(
+        'data directory',
+        `${pluralize(intactCount, 'partition')} intact in ${data}, every batch was verified`,
+      ),
+    );
+  return findings;
+}
+
+export function toPartitionFinding(damaged: CorruptPartition, data: string): Finding {
+  const { partition, startOffset, endOffset, lost, problems, repaired } = damaged;
+  const offsets = lost.reduce((sum, { from, to }) => sum + to - from, 0);
+  const ranges = lost
+    .map(({ from, to }) => (to - from === 1 ? `${from}` : `${from} to ${to - 1}`))
+    .join(', ');
+  const losses =
+    offsets === 0
+      ? 'nothing is lost'
+      : `${pluralize(offsets, 'offset')} ${offsets === 1 ? 'is' : 'are'} lost (${ranges}) of ${startOffset} to ${endOffset - 1}`;
+  const reason = problems.length === 0 ? 'a file is missing' : problems.join('; ');
+  if (repaired)
+    return warning(
+      partition,
+      `back online; ${losses}`,
+      `Cause: ${reason}. The replaced files are in ${data}/logs/quarantine.`,
+    );
+  return failure(
+    partition,
+    `${losses}: ${reason}`,
+    'Restore its files from a backup if you have one. Then keep the intact records with: moldau ' +
+      `doctor --data ${data} --repair ${partition} --accept-data-loss`,
+  );
+}

@@ -1,0 +1,220 @@
+// The send loop of `moldau produce`. It reads records, sends them, shows progress and maps a failure back to
+// its input line.
+//
+//   RecordSource ──lines──> RateLimiter ──> producer ──> SendWindow (bounds the records in flight)
+//
+// Invariants:
+// - Sending stops at the first failure, on Ctrl-C or after `count` records.
+// - run() returns only after every sent record has been acknowledged or has failed.
+// - After Ctrl-C, the wait is bounded by the producer's close timeout, and unsent records are reported.
+
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Producer, StoredRecord } from '@moldau/client';
+import { waitOrAbort } from '../command/abort.ts';
+import type { CommandContext } from '../command/client-command.ts';
+import { CommandFailure, usageFailure } from '../command/command-failure.ts';
+import { EXIT } from '../command/exit-code.ts';
+import { formatByteSize } from '../output/format.ts';
+import { Progress, type ProgressDetail } from '../output/progress.ts';
+import { encodeUtf8, type HeaderBytes, type RecordInput } from '../record-lines/record-bytes.ts';
+import { RateLimiter, SendWindow } from './flow-control.ts';
+import { type ProduceFormat, RecordSource, totalFileBytes } from './record-source.ts';
+
+export interface SendOptions {
+  readonly format: ProduceFormat;
+  readonly keySeparator?: string;
+  readonly key?: string;
+  readonly header?: readonly string[];
+  readonly partition?: number;
+  readonly ignorePartition?: boolean;
+  readonly tombstones?: boolean;
+  readonly count?: number;
+  /** Maximum records per second. */
+  readonly rate?: number;
+  readonly skipBadLines?: boolean;
+  /** Print the partition and offset of each record. */
+  readonly verbose?: boolean;
+}
+
+export interface SendOutcome {
+  readonly stored: number;
+  /**
+   * Total size of keys and values. Undefined if some records failed, because sizes are not tracked per
+   * record.
+   */
+  readonly bytes: number | undefined;
+  /** The first failure. `where` names the input line that caused it, if any. */
+  readonly failure: { readonly error: unknown; readonly where: string | undefined } | undefined;
+}
+
+export class RecordSender {
+  readonly #context: CommandContext;
+  readonly #options: SendOptions;
+  readonly #producer: Producer;
+  readonly #source: RecordSource;
+  readonly #window: SendWindow<StoredRecord>;
+  readonly #rateLimiter: RateLimiter | undefined;
+  readonly #progress: Progress;
+  readonly #toOutgoing: (record: RecordInput) => OutgoingRecord;
+  /** Total size of the input files. Undefined if it is unknown. */
+  readonly #total: number | undefined;
+  readonly #stopSignal: AbortSignal;
+  #stored = 0;
+  #sent = 0;
+  #sentBytes = 0;
+  #readBytes = 0;
+
+  /** run() closes `producer`. */
+  constructor(context: CommandContext, options: SendOptions, producer: Producer, files: readonly string[]) {
+    this.#context = context;
+    this.#options = options;
+    this.#producer = producer;
+    this.#total = totalFileBytes(files);
+    // Do not draw progress over a line that the user is typing.
+    const isTyping = files.length === 0 && process.stdin.isTTY;
+    const terminal = isTyping ? { ...context.terminal, errorInteractive: false } : context.terminal;
+    this.#progress = new Progress(terminal, 'produce', options.count);
+    const failed = new AbortController();
+    this.#stopSignal = AbortSignal.any([context.signal, failed.signal]);
+    this.#window = new SendWindow(
+      (record) => this.#onStored(record),
+      () => failed.abort(),
+    );
+    this.#rateLimiter =
+      options.rate === undefined ? undefined : new RateLimiter(options.rate, performance.now());
+    this.#toOutgoing = createRecordMapper(options);
+    this.#source = new RecordSource(files, {
+      format: options.format,
+      keySeparator: options.keySeparator,
+      tombstones: options.tombstones === true,
+      headers: parseHeaders(options.header ?? []),
+      onBadLine:
+        options.skipBadLines === true
+          ? (where, problem) => context.reportError(new CommandFailure(EXIT.failed, `${problem}.`), where)
+          : undefined,
+      signal: this.#stopSignal,
+      onRead: (size) => {
+        this.#readBytes += size;
+      },
+    });
+  }
+
+  /** @param topic the topic for all records, or undefined if each record names its own */
+  async run(topic: string | undefined): Promise<SendOutcome> {
+    let fatal: { readonly error: unknown; readonly where: undefined } | undefined;
+    try {
+      await this.#sendAll(topic);
+    } catch (error) {
+      fatal = { error, where: undefined };
+    }
+    await waitOrAbort(this.#window.idle(), this.#context.signal);
+    this.#progress.clear();
+    await this.#producer.close().catch((error: unknown) => {
+      fatal ??= { error, where: undefined };
+    });
+    await this.#window.idle();
+    const rejected = await this.#window.failure();
+    return {
+      stored: this.#stored,
+      bytes: this.#stored === this.#sent ? this.#sentBytes : undefined,
+      failure:
+        fatal ??
+        (rejected && { error: rejected.error, where: this.#source.describeLine(rejected.lineNumber) }),
+    };
+  }
+
+  async #sendAll(topic: string | undefined): Promise<void> {
+    const stopSignal = this.#stopSignal;
+    let lineNumber = 0;
+    for await (const lines of this.#source.readLines()) {
+      for (const line of lines) {
+        const record = this.#source.parseRecord(line, ++lineNumber);
+        if (record === undefined) continue;
+        const wait = this.#rateLimiter?.next(performance.now()) ?? 0;
+        if (wait > 0) await pause(wait, undefined, { signal: stopSignal }).catch(() => undefined);
+        const backpressure = this.#send(topic ?? record.topic, record, lineNumber);
+        if (backpressure !== undefined) await waitOrAbort(backpressure, stopSignal);
+        // The stop signal can only have fired if this iteration awaited something.
+        if (
+          this.#sent === this.#options.count ||
+          ((wait > 0 || backpressure !== undefined) && stopSignal.aborted)
+        )
+          return;
+      }
+      if (stopSignal.aborted) return;
+    }
+  }
+
+  /** If it returns a promise, await it before sending the next record. */
+  #send(topic: string | undefined, record: RecordInput, lineNumber: number): Promise<void> | undefined {
+    if (topic === undefined)
+      throw usageFailure(
+        `${this.#source.describeLine(lineNumber)} names no topic.`,
+        'Pass a topic on the command line, or include "topic" in every line.',
+      );
+    const size = (record.key?.length ?? 0) + (record.value?.length ?? 0);
+    const backpressure = this.#window.add(
+      this.#producer.send(topic, this.#toOutgoing(record)),
+      size,
+      lineNumber,
+    );
+    this.#sentBytes += size;
+    this.#progress.update(++this.#sent, this.#progressDetail);
+    return backpressure;
+  }
+
+  readonly #progressDetail = (): ProgressDetail =>
+    this.#total === undefined
+      ? { text: formatByteSize(this.#sentBytes) }
+      : {
+          text: `${formatByteSize(this.#readBytes)} of ${formatByteSize(this.#total)}`,
+          fraction: this.#readBytes / this.#total,
+        };
+
+  #onStored(record: StoredRecord): void {
+    this.#stored++;
+    const { output } = this.#context;
+    if (this.#options.verbose === true) void output.write(formatStoredRecord(record, output.format));
+  }
+}
+
+interface OutgoingRecord {
+  readonly key: Uint8Array | null;
+  readonly value: Uint8Array | null;
+  readonly headers: readonly HeaderBytes[];
+  readonly partition?: number;
+  readonly timestamp?: number;
+}
+
+/** Returns a function that applies --key, --partition and --ignore-partition to a record. */
+function createRecordMapper(options: SendOptions): (record: RecordInput) => OutgoingRecord {
+  const defaultKey = options.key === undefined ? null : encodeUtf8(options.key);
+  return (record) => {
+    const { value, headers, timestamp } = record;
+    const key = record.key ?? defaultKey;
+    const partition = options.partition ?? (options.ignorePartition === true ? undefined : record.partition);
+    if (partition === undefined && timestamp === undefined) return { key, value, headers };
+    return {
+      key,
+      value,
+      headers,
+      ...(partition === undefined ? {} : { partition }),
+      ...(timestamp === undefined ? {} : { timestamp }),
+    };
+  };
+}
+
+function parseHeaders(args: readonly string[]): readonly HeaderBytes[] {
+  return args.map((text) => {
+    const at = text.indexOf('=');
+    if (at < 0) throw usageFailure(`The header "${text}" is not of the form name=value.`);
+    return [text.slice(0, at), encodeUtf8(text.slice(at + 1))] as const;
+  });
+}
+
+function formatStoredRecord(record: StoredRecord, format: string): string {
+  if (format === 'json') return `${JSON.stringify(record)}\n`;
+  // A JSON object is a valid YAML flow mapping, so this prints one item of a YAML sequence.
+  if (format === 'yaml') return `- ${JSON.stringify(record)}\n`;
+  return `${record.topic}-${record.partition} @${record.offset}\n`;
+}

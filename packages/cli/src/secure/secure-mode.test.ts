@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { connect, type ConnectOptions } from '@moldau/client';
+import { ServeProcess, createTempDirectory } from '../../test-support/serve-process.ts';
+
+const ARGS = ['--secure', '--listen', '127.0.0.1:0'];
+
+test(
+  'prints connection instructions on the first startup only, and the generated client config works',
+  { timeout: 240_000 },
+  async (t) => {
+    const data = createTempDirectory(t);
+    const first = new ServeProcess(t, data, ...ARGS);
+    const address = await first.ready();
+    assert.match(first.output, /Client configs for it are in/);
+    const password = readFileSync(join(data, 'security/admin.password'), 'utf8').trim();
+    assert.ok(!first.output.includes(password));
+    const clientModuleUrl = pathToFileURL(join(data, 'security/client.mjs')).href;
+    const { options } = (await import(clientModuleUrl)) as { options: ConnectOptions };
+    assert.deepEqual(options.brokers, [address]);
+    {
+      await using kafka = connect(options);
+      await kafka.admin.topics.create({ topic: 'orders' });
+      assert.equal((await kafka.admin.tokens.create()).owner, 'User:admin');
+    }
+    {
+      await using plaintext = connect({ brokers: [address], requestTimeout: 2000 });
+      await assert.rejects(plaintext.admin.topics.list(), 'plaintext connections are rejected');
+    }
+    await first.stop();
+    const second = new ServeProcess(t, data, ...ARGS);
+    await second.ready();
+    assert.doesNotMatch(second.output, /Client configs for it are in/);
+  },
+);
+
+test(
+  'fails with advice and removes new files if the admin user exists but its password is unknown',
+  { timeout: 240_000 },
+  async (t) => {
+    const data = createTempDirectory(t);
+    const first = new ServeProcess(t, data, ...ARGS);
+    await first.ready();
+    await first.stop();
+    const savedFiles = ['ca.pem', 'ca.key', 'admin.password'].map((name) => {
+      const file = join(data, 'security', name);
+      return { file, text: readFileSync(file) };
+    });
+    rmSync(join(data, 'security'), { recursive: true });
+    const failing = new ServeProcess(t, data, ...ARGS);
+    assert.equal(await failing.exited, 1);
+    assert.match(failing.output, /copy ca\.pem, ca\.key and admin\.password there/);
+    assert.deepEqual(readdirSync(join(data, 'security')), []);
+    for (const { file, text } of savedFiles) writeFileSync(file, text);
+    await new ServeProcess(t, data, ...ARGS).ready();
+  },
+);
+
+test('fails with advice if listeners is also set', { timeout: 120_000 }, async (t) => {
+  const failing = new ServeProcess(
+    t,
+    createTempDirectory(t),
+    ...ARGS,
+    '--set',
+    'listeners=PLAINTEXT://:9092',
+  );
+  assert.equal(await failing.exited, 2);
+  assert.match(failing.output, /Remove the config listeners and use --listen/);
+});

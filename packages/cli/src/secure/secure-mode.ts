@@ -1,0 +1,212 @@
+// `moldau serve --secure`: derives the broker's security configs from its security directory, creates the
+// admin user and renews the broker certificate before it expires.
+//
+// The broker gets TLS with its own certificate, SCRAM authentication, deny-by-default ACLs and the super user
+// "admin".
+//
+// Invariant: configs that the user sets override these defaults. The exception is the listener, which
+// --secure always defines.
+import { createHmac } from 'node:crypto';
+import type { RunningBrokers } from '@moldau/broker';
+import type { BrokerConfig } from '@moldau/broker/config/broker-config.ts';
+import type { Logger } from '@moldau/broker/observability/logger.ts';
+import { ensureUser } from '@moldau/broker/process/first-user.ts';
+import type { Address, Clock } from '@moldau/runtime';
+import { type Profile, type ProfileFile, readProfiles, writeProfiles } from '../profile/profile-store.ts';
+import { ADMIN, getLocalHosts, SecurityDirectory } from './security-directory.ts';
+
+// Writes ready-to-use client configs for a secured broker. Files that contain the password are readable only
+// by their owner.
+
+const MECHANISM = 'SCRAM-SHA-512';
+
+export function writeClientConfigs(directory: SecurityDirectory, broker: string): void {
+  const { password } = directory;
+  const ca = directory.file('ca.pem');
+  writeProfile(directory.file('profiles.json'), {
+    brokers: [broker],
+    tls: { ca },
+    sasl: { mechanism: MECHANISM, user: ADMIN, passwordFile: directory.file('admin.password') },
+  });
+  directory.write(
+    'java.properties',
+    [
+      `bootstrap.servers=${broker}`,
+      'security.protocol=SASL_SSL',
+      'ssl.truststore.type=PEM',
+      `ssl.truststore.location=${ca.replaceAll('\\', '\\\\')}`,
+      `sasl.mechanism=${MECHANISM}`,
+      `sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="${ADMIN}" password="${password}";`,
+      '',
+    ].join('\n'),
+  );
+  directory.write(
+    'librdkafka.conf',
+    [
+      `bootstrap.servers=${broker}`,
+      'security.protocol=SASL_SSL',
+      `ssl.ca.location=${ca}`,
+      `sasl.mechanism=${MECHANISM}`,
+      `sasl.username=${ADMIN}`,
+      `sasl.password=${password}`,
+      '',
+    ].join('\n'),
+  );
+  directory.write(
+    'client.mjs',
+    [
+      "// import { connect } from '@moldau/client'; import { options } from './client.mjs'; const kafka = connect(options);",
+      "import { readFileSync } from 'node:fs';",
+      '',
+      "const here = (name) => readFileSync(new URL(name, import.meta.url), 'utf8').trim();",
+      '',
+      'export const options = {',
+      `  brokers: ${JSON.stringify([broker])},`,
+      "  tls: { ca: here('ca.pem') },",
+      `  sasl: { mechanism: '${MECHANISM}', username: '${ADMIN}', password: here('admin.password') },`,
+      '};',
+      '',
+    ].join('\n'),
+  );
+}
+
+/** Preserves other profiles, because a user may point MOLDAU_CONFIG at this file and add more. */
+function writeProfile(path: string, admin: Profile): void {
+  let existing: ProfileFile = { profiles: {} };
+  try {
+    existing = readProfiles(path);
+  } catch {
+    // An invalid profiles file must not prevent the broker from starting.
+  }
+  writeProfiles({ use: existing.use ?? ADMIN, profiles: { ...existing.profiles, [ADMIN]: admin } }, path);
+}
+
+/**
+ * Returns the instructions printed once, when the CA is created. They contain no password, because terminal
+ * output is often kept.
+ */
+export function formatConnectInstructions(directory: SecurityDirectory, broker: string): string {
+  return `
+${broker} requires TLS and SASL authentication, and denies everything that no ACL allows.
+The user "${ADMIN}" is a super user. Client configs for it are in ${directory.path}:
+
+  moldau            export MOLDAU_CONFIG='${directory.file('profiles.json')}'
+                    moldau topics list
+  Kafka's scripts   kafka-topics.sh --bootstrap-server ${broker} --command-config '${directory.file('java.properties')}' --list
+  kcat, librdkafka  kcat -F '${directory.file('librdkafka.conf')}' -L
+  @moldau/client    import { options } from '${directory.file('client.mjs')}'; connect(options)
+
+To create a user and ACLs for an application:
+
+  moldau users set billing --generate
+  moldau acls add billing may read,write topic 'invoices*'
+  moldau acls add billing may read group billing
+
+Other machines need only ca.pem from that directory. See docs/operations/security.md. This message is shown once.
+`;
+}
+
+const PROTOCOL = 'SASL_SSL';
+/** How often to check whether the certificate is near expiry. */
+export const RENEWAL_CHECK_INTERVAL_MS = 12 * 3_600_000;
+
+export interface SecureMode {
+  /** `key=value` defaults that the user's configs override. */
+  readonly config: readonly string[];
+  /**
+   * Creates the admin user and the client configs. Call it once the brokers run; no client can authenticate
+   * before then.
+   * @throws Error if the admin user already exists and its password is not in the security directory
+   */
+  onStarted(running: RunningBrokers): Promise<void>;
+}
+
+/** Returns an error message if the configs conflict with --secure. */
+export function findSecureModeConflict({ originals }: BrokerConfig): string | undefined {
+  const conflicting = ['listeners', 'advertised.listeners'].find((name) => originals.has(name));
+  return conflicting === undefined
+    ? undefined
+    : `--secure defines the listener. Remove the config ${conflicting} and use --listen and --advertise instead.`;
+}
+
+export function createSecureMode(options: {
+  readonly data: string;
+  readonly listen: Address;
+  readonly advertise: Address | undefined;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}): SecureMode {
+  const { data, listen, advertise, clock, logger } = options;
+  const directory = new SecurityDirectory(data);
+  const hosts = getLocalHosts(listen.host, advertise?.host);
+  const hadPassword = directory.hasPassword;
+  const isNew = directory.prepare(hosts, clock.now());
+  return {
+    config: [
+      `listeners=${PROTOCOL}://${formatAddress(listen)}`,
+      ...(advertise === undefined ? [] : [`advertised.listeners=${PROTOCOL}://${formatAddress(advertise)}`]),
+      'ssl.keystore.type=PEM',
+      `ssl.keystore.location=${directory.file('broker.pem')}`,
+      'ssl.truststore.type=PEM',
+      `ssl.truststore.location=${directory.file('ca.pem')}`,
+      'sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256',
+      'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+      `super.users=User:${ADMIN}`,
+      `delegation.token.secret.key=${deriveTokenKey(directory)}`,
+    ],
+    async onStarted(running) {
+      const [first] = running.brokers;
+      const created = first !== undefined && (await ensureUser(first, ADMIN, directory.password));
+      if (!created && !hadPassword) {
+        directory.rollBack(isNew);
+        throw new Error(unknownAdminMessage(directory));
+      }
+      const broker = formatAddress(advertise ?? toConnectableAddress(running.addresses[0] ?? listen));
+      writeClientConfigs(directory, broker);
+      if (isNew) process.stderr.write(formatConnectInstructions(directory, broker));
+      scheduleRenewal(directory, hosts, clock, logger);
+    },
+  };
+}
+
+/** Derives the delegation token key from the CA key, so that all brokers with the same CA agree on it. */
+const deriveTokenKey = ({ ca }: SecurityDirectory): string =>
+  createHmac('sha256', ca.key).update('delegation tokens').digest('base64url');
+
+const unknownAdminMessage = ({ path }: SecurityDirectory): string =>
+  `the user "${ADMIN}" already exists, but its password is not in ${path}. ` +
+  `In a cluster, copy ca.pem, ca.key and admin.password there from the security directory of another broker, so that all brokers share one CA. ` +
+  `Otherwise, write the password to ${path}/admin.password. Then restart the broker.`;
+
+/** Renews the certificate periodically. The broker reloads it when the file changes. */
+function scheduleRenewal(
+  directory: SecurityDirectory,
+  hosts: readonly string[],
+  clock: Clock,
+  logger: Logger,
+): void {
+  clock.setTimer(RENEWAL_CHECK_INTERVAL_MS, () => {
+    try {
+      if (directory.renew(hosts, clock.now()))
+        logger.info(
+          { event: 'tls.certificate_renewed', validUntil: directory.certificate.validToDate.toISOString() },
+          'broker certificate was near expiry and has been renewed',
+        );
+    } catch (error) {
+      logger.error(
+        { event: 'tls.certificate_renewal_failed', err: error },
+        'broker certificate renewal failed',
+      );
+    }
+    scheduleRenewal(directory, hosts, clock, logger);
+  });
+}
+
+/** Maps a wildcard listen address to localhost. */
+function toConnectableAddress({ host, port }: Address): Address {
+  return { host: ['0.0.0.0', '::', ''].includes(host) ? 'localhost' : host, port };
+}
+
+function formatAddress({ host, port }: Address): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+}

@@ -1,0 +1,92 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { readProfiles, writeProfiles } from '../profile/profile-store.ts';
+import { formatConnectInstructions, writeClientConfigs } from './secure-mode.ts';
+import {
+  BROKER_CERT_VALIDITY_DAYS,
+  getCertificateHosts,
+  getLocalHosts,
+  RENEW_BEFORE_EXPIRY_DAYS,
+  SecurityDirectory,
+} from './security-directory.ts';
+
+const NOW = Date.UTC(2026, 11, 20);
+const DAY_MS = 86_400_000;
+const HOSTS = ['localhost', '127.0.0.1', '::1'];
+
+function prepareDirectory(t: TestContext): SecurityDirectory {
+  const data = mkdtempSync(join(tmpdir(), 'moldau-secure-'));
+  t.after(() => rmSync(data, { recursive: true }));
+  const directory = new SecurityDirectory(data);
+  assert.equal(directory.prepare(HOSTS, NOW), true);
+  return directory;
+}
+
+test('makes secret files accessible only to the owner', { skip: process.platform === 'win32' }, (t) => {
+  const directory = prepareDirectory(t);
+  writeClientConfigs(directory, 'localhost:9092');
+  const mode = (path: string): string => (statSync(path).mode & 0o777).toString(8);
+  assert.equal(mode(directory.path), '700');
+  const others = readdirSync(directory.path).filter((name) => mode(directory.file(name)) !== '600');
+  assert.deepEqual(others, ['ca.pem'], 'only the CA certificate is world-readable');
+  assert.doesNotMatch(readFileSync(directory.file('ca.pem'), 'utf8'), /PRIVATE/);
+});
+
+test('keeps the CA, certificate and password on a second startup', (t) => {
+  const directory = prepareDirectory(t);
+  const contents = (): string[] =>
+    readdirSync(directory.path).map((name) => readFileSync(directory.file(name), 'utf8'));
+  const before = contents();
+  assert.equal(directory.prepare(HOSTS, NOW + DAY_MS), false);
+  assert.deepEqual(contents(), before);
+});
+
+test('renews a certificate near expiry with the same CA and hosts', (t) => {
+  const directory = prepareDirectory(t);
+  const { ca, certificate } = directory;
+  const renewalTime = NOW + (BROKER_CERT_VALIDITY_DAYS - RENEW_BEFORE_EXPIRY_DAYS) * DAY_MS;
+  assert.equal(directory.renew([], renewalTime - 1), false);
+  assert.equal(directory.renew([], renewalTime + 1), true);
+  assert.notEqual(directory.certificate.serialNumber, certificate.serialNumber);
+  assert.deepEqual(getCertificateHosts(directory.certificate), HOSTS);
+  assert.deepEqual(directory.ca, ca);
+});
+
+test('reissues the certificate for a new host name and keeps the existing names', (t) => {
+  const directory = prepareDirectory(t);
+  assert.equal(directory.renew(['localhost'], NOW), false);
+  assert.equal(directory.renew(['kafka.example'], NOW), true);
+  assert.deepEqual(getCertificateHosts(directory.certificate), [...HOSTS, 'kafka.example']);
+});
+
+test('lists local hosts without duplicates or wildcard addresses', () => {
+  const hosts = getLocalHosts('0.0.0.0', 'Kafka.example', '0:0:0:0:0:0:0:1');
+  assert.ok(['localhost', '127.0.0.1', '::1', 'kafka.example'].every((host) => hosts.includes(host)));
+  assert.ok(!hosts.includes('0.0.0.0'));
+  assert.equal(new Set(hosts).size, hosts.length);
+});
+
+test('keeps user-added profiles across a restart', (t) => {
+  const directory = prepareDirectory(t);
+  const path = directory.file('profiles.json');
+  writeClientConfigs(directory, 'localhost:9092');
+  const { use, profiles } = readProfiles(path);
+  assert.equal(use, 'admin');
+  writeProfiles({ use: 'shop', profiles: { ...profiles, shop: { brokers: ['localhost:9092'] } } }, path);
+  writeClientConfigs(directory, 'localhost:9093');
+  const after = readProfiles(path);
+  assert.equal(after.use, 'shop');
+  assert.deepEqual(after.profiles.shop?.brokers, ['localhost:9092']);
+  assert.deepEqual(after.profiles.admin?.brokers, ['localhost:9093']);
+  writeFileSync(path, '{');
+  writeClientConfigs(directory, 'localhost:9092');
+  assert.deepEqual(Object.keys(readProfiles(path).profiles), ['admin']);
+});
+
+test('the connection instructions contain no password', (t) => {
+  const directory = prepareDirectory(t);
+  assert.ok(!formatConnectInstructions(directory, 'localhost:9092').includes(directory.password));
+});

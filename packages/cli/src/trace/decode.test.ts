@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { APIS, ApiKey, Writer, requestHeaderVersion } from '@moldau/protocol';
+import { newMetadataRequest, metadataRequest } from '@moldau/protocol/generated/metadata.ts';
+import { requestHeader } from '@moldau/protocol/generated/request-header.ts';
+import { loadCodecs, decodeRequest } from './decode.ts';
+
+test('has codecs for every Kafka API', async () => {
+  for (const { key, name, lowestVersion, highestVersion } of APIS) {
+    const codecs = await loadCodecs(key);
+    if (highestVersion < lowestVersion) continue;
+    assert.equal(codecs?.request.name, `${name}Request`);
+    assert.equal(codecs?.response.name, `${name}Response`);
+  }
+  assert.equal(await loadCodecs(12_345), undefined);
+});
+
+test('decodes a Metadata request', async () => {
+  const writer = new Writer();
+  const header = {
+    requestApiKey: ApiKey.Metadata,
+    requestApiVersion: 12,
+    correlationId: 7,
+    clientId: 'app',
+    unknownTaggedFields: [],
+  };
+  requestHeader.encode(writer, header, requestHeaderVersion(ApiKey.Metadata, 12));
+  metadataRequest.encode(writer, newMetadataRequest({ topics: null }), 12);
+  const decoded = await decodeRequest(writer.toBytes());
+  assert.equal(decoded?.problem, undefined);
+  assert.equal(decoded?.api, 'Metadata');
+  assert.equal(decoded?.clientId, 'app');
+  assert.equal(decoded?.message?.['topics'], null);
+});

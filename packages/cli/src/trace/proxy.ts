@@ -1,0 +1,292 @@
+// The proxy behind `moldau trace`. It opens a listener for each broker when a response first names that
+// broker, so that all of a client's traffic passes through it.
+
+import { connect as connectPlain, createServer, type Server, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
+import { ApiKey, APIS } from '@moldau/protocol';
+import type { TlsConfig } from '../command/connection-options.ts';
+import { type DecodedMessage, decodeRequest, decodeResponse, encodeResponse } from './decode.ts';
+
+// Rewrites responses so that the client keeps using the proxy:
+//
+// - Broker addresses are replaced with the proxy's, in Metadata, FindCoordinator and DescribeCluster
+//   responses and in the endpoints of Produce, Fetch and share responses.
+// - ApiVersions is capped at the versions that our codecs support, so that every message can be decoded.
+
+const APIS_WITH_ADDRESSES: ReadonlySet<number> = new Set([
+  ApiKey.Metadata,
+  ApiKey.FindCoordinator,
+  ApiKey.DescribeCluster,
+  ApiKey.Produce,
+  ApiKey.Fetch,
+  ApiKey.ShareFetch,
+  ApiKey.ShareAcknowledge,
+]);
+
+export interface Endpoint {
+  readonly host: string;
+  readonly port: number;
+}
+
+/**
+ * Rewrites the message in place and returns true if it changed. `toProxyAddress` maps a broker to its proxy
+ * listener.
+ */
+export async function rewriteResponse(
+  apiKey: number,
+  message: Record<string, unknown>,
+  toProxyAddress: (broker: Endpoint) => Promise<Endpoint>,
+): Promise<boolean> {
+  if (apiKey === ApiKey.ApiVersions) return limitVersions(message);
+  if (!APIS_WITH_ADDRESSES.has(apiKey)) return false;
+  let changed = false;
+  for (const endpoint of findEndpoints(message)) {
+    Object.assign(endpoint, await toProxyAddress({ host: endpoint.host, port: endpoint.port }));
+    changed = true;
+  }
+  return changed;
+}
+
+function* findEndpoints(value: unknown): Generator<{ host: string; port: number }> {
+  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return;
+  if (Array.isArray(value)) {
+    for (const each of value) yield* findEndpoints(each);
+    return;
+  }
+  const { host, port } = value as { host?: unknown; port?: unknown };
+  // FindCoordinator returns an empty address if there is no coordinator.
+  if (typeof host === 'string' && typeof port === 'number' && host !== '' && port > 0) {
+    yield value as { host: string; port: number };
+  }
+  for (const each of Object.values(value)) yield* findEndpoints(each);
+}
+
+function limitVersions(message: Record<string, unknown>): boolean {
+  const apis = message.apiKeys as { apiKey: number; minVersion: number; maxVersion: number }[];
+  for (const api of apis) {
+    const known = APIS[api.apiKey];
+    if (known !== undefined)
+      api.maxVersion = Math.max(api.minVersion, Math.min(api.maxVersion, known.highestVersion));
+  }
+  return true;
+}
+
+// Proxies one client connection to a broker. Frames in both directions are decoded, reported and forwarded in
+// order.
+//
+//   client ──frame──> decode ──> report ──> broker          unchanged
+//   client <──frame── rewrite <── decode <── broker         addresses rewritten
+//
+// Invariants:
+// - Bytes keep their order in each direction.
+// - Backpressure applies in both directions.
+// - Frame size is limited.
+
+/** Kafka's default request size limit is 100 MiB. */
+const MAX_FRAME_BYTES = 256 * 1024 * 1024;
+
+export interface ConnectionEvents {
+  request(request: DecodedMessage): void;
+  /** `ms` is the time since the request was forwarded. */
+  response(response: DecodedMessage, ms: number): void;
+  /** A frame that is not a Kafka message, such as a token after SaslHandshake v0. */
+  opaque(bytes: number, direction: 'request' | 'response'): void;
+  /** Rewrites a response before it is forwarded. Returns true if it changed. */
+  rewrite(response: DecodedMessage): Promise<boolean>;
+}
+
+interface PendingRequest {
+  readonly request: DecodedMessage;
+  readonly sentAt: number;
+}
+
+/**
+ * Forwards frames until either side closes. Resolves with the error if the connection did not close cleanly.
+ */
+export async function proxyConnection(
+  client: Socket,
+  broker: Socket,
+  events: ConnectionEvents,
+): Promise<Error | undefined> {
+  const pending = new Map<number, PendingRequest>();
+  const requests = pump(client, broker, async (frame) => {
+    const request = await decodeRequest(frame);
+    if (request === undefined) {
+      events.opaque(frame.length, 'request');
+      return prefixLength(frame);
+    }
+    // Produce with acks=0 has no response.
+    if (request.message?.acks !== 0 || request.api !== 'Produce') {
+      pending.set(request.correlationId, { request, sentAt: performance.now() });
+    }
+    events.request(request);
+    return prefixLength(frame);
+  });
+  const responses = pump(broker, client, async (frame) => {
+    const correlationId = frame.length < 4 ? -1 : new DataView(frame.buffer, frame.byteOffset).getInt32(0);
+    const inFlight = pending.get(correlationId);
+    if (inFlight === undefined) {
+      events.opaque(frame.length, 'response');
+      return prefixLength(frame);
+    }
+    pending.delete(correlationId);
+    const response = await decodeResponse(frame, inFlight.request);
+    const changed = response.message !== undefined && (await events.rewrite(response));
+    events.response(response, performance.now() - inFlight.sentAt);
+    return (changed ? await encodeResponse(response) : undefined) ?? prefixLength(frame);
+  });
+  const [requestError, responseError] = await Promise.all([requests, responses]);
+  return requestError ?? responseError;
+}
+
+async function pump(
+  from: Socket,
+  to: Socket,
+  transform: (frame: Uint8Array) => Promise<Uint8Array>,
+): Promise<Error | undefined> {
+  let failure: Error | undefined;
+  try {
+    for await (const frame of readFrames(from)) {
+      const bytes = await transform(frame);
+      if (to.destroyed) break;
+      if (!to.write(bytes)) await waitForDrain(to);
+    }
+  } catch (error) {
+    failure = error as Error;
+  }
+  to.end();
+  return failure;
+}
+
+function waitForDrain(socket: Socket): Promise<void> {
+  return new Promise((resolve) => {
+    const finish = (): void => {
+      socket.off('drain', finish);
+      socket.off('close', finish);
+      resolve();
+    };
+    socket.once('drain', finish);
+    socket.once('close', finish);
+  });
+}
+
+/** Splits a stream into frames, without their length prefixes. */
+export async function* readFrames(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, void> {
+  let chunks: Uint8Array[] = [];
+  let buffered = 0;
+  let needed = 4;
+  for await (const chunk of source) {
+    chunks.push(chunk);
+    buffered += chunk.length;
+    if (buffered < needed) continue;
+    let bytes = chunks.length === 1 ? chunk : Buffer.concat(chunks);
+    while (bytes.length >= 4) {
+      const size = new DataView(bytes.buffer, bytes.byteOffset).getInt32(0);
+      if (size < 0 || size > MAX_FRAME_BYTES) {
+        throw new Error(
+          `invalid frame size ${size}: the peer is not using the Kafka protocol (TLS or HTTP?)`,
+        );
+      }
+      needed = size + 4;
+      if (bytes.length < needed) break;
+      yield bytes.subarray(4, needed);
+      bytes = bytes.subarray(needed);
+      needed = 4;
+    }
+    chunks = bytes.length === 0 ? [] : [bytes];
+    buffered = bytes.length;
+  }
+}
+
+function prefixLength(frame: Uint8Array): Uint8Array {
+  const bytes = new Uint8Array(frame.length + 4);
+  new DataView(bytes.buffer).setInt32(0, frame.length);
+  bytes.set(frame, 4);
+  return bytes;
+}
+
+export interface TraceEvents {
+  connected(connection: number, broker: Endpoint): void;
+  closed(connection: number, reason: Error | undefined): void;
+  request(connection: number, broker: Endpoint, request: DecodedMessage): void;
+  response(connection: number, broker: Endpoint, response: DecodedMessage, ms: number): void;
+  opaque(connection: number, bytes: number, direction: 'request' | 'response'): void;
+}
+
+export interface TraceOptions {
+  readonly listen: Endpoint;
+  readonly broker: Endpoint;
+  readonly tls: TlsConfig | undefined;
+  readonly events: TraceEvents;
+}
+
+export class TraceProxy {
+  readonly #options: TraceOptions;
+  readonly #listeners = new Map<string, Promise<{ server: Server; endpoint: Endpoint }>>();
+  readonly #sockets = new Set<Socket>();
+  #connections = 0;
+
+  constructor(options: TraceOptions) {
+    this.#options = options;
+  }
+
+  /** Starts the bootstrap listener and returns its address. */
+  async start(): Promise<Endpoint> {
+    const { listen, broker } = this.#options;
+    return (await this.#listenFor(broker, listen.port)).endpoint;
+  }
+
+  async close(): Promise<void> {
+    for (const socket of this.#sockets) socket.destroy();
+    for (const listener of this.#listeners.values()) (await listener).server.close();
+  }
+
+  #listenFor(broker: Endpoint, port: number): Promise<{ server: Server; endpoint: Endpoint }> {
+    const key = `${broker.host}:${broker.port}`;
+    let listener = this.#listeners.get(key);
+    if (listener === undefined) {
+      listener = this.#listen(broker, port);
+      this.#listeners.set(key, listener);
+    }
+    return listener;
+  }
+
+  #listen(broker: Endpoint, port: number): Promise<{ server: Server; endpoint: Endpoint }> {
+    const { host } = this.#options.listen;
+    return new Promise((resolve, reject) => {
+      const server = createServer((client) => void this.#accept(client, broker));
+      server.once('error', reject);
+      server.listen(port, host, () => {
+        const address = server.address();
+        if (address === null || typeof address === 'string') reject(new Error('the listener has no port'));
+        else resolve({ server, endpoint: { host, port: address.port } });
+      });
+    });
+  }
+
+  async #accept(client: Socket, broker: Endpoint): Promise<void> {
+    const { tls, events } = this.#options;
+    const connection = ++this.#connections;
+    const { host, port } = broker;
+    const upstream =
+      tls === undefined
+        ? connectPlain({ host, port, noDelay: true })
+        : connectTls({ host, port, servername: host, ...tls });
+    client.setNoDelay(true);
+    for (const socket of [client, upstream]) {
+      this.#sockets.add(socket);
+      socket.on('close', () => this.#sockets.delete(socket));
+      // The read loops report errors. This handler also keeps an 'error' event from crashing the process.
+      socket.on('error', () => (socket === upstream ? client.destroy() : upstream.destroy()));
+    }
+    events.connected(connection, broker);
+    const reason = await proxyConnection(client, upstream, {
+      request: (request) => events.request(connection, broker, request),
+      response: (response, ms) => events.response(connection, broker, response, ms),
+      opaque: (bytes, direction) => events.opaque(connection, bytes, direction),
+      rewrite: ({ apiKey, message }) =>
+        rewriteResponse(apiKey, message!, async (address) => (await this.#listenFor(address, 0)).endpoint),
+    });
+    events.closed(connection, reason);
+  }
+}

@@ -1,0 +1,206 @@
+// The `admin.shareGroups` API, which manages the start offsets of share groups (KIP-932). It does not expose
+// in-flight records.
+
+import { ErrorCode } from '@moldau/protocol';
+import {
+  alterShareGroupOffsetsRequest,
+  alterShareGroupOffsetsResponse,
+  newAlterShareGroupOffsetsRequest,
+} from '@moldau/protocol/generated/alter-share-group-offsets.ts';
+import {
+  deleteShareGroupOffsetsRequest,
+  deleteShareGroupOffsetsResponse,
+  newDeleteShareGroupOffsetsRequest,
+} from '@moldau/protocol/generated/delete-share-group-offsets.ts';
+import {
+  describeShareGroupOffsetsRequest,
+  describeShareGroupOffsetsResponse,
+  newDescribeShareGroupOffsetsRequest,
+} from '@moldau/protocol/generated/describe-share-group-offsets.ts';
+import type { TopicPartition } from '../../record.ts';
+import type { AdminContext } from '../core/admin-context.ts';
+import { groupBy, partitionKey, requireInteger, requireNonEmpty } from '../core/arguments.ts';
+import type { CallOptions } from '../core/call-options.ts';
+import { executeBatch, invalidateGroupCoordinator, routeToCoordinators } from '../core/executor.ts';
+import { oneOrMany, type OneOrMany, type Results } from '../core/results.ts';
+
+export interface ShareGroupOffset extends TopicPartition {
+  /** The share partition start offset. All earlier records have been processed. */
+  readonly startOffset: number;
+  readonly leaderEpoch: number;
+  /**
+   * The number of unprocessed records from the start offset to the end. Undefined if it is unknown, and
+   * before Kafka 4.2.
+   */
+  readonly lag: number | undefined;
+}
+
+export interface ShareGroupsAdmin {
+  /**
+   * Returns the start offset of each partition.
+   *
+   * Per-group errors: GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED.
+   */
+  readonly offsets: OneOrMany<string, readonly ShareGroupOffset[], CallOptions>;
+  /**
+   * Sets the start offsets of an empty group.
+   *
+   * Per-partition errors: NON_EMPTY_GROUP, UNKNOWN_TOPIC_OR_PARTITION.
+   */
+  alterOffsets(
+    group: string,
+    offsets: readonly (TopicPartition & { readonly offset: number })[],
+    options?: CallOptions,
+  ): Promise<Results<TopicPartition, void>>;
+  /** Deletes the offsets of the given topics from an empty group. */
+  deleteOffsets(
+    group: string,
+    topics: readonly string[],
+    options?: CallOptions,
+  ): Promise<Results<string, void>>;
+}
+
+const describeApi = {
+  request: describeShareGroupOffsetsRequest,
+  response: describeShareGroupOffsetsResponse,
+};
+const alterApi = { request: alterShareGroupOffsetsRequest, response: alterShareGroupOffsetsResponse };
+const deleteApi = { request: deleteShareGroupOffsetsRequest, response: deleteShareGroupOffsetsResponse };
+
+export function shareGroupsAdmin(context: AdminContext): ShareGroupsAdmin {
+  return {
+    offsets: describeOffsets(context),
+    alterOffsets: (group, offsets, options) => alterOffsets(context, group, offsets, options ?? {}),
+    deleteOffsets: (group, topics, options) => deleteOffsets(context, group, topics, options ?? {}),
+  };
+}
+
+function describeOffsets(context: AdminContext): ShareGroupsAdmin['offsets'] {
+  return oneOrMany((groups, options = {}) =>
+    executeBatch<string, readonly ShareGroupOffset[]>(
+      context,
+      {
+        description: 'reading offsets of share groups',
+        items: groups.map((group) => requireNonEmpty(group, 'a group id')),
+        route: routeToCoordinators(context, 'group', (group) => group),
+        onRetry: invalidateGroupCoordinator(context),
+        send: async (target, batch, request) => {
+          const message = newDescribeShareGroupOffsetsRequest({
+            groups: batch.map((groupId) => ({ groupId, topics: null })),
+          });
+          const response = (await context.request(target, describeApi, message, request)).message;
+          return batch.map((group) => {
+            const found = response.groups.find(({ groupId }) => groupId === group);
+            if (found?.errorCode !== 0) {
+              const errorCode = found?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
+              return { errorCode, message: found?.errorMessage ?? null };
+            }
+            const offsets = found.topics.flatMap(({ topicName, partitions }) =>
+              partitions
+                .filter(({ errorCode, startOffset }) => errorCode === 0 && startOffset >= 0)
+                .map((entry) => ({
+                  topic: topicName,
+                  partition: entry.partitionIndex,
+                  startOffset: entry.startOffset,
+                  leaderEpoch: entry.leaderEpoch,
+                  lag: entry.lag < 0 ? undefined : entry.lag,
+                })),
+            );
+            return { value: offsets };
+          });
+        },
+        errorDetails: (group) => ({ group }),
+      },
+      options,
+    ),
+  );
+}
+
+async function alterOffsets(
+  context: AdminContext,
+  group: string,
+  offsets: readonly (TopicPartition & { readonly offset: number })[],
+  options: CallOptions,
+): Promise<Results<TopicPartition, void>> {
+  const key = requireNonEmpty(group, 'a group id');
+  const results = await executeBatch<(typeof offsets)[number], void>(
+    context,
+    {
+      description: `setting offsets of share group ${key}`,
+      items: offsets,
+      route: (batch) => Promise.resolve(batch.map(() => ({ target: { coordinator: 'group', key } }))),
+      onRetry: (_, errorCode) => invalidateGroupCoordinator(context)(key, errorCode),
+      send: async (target, batch, request) => {
+        const topics = Array.from(
+          groupBy(batch, ({ topic }) => topic),
+          ([topicName, entries]) => ({
+            topicName,
+            partitions: entries.map(({ partition, offset }) => ({
+              partitionIndex: partition,
+              startOffset: requireInteger(offset, 0, '`offset`'),
+            })),
+          }),
+        );
+        const message = newAlterShareGroupOffsetsRequest({ groupId: key, topics });
+        const response = (await context.request(target, alterApi, message, request)).message;
+        if (response.errorCode !== 0) {
+          return batch.map(() => ({ errorCode: response.errorCode, message: response.errorMessage }));
+        }
+        const found = new Map(
+          response.responses.flatMap(({ topicName, partitions }) =>
+            partitions.map((entry) => [partitionKey(topicName, entry.partitionIndex), entry] as const),
+          ),
+        );
+        return batch.map(({ topic, partition }) => {
+          const entry = found.get(partitionKey(topic, partition));
+          if (entry?.errorCode === 0) return { value: undefined };
+          return {
+            errorCode: entry?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR,
+            message: entry?.errorMessage ?? null,
+          };
+        });
+      },
+      errorDetails: ({ topic, partition }) => ({ topic, partition, group: key }),
+    },
+    options,
+  );
+  return results.mapItems(({ topic, partition }) => ({ topic, partition }));
+}
+
+function deleteOffsets(
+  context: AdminContext,
+  group: string,
+  topics: readonly string[],
+  options: CallOptions,
+): Promise<Results<string, void>> {
+  const key = requireNonEmpty(group, 'a group id');
+  return executeBatch<string, void>(
+    context,
+    {
+      description: `deleting offsets of share group ${key}`,
+      items: topics,
+      route: (batch) => Promise.resolve(batch.map(() => ({ target: { coordinator: 'group', key } }))),
+      onRetry: (_, errorCode) => invalidateGroupCoordinator(context)(key, errorCode),
+      send: async (target, batch, request) => {
+        const message = newDeleteShareGroupOffsetsRequest({
+          groupId: key,
+          topics: batch.map((topicName) => ({ topicName })),
+        });
+        const response = (await context.request(target, deleteApi, message, request)).message;
+        if (response.errorCode !== 0) {
+          return batch.map(() => ({ errorCode: response.errorCode, message: response.errorMessage }));
+        }
+        return batch.map((topic) => {
+          const entry = response.responses.find(({ topicName }) => topicName === topic);
+          if (entry?.errorCode === 0) return { value: undefined };
+          return {
+            errorCode: entry?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR,
+            message: entry?.errorMessage ?? null,
+          };
+        });
+      },
+      errorDetails: (topic) => ({ topic, group: key }),
+    },
+    options,
+  );
+}

@@ -1,0 +1,246 @@
+// Manages the KRaft quorum and node registrations: DescribeQuorum (KIP-836), AddRaftVoter and RemoveRaftVoter
+// (KIP-853, Kafka 3.9), and UnregisterBroker (KIP-631).
+
+import { ErrorCode, isZeroUuid, uuidToString } from '@moldau/protocol';
+import {
+  addRaftVoterRequest,
+  addRaftVoterResponse,
+  newAddRaftVoterRequest,
+} from '@moldau/protocol/generated/add-raft-voter.ts';
+import {
+  describeQuorumRequest,
+  describeQuorumResponse,
+  newDescribeQuorumRequest,
+  type ReplicaState,
+} from '@moldau/protocol/generated/describe-quorum.ts';
+import {
+  newRemoveRaftVoterRequest,
+  removeRaftVoterRequest,
+  removeRaftVoterResponse,
+} from '@moldau/protocol/generated/remove-raft-voter.ts';
+import {
+  newUnregisterBrokerRequest,
+  unregisterBrokerRequest,
+  unregisterBrokerResponse,
+} from '@moldau/protocol/generated/unregister-broker.ts';
+import {
+  newUnregisterControllerRequest,
+  unregisterControllerRequest,
+  unregisterControllerResponse,
+} from '@moldau/protocol/generated/unregister-controller.ts';
+import { requireInteger, requireUuid } from './core/arguments.ts';
+import { executeOne, type Outcome } from './core/executor.ts';
+import type { CallOptions } from './core/call-options.ts';
+import type { AdminContext } from './core/admin-context.ts';
+
+export interface QuorumReplica {
+  readonly id: number;
+  /** The ID of the metadata log directory of the replica. Undefined before Kafka 3.9. */
+  readonly directoryId: string | undefined;
+  readonly logEndOffset: number;
+  /** The time of the last fetch, in milliseconds since the Unix epoch. Undefined if it is unknown. */
+  readonly lastFetch: number | undefined;
+  readonly lastCaughtUp: number | undefined;
+}
+
+export interface QuorumDescription {
+  readonly leader: number;
+  readonly leaderEpoch: number;
+  readonly highWatermark: number;
+  readonly voters: readonly QuorumReplica[];
+  readonly observers: readonly QuorumReplica[];
+  /** The controller endpoints of the voters. Empty before Kafka 3.9. */
+  readonly nodes: readonly QuorumNode[];
+}
+
+export interface QuorumNode {
+  readonly id: number;
+  readonly listeners: readonly VoterListener[];
+}
+
+export interface VoterListener {
+  /** The listener name, as in `controller.listener.names`. */
+  readonly name: string;
+  readonly host: string;
+  readonly port: number;
+}
+
+export interface Voter {
+  readonly id: number;
+  /** The `directoryId` that `describe` reports for the controller. */
+  readonly directoryId: string;
+}
+
+export interface VoterOptions extends CallOptions {
+  /** If set, the request fails with INCONSISTENT_CLUSTER_ID on any other cluster. */
+  readonly clusterId?: string;
+}
+
+export interface QuorumAdmin {
+  /**
+   * Describes the leader, voters and observers of the metadata quorum (KIP-836).
+   *
+   * @throws KafkaError UNSUPPORTED_BY_BROKER (the cluster does not use KRaft) or CLUSTER_AUTHORIZATION_FAILED
+   */
+  describe(options?: CallOptions): Promise<QuorumDescription>;
+  /**
+   * Promotes an observer controller to a voter, and resolves once it is one (KIP-853). Requires Kafka 3.9.
+   *
+   * @throws KafkaError DUPLICATE_VOTER, REQUEST_TIMED_OUT (the controller is unreachable or not caught up),
+   *   UNSUPPORTED_VERSION (the quorum is static because `kraft.version` is 0), INVALID_REQUEST (a listener is
+   *   missing) or CLUSTER_AUTHORIZATION_FAILED
+   */
+  addVoter(
+    voter: Voter & { readonly listeners: readonly VoterListener[] },
+    options?: VoterOptions,
+  ): Promise<void>;
+  /**
+   * Removes a voter from the quorum (KIP-853). Requires Kafka 3.9.
+   *
+   * @throws KafkaError VOTER_NOT_FOUND, UNSUPPORTED_VERSION or CLUSTER_AUTHORIZATION_FAILED
+   */
+  removeVoter(voter: Voter, options?: VoterOptions): Promise<void>;
+}
+
+const METADATA_TOPIC = '__cluster_metadata';
+const describeApi = { request: describeQuorumRequest, response: describeQuorumResponse };
+const addApi = { request: addRaftVoterRequest, response: addRaftVoterResponse };
+const removeApi = { request: removeRaftVoterRequest, response: removeRaftVoterResponse };
+const unregisterApi = { request: unregisterBrokerRequest, response: unregisterBrokerResponse };
+const unregisterControllerApi = {
+  request: unregisterControllerRequest,
+  response: unregisterControllerResponse,
+};
+
+export function quorumAdmin(context: AdminContext): QuorumAdmin {
+  return {
+    describe: (options = {}) => describeQuorum(context, options),
+    addVoter: ({ id, directoryId, listeners }, options = {}) =>
+      executeOne<void>(
+        context,
+        'adding a voter',
+        'controller',
+        async (target, request) => {
+          const message = newAddRaftVoterRequest({
+            clusterId: options.clusterId ?? null,
+            timeoutMs: request.timeout,
+            voterId: requireInteger(id, 0, '`id`'),
+            voterDirectoryId: requireUuid(directoryId, 'a `directoryId`'),
+            listeners: listeners.map(({ name, host, port }) => ({ name, host, port })),
+          });
+          return toOutcome((await context.request(target, addApi, message, request)).message);
+        },
+        options,
+      ),
+    removeVoter: ({ id, directoryId }, options = {}) =>
+      executeOne<void>(
+        context,
+        'removing a voter',
+        'controller',
+        async (target, request) => {
+          const message = newRemoveRaftVoterRequest({
+            clusterId: options.clusterId ?? null,
+            voterId: requireInteger(id, 0, '`id`'),
+            voterDirectoryId: requireUuid(directoryId, 'a `directoryId`'),
+          });
+          return toOutcome((await context.request(target, removeApi, message, request)).message);
+        },
+        options,
+      ),
+  };
+}
+
+/**
+ * Removes the registration of a broker.
+ *
+ * @throws KafkaError BROKER_ID_NOT_REGISTERED or CLUSTER_AUTHORIZATION_FAILED
+ */
+export function unregisterBroker(
+  context: AdminContext,
+  id: number,
+  options: CallOptions = {},
+): Promise<void> {
+  return executeOne<void>(
+    context,
+    'unregistering a broker',
+    'controller',
+    async (target, request) => {
+      const message = newUnregisterBrokerRequest({ brokerId: requireInteger(id, 0, 'a broker id') });
+      return toOutcome((await context.request(target, unregisterApi, message, request)).message);
+    },
+    options,
+  );
+}
+
+/** Removes the registration of a controller. See `ClusterAdmin.unregisterController`. */
+export function unregisterController(
+  admin: AdminContext,
+  id: number,
+  options: CallOptions = {},
+): Promise<void> {
+  return executeOne<void>(
+    admin,
+    'unregistering a controller',
+    'controller',
+    async (target, request) => {
+      const message = newUnregisterControllerRequest({
+        controllerId: requireInteger(id, 0, 'a controller id'),
+      });
+      return toOutcome((await admin.request(target, unregisterControllerApi, message, request)).message);
+    },
+    options,
+  );
+}
+
+function toOutcome(response: {
+  readonly errorCode: number;
+  readonly errorMessage: string | null;
+}): Outcome<undefined> {
+  return response.errorCode === 0
+    ? { value: undefined }
+    : { errorCode: response.errorCode, message: response.errorMessage };
+}
+
+function describeQuorum(context: AdminContext, options: CallOptions): Promise<QuorumDescription> {
+  return executeOne(
+    context,
+    'describing the quorum',
+    'any',
+    async (target, request) => {
+      const message = newDescribeQuorumRequest({
+        topics: [{ topicName: METADATA_TOPIC, partitions: [{ partitionIndex: 0 }] }],
+      });
+      const response = (await context.request(target, describeApi, message, request)).message;
+      if (response.errorCode !== 0) return { errorCode: response.errorCode, message: response.errorMessage };
+      const partition = response.topics[0]?.partitions[0];
+      if (partition?.errorCode !== 0) {
+        const errorCode = partition?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
+        return { errorCode, message: partition?.errorMessage ?? null };
+      }
+      return {
+        value: {
+          leader: partition.leaderId,
+          leaderEpoch: partition.leaderEpoch,
+          highWatermark: partition.highWatermark,
+          voters: partition.currentVoters.map(toQuorumReplica),
+          observers: partition.observers.map(toQuorumReplica),
+          nodes: response.nodes.map(({ nodeId, listeners }) => ({
+            id: nodeId,
+            listeners: listeners.map(({ name, host, port }) => ({ name, host, port })),
+          })),
+        },
+      };
+    },
+    options,
+  );
+}
+
+function toQuorumReplica(state: ReplicaState): QuorumReplica {
+  return {
+    id: state.replicaId,
+    directoryId: isZeroUuid(state.replicaDirectoryId) ? undefined : uuidToString(state.replicaDirectoryId),
+    logEndOffset: state.logEndOffset,
+    lastFetch: state.lastFetchTimestamp < 0 ? undefined : state.lastFetchTimestamp,
+    lastCaughtUp: state.lastCaughtUpTimestamp < 0 ? undefined : state.lastCaughtUpTimestamp,
+  };
+}

@@ -1,0 +1,222 @@
+// Changes existing topics: adds partitions, deletes topics and deletes records.
+
+import { ErrorCode, uuidToString, ZERO_UUID } from '@moldau/protocol';
+import {
+  createPartitionsRequest,
+  createPartitionsResponse,
+  newCreatePartitionsRequest,
+} from '@moldau/protocol/generated/create-partitions.ts';
+import {
+  deleteRecordsRequest,
+  deleteRecordsResponse,
+  newDeleteRecordsRequest,
+} from '@moldau/protocol/generated/delete-records.ts';
+import {
+  deleteTopicsRequest,
+  deleteTopicsResponse,
+  newDeleteTopicsRequest,
+} from '@moldau/protocol/generated/delete-topics.ts';
+import type { TopicPartition } from '../../record.ts';
+import type { AnyTopic } from '../../topic.ts';
+import type { AdminContext } from '../core/admin-context.ts';
+import {
+  groupBy,
+  partitionKey,
+  requireInteger,
+  requireUuid,
+  topicName,
+  type TopicName,
+} from '../core/arguments.ts';
+import type { CallOptions } from '../core/call-options.ts';
+import { executeBatch, routeToLeaders, unknownTopic } from '../core/executor.ts';
+import { oneOrMany, type OneOrMany } from '../core/results.ts';
+import type { TopicRef } from './describe-topics.ts';
+
+export interface NewPartitions {
+  readonly topic: TopicName;
+  /** The new total number of partitions. Adding partitions changes the partition that a key maps to. */
+  readonly total: number;
+  /** The broker IDs of the replicas of each new partition. By default, the broker assigns them. */
+  readonly assignments?: readonly (readonly number[])[];
+}
+
+const createPartitionsApi = { request: createPartitionsRequest, response: createPartitionsResponse };
+
+/**
+ * Per-topic errors: INVALID_PARTITIONS (the total is not an increase), UNKNOWN_TOPIC_OR_PARTITION,
+ * INVALID_REPLICA_ASSIGNMENT, REASSIGNMENT_IN_PROGRESS.
+ */
+export function addPartitions(
+  context: AdminContext,
+): OneOrMany<NewPartitions, void, CallOptions & { readonly validateOnly?: boolean }, string> {
+  return oneOrMany(async (additions, options = {}) => {
+    const items = additions.map(({ topic, total, assignments }) => ({
+      name: topicName(topic),
+      count: requireInteger(total, 1, '`total`'),
+      assignments: assignments?.map((brokerIds) => ({ brokerIds: [...brokerIds] })) ?? null,
+    }));
+    const results = await executeBatch(
+      context,
+      {
+        description: 'adding partitions',
+        items,
+        route: (batch) => Promise.resolve(batch.map(() => ({ target: 'controller' as const }))),
+        send: async (target, batch, request) => {
+          const { message } = await context.request(
+            target,
+            createPartitionsApi,
+            newCreatePartitionsRequest({
+              topics: [...batch],
+              timeoutMs: request.timeout,
+              validateOnly: options.validateOnly ?? false,
+            }),
+            request,
+          );
+          const responses = new Map(message.results.map((response) => [response.name, response]));
+          return batch.map(({ name }) => {
+            const response = responses.get(name);
+            if (response?.errorCode === 0) return { value: undefined };
+            const errorCode = response?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
+            const retry = errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && context.isNewTopic(name);
+            return { errorCode, message: response?.errorMessage ?? null, retry };
+          });
+        },
+        errorDetails: ({ name }) => ({ topic: name }),
+      },
+      options,
+    );
+    return results.mapItems(({ name }) => name);
+  });
+}
+
+// DeleteTopics, by name or by topic ID (KIP-516).
+
+const deleteTopicsApi = { request: deleteTopicsRequest, response: deleteTopicsResponse };
+/** The first version with topic IDs (Kafka 2.8). */
+const DELETE_BY_ID_MIN_VERSION = 6;
+
+/**
+ * Per-topic errors: UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, TOPIC_DELETION_DISABLED,
+ * TOPIC_AUTHORIZATION_FAILED.
+ */
+export function deleteTopics(context: AdminContext): OneOrMany<TopicRef, void, CallOptions, string> {
+  return oneOrMany(async (topics, options = {}) => {
+    const items = topics.map((topic) =>
+      typeof topic === 'object' && 'id' in topic && !('name' in topic)
+        ? { key: topic.id, name: null, topicId: requireUuid(topic.id, 'a topic id') }
+        : {
+            key: topicName(topic as string | AnyTopic),
+            name: topicName(topic as string | AnyTopic),
+            topicId: ZERO_UUID,
+          },
+    );
+    const byId = items.some(({ name }) => name === null);
+    const results = await executeBatch(
+      context,
+      {
+        description: 'deleting topics',
+        items,
+        route: (batch) => Promise.resolve(batch.map(() => ({ target: 'controller' as const }))),
+        send: async (target, batch, request) => {
+          const { message } = await context.request(
+            target,
+            deleteTopicsApi,
+            (version) =>
+              newDeleteTopicsRequest({
+                timeoutMs: request.timeout,
+                ...(version >= DELETE_BY_ID_MIN_VERSION
+                  ? { topics: batch.map(({ name, topicId }) => ({ name, topicId })) }
+                  : { topicNames: batch.map(({ name }) => name ?? '') }),
+              }),
+            { ...request, ...(byId ? { minVersion: DELETE_BY_ID_MIN_VERSION } : {}) },
+          );
+          return batch.map(({ key, name }) => {
+            const response = message.responses.find((response) =>
+              name === null ? uuidToString(response.topicId) === key : response.name === name,
+            );
+            if (response === undefined)
+              return {
+                errorCode: ErrorCode.UNKNOWN_SERVER_ERROR,
+                message: 'the response of the broker does not include this topic',
+              };
+            if (response.errorCode === 0) {
+              if (response.name !== null) context.onTopicDeleted(response.name);
+              return { value: undefined };
+            }
+            const retry =
+              response.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION && context.isNewTopic(name ?? '');
+            return { errorCode: response.errorCode, message: response.errorMessage, retry };
+          });
+        },
+        errorDetails: ({ name }) => ({ topic: name ?? undefined }),
+      },
+      options,
+    );
+    return results.mapItems(({ key }) => key);
+  });
+}
+
+// DeleteRecords (KIP-107) deletes the records before an offset. It is sent to each partition leader.
+
+export interface RecordsToDelete {
+  readonly topic: TopicName;
+  readonly partition: number;
+  /** The offset of the first record to keep, or `end` to delete all records. */
+  readonly before: number | 'end';
+}
+
+/** The offset value that selects the high watermark. */
+const HIGH_WATERMARK = -1;
+const deleteRecordsApi = { request: deleteRecordsRequest, response: deleteRecordsResponse };
+
+/**
+ * Per-partition errors: OFFSET_OUT_OF_RANGE (past the end), POLICY_VIOLATION (the cleanup policy lacks
+ * `delete`), UNKNOWN_TOPIC_OR_PARTITION, TOPIC_AUTHORIZATION_FAILED.
+ */
+export function deleteRecords(
+  context: AdminContext,
+): OneOrMany<RecordsToDelete, { readonly startOffset: number }, CallOptions, TopicPartition> {
+  return oneOrMany(async (removals, options = {}) => {
+    const items = removals.map(({ topic, partition, before }) => ({
+      topic: topicName(topic),
+      partition: requireInteger(partition, 0, '`partition`'),
+      offset: before === 'end' ? HIGH_WATERMARK : requireInteger(before, 0, '`before`'),
+    }));
+    const results = await executeBatch(
+      context,
+      {
+        description: 'deleting records',
+        items,
+        route: routeToLeaders(context, (item) => item),
+        send: async (target, batch, request) => {
+          const topics = Array.from(
+            groupBy(batch, ({ topic }) => topic),
+            ([name, entries]) => ({
+              name,
+              partitions: entries.map(({ partition, offset }) => ({ partitionIndex: partition, offset })),
+            }),
+          );
+          const message = newDeleteRecordsRequest({ topics, timeoutMs: request.timeout });
+          const response = await context.request(target, deleteRecordsApi, message, request);
+          const found = new Map(
+            response.message.topics.flatMap(({ name, partitions }) =>
+              partitions.map(
+                (partition) => [partitionKey(name, partition.partitionIndex), partition] as const,
+              ),
+            ),
+          );
+          return batch.map(({ topic, partition }) => {
+            const result = found.get(partitionKey(topic, partition));
+            if (result?.errorCode === 0) return { value: { startOffset: result.lowWatermark } };
+            if (result?.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+              return unknownTopic(context, topic);
+            return { errorCode: result?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR };
+          });
+        },
+        errorDetails: ({ topic, partition }) => ({ topic, partition }),
+      },
+      options,
+    );
+    return results.mapItems(({ topic, partition }) => ({ topic, partition }));
+  });
+}

@@ -1,0 +1,489 @@
+// The `admin.transactions` API (KIP-664).
+//
+// ListTransactions (Kafka 3.0) is sent to every broker, because each reports only the transactional IDs that
+// it coordinates.
+
+import { ErrorCode } from '@moldau/protocol';
+import {
+  describeProducersRequest,
+  describeProducersResponse,
+  newDescribeProducersRequest,
+} from '@moldau/protocol/generated/describe-producers.ts';
+import {
+  describeTransactionsRequest,
+  describeTransactionsResponse,
+  newDescribeTransactionsRequest,
+} from '@moldau/protocol/generated/describe-transactions.ts';
+import {
+  initProducerIdRequest,
+  initProducerIdResponse,
+  newInitProducerIdRequest,
+} from '@moldau/protocol/generated/init-producer-id.ts';
+import {
+  listTransactionsRequest,
+  listTransactionsResponse,
+  newListTransactionsRequest,
+} from '@moldau/protocol/generated/list-transactions.ts';
+import {
+  newWritableTxnMarker,
+  newWriteTxnMarkersRequest,
+  writeTxnMarkersRequest,
+  writeTxnMarkersResponse,
+} from '@moldau/protocol/generated/write-txn-markers.ts';
+import { clientError } from '../errors/kafka-error.ts';
+import type { TopicPartition } from '../record.ts';
+import type { AdminContext } from './core/admin-context.ts';
+import { groupBy, partitionKey, requireInteger, requireNonEmpty } from './core/arguments.ts';
+import type { CallOptions } from './core/call-options.ts';
+import {
+  executeBatch,
+  executeOnBrokers,
+  fetchBrokerIds,
+  type Route,
+  routeToCoordinators,
+  routeToLeaders,
+  unknownTopic,
+} from './core/executor.ts';
+import { oneOrMany, type OneOrMany } from './core/results.ts';
+
+// Fences producers with InitProducerId (KIP-618), which works on any broker version. It bumps the epoch of
+// the transactional ID and aborts its open transaction. The Java client calls this fenceProducers and
+// forceTerminateTransaction.
+
+/** The new producer ID and epoch of a transactional ID. Producers with an earlier epoch are fenced. */
+export interface FencedProducer {
+  readonly producerId: number;
+  readonly producerEpoch: number;
+}
+
+const initProducerIdApi = { request: initProducerIdRequest, response: initProducerIdResponse };
+/** The transaction timeout to register until the next producer sets its own. Matches the Java default. */
+const TRANSACTION_TIMEOUT_MS = 60_000;
+/** The last stable version of the API. */
+const INIT_PRODUCER_ID_MAX_VERSION = 5;
+
+/**
+ * Per-ID errors: TRANSACTIONAL_ID_AUTHORIZATION_FAILED, and CONCURRENT_TRANSACTIONS if the abort does not
+ * finish within the timeout.
+ */
+export function fenceProducers(context: AdminContext): OneOrMany<string, FencedProducer, CallOptions> {
+  return oneOrMany((ids, options = {}) =>
+    executeBatch<string, FencedProducer>(
+      context,
+      {
+        description: 'fencing producers',
+        items: ids.map((id) => requireNonEmpty(id, 'a transactional id')),
+        route: routeToCoordinators(context, 'transaction', (id) => id),
+        onRetry: (id, errorCode) => {
+          if (errorCode === ErrorCode.NOT_COORDINATOR)
+            context.cluster.invalidateCoordinator('transaction', id);
+        },
+        // Each request covers one transactional ID.
+        send: (target, batch, request) =>
+          Promise.all(
+            batch.map(async (transactionalId) => {
+              const message = newInitProducerIdRequest({
+                transactionalId,
+                transactionTimeoutMs: TRANSACTION_TIMEOUT_MS,
+              });
+              const response = (
+                await context.request(target, initProducerIdApi, message, {
+                  ...request,
+                  maxVersion: INIT_PRODUCER_ID_MAX_VERSION,
+                })
+              ).message;
+              if (response.errorCode !== 0) return { errorCode: response.errorCode };
+              return { value: { producerId: response.producerId, producerEpoch: response.producerEpoch } };
+            }),
+          ),
+        errorDetails: (id) => ({ hint: `Transactional id: ${id}.` }),
+      },
+      options,
+    ),
+  );
+}
+
+// DescribeProducers (KIP-664, Kafka 2.8) returns the producer state of a partition.
+
+export interface ActiveProducer {
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  readonly lastSequence: number;
+  /** The timestamp of the last record, in ms since the Unix epoch. */
+  readonly lastTimestamp: number;
+  /** -1 if the producer is not transactional. */
+  readonly coordinatorEpoch: number;
+  /** The first offset of the open transaction, or undefined if none is open. */
+  readonly transactionStart: number | undefined;
+}
+
+const describeProducersApi = { request: describeProducersRequest, response: describeProducersResponse };
+
+export interface DescribeProducersOptions extends CallOptions {
+  /** The ID of the broker whose replica to query. Defaults to the leader. */
+  readonly broker?: number;
+}
+
+/**
+ * Per-partition errors: UNKNOWN_TOPIC_OR_PARTITION, TOPIC_AUTHORIZATION_FAILED, and NOT_LEADER_OR_FOLLOWER if
+ * `broker` has no replica of the partition.
+ */
+export function describeProducers(
+  context: AdminContext,
+): OneOrMany<TopicPartition, readonly ActiveProducer[], DescribeProducersOptions> {
+  return oneOrMany((partitions, options = {}) =>
+    executeBatch<TopicPartition, readonly ActiveProducer[]>(
+      context,
+      {
+        description: 'describing producers',
+        items: partitions,
+        route:
+          options.broker === undefined
+            ? routeToLeaders(context, (item) => item)
+            : routeToBroker(options.broker),
+        send: async (target, batch, request) => {
+          const topics = Array.from(
+            groupBy(batch, ({ topic }) => topic),
+            ([name, entries]) => ({
+              name,
+              partitionIndexes: entries.map(({ partition }) => partition),
+            }),
+          );
+          const response = (
+            await context.request(
+              target,
+              describeProducersApi,
+              newDescribeProducersRequest({ topics }),
+              request,
+            )
+          ).message;
+          const found = new Map(
+            response.topics.flatMap(({ name, partitions: responses }) =>
+              responses.map((entry) => [partitionKey(name, entry.partitionIndex), entry] as const),
+            ),
+          );
+          return batch.map(({ topic, partition }) => {
+            const entry = found.get(partitionKey(topic, partition));
+            if (entry?.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+              return unknownTopic(context, topic);
+            if (entry?.errorCode !== 0) {
+              const errorCode = entry?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
+              // Do not retry if the caller chose the broker, because no other replica may be substituted.
+              const retry = options.broker === undefined ? false : 'never';
+              return { errorCode, message: entry?.errorMessage ?? null, retry };
+            }
+            return {
+              value: entry.activeProducers.map((producer) => ({
+                producerId: producer.producerId,
+                producerEpoch: producer.producerEpoch,
+                lastSequence: producer.lastSequence,
+                lastTimestamp: producer.lastTimestamp,
+                coordinatorEpoch: producer.coordinatorEpoch,
+                transactionStart:
+                  producer.currentTxnStartOffset < 0 ? undefined : producer.currentTxnStartOffset,
+              })),
+            };
+          });
+        },
+        errorDetails: ({ topic, partition }) => ({ topic, partition }),
+      },
+      options,
+    ),
+  );
+}
+
+function routeToBroker(broker: number): (items: readonly TopicPartition[]) => Promise<Route[]> {
+  const target = requireInteger(broker, 0, '`broker`');
+  return (items) => Promise.resolve(items.map(() => ({ target })));
+}
+
+// Aborts a hanging transaction with WriteTxnMarkers (KIP-664). This is a last resort. If the coordinator
+// still knows the transaction, it aborts it on timeout or when a new producer uses the transactional ID.
+
+/** Identifies a transaction by its start offset, or by the producer that `describeProducers` returned. */
+export type TransactionToAbort = TopicPartition &
+  (
+    | { readonly startOffset: number }
+    | { readonly producerId: number; readonly producerEpoch: number; readonly coordinatorEpoch: number }
+  );
+
+const writeTxnMarkersApi = { request: writeTxnMarkersRequest, response: writeTxnMarkersResponse };
+
+/**
+ * @throws KafkaError INVALID_ARGUMENT (no transaction starts at that offset), INVALID_PRODUCER_EPOCH,
+ *   TRANSACTION_COORDINATOR_FENCED or CLUSTER_AUTHORIZATION_FAILED
+ */
+export async function abortTransaction(
+  context: AdminContext,
+  transaction: TransactionToAbort,
+  options: CallOptions = {},
+): Promise<void> {
+  const { topic, partition } = transaction;
+  const producer =
+    'startOffset' in transaction
+      ? await findProducerByStartOffset(context, transaction, options)
+      : transaction;
+  const marker = newWritableTxnMarker({
+    producerId: producer.producerId,
+    producerEpoch: producer.producerEpoch,
+    // The epoch is -1 if the producer has never had a marker. Kafka's tool also sends 0 in that case.
+    coordinatorEpoch: Math.max(producer.coordinatorEpoch, 0),
+    transactionResult: false,
+    topics: [{ name: topic, partitionIndexes: [partition] }],
+  });
+  const results = await executeBatch<TopicPartition, void>(
+    context,
+    {
+      description: 'aborting a transaction',
+      items: [{ topic, partition }],
+      route: routeToLeaders(context, (item) => item),
+      send: async (target, _, request) => {
+        const response = await context.request(
+          target,
+          writeTxnMarkersApi,
+          newWriteTxnMarkersRequest({ markers: [marker] }),
+          request,
+        );
+        const errorCode =
+          response.message.markers[0]?.topics[0]?.partitions[0]?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
+        return [errorCode === 0 ? { value: undefined } : { errorCode }];
+      },
+      errorDetails: (item) => item,
+    },
+    options,
+  );
+  results.orThrow();
+}
+
+async function findProducerByStartOffset(
+  context: AdminContext,
+  { topic, partition, startOffset }: TopicPartition & { readonly startOffset: number },
+  options: CallOptions,
+): Promise<{
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  readonly coordinatorEpoch: number;
+}> {
+  const producers = await describeProducers(context)({ topic, partition }, options);
+  const found = producers.find(({ transactionStart }) => transactionStart === startOffset);
+  if (found !== undefined) return found;
+  throw clientError('INVALID_ARGUMENT', `no open transaction starts at offset ${startOffset}`, {
+    topic,
+    partition,
+  });
+}
+
+// DescribeTransactions (KIP-664, Kafka 3.0).
+
+export interface TransactionDescription {
+  readonly transactionalId: string;
+  readonly state: string;
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  /** The transaction timeout in milliseconds. */
+  readonly timeout: number;
+  /** The start time of the open transaction in ms since the Unix epoch, or undefined if none is open. */
+  readonly startedAt: number | undefined;
+  /** The partitions in the open transaction. */
+  readonly partitions: readonly TopicPartition[];
+}
+
+const describeTransactionsApi = {
+  request: describeTransactionsRequest,
+  response: describeTransactionsResponse,
+};
+
+/** Per-ID errors: TRANSACTIONAL_ID_NOT_FOUND, TRANSACTIONAL_ID_AUTHORIZATION_FAILED. */
+export function describeTransactions(
+  context: AdminContext,
+): OneOrMany<string, TransactionDescription, CallOptions> {
+  return oneOrMany((ids, options = {}) =>
+    executeBatch<string, TransactionDescription>(
+      context,
+      {
+        description: 'describing transactions',
+        items: ids.map((id) => requireNonEmpty(id, 'a transactional id')),
+        route: routeToCoordinators(context, 'transaction', (id) => id),
+        onRetry: (id, errorCode) => {
+          if (errorCode === ErrorCode.NOT_COORDINATOR)
+            context.cluster.invalidateCoordinator('transaction', id);
+        },
+        send: async (target, batch, request) => {
+          const message = newDescribeTransactionsRequest({ transactionalIds: [...batch] });
+          const response = (await context.request(target, describeTransactionsApi, message, request)).message;
+          return batch.map((id) => {
+            const found = response.transactionStates.find(({ transactionalId }) => transactionalId === id);
+            if (found?.errorCode !== 0)
+              return { errorCode: found?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR };
+            return {
+              value: {
+                transactionalId: id,
+                state: found.transactionState,
+                producerId: found.producerId,
+                producerEpoch: found.producerEpoch,
+                timeout: found.transactionTimeoutMs,
+                startedAt: found.transactionStartTimeMs < 0 ? undefined : found.transactionStartTimeMs,
+                partitions: found.topics.flatMap(({ topic, partitions }) =>
+                  partitions.map((partition) => ({ topic, partition })),
+                ),
+              },
+            };
+          });
+        },
+        errorDetails: (id) => ({ hint: `Transactional id: ${id}.` }),
+      },
+      options,
+    ),
+  );
+}
+
+export interface ListedTransaction {
+  readonly transactionalId: string;
+  readonly producerId: number;
+  /** For example `Ongoing`, `PrepareCommit`, `CompleteCommit` or `Empty`. */
+  readonly state: string;
+  /** The broker ID of the coordinator. */
+  readonly coordinator: number;
+}
+
+export interface ListTransactionsOptions extends CallOptions {
+  readonly states?: readonly string[];
+  readonly producerIds?: readonly number[];
+  /**
+   * Returns only transactions that have been open for more than this many milliseconds (KIP-994). Requires
+   * Kafka 3.8.
+   */
+  readonly runningLongerThan?: number;
+  /** Returns only IDs that fully match this RE2 regular expression (KIP-1152). Requires Kafka 4.1. */
+  readonly pattern?: string;
+}
+
+const listTransactionsApi = { request: listTransactionsRequest, response: listTransactionsResponse };
+const DURATION_FILTER_MIN_VERSION = 1;
+const PATTERN_FILTER_MIN_VERSION = 2;
+
+/**
+ * @throws KafkaError INVALID_ARGUMENT (unknown state), INVALID_REGULAR_EXPRESSION, or the error of a broker
+ *   that did not respond in time
+ */
+export async function listTransactions(
+  context: AdminContext,
+  options: ListTransactionsOptions = {},
+): Promise<readonly ListedTransaction[]> {
+  const description = 'listing transactions';
+  const minVersion =
+    options.pattern !== undefined
+      ? PATTERN_FILTER_MIN_VERSION
+      : options.runningLongerThan !== undefined
+        ? DURATION_FILTER_MIN_VERSION
+        : 0;
+  const results = await executeOnBrokers(
+    context,
+    description,
+    await fetchBrokerIds(context, description, options),
+    async (broker, request) => {
+      const message = newListTransactionsRequest({
+        stateFilters: [...(options.states ?? [])],
+        producerIdFilters: [...(options.producerIds ?? [])],
+        ...(options.runningLongerThan === undefined ? {} : { durationFilter: options.runningLongerThan }),
+        ...(options.pattern === undefined ? {} : { transactionalIdPattern: options.pattern }),
+      });
+      const response = (
+        await context.request(broker, listTransactionsApi, message, { ...request, minVersion })
+      ).message;
+      if (response.errorCode !== 0) return { errorCode: response.errorCode };
+      if (response.unknownStateFilters.length > 0) {
+        throw clientError(
+          'INVALID_ARGUMENT',
+          `unknown transaction states: ${response.unknownStateFilters.join(', ')}`,
+        );
+      }
+      return {
+        value: response.transactionStates.map(({ transactionalId, producerId, transactionState }) => ({
+          transactionalId,
+          producerId,
+          state: transactionState,
+          coordinator: broker,
+        })),
+      };
+    },
+    options,
+  );
+  return results
+    .orThrow()
+    .flat()
+    .sort((a, b) => (a.transactionalId < b.transactionalId ? -1 : 1));
+}
+
+// Finds hanging transactions (KIP-664). They are open in a partition for longer than the maximum transaction
+// timeout, and no coordinator tracks them for that partition. They block all read_committed consumers.
+
+export interface HangingTransaction extends TopicPartition {
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  readonly coordinatorEpoch: number;
+  readonly startOffset: number;
+  /** The timestamp of the last record of the producer in this partition, in ms since the Unix epoch. */
+  readonly lastTimestamp: number;
+}
+
+export interface FindHangingOptions extends CallOptions {
+  /** The topics to check. Defaults to all. */
+  readonly topics?: readonly string[];
+  /**
+   * Checks only transactions without a record for this many milliseconds. Defaults to 20 minutes: the maximum
+   * transaction timeout of 15 minutes plus a margin.
+   */
+  readonly olderThan?: number;
+}
+
+const DEFAULT_HANGING_AGE_MS = 20 * 60_000;
+
+export async function findHanging(
+  context: AdminContext,
+  options: FindHangingOptions = {},
+): Promise<readonly HangingTransaction[]> {
+  const { topics, olderThan = DEFAULT_HANGING_AGE_MS, ...call } = options;
+  const known =
+    topics === undefined
+      ? await context.cluster.allTopics(call)
+      : [...(await context.cluster.topics(topics, call)).values()];
+  const partitions = known.flatMap(({ name, partitions: topicPartitions }) =>
+    topicPartitions.map(({ partition }) => ({ topic: name, partition })),
+  );
+  const cutoff = context.cluster.clock.now() - olderThan;
+  const open: HangingTransaction[] = [];
+  for (const { item, value } of await describeProducers(context)(partitions, call)) {
+    for (const producer of value ?? []) {
+      if (producer.transactionStart !== undefined && producer.lastTimestamp < cutoff) {
+        open.push(toHangingTransaction(item, producer, producer.transactionStart));
+      }
+    }
+  }
+  if (open.length === 0) return [];
+  const listed = await listTransactions(context, {
+    ...call,
+    producerIds: [...new Set(open.map(({ producerId }) => producerId))],
+  });
+  const described = await describeTransactions(context)(
+    listed.map(({ transactionalId }) => transactionalId),
+    call,
+  );
+  const expected = new Set(
+    described.values.flatMap(({ producerId, partitions: topicPartitions }) =>
+      topicPartitions.map(({ topic, partition }) => `${producerId} ${partitionKey(topic, partition)}`),
+    ),
+  );
+  return open.filter(
+    ({ producerId, topic, partition }) => !expected.has(`${producerId} ${partitionKey(topic, partition)}`),
+  );
+}
+
+function toHangingTransaction(
+  partition: TopicPartition,
+  producer: ActiveProducer,
+  startOffset: number,
+): HangingTransaction {
+  const { producerId, producerEpoch, coordinatorEpoch, lastTimestamp } = producer;
+  return { ...partition, producerId, producerEpoch, coordinatorEpoch, startOffset, lastTimestamp };
+}

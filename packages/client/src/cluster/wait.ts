@@ -1,0 +1,92 @@
+// Cancellable waits: for a promise with a deadline, or for a fixed delay. A wait ends early if the caller's
+// signal is aborted or the client closes.
+//
+// Invariants: no timer or signal listener remains after a wait has settled.
+
+import type { Clock } from '@moldau/runtime';
+import { abortedError, clientError, type KafkaError } from '../errors/kafka-error.ts';
+
+export interface WaitOptions {
+  readonly clock: Clock;
+  /** Monotonic time, in ms. */
+  readonly deadline: number;
+  /** Creates the error to throw at the deadline. */
+  readonly timeoutError: () => KafkaError;
+  readonly signal: AbortSignal | undefined;
+  /** Aborted when the client closes. */
+  readonly closed: AbortSignal;
+  /** Name of the operation for error messages, such as `Metadata`. */
+  readonly operation: string;
+}
+
+/**
+ * Waits for `promise` until the deadline.
+ *
+ * @throws the promise's error, the error from `timeoutError`, or KafkaError ABORTED or CLOSED
+ */
+export function waitFor<T>(promise: Promise<T>, options: WaitOptions): Promise<T> {
+  const { clock, deadline, timeoutError, signal, closed, operation } = options;
+  if (signal?.aborted === true) {
+    // The result is no longer awaited, so suppress an unhandled rejection.
+    promise.catch(() => {});
+    return Promise.reject(abortedError(signal, operation));
+  }
+  return new Promise((resolve, reject) => {
+    const finish = (settle: () => void): void => {
+      timer.cancel();
+      signal?.removeEventListener('abort', onAbort);
+      closed.removeEventListener('abort', onClosed);
+      settle();
+    };
+    const onAbort = (): void => finish(() => reject(abortedError(signal!, operation)));
+    const onClosed = (): void => finish(() => reject(closedError()));
+    const timer = clock.setTimer(Math.max(0, deadline - clock.monotonic()), () =>
+      finish(() => reject(timeoutError())),
+    );
+    signal?.addEventListener('abort', onAbort, { once: true });
+    closed.addEventListener('abort', onClosed, { once: true });
+    promise.then(
+      (value) => finish(() => resolve(value)),
+      (error) => finish(() => reject(error)),
+    );
+  });
+}
+
+export function closedError(): KafkaError {
+  return clientError('CLOSED', 'the client is closed');
+}
+
+/** Creates the TIMED_OUT error for an unreachable cluster, with the last connection error as its cause. */
+export function unreachableError(ms: number, lastError: KafkaError | undefined, topic?: string): KafkaError {
+  const reason = lastError === undefined ? '' : `; the last attempt failed with ${lastError.message}`;
+  const message = `the cluster could not be reached within ${ms} ms${reason}`;
+  return clientError('TIMED_OUT', message, { retriable: true, topic, cause: lastError });
+}
+
+/**
+ * Resolves after `delay` ms.
+ *
+ * @throws KafkaError ABORTED if `signal` is aborted, or CLOSED if `context.closed` is
+ */
+export function cancellableSleep(
+  context: { readonly clock: Clock; readonly closed?: AbortSignal },
+  delay: number,
+  signal: AbortSignal | undefined,
+  operation: string,
+): Promise<void> {
+  const { clock, closed } = context;
+  return new Promise((resolve, reject) => {
+    const stop = (): void => {
+      timer.cancel();
+      signal?.removeEventListener('abort', stop);
+      closed?.removeEventListener('abort', stop);
+      if (signal?.aborted === true) reject(abortedError(signal, operation));
+      else if (closed?.aborted === true) reject(closedError());
+      else resolve();
+    };
+    const timer = clock.setTimer(delay, stop);
+    signal?.addEventListener('abort', stop);
+    closed?.addEventListener('abort', stop);
+    if (signal?.aborted === true || closed?.aborted === true) stop();
+  });
+}

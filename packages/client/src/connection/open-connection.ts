@@ -1,0 +1,245 @@
+// Opens and initializes one connection, all within `connectTimeout`.
+//
+//   TCP, TLS ──> ApiVersions ──> SASL (if configured) ──> ready ──(session near expiry)──> SASL ──> ready
+//                    |
+//                    `── closed without a response: reconnect and use an older ApiVersions version
+//
+// Reauthentication (KIP-368) uses the same connection. In-flight requests complete first, and new requests
+// wait until it ends.
+//
+// Invariants: a failed attempt leaves no open connection. A connection is returned only when it is ready.
+
+import { ApiKey, type Codec, ErrorCode, type Reader } from '@moldau/protocol';
+import {
+  apiVersionsRequest,
+  apiVersionsResponse,
+  type ApiVersionsResponse,
+  newApiVersionsRequest,
+} from '@moldau/protocol/generated/api-versions.ts';
+import type { Address, Dialer, Random } from '@moldau/runtime';
+import { connectionChannel } from '../diagnostics/channels.ts';
+import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
+import { BrokerVersions } from './broker-versions.ts';
+import { connectError } from './connection-errors.ts';
+import { KafkaConnection, type KafkaConnectionOptions, sendControlRequest } from './kafka-connection.ts';
+import type { Authenticator } from './sasl/authenticator.ts';
+
+// The software name and version that the client reports in ApiVersions (KIP-511).
+
+export const CLIENT_SOFTWARE_NAME = 'moldau';
+/** Must match package.json. A test checks this. */
+export const CLIENT_SOFTWARE_VERSION = '0.1.0';
+
+// Negotiates API versions on a new connection (ApiVersions, KIP-511).
+//
+//   ApiVersions v5 ──response──> done
+//       |  UNSUPPORTED_VERSION with a v0 body ──> retry with the highest version that it lists
+//       |  the broker closes the connection ──> reconnect with v3, then v0 (open-connection.ts)
+//
+// Invariants: no other request is sent before the response arrives.
+
+/** Decodes an UNSUPPORTED_VERSION response as version 0. All versions start with the error code. */
+const apiVersionsResponseCodec: Codec<ApiVersionsResponse> = {
+  ...apiVersionsResponse,
+  decode(reader: Reader, version: number): ApiVersionsResponse {
+    const start = reader.position;
+    const errorCode = reader.int16('errorCode');
+    reader.position = start;
+    return apiVersionsResponse.decode(reader, errorCode === ErrorCode.UNSUPPORTED_VERSION ? 0 : version);
+  },
+};
+
+/** The broker that the client's metadata locates at an address (KIP-1242). */
+export interface ExpectedBroker {
+  readonly clusterId: string;
+  readonly nodeId: number;
+}
+
+/**
+ * Requests the broker's API versions, first in `version`.
+ * @param expected Kafka 4.4 and later reject the handshake if they are not this broker
+ * @throws KafkaError REBOOTSTRAP_REQUIRED (retriable) if another broker listens at the address
+ */
+export async function negotiate(
+  connection: KafkaConnection,
+  version: number,
+  expected: ExpectedBroker | undefined,
+): Promise<BrokerVersions> {
+  const message = newApiVersionsRequest({
+    ...expected,
+    clientSoftwareName: CLIENT_SOFTWARE_NAME,
+    clientSoftwareVersion: CLIENT_SOFTWARE_VERSION,
+  });
+  const send = (inVersion: number): Promise<ApiVersionsResponse> =>
+    sendControlRequest(connection, apiVersionsRequest, apiVersionsResponseCodec, message, inVersion);
+  let response = await send(version);
+  if (response.errorCode === ErrorCode.UNSUPPORTED_VERSION) {
+    const supported = response.apiKeys.find(({ apiKey }) => apiKey === ApiKey.ApiVersions);
+    response = await send(
+      supported === undefined ? 0 : Math.min(supported.maxVersion, apiVersionsRequest.highestVersion),
+    );
+  }
+  if (response.errorCode === ErrorCode.REBOOTSTRAP_REQUIRED && expected !== undefined)
+    throw brokerError(response.errorCode, {
+      message: `the broker at this address is not broker ${expected.nodeId} of cluster ${expected.clusterId}`,
+      broker: connection.name,
+      retriable: true,
+      hint: 'The client reloads its metadata. If the error persists, check advertised.listeners and any proxy.',
+    });
+  if (response.errorCode !== 0) throw brokerError(response.errorCode, { broker: connection.name });
+  return new BrokerVersions(response);
+}
+
+/** ApiVersions versions to try, in order, if the broker closes the connection. */
+const API_VERSIONS: readonly number[] = [5, 3, 0];
+
+export interface ConnectOptions extends Omit<KafkaConnectionOptions, 'usesSasl'> {
+  readonly network: Dialer;
+  readonly random: Random;
+  readonly authenticator: Authenticator | undefined;
+  /** Undefined for a bootstrap address, where any broker may respond. */
+  readonly expectedBroker?: ExpectedBroker | undefined;
+  /** Timeout in ms for TCP, TLS and authentication. */
+  readonly connectTimeout: number;
+  /** Cancels the attempt when aborted. */
+  readonly closed: AbortSignal;
+}
+
+/** @throws KafkaError CONNECTION_FAILED, or a handshake or authentication error */
+export async function openConnection(options: ConnectOptions): Promise<KafkaConnection> {
+  const { clientId, host, port } = options;
+  const publish = connectionChannel.hasSubscribers;
+  const attempt = new ConnectionAttempt(options);
+  try {
+    const connection = await attempt.run();
+    if (publish) connectionChannel.publish({ clientId, event: 'connected', host, port });
+    return connection;
+  } catch (cause) {
+    const error = connectError(cause, { host, port });
+    if (publish) connectionChannel.publish({ clientId, event: 'failed', host, port, error });
+    throw error;
+  }
+}
+
+class ConnectionAttempt {
+  readonly #options: ConnectOptions;
+  #connection: KafkaConnection | undefined;
+  #failure: KafkaError | undefined;
+  #authenticating = false;
+  readonly #dialing = new AbortController();
+
+  constructor(options: ConnectOptions) {
+    this.#options = options;
+  }
+
+  run(): Promise<KafkaConnection> {
+    const { clock, connectTimeout, host, port, closed, authenticator } = this.#options;
+    return new Promise((resolve, reject) => {
+      const fail = (error: KafkaError): void => {
+        finish();
+        this.#fail(error);
+        reject(this.#failure!);
+      };
+      const onTimeout = (): void =>
+        fail(
+          (this.#authenticating ? authenticator?.tokenTimeoutError : undefined) ??
+            clientError(
+              'CONNECTION_FAILED',
+              `could not connect to ${host}:${port} within ${connectTimeout} ms`,
+              {
+                retriable: true,
+                hint: 'Check that the address is correct and that no firewall blocks it.',
+              },
+            ),
+        );
+      const close = (): void => fail(clientError('CLOSED', 'the client is closed'));
+      const timer = clock.setTimer(connectTimeout, onTimeout);
+      closed.addEventListener('abort', close, { once: true });
+      const finish = (): void => {
+        timer.cancel();
+        closed.removeEventListener('abort', close);
+      };
+      this.#establish().then(
+        (connection) => {
+          finish();
+          resolve(connection);
+        },
+        (error: unknown) => fail(connectError(error, { host, port })),
+      );
+    });
+  }
+
+  #fail(error: KafkaError): void {
+    this.#failure ??= error;
+    this.#connection?.close(this.#failure);
+    this.#dialing.abort();
+  }
+
+  async #establish(): Promise<KafkaConnection> {
+    for (const [index, version] of API_VERSIONS.entries()) {
+      const connection = await this.#dial();
+      try {
+        connection.versions = await negotiate(connection, version, this.#options.expectedBroker);
+      } catch (error) {
+        // A clean close without a response may mean that the broker does not support this version.
+        const closed =
+          error instanceof KafkaError && error.code === 'CONNECTION_FAILED' && error.cause === undefined;
+        if (closed && this.#failure === undefined && index < API_VERSIONS.length - 1) continue;
+        throw error;
+      }
+      await this.#authenticate(connection);
+      return connection;
+    }
+    throw new Error('unreachable: the last version throws or returns');
+  }
+
+  async #dial(): Promise<KafkaConnection> {
+    const { network, host, port, authenticator } = this.#options;
+    const address: Address = { host, port };
+    let connection: KafkaConnection | undefined;
+    await network.connect(
+      address,
+      (socket) => {
+        connection = new KafkaConnection(socket, { ...this.#options, usesSasl: authenticator !== undefined });
+        return connection;
+      },
+      this.#dialing.signal,
+    );
+    this.#connection = connection;
+    if (this.#failure !== undefined) connection!.close(this.#failure);
+    return connection!;
+  }
+
+  async #authenticate(connection: KafkaConnection): Promise<void> {
+    const { authenticator } = this.#options;
+    if (authenticator === undefined) return;
+    this.#authenticating = true;
+    const lifetime = await authenticator.authenticate(connection);
+    if (lifetime > 0) this.#scheduleReauthentication(connection, authenticator, lifetime);
+  }
+
+  /**
+   * Schedules reauthentication at a random 85% to 95% of the session lifetime. This leaves time for a slow
+   * exchange and spreads the load.
+   */
+  #scheduleReauthentication(
+    connection: KafkaConnection,
+    authenticator: Authenticator,
+    lifetime: number,
+  ): void {
+    const { clock, random } = this.#options;
+    connection.setSessionTimer(
+      clock.setTimer(lifetime * (0.85 + random.integer(101) / 1000), () => {
+        if (!connection.open) return;
+        connection.pause();
+        authenticator.authenticate(connection).then(
+          (next) => {
+            connection.resume();
+            if (next > 0) this.#scheduleReauthentication(connection, authenticator, next);
+          },
+          (error: KafkaError) => connection.close(error),
+        );
+      }),
+    );
+  }
+}

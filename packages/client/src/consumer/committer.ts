@@ -1,0 +1,143 @@
+// Commits processed offsets: periodically, on request, before revocation and on close.
+//
+// Invariants:
+// - Commits are serialized, so an older offset never overwrites a newer one.
+// - Only processed offsets of assigned partitions are committed.
+// - Failed offsets are included in the next commit.
+// - An auto-commit failure appears in `status`. An explicit commit rejects its promise.
+
+import { uuidEquals } from '@moldau/protocol';
+import type { Timer } from '@moldau/runtime';
+
+import type { Cluster } from '../cluster/cluster.ts';
+import { clientError, type KafkaError } from '../errors/kafka-error.ts';
+import type { AssignedPartition } from './assigned-partition.ts';
+import type { OffsetToCommit } from './membership.ts';
+import type { OffsetStore } from './group/offset-store.ts';
+
+export interface CommitterOptions {
+  readonly cluster: Cluster;
+  readonly offsets: OffsetStore | undefined;
+  /** Auto-commit interval in ms, or undefined if it is disabled. */
+  readonly interval: number | undefined;
+  readonly partitions: ReadonlyMap<string, AssignedPartition>;
+  /** Makes loops report their progress before a commit. */
+  readonly reportProgress: () => void;
+}
+
+export class Committer {
+  readonly #options: CommitterOptions;
+  #timer: Timer | undefined;
+  #last: Promise<void> = Promise.resolve();
+  /** Number of callers that have suspended auto-commit. */
+  #suspended = 0;
+  /** Resolved when auto-commit resumes. Undefined while it is not suspended. */
+  #resumed: PromiseWithResolvers<void> | undefined;
+  /** The error of the last auto-commit, or undefined if it succeeded. */
+  lastError: KafkaError | undefined;
+
+  constructor(options: CommitterOptions) {
+    this.#options = options;
+  }
+
+  /** Starts periodic commits. */
+  start(): void {
+    const { cluster, interval, offsets } = this.#options;
+    if (interval === undefined || offsets === undefined) return;
+    this.#timer = cluster.clock.setTimer(interval, () => {
+      const committed = this.#suspended > 0 ? Promise.resolve() : this.commitProcessed(undefined);
+      committed
+        .then(() => (this.lastError = undefined))
+        .catch((error: unknown) => (this.lastError = error as KafkaError))
+        .finally(() => {
+          if (this.#timer !== undefined) this.start();
+        });
+    });
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  get automatic(): boolean {
+    const { interval, offsets } = this.#options;
+    return interval !== undefined && offsets !== undefined && this.#suspended === 0;
+  }
+
+  /** Suspends auto-commit until the returned function is called. Waits for any in-flight commit. */
+  async suspend(): Promise<() => void> {
+    this.#suspended++;
+    this.#resumed ??= Promise.withResolvers<void>();
+    await this.#last;
+    let released = false;
+    return () => {
+      if (!released) this.#suspended--;
+      released = true;
+      if (this.#suspended > 0) return;
+      this.#resumed?.resolve();
+      this.#resumed = undefined;
+    };
+  }
+
+  /** Resolves when auto-commit resumes. Undefined while it is not suspended. */
+  get resumed(): Promise<void> | undefined {
+    return this.#resumed?.promise;
+  }
+
+  /**
+   * Commits the processed offsets of `only` (default: all partitions).
+   *
+   * @throws KafkaError
+   */
+  commitProcessed(only: readonly AssignedPartition[] | undefined, signal?: AbortSignal): Promise<void> {
+    return this.#serialize(async () => {
+      this.#options.reportProgress();
+      const offsets: OffsetToCommit[] = [];
+      const included: AssignedPartition[] = [];
+      for (const partition of only ?? this.#options.partitions.values()) {
+        const done = partition.toCommit;
+        if (done === undefined || !this.#topicStillExists(partition)) continue;
+        offsets.push({ topic: partition.topic, partition: partition.partition, ...done });
+        included.push(partition);
+      }
+      if (offsets.length === 0) return;
+      await this.#send(offsets, signal);
+      for (const [index, partition] of included.entries()) partition.markCommitted(offsets[index]!.offset);
+    });
+  }
+
+  /**
+   * Commits the given offsets.
+   *
+   * @throws KafkaError
+   */
+  commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal): Promise<void> {
+    return this.#serialize(() => this.#send(offsets, signal));
+  }
+
+  async #send(offsets: readonly OffsetToCommit[], signal: AbortSignal | undefined): Promise<void> {
+    const store = this.#options.offsets;
+    if (store === undefined) {
+      throw clientError('INVALID_STATE', 'a consumer without a group cannot commit offsets', {
+        hint: 'Set the `group` option.',
+      });
+    }
+    await store.commit(offsets, signal);
+  }
+
+  /**
+   * Never commit for a deleted topic. The offset could apply to a recreated topic and skip its first records.
+   */
+  #topicStillExists({ topic, topicId }: AssignedPartition): boolean {
+    if (topicId === undefined) return true;
+    const known = this.#options.cluster.image.topics.get(topic);
+    return known !== undefined && uuidEquals(known.id, topicId);
+  }
+
+  #serialize(work: () => Promise<void>): Promise<void> {
+    const result = this.#last.then(work);
+    this.#last = result.catch(() => {});
+    return result;
+  }
+}

@@ -1,0 +1,327 @@
+// Handles Fetch responses: adds records to the partition buffers and reacts to partition errors.
+//
+// Invariants:
+// - Buffered bytes are charged to the budget before the next fetch is sent.
+// - A chunk that is a small fraction of its response is copied, so a slow partition does not keep other
+//   partitions' records in memory.
+
+import { ErrorCode, uuidToString } from '@moldau/protocol';
+import type { FetchResponse, PartitionData } from '@moldau/protocol/generated/fetch.ts';
+import { batchSizeInBytes, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records/index.ts';
+import { concatRecords } from '@moldau/protocol/records/record-buffers.ts';
+import type { Cluster } from '../../cluster/cluster.ts';
+import { fetchChannel } from '../../diagnostics/channels.ts';
+import { brokerError, type KafkaError } from '../../errors/kafka-error.ts';
+import type { AssignedPartition } from '../assigned-partition.ts';
+import { countRecords, scanCompleteBatches } from './batch-scan.ts';
+import { type ByteBudget, ResponseBuffer } from './byte-budget.ts';
+import { type BrokerPlan, MAX_RETENTION_RATIO } from './fetch-plan.ts';
+import { AbortedTransactions } from './partition-buffer.ts';
+
+// Classifies one partition's result in a Fetch response.
+
+export type FetchOutcome =
+  /** Buffer the records. */
+  | 'records'
+  /** The broker redirects the consumer to a preferred read replica. */
+  | 'other-replica'
+  /** The broker is not the leader. Find the leader and retry. */
+  | 'leader-moved'
+  /** The topic is unknown or has another id. Refresh metadata and retry. */
+  | 'topic-moved'
+  | 'out-of-range'
+  /** Retry after a backoff. */
+  | 'retry'
+  /** The log is corrupt. Retrying will not help. */
+  | 'corrupt'
+  /** Authorization failed. The consumer fails. */
+  | 'unauthorized';
+
+export function classifyPartitionData(data: PartitionData): FetchOutcome {
+  switch (data.errorCode) {
+    case ErrorCode.NONE:
+      return data.preferredReadReplica >= 0 && isEmpty(data) ? 'other-replica' : 'records';
+    case ErrorCode.NOT_LEADER_OR_FOLLOWER:
+    case ErrorCode.LEADER_NOT_AVAILABLE:
+    case ErrorCode.REPLICA_NOT_AVAILABLE:
+    case ErrorCode.FENCED_LEADER_EPOCH:
+    case ErrorCode.UNKNOWN_LEADER_EPOCH:
+    case ErrorCode.KAFKA_STORAGE_ERROR:
+      return 'leader-moved';
+    case ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+    case ErrorCode.UNKNOWN_TOPIC_ID:
+    case ErrorCode.INCONSISTENT_TOPIC_ID:
+      return 'topic-moved';
+    case ErrorCode.OFFSET_OUT_OF_RANGE:
+      return 'out-of-range';
+    case ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+      return 'unauthorized';
+    case ErrorCode.CORRUPT_MESSAGE:
+      return 'corrupt';
+    default:
+      return 'retry';
+  }
+}
+
+function isEmpty(data: PartitionData): boolean {
+  return data.records === null || data.records.length === 0;
+}
+
+export type FetchResponseMessage = FetchResponse;
+
+export interface FetchEvents {
+  /** Called when the partition has records or an error to read. */
+  onReceived(partition: AssignedPartition): void;
+  /** Called when the fetch offset is out of range. */
+  onOutOfRange(partition: AssignedPartition): void;
+  /** Called on a fatal error. */
+  onFatalError(error: KafkaError): void;
+}
+
+export interface FetchResponseOptions {
+  readonly group: string | undefined;
+  readonly isolation: 'read_committed' | 'read_uncommitted';
+}
+
+/**
+ * How long a preferred replica is used before returning to the leader. It equals the default
+ * `metadataMaxAge`.
+ */
+const PREFERRED_REPLICA_TTL_MS = 300_000;
+
+export class FetchResponseHandler {
+  readonly #cluster: Cluster;
+  readonly #options: FetchResponseOptions;
+  readonly #partitions: ReadonlyMap<string, AssignedPartition>;
+  readonly #budget: ByteBudget;
+  readonly #events: FetchEvents;
+
+  // oxlint-disable-next-line eslint/max-params -- constructed in one place
+  constructor(
+    cluster: Cluster,
+    options: FetchResponseOptions,
+    partitions: ReadonlyMap<string, AssignedPartition>,
+    budget: ByteBudget,
+    events: FetchEvents,
+  ) {
+    this.#cluster = cluster;
+    this.#options = options;
+    this.#partitions = partitions;
+    this.#budget = budget;
+    this.#events = events;
+  }
+
+  /** @param positionVersions each partition's `positionVersion` when the request was sent */
+  handle(
+    broker: number,
+    plan: BrokerPlan,
+    message: FetchResponse,
+    positionVersions: ReadonlyMap<string, number>,
+  ): void {
+    const names = new Map<string, string>();
+    for (const { topic, topicId } of plan.requested.values()) names.set(uuidToString(topicId), topic);
+    let total = 0;
+    for (const { partitions } of message.responses) {
+      for (const { records } of partitions) if (records instanceof Uint8Array) total += records.length;
+    }
+    const responseBuffer = new ResponseBuffer(this.#budget, total);
+    responseBuffer.retain();
+    for (const { topic, topicId, partitions } of message.responses) {
+      const name = topic === '' ? names.get(uuidToString(topicId)) : topic;
+      for (const data of partitions) {
+        const key = `${name}:${data.partitionIndex}`;
+        const partition = this.#partitions.get(key);
+        // Skip a partition that was revoked and reassigned since the request.
+        if (partition === undefined || partition !== plan.partitions.get(key)) continue;
+        if (partition.closed || positionVersions.get(key) !== partition.positionVersion) continue;
+        // Skip a partition whose leader has changed. The new leader returns the records if it has them.
+        if (partition.state.phase !== 'ready') continue;
+        this.#handlePartition(broker, partition, data, message, responseBuffer, total);
+      }
+    }
+    responseBuffer.release();
+  }
+
+  /** Records a retriable error for these partitions and refreshes metadata. */
+  recordFailure(partitions: Iterable<AssignedPartition>, error: KafkaError): void {
+    for (const partition of partitions) {
+      partition.failures++;
+      partition.lastError = error;
+    }
+    void this.#cluster.refreshMetadata(`Fetch: ${error.code}`).catch(() => {});
+  }
+
+  // oxlint-disable-next-line eslint/max-params -- one step of `handle`
+  #handlePartition(
+    broker: number,
+    partition: AssignedPartition,
+    data: PartitionData,
+    message: FetchResponse,
+    responseBuffer: ResponseBuffer,
+    total: number,
+  ): void {
+    const fromFollower = partition.preferredReplica === broker && partition.preferredUntil > 0;
+    switch (classifyPartitionData(data)) {
+      case 'records':
+        this.#records(partition, data, responseBuffer, total);
+        return;
+      case 'other-replica':
+        partition.preferredReplica = data.preferredReadReplica;
+        partition.preferredUntil = this.#cluster.clock.monotonic() + PREFERRED_REPLICA_TTL_MS;
+        return;
+      case 'out-of-range':
+        // A follower may be lagging, so retry on the leader.
+        if (fromFollower) partition.preferredUntil = 0;
+        // A reset would drop buffered and unprocessed records. Delay it until they are consumed.
+        else if (partition.hasUnprocessed || partition.position < partition.fetchOffset)
+          this.#backOff(partition, toFetchError(partition, data.errorCode, broker));
+        else this.#events.onOutOfRange(partition);
+        return;
+      case 'leader-moved':
+        partition.preferredUntil = 0;
+        this.#handleLeaderChange(partition, data, message);
+        return;
+      case 'unauthorized':
+        this.#events.onFatalError(toFetchError(partition, data.errorCode, broker));
+        return;
+      case 'corrupt':
+        partition.buffer.fail(toFetchError(partition, data.errorCode, broker));
+        this.#backOff(partition, toFetchError(partition, data.errorCode, broker));
+        this.#events.onReceived(partition);
+        return;
+      case 'topic-moved':
+        this.#refresh(toFetchError(partition, data.errorCode, broker));
+        this.#backOff(partition, toFetchError(partition, data.errorCode, broker));
+        return;
+      case 'retry':
+        this.#backOff(partition, toFetchError(partition, data.errorCode, broker));
+    }
+  }
+
+  #records(
+    partition: AssignedPartition,
+    data: PartitionData,
+    responseBuffer: ResponseBuffer,
+    total: number,
+  ): void {
+    if (this.#options.isolation === 'read_uncommitted' || data.lastStableOffset >= data.highWatermark)
+      partition.blockedByTransactionSince = undefined;
+    else if (
+      partition.blockedByTransactionSince === undefined ||
+      data.lastStableOffset !== partition.lastStableOffset
+    )
+      partition.blockedByTransactionSince = this.#cluster.clock.monotonic();
+    partition.highWatermark = data.highWatermark;
+    partition.lastStableOffset = data.lastStableOffset;
+    if (data.logStartOffset >= 0) partition.logStartOffset = data.logStartOffset;
+    partition.clearError();
+    const all = concatRecords(data.records);
+    if (all.length === 0) return;
+    const { end, nextOffset, leaderEpoch } = scanCompleteBatches(all);
+    if (end === 0) {
+      // The broker truncated the first batch to the size limit. Request the full batch next time.
+      const before = partition.oversizedBatchBytes;
+      if (all.length >= RECORD_BATCH_OVERHEAD) partition.oversizedBatchBytes = batchSizeInBytes(all, 0);
+      else
+        partition.oversizedBatchBytes = Math.max(
+          partition.oversizedBatchBytes * 2,
+          all.length * 2,
+          1024 * 1024,
+        );
+      // The full size was already requested. Back off to avoid a busy loop.
+      if (partition.oversizedBatchBytes === before)
+        this.#backOff(partition, toFetchError(partition, ErrorCode.CORRUPT_MESSAGE, undefined));
+      return;
+    }
+    partition.oversizedBatchBytes = 0;
+    if (nextOffset === undefined) {
+      // The batch is corrupt, which the reader will report. Back off, because every fetch returns it again
+      // until a seek.
+      this.#backOff(partition, toFetchError(partition, ErrorCode.CORRUPT_MESSAGE, undefined));
+      if (partition.buffer.retainedBytes > 0) return;
+    }
+    let bytes = all.subarray(0, end);
+    let chunkBuffer = responseBuffer;
+    if (bytes.length * MAX_RETENTION_RATIO < total) {
+      // `Buffer.slice()` would return a view, not a copy.
+      bytes = new Uint8Array(bytes);
+      chunkBuffer = new ResponseBuffer(this.#budget, bytes.length);
+    }
+    const aborted =
+      this.#options.isolation === 'read_committed'
+        ? new AbortedTransactions(data.abortedTransactions ?? [])
+        : undefined;
+    const next = Math.max(nextOffset ?? partition.fetchOffset, partition.fetchOffset);
+    partition.buffer.add({
+      bytes,
+      nextOffset: next,
+      responseBuffer: chunkBuffer,
+      aborted,
+      highWatermark: data.highWatermark,
+    });
+    partition.fetchOffset = next;
+    // Use the last batch's epoch. If the response spans a leader change, the first batch's epoch ends before
+    // the position, which would look like truncation.
+    partition.offsetEpoch = Math.max(partition.offsetEpoch, leaderEpoch);
+    if (fetchChannel.hasSubscribers) this.#publish(partition, bytes, data.highWatermark);
+    this.#events.onReceived(partition);
+  }
+
+  #handleLeaderChange(partition: AssignedPartition, data: PartitionData, message: FetchResponse): void {
+    const { leaderId, leaderEpoch } = data.currentLeader;
+    if (leaderId < 0 || leaderEpoch < 0) {
+      const error = toFetchError(partition, data.errorCode, undefined);
+      this.#refresh(error);
+      this.#backOff(partition, error);
+      return;
+    }
+    const endpoint = message.nodeEndpoints.find(({ nodeId }) => nodeId === leaderId);
+    this.#cluster.updateLeader(
+      partition.topic,
+      partition.partition,
+      leaderId,
+      leaderEpoch,
+      endpoint === undefined
+        ? undefined
+        : { id: leaderId, host: endpoint.host, port: endpoint.port, rack: endpoint.rack },
+    );
+    // Retry immediately the first time. Back off if the hinted leader keeps failing.
+    if (partition.failures > 0) this.#backOff(partition, toFetchError(partition, data.errorCode, undefined));
+    else partition.failures++;
+  }
+
+  #refresh({ code }: KafkaError): void {
+    void this.#cluster.refreshMetadata(`Fetch: ${code}`).catch(() => {});
+  }
+
+  #backOff(partition: AssignedPartition, error: KafkaError): void {
+    const { initial, max } = this.#cluster.retryBackoff;
+    const wait = Math.min(max, initial * 2 ** Math.min(partition.failures, 20));
+    partition.backOff(this.#cluster.clock.monotonic() + wait, error);
+  }
+
+  #publish(partition: AssignedPartition, bytes: Uint8Array, highWatermark: number): void {
+    fetchChannel.publish({
+      clientId: this.#cluster.clientId,
+      group: this.#options.group,
+      topic: partition.topic,
+      partition: partition.partition,
+      records: countRecords(bytes),
+      bytes: bytes.length,
+      highWatermark,
+    });
+  }
+}
+
+function toFetchError(
+  partition: AssignedPartition,
+  errorCode: number,
+  broker: number | undefined,
+): KafkaError {
+  return brokerError(errorCode === 0 ? ErrorCode.UNKNOWN_SERVER_ERROR : errorCode, {
+    topic: partition.topic,
+    partition: partition.partition,
+    offset: partition.fetchOffset,
+    broker: broker === undefined ? undefined : String(broker),
+  });
+}

@@ -1,0 +1,69 @@
+// Adapts the maximum response size to the average record size of the last response.
+//
+// Decoding a large response of small records triggers several young-generation collections. V8 then promotes
+// the response buffer and frees it only in a full collection. Responses of small records are therefore kept
+// smaller:
+//
+//     100 B records           16,384 records, 1.7 MiB
+//     256 B records or more   `fetch.maxBytes`, 4 MiB by default
+//
+// A response is also limited to two partition allowances, so that neither chunk has to be copied out. With
+// many partitions the minimum size applies instead, and chunks are copied.
+//
+// Invariants: the size never exceeds `max`, and is never so small that request overhead dominates.
+
+import type { FetchResponse } from '@moldau/protocol/generated/fetch.ts';
+import { concatRecords } from '@moldau/protocol/records/record-buffers.ts';
+import { countRecords } from './batch-scan.ts';
+
+// Measures a Fetch response from its batch headers, without decoding records.
+
+export interface FetchResponseSize {
+  /** Size of the batches on the wire, before decompression. */
+  readonly bytes: number;
+  readonly records: number;
+}
+
+export function measureFetchResponse(message: FetchResponse): FetchResponseSize {
+  let bytes = 0;
+  let records = 0;
+  for (const { partitions } of message.responses) {
+    for (const part of partitions) {
+      const batches = concatRecords(part.records);
+      bytes += batches.length;
+      records += countRecords(batches);
+    }
+  }
+  return { bytes, records };
+}
+
+/** Target number of records per response. */
+export const RECORDS_PER_RESPONSE = 16_384;
+export const MIN_RESPONSE_BYTES = 1024 * 1024;
+
+/** Returns the response size limit for a per-partition allowance, in bytes. */
+export function responseLimitFor(allowance: number): number {
+  return Math.max(MIN_RESPONSE_BYTES, 2 * allowance);
+}
+
+export class FetchSizer {
+  readonly #max: number;
+  #bytes: number;
+
+  /** @param max the configured `fetch.maxBytes` */
+  constructor(max: number) {
+    this.#max = max;
+    this.#bytes = max;
+  }
+
+  /** The size limit for the next fetch. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  update({ bytes, records }: FetchResponseSize): void {
+    if (records === 0) return;
+    const target = Math.ceil((bytes / records) * RECORDS_PER_RESPONSE);
+    this.#bytes = Math.min(this.#max, Math.max(MIN_RESPONSE_BYTES, target));
+  }
+}

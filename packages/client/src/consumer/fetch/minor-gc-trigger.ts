@@ -1,0 +1,53 @@
+// Triggers minor garbage collections while large records arrive, so that response buffers are freed cheaply.
+//
+// A response buffer is stored outside the V8 heap. V8 runs a minor GC (about 1 ms) when the young generation
+// is full, and a full GC (about 25 ms of CPU) after about 30 MB of external allocations.
+// - Small records fill the young generation, so a minor GC frees their buffer.
+// - Large records allocate few objects, so their buffers wait for a full GC.
+//
+// This class allocates short-lived garbage to make up the difference. With 10 KB records it saves a third of
+// the CPU time and 25 MB of memory, and cuts full GCs per 1.5 GB from 55 to between one and three.
+//
+// Invariants: nothing is allocated when the records allocate enough. The garbage is a fraction of the bytes
+// received.
+
+import type { FetchResponseSize } from './fetch-sizer.ts';
+
+/** Heap bytes per response byte at which minor collections keep up. */
+const OBJECTS_PER_BYTE = 3 / 8;
+/** Heap bytes that one record allocates: the record, its value view and the iterator result. */
+const BYTES_PER_RECORD = 300;
+/** Smaller deficits accumulate until they reach this size. */
+const MIN_ALLOCATION_BYTES = 256 * 1024;
+/** Size of one garbage array, far below V8's large-object threshold. */
+const ARRAY_BYTES = 8 * 1024;
+const POINTER_BYTES = 8;
+
+export class MinorGcTrigger {
+  readonly #allocate: (bytes: number) => void;
+  #deficit = 0;
+
+  /** @param allocate allocates the given number of bytes of garbage */
+  constructor(allocate: (bytes: number) => void = allocateGarbage) {
+    this.#allocate = allocate;
+  }
+
+  /** Accounts for a received response. */
+  onResponse({ bytes, records }: FetchResponseSize): void {
+    this.#deficit = Math.max(0, this.#deficit + bytes * OBJECTS_PER_BYTE - records * BYTES_PER_RECORD);
+    if (this.#deficit < MIN_ALLOCATION_BYTES) return;
+    this.#allocate(this.#deficit);
+    this.#deficit = 0;
+  }
+}
+
+/** Makes the arrays escape, so that V8 cannot optimize the allocation away. */
+const sink: { array: unknown } = { array: undefined };
+
+function allocateGarbage(bytes: number): void {
+  for (let allocated = 0; allocated < bytes; allocated += ARRAY_BYTES) {
+    // oxlint-disable-next-line unicorn/no-new-array -- never filled, and `Array.from` costs twenty times as much
+    sink.array = new Array(ARRAY_BYTES / POINTER_BYTES);
+  }
+  sink.array = undefined;
+}

@@ -1,0 +1,76 @@
+// The group leader's state for one generation: the members' subscriptions and the partition counts that it
+// assigned. Only the leader detects partition changes and triggers a rebalance for them.
+
+import assert from 'node:assert/strict';
+
+import type { JoinGroupResponse } from '@moldau/protocol/generated/join-group.ts';
+
+import type {
+  Assignor,
+  GroupAssignment,
+  GroupTopics,
+  MemberSubscription,
+  AsyncAssignor,
+} from '../assignor/assignor.ts';
+import type { TopicPartition } from '../../../record.ts';
+import { decodeSubscription } from './subscription-codec.ts';
+
+export class GroupLeader {
+  readonly #members: readonly MemberSubscription[];
+  /**
+   * Set for a returning static leader (KIP-814). The coordinator keeps its assignment, and the leader only
+   * watches the topics.
+   */
+  readonly #skipAssignment: boolean;
+  #sizes: ReadonlyMap<string, number> | undefined;
+
+  constructor(response: JoinGroupResponse) {
+    this.#members = response.members.map(({ memberId, groupInstanceId, metadata }) =>
+      decodeSubscription(memberId, groupInstanceId, metadata),
+    );
+    this.#skipAssignment = response.skipAssignment;
+  }
+
+  /** All topics that any member subscribes to. */
+  get topics(): string[] {
+    return [...new Set(this.#members.flatMap((member) => member.topics))].toSorted();
+  }
+
+  /**
+   * Runs an asynchronous assignor. Returns undefined for a synchronous one or a skipped assignment.
+   *
+   * @throws KafkaError
+   */
+  async assignAsync(
+    assignor: Assignor | AsyncAssignor,
+    topics: GroupTopics,
+  ): Promise<GroupAssignment | undefined> {
+    return this.#skipAssignment || !('assignAsync' in assignor)
+      ? undefined
+      : await assignor.assignAsync(topics, this.#members);
+  }
+
+  /** @param customAssignment the result of `assignAsync` */
+  assign(
+    assignor: Assignor | AsyncAssignor,
+    topics: GroupTopics,
+    customAssignment: GroupAssignment | undefined,
+  ): [string, readonly TopicPartition[]][] {
+    this.#sizes = partitionCounts(topics);
+    if (this.#skipAssignment) return [];
+    if ('assign' in assignor) return [...assignor.assign(topics, this.#members)];
+    assert(customAssignment !== undefined, 'an asynchronous assignor runs before assign()');
+    return [...customAssignment];
+  }
+
+  /** Whether partitions or topics were added or removed since `assign()`. */
+  topicsChanged(topics: GroupTopics): boolean {
+    const before = this.#sizes;
+    if (before === undefined) return false;
+    const after = partitionCounts(topics);
+    return before.size !== after.size || [...after].some(([topic, size]) => before.get(topic) !== size);
+  }
+}
+
+const partitionCounts = (topics: GroupTopics): ReadonlyMap<string, number> =>
+  new Map([...topics].map(([topic, partitions]) => [topic, partitions.length]));

@@ -1,0 +1,104 @@
+// Encodes and decodes the consumer protocol payloads that classic members exchange through the coordinator.
+//   subscription (JoinGroup)  version int16 | ConsumerProtocolSubscription     member -> leader
+//   assignment   (SyncGroup)  version int16 | ConsumerProtocolAssignment       leader -> member
+//
+// New fields are only appended, so a newer version is decoded as the highest known one.
+//
+// Invariants: malformed bytes from another client never cause an exception.
+
+import { DecodeError, Reader, Writer, type Codec } from '@moldau/protocol';
+import {
+  consumerProtocolAssignment,
+  newConsumerProtocolAssignment,
+} from '@moldau/protocol/generated/records/consumer-protocol-assignment.ts';
+import {
+  consumerProtocolSubscription,
+  newConsumerProtocolSubscription,
+} from '@moldau/protocol/generated/records/consumer-protocol-subscription.ts';
+
+import type { TopicPartition } from '../../../record.ts';
+import type { MemberSubscription } from '../assignor/assignor.ts';
+import { partitionsByTopic } from '../partition-set.ts';
+
+/**
+ * Includes owned partitions, their generation and the rack. Older clients ignore the fields they do not know.
+ */
+const SUBSCRIPTION_VERSION = 3;
+/** The version that the Java client writes. Versions 1 to 3 have the same layout. */
+const ASSIGNMENT_VERSION = 3;
+
+export function encodeSubscription(
+  subscription: Omit<MemberSubscription, 'memberId' | 'groupInstanceId'>,
+): Uint8Array {
+  return writeVersioned(
+    consumerProtocolSubscription,
+    newConsumerProtocolSubscription({
+      topics: [...subscription.topics],
+      userData: subscription.userData,
+      ownedPartitions: partitionsByTopic(subscription.owned),
+      generationId: subscription.generation,
+      rackId: subscription.rack,
+    }),
+    SUBSCRIPTION_VERSION,
+  );
+}
+
+/** Decodes a member's subscription. Malformed bytes yield an empty subscription. */
+export function decodeSubscription(
+  memberId: string,
+  groupInstanceId: string | null,
+  bytes: Uint8Array,
+): MemberSubscription {
+  const read = readVersioned(consumerProtocolSubscription, bytes);
+  return {
+    memberId,
+    groupInstanceId,
+    topics: read === undefined ? [] : [...new Set(read.topics)],
+    owned: read === undefined ? [] : flatten(read.ownedPartitions),
+    generation: read?.generationId ?? -1,
+    userData: read?.userData ?? null,
+    rack: read?.rackId ?? null,
+  };
+}
+
+export function encodeAssignment(partitions: readonly TopicPartition[]): Uint8Array {
+  return writeVersioned(
+    consumerProtocolAssignment,
+    newConsumerProtocolAssignment({ assignedPartitions: partitionsByTopic(partitions) }),
+    ASSIGNMENT_VERSION,
+  );
+}
+
+/**
+ * Decodes an assignment, or returns undefined if it is malformed. Empty bytes mean that the leader assigned
+ * no partitions.
+ */
+export function decodeAssignment(bytes: Uint8Array): TopicPartition[] | undefined {
+  if (bytes.length === 0) return [];
+  const read = readVersioned(consumerProtocolAssignment, bytes);
+  return read === undefined ? undefined : flatten(read.assignedPartitions);
+}
+
+const flatten = (
+  topics: readonly { readonly topic: string; readonly partitions: readonly number[] }[],
+): TopicPartition[] =>
+  topics.flatMap(({ topic, partitions }) => partitions.map((partition) => ({ topic, partition })));
+
+function writeVersioned<T>(codec: Codec<T>, message: T, version: number): Uint8Array {
+  const writer = new Writer();
+  writer.int16(version, 'version');
+  codec.encode(writer, message, version);
+  return writer.toBytes();
+}
+
+function readVersioned<T>(codec: Codec<T>, bytes: Uint8Array): T | undefined {
+  try {
+    const reader = new Reader(bytes);
+    const version = reader.int16('version');
+    if (version < 0) return undefined;
+    return codec.decode(reader, Math.min(version, codec.highestVersion));
+  } catch (error) {
+    if (error instanceof DecodeError) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,466 @@
+// The state machine of a consumer-protocol (KIP-848) group member. The coordinator sends a target assignment,
+// and the member reconciles towards it and reports what it owns. All of this uses ConsumerGroupHeartbeat.
+//
+//                ┌──── fenced, unknown or session expired: all partitions are lost ────┐
+//                v                                                                     │
+//   idle ──> joining (epoch 0) ──response: epoch n, target──> member ──────────────────┘
+//                ^                                              │ target != owned
+//                └── backoff after an error                     v
+//                                    revoke removed partitions ──> assign new partitions ──> report
+//
+// The coordinator reassigns a partition only after a heartbeat reports it as no longer owned. Heartbeats
+// carry only changed fields, or all fields after a failed heartbeat.
+//
+// Partitions belong to a topic id. If a topic is recreated, its old partitions are lost and the coordinator
+// assigns the new ones.
+//
+// Invariants:
+// - The reported partitions are exactly the owned ones.
+// - At most one heartbeat is in flight.
+// - No partition stays owned after the member is fenced.
+
+import { ErrorCode, uuidEquals, uuidToString } from '@moldau/protocol';
+import {
+  type ConsumerGroupHeartbeatRequest,
+  type ConsumerGroupHeartbeatResponse,
+  newConsumerGroupHeartbeatRequest,
+  newConsumerGroupHeartbeatRequestTopicPartitions,
+} from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
+import { clientError, type KafkaError } from '../../../errors/kafka-error.ts';
+import type { GroupMetadata, GroupOptions, MembershipState } from '../../membership.ts';
+import { groupError, isCoordinatorMoved, isRetriableGroupError } from '../group-requests.ts';
+import { HeartbeatSchedule } from '../heartbeat-schedule.ts';
+import { ReportedState } from '../member.ts';
+import { Ownership, type OwnershipEffect } from '../ownership.ts';
+import { partitionsByTopic, PartitionSet } from '../partition-set.ts';
+
+// The inputs and effects of the KIP-848 member state machine.
+
+export type ConsumerMemberInput =
+  | { readonly type: 'start'; readonly topics: readonly string[] }
+  | { readonly type: 'subscribe'; readonly topics: readonly string[] }
+  | { readonly type: 'tick' }
+  | {
+      readonly type: 'response';
+      readonly attempt: number;
+      readonly sentAt: number;
+      readonly response: ConsumerGroupHeartbeatResponse;
+    }
+  | { readonly type: 'failed'; readonly attempt: number; readonly error: KafkaError }
+  | { readonly type: 'revoked'; readonly revocation: number }
+  /** New metadata may resolve topic ids to names. */
+  | { readonly type: 'metadata' }
+  /** A commit by this member was rejected with a membership error. */
+  | {
+      readonly type: 'commit rejected';
+      readonly errorCode: number;
+      readonly memberId: string;
+      readonly generation: number;
+    }
+  /** `notify` says whether to send the leave heartbeat. */
+  | { readonly type: 'leave'; readonly notify: boolean };
+
+export type ConsumerMemberEffect =
+  | OwnershipEffect
+  | {
+      readonly type: 'heartbeat';
+      readonly attempt: number;
+      readonly request: ConsumerGroupHeartbeatRequest;
+    }
+  | { readonly type: 'leave'; readonly request: ConsumerGroupHeartbeatRequest }
+  /** The assignment contains unknown topic ids. */
+  | { readonly type: 'refresh metadata' }
+  | { readonly type: 'coordinator moved' }
+  /** The brokers do not allow this protocol for the group. */
+  | { readonly type: 'unsupported'; readonly error: KafkaError }
+  | { readonly type: 'state'; readonly state: MembershipState };
+
+/** Special member epoch values. */
+const JOIN = 0;
+const LEAVE = -1;
+const LEAVE_STATIC = -2;
+
+const STALL_THRESHOLD = 3;
+
+/** Maps between topic names and ids, using the latest metadata. */
+export interface TopicIdResolver {
+  findName(id: Uint8Array): string | undefined;
+  findId(name: string): Uint8Array | undefined;
+}
+
+interface TargetTopic {
+  readonly id: Uint8Array;
+  readonly partitions: readonly number[];
+}
+
+export class ConsumerProtocolMember {
+  readonly ownership = new Ownership();
+  readonly #options: GroupOptions;
+  readonly #memberId: string;
+  readonly #topicIds: TopicIdResolver;
+  readonly #backoff: (failures: number) => number;
+  #phase: 'idle' | 'joining' | 'member' | 'left' | 'failed' = 'idle';
+  #topics: readonly string[] = [];
+  /** The member id from the coordinator (version 0). Version 1 uses the client-generated `#memberId`. */
+  #assignedMemberId: string | undefined;
+  #epoch = JOIN;
+  #everMember = false;
+  readonly #schedule: HeartbeatSchedule;
+  #attempt = 0;
+  #inFlight = false;
+  #failures = 0;
+  /** Message of the last failure. */
+  #failure = '';
+  /** A long-lasting error that is reported as `stalled` immediately. */
+  #stallError: KafkaError | undefined;
+  #heartbeatAt = Infinity;
+  #confirmedAt = 0;
+  #sendAll = true;
+  #sendTopics = false;
+  #sendOwned = false;
+  #target: readonly TargetTopic[] | undefined;
+  /** The topic id of each assigned topic name. */
+  readonly #ids = new Map<string, Uint8Array>();
+  readonly #names = new Map<string, string>();
+  readonly #reportedState = new ReportedState();
+  #effects: ConsumerMemberEffect[] = [];
+  #now = 0;
+
+  constructor(
+    options: GroupOptions,
+    memberId: string,
+    topicIds: TopicIdResolver,
+    backoff: (failures: number) => number,
+  ) {
+    this.#options = options;
+    this.#memberId = memberId;
+    this.#topicIds = topicIds;
+    this.#backoff = backoff;
+    this.#schedule = new HeartbeatSchedule(options.heartbeatInterval);
+  }
+
+  get state(): MembershipState {
+    return this.#reportedState.current;
+  }
+
+  get metadata(): GroupMetadata {
+    return {
+      groupId: this.#options.groupId,
+      generationId: this.#phase === 'member' ? this.#epoch : -1,
+      memberId: this.#assignedMemberId ?? this.#memberId,
+      groupInstanceId: this.#options.groupInstanceId ?? null,
+    };
+  }
+
+  get due(): number {
+    return Math.min(this.#heartbeatAt, this.#sessionEnd(), this.ownership.deadline);
+  }
+
+  handle(input: ConsumerMemberInput, now: number): ConsumerMemberEffect[] {
+    this.#effects = [];
+    this.#now = now;
+    if (this.#phase !== 'left' && this.#phase !== 'failed') {
+      this.#process(input);
+      this.#reportState();
+    }
+    return this.#effects;
+  }
+
+  #process(input: ConsumerMemberInput): void {
+    switch (input.type) {
+      case 'start':
+        this.#topics = input.topics;
+        this.#resetForJoin();
+        this.#heartbeat();
+        break;
+      case 'subscribe':
+        this.#topics = input.topics;
+        this.#sendTopics = true;
+        this.#schedule.reset();
+        if (this.#phase === 'member') this.#heartbeatAt = this.#now;
+        break;
+      case 'tick':
+        this.#tick();
+        break;
+      case 'response':
+        if (input.attempt !== this.#attempt) break;
+        this.#inFlight = false;
+        this.#handleResponse(input.response, input.sentAt);
+        break;
+      case 'failed':
+        if (input.attempt !== this.#attempt) break;
+        this.#inFlight = false;
+        if (input.error.retriable) this.#retryHeartbeat(input.error);
+        else if (input.error.code === 'UNSUPPORTED_BY_BROKER' && !this.#everMember)
+          this.#reportUnsupported(input.error);
+        else this.#fail(input.error);
+        break;
+      case 'revoked':
+        if (this.ownership.revoked(input.revocation)) this.#onRevoked();
+        break;
+      case 'metadata':
+        if (this.#phase === 'member') this.#reconcile(this.#now);
+        break;
+      case 'commit rejected':
+        if (input.generation === this.#epoch && input.errorCode !== ErrorCode.STALE_MEMBER_EPOCH)
+          this.#handleFenced();
+        else this.#heartbeatAt = Math.min(this.#heartbeatAt, this.#now);
+        break;
+      case 'leave':
+        this.#leave(input.notify);
+        break;
+    }
+  }
+
+  #tick(): void {
+    if (this.#now >= this.#sessionEnd()) this.#handleFenced();
+    if (this.#now >= this.ownership.deadline) {
+      this.#effects.push(...this.ownership.expire(this.#now));
+      this.#onRevoked();
+    }
+    if (this.#now >= this.#heartbeatAt) this.#heartbeat();
+  }
+
+  #sessionEnd(): number {
+    return this.#phase === 'member' ? this.#confirmedAt + this.#options.sessionTimeout : Infinity;
+  }
+
+  // Heartbeats
+
+  #heartbeat(): void {
+    if (this.#inFlight) {
+      this.#heartbeatAt = Infinity;
+      return;
+    }
+    this.#inFlight = true;
+    this.#heartbeatAt = Infinity;
+    const all = this.#sendAll || this.#phase === 'joining';
+    const request = newConsumerGroupHeartbeatRequest({
+      groupId: this.#options.groupId,
+      memberId: this.#assignedMemberId ?? this.#memberId,
+      memberEpoch: this.#epoch,
+      instanceId: this.#options.groupInstanceId ?? null,
+      rackId: all ? (this.#options.rack ?? null) : null,
+      rebalanceTimeoutMs: all ? this.#options.rebalanceTimeout : -1,
+      subscribedTopicNames: all || this.#sendTopics ? [...this.#topics].toSorted() : null,
+      serverAssignor: all ? (this.#options.remoteAssignor ?? null) : null,
+      topicPartitions: all || this.#sendOwned ? this.#ownedById() : null,
+    });
+    this.#sendAll = false;
+    this.#sendTopics = false;
+    this.#sendOwned = false;
+    this.#effects.push({ type: 'heartbeat', attempt: ++this.#attempt, request });
+  }
+
+  #ownedById(): NonNullable<ConsumerGroupHeartbeatRequest['topicPartitions']> {
+    return partitionsByTopic(this.ownership.owned).map(({ topic, partitions }) =>
+      newConsumerGroupHeartbeatRequestTopicPartitions({ topicId: this.#ids.get(topic)!, partitions }),
+    );
+  }
+
+  #retryHeartbeat(error: KafkaError): void {
+    this.#failure = error.message;
+    this.#sendAll = true;
+    this.#heartbeatAt = this.#now + this.#backoff(++this.#failures);
+  }
+
+  #handleResponse(response: ConsumerGroupHeartbeatResponse, sentAt: number): void {
+    if (response.errorCode !== ErrorCode.NONE) {
+      this.#handleError(response);
+      return;
+    }
+    this.#failures = 0;
+    this.#stallError = undefined;
+    this.#everMember = true;
+    this.#phase = 'member';
+    this.#confirmedAt = sentAt;
+    if (response.memberEpoch !== this.#epoch) this.#schedule.reset();
+    this.#epoch = response.memberEpoch;
+    if (response.memberId !== null && response.memberId !== '') this.#assignedMemberId = response.memberId;
+    const changed = this.#sendAll || this.#sendTopics || this.#sendOwned;
+    this.#heartbeatAt = this.#now + (changed ? 0 : this.#schedule.next(response.heartbeatIntervalMs));
+    if (response.assignment !== null) {
+      this.#target = response.assignment.topicPartitions.map(({ topicId, partitions }) => ({
+        id: Uint8Array.from(topicId),
+        partitions: [...partitions],
+      }));
+      this.#report();
+    }
+    this.#reconcile(sentAt);
+  }
+
+  #handleError(response: ConsumerGroupHeartbeatResponse): void {
+    const code = response.errorCode;
+    const error = groupError(code, this.#options.groupId, { message: response.errorMessage });
+    if (isCoordinatorMoved(code)) this.#effects.push({ type: 'coordinator moved' });
+    switch (code) {
+      case ErrorCode.FENCED_MEMBER_EPOCH:
+      case ErrorCode.UNKNOWN_MEMBER_ID:
+        this.#handleFenced();
+        break;
+      case ErrorCode.UNRELEASED_INSTANCE_ID:
+      case ErrorCode.TOPIC_AUTHORIZATION_FAILED:
+        // These clear when the other member's session expires or when the ACL is granted.
+        this.#stallError = error;
+        this.#retryHeartbeat(error);
+        break;
+      case ErrorCode.GROUP_ID_NOT_FOUND:
+      case ErrorCode.INCONSISTENT_GROUP_PROTOCOL:
+      case ErrorCode.UNSUPPORTED_VERSION:
+        if (this.#phase === 'joining')
+          this.#reportUnsupported(
+            code === ErrorCode.UNSUPPORTED_VERSION ? this.#disabledError(error) : error,
+          );
+        else this.#handleFenced();
+        break;
+      default:
+        if (isRetriableGroupError(code)) this.#retryHeartbeat(error);
+        else
+          this.#fail(
+            groupError(code, this.#options.groupId, { message: response.errorMessage, fatal: true }),
+          );
+    }
+  }
+
+  /** Drops all partitions and rejoins. */
+  #handleFenced(): void {
+    this.#effects.push(...this.ownership.loseAll());
+    this.#resetForJoin();
+    this.#heartbeatAt = this.#now;
+    // Ignore the in-flight response, which belongs to the old membership.
+    this.#attempt++;
+    this.#inFlight = false;
+  }
+
+  #resetForJoin(): void {
+    this.#phase = 'joining';
+    this.#epoch = JOIN;
+    this.#target = undefined;
+    this.#sendAll = true;
+  }
+
+  // Reconciliation
+
+  #reconcile(since: number): void {
+    if (this.#target === undefined || this.ownership.revoking) return;
+    this.#loseRecreated();
+    const target = new PartitionSet();
+    let unknown = false;
+    for (const { id, partitions } of this.#target) {
+      const topic = this.#resolve(id);
+      if (topic === undefined) unknown = true;
+      else if (!this.#isRecreated(topic, id)) {
+        this.#ids.set(topic, id);
+        for (const partition of partitions) target.add({ topic, partition });
+      }
+    }
+    if (unknown) this.#effects.push({ type: 'refresh metadata' });
+    const revoked = this.ownership.owned.minus(target);
+    if (revoked.length > 0) {
+      this.#effects.push(...this.ownership.revoke(revoked, since + this.#options.rebalanceTimeout));
+      return;
+    }
+    const added = target.minus(this.ownership.owned);
+    if (added.length === 0) return;
+    this.#effects.push(...this.ownership.assign(added));
+    this.#report();
+  }
+
+  /** Drops the partitions of recreated topics without a commit, which would apply to the new topic. */
+  #loseRecreated(): void {
+    const recreated = this.ownership.owned
+      .sorted()
+      .filter(({ topic }) => this.#isRecreated(topic, this.#ids.get(topic)!));
+    if (recreated.length === 0) return;
+    this.#effects.push(...this.ownership.lose(recreated));
+    this.#report();
+  }
+
+  /** Whether the topic has been recreated with another id. */
+  #isRecreated(topic: string, id: Uint8Array): boolean {
+    const current = this.#topicIds.findId(topic);
+    return current !== undefined && !uuidEquals(current, id);
+  }
+
+  #onRevoked(): void {
+    if (this.#phase !== 'member') return;
+    this.#report();
+    this.#reconcile(this.#now);
+  }
+
+  /** Reports the owned partitions in an immediate heartbeat. */
+  #report(): void {
+    this.#sendOwned = true;
+    this.#schedule.reset();
+    this.#heartbeatAt = this.#now;
+  }
+
+  #resolve(id: Uint8Array): string | undefined {
+    const key = uuidToString(id);
+    const name = this.#names.get(key) ?? this.#topicIds.findName(id);
+    if (name !== undefined) this.#names.set(key, name);
+    return name;
+  }
+
+  // Shutdown
+
+  #leave(notify: boolean): void {
+    if (notify && (this.#epoch > JOIN || this.#inFlight)) {
+      const request = newConsumerGroupHeartbeatRequest({
+        groupId: this.#options.groupId,
+        memberId: this.#assignedMemberId ?? this.#memberId,
+        memberEpoch: this.#options.groupInstanceId === undefined ? LEAVE : LEAVE_STATIC,
+        instanceId: this.#options.groupInstanceId ?? null,
+      });
+      this.#effects.push({ type: 'leave', request });
+    }
+    this.#end('left');
+    this.#setState({ state: 'left' });
+  }
+
+  /** Brokers have the API since Kafka 3.7, but the protocol must be enabled as a cluster feature. */
+  #disabledError(cause: KafkaError): KafkaError {
+    return clientError('UNSUPPORTED_BY_BROKER', 'the consumer protocol is disabled on the brokers', {
+      group: this.#options.groupId,
+      cause,
+      hint:
+        'It requires Kafka 4.0 or later with the group.version feature. Until then, use protocol ' +
+        "'classic' or 'auto'.",
+    });
+  }
+
+  #reportUnsupported(error: KafkaError): void {
+    this.#end('left');
+    this.#effects.push({ type: 'unsupported', error });
+  }
+
+  #fail(error: KafkaError): void {
+    this.#effects.push(...this.ownership.loseAll());
+    this.#end('failed');
+    this.#setState({ state: 'failed', error });
+  }
+
+  #end(phase: 'left' | 'failed'): void {
+    this.#phase = phase;
+    this.#attempt++;
+    this.#heartbeatAt = Infinity;
+  }
+
+  #reportState(): void {
+    if (this.#phase === 'left' || this.#phase === 'failed') return;
+    if (this.#stallError !== undefined)
+      this.#setState({ state: 'stalled', reason: this.#stallError.message, error: this.#stallError });
+    else if (this.#failures >= STALL_THRESHOLD) {
+      const stallError =
+        `could not reach the coordinator of group ${this.#options.groupId} after ${STALL_THRESHOLD} ` +
+        `attempts: ${this.#failure}`;
+      this.#setState({ state: 'stalled', reason: stallError });
+    } else if (this.#phase === 'joining')
+      this.#setState({ state: this.#everMember ? 'rebalancing' : 'joining' });
+    else this.#setState({ state: this.ownership.revoking ? 'rebalancing' : 'running' });
+  }
+
+  #setState(state: MembershipState): void {
+    if (this.#reportedState.change(state)) this.#effects.push({ type: 'state', state });
+  }
+}

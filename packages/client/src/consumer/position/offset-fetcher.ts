@@ -1,0 +1,430 @@
+// Initializes, resets and validates fetch positions, like `OffsetFetcher` in the Java client. Failures are
+// retried with backoff, and the partition is not fetched meanwhile.
+//
+//   finding ─────> one OffsetFetch for all partitions; only those with a pending transaction are retried
+//   resetting ───> one ListOffsets per leader; each partition proceeds when its leader responds
+//   validating ──> one OffsetForLeaderEpoch per partition
+//
+// Invariants: a response is ignored if the partition's position changed after the request.
+
+import {
+  newOffsetForLeaderEpochRequest,
+  newOffsetForLeaderPartition,
+  newOffsetForLeaderTopic,
+  offsetForLeaderEpochRequest,
+  offsetForLeaderEpochResponse,
+} from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
+import type { Timer } from '@moldau/runtime';
+import type { Cluster } from '../../cluster/cluster.ts';
+import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
+import type { TopicPartition } from '../../record.ts';
+import { type AssignedPartition, partitionKey, type StartPoint } from '../assigned-partition.ts';
+import type { CommittedOffsetsResult } from '../membership.ts';
+import { type FoundOffset, listOffsetsOnce, type OffsetQuery } from './list-offsets.ts';
+
+// Sends OffsetForLeaderEpoch to detect log truncation (KIP-320).
+
+export interface EpochQuery {
+  readonly topic: string;
+  readonly partition: number;
+  /** The current leader epoch according to the client's metadata. */
+  readonly leaderEpoch: number;
+  /** Leader epoch of the last record before the position. */
+  readonly offsetEpoch: number;
+}
+
+/** The end offset of an epoch. It is -1 if the leader does not know the epoch. */
+export interface EpochEnd {
+  readonly leaderEpoch: number;
+  readonly endOffset: number;
+}
+
+/** The first version that consumers may use. */
+const MIN_CONSUMER_VERSION = 3;
+const CONSUMER_REPLICA_ID = -1;
+const API = { request: offsetForLeaderEpochRequest, response: offsetForLeaderEpochResponse };
+
+/**
+ * Returns the epoch's end offset or the partition's error. Returns undefined if the broker does not support
+ * the request.
+ *
+ * @throws KafkaError if the request fails
+ */
+export async function fetchEpochEnd(
+  cluster: Cluster,
+  leader: number,
+  query: EpochQuery,
+  signal: AbortSignal,
+): Promise<EpochEnd | KafkaError | undefined> {
+  const partition = newOffsetForLeaderPartition({
+    partition: query.partition,
+    currentLeaderEpoch: query.leaderEpoch,
+    leaderEpoch: query.offsetEpoch,
+  });
+  const request = newOffsetForLeaderEpochRequest({
+    replicaId: CONSUMER_REPLICA_ID,
+    topics: [newOffsetForLeaderTopic({ topic: query.topic, partitions: [partition] })],
+  });
+  try {
+    const { message } = await cluster.request(leader, API, request, {
+      signal,
+      minVersion: MIN_CONSUMER_VERSION,
+    });
+    const response = message.topics[0]?.partitions[0];
+    if (response === undefined) return undefined;
+    if (response.errorCode !== 0) {
+      return brokerError(response.errorCode, {
+        topic: query.topic,
+        partition: query.partition,
+        broker: String(leader),
+      });
+    }
+    return { leaderEpoch: response.leaderEpoch, endOffset: response.endOffset };
+  } catch (error) {
+    if (error instanceof KafkaError && error.code === 'UNSUPPORTED_BY_BROKER') return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Chooses where to resume after OFFSET_OUT_OF_RANGE. Kafka's consumers apply the reset policy, so `latest`
+ * skips all remaining records. This client never skips records that still exist:
+ *
+ *   position            │ earliest     latest, time     error
+ *   below the log start │ log start    log start        the consumer fails
+ *   above the log end   │ log start    log end          the consumer fails
+ *
+ * A position above the log end means that the broker lost data. `earliest` then rereads everything.
+ */
+export function chooseOutOfRangeReset(
+  position: number,
+  logStart: number,
+  from: StartPoint,
+): 'earliest' | 'latest' {
+  return from === 'earliest' || position < logStart ? 'earliest' : 'latest';
+}
+
+// Detects log truncation from an OffsetForLeaderEpoch response (KIP-320).
+//
+//   consumed     epoch 3 up to offset 50            position 50, epoch 3
+//   new leader   epoch 3 ends at 40, then epoch 5   offsets 40 to 49 were removed: truncated to 40
+
+/**
+ * `keep`: the position is valid. `truncated`: records from `offset` onward were removed. `unknown`: the
+ * leader does not know the epoch.
+ */
+export type TruncationResult =
+  | { readonly kind: 'keep' }
+  | { readonly kind: 'truncated'; readonly offset: number; readonly epoch: number }
+  | { readonly kind: 'unknown' };
+
+export function detectTruncation(position: number, offsetEpoch: number, end: EpochEnd): TruncationResult {
+  if (end.endOffset < 0 || end.leaderEpoch < 0) return { kind: 'unknown' };
+  if (end.endOffset < position || end.leaderEpoch < offsetEpoch) {
+    return { kind: 'truncated', offset: Math.min(end.endOffset, position), epoch: end.leaderEpoch };
+  }
+  return { kind: 'keep' };
+}
+
+export interface OffsetFetcherOptions {
+  /** Returns a topic's reset policy. It may change while a lookup is in flight. */
+  readonly from: (topic: string) => StartPoint | 'error';
+  readonly isolation: 'read_committed' | 'read_uncommitted';
+  /** Fetches committed offsets. Undefined if the consumer has no group. */
+  readonly committed:
+    | ((partitions: readonly TopicPartition[], signal: AbortSignal) => Promise<CommittedOffsetsResult>)
+    | undefined;
+}
+
+export interface PositionEvents {
+  /** Called when new positions may be known. */
+  onPositionsFound(): void;
+  /** Called on a fatal error. */
+  onFatalError(error: KafkaError): void;
+}
+
+interface ResetQuery extends OffsetQuery {
+  readonly assigned: AssignedPartition;
+  /** The final target. `at` may be a preliminary lookup. */
+  readonly from: StartPoint;
+  /** The partition's `positionVersion` when the request was sent. */
+  readonly positionVersion: number;
+}
+
+export class OffsetFetcher {
+  readonly #cluster: Cluster;
+  readonly #options: OffsetFetcherOptions;
+  readonly #partitions: ReadonlyMap<string, AssignedPartition>;
+  readonly #events: PositionEvents;
+  readonly #closing = new AbortController();
+  /** Partitions with a request in flight. */
+  readonly #inFlight = new Set<AssignedPartition>();
+  #wakeScheduled = false;
+  #timer: Timer | undefined;
+
+  constructor(
+    cluster: Cluster,
+    options: OffsetFetcherOptions,
+    partitions: ReadonlyMap<string, AssignedPartition>,
+    events: PositionEvents,
+  ) {
+    this.#cluster = cluster;
+    this.#options = options;
+    this.#partitions = partitions;
+    this.#events = events;
+  }
+
+  /** Schedules a check for partitions that need a position. Calls in the same tick are coalesced. */
+  wake(): void {
+    if (this.#wakeScheduled || this.#closing.signal.aborted) return;
+    this.#wakeScheduled = true;
+    queueMicrotask(() => {
+      this.#wakeScheduled = false;
+      this.#updatePositions();
+    });
+  }
+
+  close(): void {
+    this.#closing.abort();
+    this.#timer?.cancel();
+  }
+
+  #updatePositions(): void {
+    if (this.#closing.signal.aborted) return;
+    const now = this.#cluster.clock.monotonic();
+    const finding: AssignedPartition[] = [];
+    const resetting: AssignedPartition[] = [];
+    let next = Infinity;
+    for (const partition of this.#partitions.values()) {
+      const { phase } = partition.state;
+      if (phase === 'ready' || partition.closed || this.#inFlight.has(partition)) continue;
+      if (partition.retryAt > now) next = Math.min(next, partition.retryAt);
+      else if (phase === 'finding') finding.push(partition);
+      else if (phase === 'resetting') resetting.push(partition);
+      else void this.#run([partition], () => this.#validate(partition));
+    }
+    if (finding.length > 0) void this.#run(finding, () => this.#fetchCommitted(finding));
+    if (resetting.length > 0) void this.#run(resetting, () => this.#reset(resetting));
+    this.#timer?.cancel();
+    if (next !== Infinity) {
+      this.#timer = this.#cluster.clock.setTimer(Math.max(1, next - now), () => this.wake());
+    }
+  }
+
+  async #run(partitions: readonly AssignedPartition[], work: () => Promise<void>): Promise<void> {
+    for (const partition of partitions) this.#inFlight.add(partition);
+    try {
+      await work();
+    } catch (error) {
+      if (!this.#closing.signal.aborted) this.#handleFailure(partitions, error);
+    } finally {
+      for (const partition of partitions) this.#inFlight.delete(partition);
+      this.#events.onPositionsFound();
+      this.wake();
+    }
+  }
+
+  #handleFailure(partitions: readonly AssignedPartition[], failure: unknown): void {
+    const error =
+      failure instanceof KafkaError
+        ? failure
+        : clientError('PROTOCOL_ERROR', `could not determine fetch positions: ${String(failure)}`, {
+            cause: failure,
+          });
+    if (error.code === 'CLOSED') return;
+    if (error.fatal || error.code === 'INVALID_ARGUMENT' || isAccessError(error)) {
+      this.#events.onFatalError(error);
+      return;
+    }
+    const { initial, max } = this.#cluster.retryBackoff;
+    const now = this.#cluster.clock.monotonic();
+    for (const partition of partitions) {
+      if (partition.state.phase === 'ready') continue;
+      partition.backOff(now + Math.min(max, initial * 2 ** Math.min(partition.failures, 20)), error);
+    }
+  }
+
+  async #fetchCommitted(partitions: readonly AssignedPartition[]): Promise<void> {
+    const { committed } = this.#options;
+    const positionVersions = partitions.map(({ positionVersion }) => positionVersion);
+    const response = await committed?.(partitions, this.#closing.signal);
+    const byKey = new Map(
+      response?.found.map((offset) => [partitionKey(offset.topic, offset.partition), offset]),
+    );
+    const pendingKeys = new Set(
+      response?.pending.map(({ topic, partition }) => partitionKey(topic, partition)),
+    );
+    for (const [index, partition] of partitions.entries()) {
+      if (partition.positionVersion !== positionVersions[index] || partition.state.phase !== 'finding')
+        continue;
+      const found = byKey.get(partition.key);
+      if (pendingKeys.has(partition.key)) this.#handleFailure([partition], response?.error);
+      else if (found === undefined) partition.resetTo(undefined);
+      else {
+        partition.startAt(found.offset, found.leaderEpoch, true);
+        partition.state = { phase: found.leaderEpoch >= 0 ? 'validating' : 'ready' };
+      }
+    }
+  }
+
+  async #reset(partitions: readonly AssignedPartition[]): Promise<void> {
+    const queries: ResetQuery[] = [];
+    for (const partition of partitions) {
+      if (partition.state.phase !== 'resetting') continue;
+      const { to, lost, end } = partition.state;
+      const from = to ?? this.#options.from(partition.topic);
+      if (from === 'error') {
+        this.#events.onFatalError(noOffsetError(partition, lost));
+        return;
+      }
+      const { topic, partition: number, positionVersion } = partition;
+      // For an out-of-range position, look up the log start first to learn on which side it falls. For a
+      // timestamp, look up the log end first. It is the fallback if no record matches, and looking it up
+      // afterwards could skip new records.
+      const first =
+        lost !== undefined ? 'earliest' : typeof from === 'object' && end === undefined ? 'latest' : from;
+      queries.push({ topic, partition: number, at: first, assigned: partition, positionVersion, from });
+    }
+    const options = { isolation: this.#options.isolation, signal: this.#closing.signal };
+    const errors = await listOffsetsOnce(this.#cluster, queries, options, (found) => {
+      for (const query of queries) {
+        const response = found.get(query.assigned.key);
+        if (response === undefined) continue;
+        this.#applyReset(query, response);
+        this.#inFlight.delete(query.assigned);
+      }
+      this.#events.onPositionsFound();
+      this.wake();
+    });
+    for (const { assigned: partition, positionVersion } of queries) {
+      const error = errors.get(partition.key);
+      if (error !== undefined && partition.positionVersion === positionVersion)
+        this.#handleFailure([partition], error);
+    }
+  }
+
+  #applyReset(
+    { assigned: partition, positionVersion, at, from }: ResetQuery,
+    { offset, leaderEpoch }: FoundOffset,
+  ): void {
+    if (partition.positionVersion !== positionVersion || partition.state.phase !== 'resetting') return;
+    const { to, lost, end } = partition.state;
+    // The reset policy changed because the topic was recreated. Repeat the lookup.
+    if (from !== (to ?? this.#options.from(partition.topic))) return;
+    if (offset < 0 && typeof at !== 'object') {
+      const { topic, partition: number } = partition;
+      const reason = `ListOffsets returned the invalid offset ${offset}`;
+      const details = { topic, partition: number, retriable: true };
+      this.#handleFailure([partition], clientError('PROTOCOL_ERROR', reason, details));
+    } else if (lost !== undefined && chooseOutOfRangeReset(lost, offset, from) === 'latest') {
+      partition.resetTo('latest');
+    } else if (at !== from && lost === undefined) {
+      partition.state = { phase: 'resetting', to, end: offset };
+    } else if (offset < 0) {
+      // No record has a timestamp at or after the requested time.
+      partition.startAt(end!, -1, false);
+      partition.state = { phase: 'ready' };
+    } else {
+      partition.startAt(offset, leaderEpoch, false);
+      partition.state = { phase: 'ready' };
+    }
+  }
+
+  async #validate(partition: AssignedPartition): Promise<void> {
+    const { positionVersion, fetchOffset, offsetEpoch } = partition;
+    const info = this.#cluster.image.topics.get(partition.topic)?.partitions[partition.partition];
+    if (info === undefined || info.leader < 0) {
+      await this.#cluster.topics([partition.topic], { signal: this.#closing.signal });
+      if (this.#cluster.image.topics.get(partition.topic) === undefined) return;
+      const known = this.#cluster.image.topics.get(partition.topic)?.partitions[partition.partition];
+      if (known === undefined || known.leader < 0) {
+        throw clientError('CONNECTION_FAILED', 'the partition has no leader', {
+          topic: partition.topic,
+          partition: partition.partition,
+          retriable: true,
+        });
+      }
+      return this.#validate(partition);
+    }
+    const query = {
+      topic: partition.topic,
+      partition: partition.partition,
+      leaderEpoch: info.leaderEpoch,
+      offsetEpoch,
+    };
+    const unknown = offsetEpoch < 0 || info.leaderEpoch < 0;
+    const end = unknown
+      ? undefined
+      : await fetchEpochEnd(this.#cluster, info.leader, query, this.#closing.signal);
+    if (partition.positionVersion !== positionVersion || partition.state.phase !== 'validating') return;
+    if (end instanceof KafkaError) {
+      void this.#cluster.refreshMetadata(`OffsetForLeaderEpoch: ${end.code}`).catch(() => {});
+      throw end;
+    }
+    const result = end === undefined ? undefined : detectTruncation(fetchOffset, offsetEpoch, end);
+    if (result?.kind === 'truncated') this.#handleTruncation(partition, result.offset, result.epoch);
+    else {
+      partition.leaderEpoch = info.leaderEpoch;
+      partition.clearError();
+      // If the leader changed again, validate against the new one too.
+      if (this.#leaderEpoch(partition) <= info.leaderEpoch) partition.state = { phase: 'ready' };
+    }
+  }
+
+  #leaderEpoch({ topic, partition }: AssignedPartition): number {
+    return this.#cluster.image.topics.get(topic)?.partitions[partition]?.leaderEpoch ?? -1;
+  }
+
+  #handleTruncation(partition: AssignedPartition, offset: number, epoch: number): void {
+    if (this.#options.from(partition.topic) !== 'error') {
+      // Discard the truncated records and continue with the new log.
+      partition.truncateTo(offset, epoch);
+      partition.state = { phase: 'ready' };
+      return;
+    }
+    this.#events.onFatalError(
+      clientError(
+        'LOG_TRUNCATED',
+        `the log was truncated to offset ${offset}, which removed records that were already read`,
+        {
+          topic: partition.topic,
+          partition: partition.partition,
+          offset: partition.fetchOffset,
+          fatal: true,
+          hint:
+            'The brokers lost data, probably in an unclean leader election. Seek to or commit the offset ' +
+            'to resume from.',
+        },
+      ),
+    );
+  }
+}
+
+/** Whether this is an authorization, authentication or TLS error that a retry cannot fix. */
+function isAccessError({ code, errorCode, retriable }: KafkaError): boolean {
+  if (retriable) return false;
+  return ACCESS_ERRORS.has(code) || (errorCode !== undefined && code.endsWith('AUTHORIZATION_FAILED'));
+}
+
+const ACCESS_ERRORS: ReadonlySet<string> = new Set([
+  'SASL_AUTHENTICATION_FAILED',
+  'UNSUPPORTED_SASL_MECHANISM',
+  'ILLEGAL_SASL_STATE',
+  'CONNECTION_FAILED',
+]);
+
+function noOffsetError(partition: AssignedPartition, lost: number | undefined): KafkaError {
+  const details = { topic: partition.topic, partition: partition.partition, fatal: true };
+  if (lost === undefined) {
+    return clientError('NO_COMMITTED_OFFSET', 'the group has no committed offset and `from` is `error`', {
+      ...details,
+      hint: "Commit an offset for the group first, or set `from` to `'earliest'` or `'latest'`.",
+    });
+  }
+  return new KafkaError('OFFSET_OUT_OF_RANGE', {
+    ...details,
+    message: 'the offset is out of range and `from` is `error`',
+    offset: lost,
+    hint: 'Records were deleted before they were read, or the log was truncated. Commit the offset to resume from.',
+  });
+}

@@ -1,0 +1,256 @@
+// Invokes the handler and tracks running calls, so that they can be signalled on revocation or shutdown and
+// monitored by the watchdog.
+
+import type { Clock, Timer } from '@moldau/runtime';
+import { processChannel } from '../../diagnostics/channels.ts';
+import { clientError, type KafkaError } from '../../errors/kafka-error.ts';
+import type { ConsumerRecord } from '../../record.ts';
+import { runInHandlerScope } from '../handler-scope.ts';
+import type { OwnedPartition } from '../record-source.ts';
+import type { FailureHandler } from './failure-handler.ts';
+import type { ProcessingContext, RunContext, RunOptions } from './run-options.ts';
+import { diagnosticFields, type RunRecord } from './run-record.ts';
+import type { Task, TaskEntry } from './task-scheduler.ts';
+
+// The context of one handler call. Its signals are created lazily because most handlers never use them.
+
+export class HandlerCall implements ProcessingContext {
+  readonly attempt: number;
+  readonly #signal = new LazySignal();
+  readonly #stopSignal = new LazySignal();
+
+  constructor(attempt: number) {
+    this.attempt = attempt;
+  }
+
+  get signal(): AbortSignal {
+    return this.#signal.signal;
+  }
+
+  get stopSignal(): AbortSignal {
+    return this.#stopSignal.signal;
+  }
+
+  /**
+   * Whether the handler accessed a signal that has been aborted. An error that it throws then is not a record
+   * failure.
+   */
+  get interrupted(): boolean {
+    return this.#signal.observed || this.#stopSignal.observed;
+  }
+
+  requestStop(reason: unknown): void {
+    this.#stopSignal.abort(reason);
+  }
+
+  abort(reason: unknown): void {
+    this.#stopSignal.abort(reason);
+    this.#signal.abort(reason);
+  }
+}
+
+class LazySignal {
+  #controller: AbortController | undefined;
+  #reason: { readonly reason: unknown } | undefined;
+
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.#reason !== undefined) this.#controller.abort(this.#reason.reason);
+    return this.#controller.signal;
+  }
+
+  get observed(): boolean {
+    return this.#reason !== undefined && this.#controller !== undefined;
+  }
+
+  abort(reason: unknown): void {
+    if (this.#reason !== undefined) return;
+    this.#reason = { reason };
+    this.#controller?.abort(reason);
+  }
+}
+
+// Reports slow handler calls, using one timer for the oldest call.
+
+export class ProcessingWatchdog<W> {
+  readonly #clock: Clock;
+  readonly #after: number;
+  readonly #onOverdue: (task: W, elapsed: number) => void;
+  /** Monotonic start time of each call, oldest first. */
+  readonly #startedAt = new Map<W, number>();
+  readonly #reported = new Set<W>();
+  #timer: Timer | undefined;
+
+  /** @param onOverdue called once for each call that runs longer than `after` ms */
+  constructor(clock: Clock, after: number, onOverdue: (task: W, elapsed: number) => void) {
+    this.#clock = clock;
+    this.#after = after;
+    this.#onOverdue = onOverdue;
+  }
+
+  begin(task: W): void {
+    if (!Number.isFinite(this.#after)) return;
+    this.#startedAt.set(task, this.#clock.monotonic());
+    this.#timer ??= this.#clock.setTimer(this.#after, () => this.#check());
+  }
+
+  end(task: W): void {
+    this.#startedAt.delete(task);
+    this.#reported.delete(task);
+  }
+
+  close(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#startedAt.clear();
+    this.#reported.clear();
+  }
+
+  #check(): void {
+    this.#timer = undefined;
+    const now = this.#clock.monotonic();
+    let next: number | undefined;
+    const overdue: [W, number][] = [];
+    for (const [task, startedAt] of this.#startedAt) {
+      if (this.#reported.has(task)) continue;
+      if (now - startedAt < this.#after) {
+        next = startedAt + this.#after - now;
+        break;
+      }
+      this.#reported.add(task);
+      overdue.push([task, now - startedAt]);
+    }
+    if (next !== undefined) this.#timer = this.#clock.setTimer(next, () => this.#check());
+    for (const [task, elapsed] of overdue) this.#onOverdue(task, elapsed);
+  }
+}
+
+const DEFAULT_WATCHDOG_MS = 300_000;
+
+/** A failed handler call. */
+export interface CallFailure {
+  readonly error: unknown;
+  /** Whether the handler threw after it was asked to stop. That is not a record failure. */
+  readonly interrupted: boolean;
+}
+
+export class HandlerInvoker<R extends ConsumerRecord> {
+  readonly #options: RunOptions<R>;
+  readonly #context: RunContext;
+  readonly #failures: FailureHandler<R>;
+  readonly #leave: (task: Task<RunRecord<R>>, error: KafkaError) => void;
+  readonly #watchdog: ProcessingWatchdog<Task<RunRecord<R>>>;
+  readonly #calls = new Map<Task<RunRecord<R>>, HandlerCall>();
+  /** The objects whose `close()` must not wait for these handlers. */
+  readonly #owners: readonly object[];
+  #stopRequest: { readonly reason: unknown } | undefined;
+
+  /** @param leave called when the watchdog decides that the member must leave its group */
+  // oxlint-disable-next-line eslint/max-params -- constructed in one place
+  constructor(
+    source: object,
+    options: RunOptions<R>,
+    context: RunContext,
+    failures: FailureHandler<R>,
+    leave: (task: Task<RunRecord<R>>, error: KafkaError) => void,
+  ) {
+    this.#options = options;
+    this.#context = context;
+    this.#failures = failures;
+    this.#leave = leave;
+    this.#owners = context.owner === undefined ? [source] : [source, context.owner];
+    this.#watchdog = new ProcessingWatchdog(context.clock, this.#watchdogMs, (task, elapsed) =>
+      this.#onOverdue(task, elapsed),
+    );
+  }
+
+  /** Calls the handler. Returns undefined on success. */
+  async call(
+    task: Task<RunRecord<R>>,
+    entries: readonly TaskEntry<RunRecord<R>>[],
+  ): Promise<CallFailure | undefined> {
+    const call = new HandlerCall(task.attempt);
+    if (this.#stopRequest !== undefined) call.requestStop(this.#stopRequest.reason);
+    this.#calls.set(task, call);
+    this.#watchdog.begin(task);
+    const records = entries.map((entry) => entry.record as R);
+    const { handler, batch } = this.#options;
+    const invoke = async (): Promise<void> => {
+      await (batch === undefined
+        ? (handler as (record: R, context: HandlerCall) => unknown)(records[0]!, call)
+        : (handler as (records: readonly R[], context: HandlerCall) => unknown)(records, call));
+    };
+    const { clientId, group } = this.#context;
+    try {
+      await runInHandlerScope(this.#owners, () =>
+        processChannel.hasSubscribers
+          ? processChannel.tracePromise(invoke, {
+              clientId,
+              group,
+              ...diagnosticFields(records[0]!),
+              tombstone: records[0]!.value === null,
+            })
+          : invoke(),
+      );
+      return undefined;
+    } catch (error) {
+      return { error, interrupted: call.interrupted };
+    } finally {
+      this.#calls.delete(task);
+      this.#watchdog.end(task);
+      this.#context.stalled.clear(task);
+    }
+  }
+
+  /** Asks all current and future calls to stop. */
+  requestStopAll(reason: unknown): void {
+    this.#stopRequest = { reason };
+    for (const call of this.#calls.values()) call.requestStop(reason);
+  }
+
+  /** Asks the calls of a partition that is being revoked to stop. */
+  requestStop(partition: OwnedPartition, reason: unknown): void {
+    for (const call of this.#callsFor(partition)) call.requestStop(reason);
+  }
+
+  /** Aborts the calls of a partition. Their results are ignored. */
+  abort(partition: OwnedPartition, reason: unknown): void {
+    for (const call of this.#callsFor(partition)) call.abort(reason);
+  }
+
+  close(): void {
+    this.#watchdog.close();
+  }
+
+  *#callsFor(partition: OwnedPartition): Iterable<HandlerCall> {
+    for (const [task, call] of this.#calls) if (task.queue.partition.partition === partition) yield call;
+  }
+
+  get #watchdogMs(): number {
+    return this.#options.watchdog?.after ?? DEFAULT_WATCHDOG_MS;
+  }
+
+  #onOverdue(task: Task<RunRecord<R>>, elapsed: number): void {
+    const { record, offset } = task.entries[0]!;
+    const { topic, partition } = task.queue.partition.partition;
+    this.#failures.publish('stalled', record, task.attempt, { delay: elapsed });
+    this.#context.stalled.report(
+      task,
+      `the handler has been processing ${topic}-${partition} offset ${offset} for more than ${this.#watchdogMs} ms`,
+    );
+    if (this.#options.watchdog?.action !== 'leave') return;
+    const error = clientError(
+      'TIMED_OUT',
+      `the member left its group because the handler spent ${Math.round(elapsed)} ms on one record`,
+      {
+        topic,
+        partition,
+        offset: record.offset,
+        group: this.#context.group,
+        hint: 'Speed up the handler or raise `watchdog.after`.',
+      },
+    );
+    this.#calls.get(task)?.abort(error);
+    this.#leave(task, error);
+  }
+}

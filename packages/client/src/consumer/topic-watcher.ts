@@ -1,0 +1,159 @@
+// Periodically refreshes the metadata of the subscribed topics and resolves patterns to topic names.
+//
+// After a topic is deleted, it polls after 250 ms, 500 ms, 1 s and so on up to the normal interval, because
+// the topic may be recreated immediately.
+//
+// Invariants: a recreated topic is recognized as such for the consumer's lifetime, regardless of which member
+// owned its partitions.
+
+import { isZeroUuid, uuidEquals } from '@moldau/protocol';
+import type { Timer } from '@moldau/runtime';
+import type { Cluster, ClusterImage } from '../cluster/cluster.ts';
+import type { KafkaError } from '../errors/kafka-error.ts';
+import { missingTopicError, noMatchingTopicError, type Subscription } from './subscription.ts';
+
+/** Poll interval while an explicitly listed topic is missing. */
+const MISSING_TOPIC_POLL_MS = 5_000;
+/** Delay of the first poll after a topic is deleted. It doubles with each poll. */
+const DELETED_TOPIC_POLL_MS = 250;
+/** Maximum number of remembered topics that are no longer in the subscription. */
+const MAX_DELETED_TOPICS = 1_000;
+
+export interface TopicWatcherOptions {
+  readonly cluster: Cluster;
+  readonly subscription: Subscription;
+  /** Poll interval, in ms. */
+  readonly interval: number;
+  /** Called when the set of topics to consume changes. */
+  readonly onResolved: (topics: readonly string[]) => void;
+}
+
+export class TopicWatcher {
+  readonly #options: TopicWatcherOptions;
+  readonly #closing = new AbortController();
+  /** Undefined while a poll is in progress. */
+  #timer: Timer | undefined;
+  #topics: readonly string[] | undefined;
+  #pollCount = 0;
+  /** Maximum delay of the next poll after a topic deletion, in ms. */
+  #fastPollMs = Infinity;
+  /** The id that each topic had when it was first seen. */
+  readonly #ids = new Map<string, Uint8Array>();
+  readonly #deleted = new Set<string>();
+  #unsubscribe: () => void = () => {};
+  /** The last lookup error or missing-topic error, if any. */
+  lastError: KafkaError | undefined;
+
+  constructor(options: TopicWatcherOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Reports listed topics synchronously. A member that joined without them would cause a second rebalance.
+   */
+  start(): void {
+    const { cluster, subscription } = this.#options;
+    if (subscription.patterns.length === 0) this.#publish(subscription.names.toSorted());
+    this.#unsubscribe = cluster.onImage((image) => this.#detectDeletions(image));
+    void this.#poll();
+  }
+
+  /** Returns whether the topic's id differs from the first one that this consumer saw. */
+  wasRecreated(topic: string): boolean {
+    const first = this.#ids.get(topic);
+    const now = this.#options.cluster.image.topics.get(topic)?.id;
+    return first !== undefined && now !== undefined && !isZeroUuid(now) && !uuidEquals(first, now);
+  }
+
+  close(): void {
+    this.#closing.abort();
+    this.#unsubscribe();
+    this.#timer?.cancel();
+  }
+
+  async #poll(): Promise<void> {
+    const { cluster, subscription, interval } = this.#options;
+    const { signal } = this.#closing;
+    this.#timer = undefined;
+    let wait = interval;
+    try {
+      // Cached metadata may be minutes old and miss new partitions or a recreated topic.
+      if (this.#pollCount++ > 0) await cluster.refreshMetadata('periodic topic refresh');
+      const withPatterns = subscription.patterns.length > 0;
+      const existing = withPatterns ? await cluster.allTopics({ signal }) : [];
+      const topics = subscription.resolve(existing);
+      // Requesting the topics also keeps them from being evicted from the cache.
+      let missing: string | undefined;
+      if (topics.length > 0) {
+        const found = await cluster.topics(topics, { signal, allowMissing: true });
+        missing = topics.find((topic) => !found.has(topic));
+      }
+      if (missing !== undefined) wait = Math.min(interval, MISSING_TOPIC_POLL_MS);
+      this.lastError =
+        missing !== undefined
+          ? missingTopicError(missing)
+          : topics.length === 0
+            ? noMatchingTopicError()
+            : undefined;
+      if (!signal.aborted) this.#publish(topics);
+    } catch (error) {
+      const lastError = error as KafkaError;
+      this.lastError = lastError;
+      // Retry quickly only on transient errors. Repeated authentication failures could lock the user out.
+      if (lastError.retriable || lastError.code === 'TIMED_OUT')
+        wait = Math.min(interval, cluster.retryBackoff.max);
+    }
+    this.#schedulePoll(wait);
+  }
+
+  #schedulePoll(ms: number): void {
+    if (this.#closing.signal.aborted) return;
+    this.#timer?.cancel();
+    this.#timer = this.#options.cluster.clock.setTimer(
+      Math.min(ms, this.#fastPollMs),
+      () => void this.#poll(),
+    );
+    this.#fastPollMs = this.#fastPollMs < ms ? this.#fastPollMs * 2 : Infinity;
+  }
+
+  /** Detects deleted topics and records the ids of existing ones. */
+  #detectDeletions({ topics }: ClusterImage): void {
+    for (const name of this.#topics ?? []) {
+      const id = topics.get(name)?.id;
+      if (id !== undefined) {
+        this.#deleted.delete(name);
+        if (!this.#ids.has(name) && !isZeroUuid(id)) this.#ids.set(name, id);
+      } else if (this.#ids.has(name) && !this.#deleted.has(name)) {
+        this.#deleted.add(name);
+        this.#fastPollMs = DELETED_TOPIC_POLL_MS;
+      }
+    }
+    // A poll in progress schedules the next one itself.
+    if (this.#fastPollMs === DELETED_TOPIC_POLL_MS && this.#timer !== undefined) this.#schedulePoll(Infinity);
+  }
+
+  #publish(topics: readonly string[]): void {
+    if (sameTopics(topics, this.#topics)) return;
+    this.#topics = topics;
+    // The topics may already be cached for another consumer, in which case no new image is published.
+    this.#detectDeletions(this.#options.cluster.image);
+    this.#evict(topics);
+    this.#options.onResolved(topics);
+  }
+
+  /** Bounds the id map, because a pattern can match an unlimited number of topics over time. */
+  #evict(except: readonly string[]): void {
+    if (this.#ids.size <= except.length + MAX_DELETED_TOPICS) return;
+    const retained = new Set(except);
+    for (const name of this.#ids.keys()) {
+      if (this.#ids.size <= except.length + MAX_DELETED_TOPICS) return;
+      if (retained.has(name)) continue;
+      this.#ids.delete(name);
+      this.#deleted.delete(name);
+    }
+  }
+}
+
+function sameTopics(a: readonly string[], b: readonly string[] | undefined): boolean {
+  return b !== undefined && a.length === b.length && a.every((topic, index) => topic === b[index]);
+}

@@ -1,0 +1,125 @@
+// Keeps a producer's topics in sync with the cluster metadata and passes leader changes to their queues.
+//
+// Invariants:
+// - Metadata is requested repeatedly while records wait for a topic or a leader.
+// - An unused topic is evicted unless it has sequence state. Restarting at 0 under the same producer id would
+//   look like duplicates.
+
+import type { Timer } from '@moldau/runtime';
+import type { Cluster, ClusterImage, TopicInfo } from '../cluster/cluster.ts';
+import type { PartitionQueue } from './partition-queue.ts';
+import { ProducerTopic, type WaitingRecord } from './record-accumulator.ts';
+
+/**
+ * How often topics in use are requested again. It must be shorter than `metadataIdle`, or the cache evicts
+ * them.
+ */
+const TOUCH_INTERVAL_MS = 60_000;
+
+export interface TopicEvents {
+  leaderChanged(queue: PartitionQueue, leader: number, leaderEpoch: number): void;
+  /** Returns whether any batch is waiting for a leader. */
+  leaderless(): boolean;
+}
+
+export class ProducerMetadata {
+  readonly #cluster: Cluster;
+  readonly #events: TopicEvents;
+  readonly #topics = new Map<string, ProducerTopic>();
+  readonly #unsubscribe: () => void;
+  #touchTimer: Timer | undefined;
+  #retryTimer: Timer | undefined;
+  #closed = false;
+
+  constructor(cluster: Cluster, events: TopicEvents) {
+    this.#cluster = cluster;
+    this.#events = events;
+    this.#unsubscribe = cluster.onImage((image) => this.#applyImage(image));
+  }
+
+  get(name: string): ProducerTopic {
+    let topic = this.#topics.get(name);
+    if (topic === undefined) {
+      topic = new ProducerTopic(name, this.#cluster.random);
+      this.#topics.set(name, topic);
+      this.#update(topic, this.#cluster.image);
+      this.#touchTimer ??= this.#cluster.clock.setTimer(TOUCH_INTERVAL_MS, () => this.#touchAll());
+    }
+    return topic;
+  }
+
+  /** Reactivates an idle topic, which may have been evicted. Returns the instance to use from now on. */
+  reactivate(topic: ProducerTopic): ProducerTopic {
+    topic.used = true;
+    const current = this.get(topic.name);
+    if (current === topic) this.#cluster.topics([topic.name], { allowMissing: true }).catch(() => {});
+    return current;
+  }
+
+  /** Yields the records that are waiting for topic metadata. */
+  *waiting(): Generator<WaitingRecord> {
+    for (const topic of this.#topics.values()) yield* topic.waiting;
+  }
+
+  /**
+   * Loads the topic's metadata.
+   *
+   * @throws KafkaError see `Cluster.topics`
+   */
+  async load(topic: ProducerTopic, timeout: number, autoCreate: boolean): Promise<void> {
+    const found = await this.#cluster.topics([topic.name], { timeout, autoCreate });
+    const info = found.get(topic.name);
+    if (info !== undefined) this.#apply(topic, info);
+  }
+
+  /** Refreshes metadata, and repeats that while batches wait for a leader. */
+  refresh(reason: string): void {
+    if (this.#closed) return;
+    this.#cluster.refreshMetadata(reason).then(
+      () => this.#retryIfLeaderless(),
+      () => this.#retryIfLeaderless(),
+    );
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#unsubscribe();
+    this.#touchTimer?.cancel();
+    this.#retryTimer?.cancel();
+  }
+
+  #retryIfLeaderless(): void {
+    if (this.#closed || this.#retryTimer !== undefined || !this.#events.leaderless()) return;
+    this.#retryTimer = this.#cluster.clock.setTimer(this.#cluster.retryBackoff.max, () => {
+      this.#retryTimer = undefined;
+      if (this.#events.leaderless()) this.refresh('batches are waiting for a leader');
+    });
+  }
+
+  #applyImage(image: ClusterImage): void {
+    for (const topic of this.#topics.values()) this.#update(topic, image);
+  }
+
+  #update(topic: ProducerTopic, image: ClusterImage): void {
+    const info = image.topics.get(topic.name);
+    if (info !== undefined) this.#apply(topic, info);
+  }
+
+  #apply(topic: ProducerTopic, info: TopicInfo): void {
+    topic.update(info, (queue, leader, epoch) => this.#events.leaderChanged(queue, leader, epoch));
+  }
+
+  #touchAll(): void {
+    this.#touchTimer = undefined;
+    const inUse: string[] = [];
+    for (const topic of this.#topics.values()) {
+      if (topic.used || topic.queues.some((queue) => !queue.idle)) inUse.push(topic.name);
+      else if (topic.waiting.length === 0 && !topic.queues.some((queue) => queue.hasSequenceState))
+        this.#topics.delete(topic.name);
+      topic.used = false;
+    }
+    if (inUse.length > 0) this.#cluster.topics(inUse, { allowMissing: true }).catch(() => {});
+    if (this.#topics.size > 0)
+      this.#touchTimer = this.#cluster.clock.setTimer(TOUCH_INTERVAL_MS, () => this.#touchAll());
+  }
+}

@@ -1,0 +1,381 @@
+// Appends records to per-partition batches, like `RecordAccumulator` in the Java client.
+// - If the partition's open batch has space, the record is appended to it.
+// - Otherwise that batch becomes sendable, and a new one is allocated at about the size of the previous ones.
+// - If no memory is available, the record is not appended and the caller must wait.
+//
+// Invariants: a record is appended completely or not at all. A partition's batches are filled in order.
+
+import { uuidEquals } from '@moldau/protocol';
+import { RECORD_BATCH_OVERHEAD, type RecordHeader } from '@moldau/protocol/records/index.ts';
+import type { Clock, Random, Timer } from '@moldau/runtime';
+import type { TopicInfo } from '../cluster/cluster.ts';
+import { abortedError, clientError, KafkaError } from '../errors/kafka-error.ts';
+import type { BufferPool } from './batch/buffer-pool.ts';
+import { maxRecordSize, ProducerBatch } from './batch/producer-batch.ts';
+import { PartitionQueue } from './partition-queue.ts';
+import { type Partitioner, partitionForKey, StickyPartitioner } from './partitioner.ts';
+import type { ProducerConfig } from './producer-options.ts';
+import type { Sender } from './sender/sender.ts';
+
+// A FIFO queue of records that are waiting for buffer memory. It prevents starvation and preserves record
+// order. Records of an unknown topic first wait in that topic's own list.
+//
+//   unknown topic ──> the topic's list ──metadata──> wait queue ──memory──> batch
+//
+// Invariants:
+// - While the queue is not empty, every new record joins its end.
+// - A record leaves exactly once: appended, timed out or aborted.
+
+/** A record that is waiting for metadata or memory. */
+export interface WaitingRecord {
+  readonly topic: ProducerTopic;
+  readonly record: SerializedRecord;
+  /** Monotonic time at which it fails with BUFFER_FULL. */
+  readonly deadline: number;
+  /** Called with the batch to which the record was just appended. */
+  onAppended(batch: ProducerBatch): void;
+  onRejected(error: KafkaError): void;
+  /** Callbacks of pending flushes. */
+  watchers: ((error: KafkaError | undefined) => void)[];
+  finished: boolean;
+  /** Removes the listener from the caller's signal, which may be long-lived. */
+  removeAbortListener?: () => void;
+}
+
+/** The array is compacted after this many entries have been consumed. */
+const COMPACT_AFTER = 1024;
+
+export class WaitQueue {
+  readonly #clock: Clock;
+  /**
+   * Appends a record to a batch. Returns undefined if no memory is available, and throws to reject the
+   * record.
+   */
+  readonly #append: (topic: ProducerTopic, record: SerializedRecord) => ProducerBatch | undefined;
+  #entries: WaitingRecord[] = [];
+  #head = 0;
+  #timer: Timer | undefined;
+
+  constructor(
+    clock: Clock,
+    append: (topic: ProducerTopic, record: SerializedRecord) => ProducerBatch | undefined,
+  ) {
+    this.#clock = clock;
+    this.#append = append;
+  }
+
+  get length(): number {
+    return this.#entries.length - this.#head;
+  }
+
+  [Symbol.iterator](): Iterator<WaitingRecord> {
+    return this.#entries.slice(this.#head).values();
+  }
+
+  add(entry: WaitingRecord): void {
+    this.#entries.push(entry);
+    this.#arm();
+  }
+
+  /** Appends queued records while memory is available. */
+  advance(): void {
+    while (this.#head < this.#entries.length) {
+      const entry = this.#entries[this.#head]!;
+      if (!entry.finished) {
+        let batch: ProducerBatch | undefined;
+        try {
+          batch = this.#append(entry.topic, entry.record);
+        } catch (error) {
+          rejectRecord(entry, error as KafkaError);
+        }
+        if (batch === undefined && !entry.finished) break;
+        if (batch !== undefined) markAppended(entry, batch);
+      }
+      this.#head++;
+    }
+    this.#compact();
+  }
+
+  /** Rejects all queued records. */
+  clear(error: KafkaError): void {
+    const remaining = this.#entries.slice(this.#head);
+    this.#entries = [];
+    this.#head = 0;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    for (const entry of remaining) rejectRecord(entry, error);
+  }
+
+  #compact(): void {
+    if (this.#head === this.#entries.length) {
+      this.#entries = [];
+      this.#head = 0;
+    } else if (this.#head >= COMPACT_AFTER && this.#head * 2 > this.#entries.length) {
+      this.#entries = this.#entries.slice(this.#head);
+      this.#head = 0;
+    }
+  }
+
+  /** Deadlines increase along the queue, so one timer for the head is enough. */
+  #arm(): void {
+    const first = this.#entries[this.#head];
+    if (this.#timer !== undefined || first === undefined) return;
+    this.#timer = this.#clock.setTimer(first.deadline - this.#clock.monotonic(), () => {
+      this.#timer = undefined;
+      const now = this.#clock.monotonic();
+      while (this.#head < this.#entries.length && this.#entries[this.#head]!.deadline <= now) {
+        rejectRecord(
+          this.#entries[this.#head++]!,
+          bufferFullError(this.#entries[this.#head - 1]!.topic.name),
+        );
+      }
+      this.#compact();
+      this.#arm();
+    });
+  }
+}
+
+/** Rejects the record when `signal` is aborted. */
+export function rejectOnAbort(entry: WaitingRecord, signal: AbortSignal): void {
+  const onAbort = (): void => rejectRecord(entry, abortedError(signal, 'send'));
+  signal.addEventListener('abort', onAbort, { once: true });
+  entry.removeAbortListener = () => signal.removeEventListener('abort', onAbort);
+}
+
+export function markAppended(entry: WaitingRecord, batch: ProducerBatch): void {
+  entry.finished = true;
+  entry.removeAbortListener?.();
+  entry.onAppended(batch);
+  for (const watcher of entry.watchers) batch.whenSettled(watcher);
+}
+
+export function rejectRecord(entry: WaitingRecord, error: KafkaError): void {
+  if (entry.finished) return;
+  entry.finished = true;
+  entry.removeAbortListener?.();
+  entry.onRejected(error);
+  for (const watcher of entry.watchers) watcher(error);
+}
+
+function bufferFullError(topic: string): KafkaError {
+  return clientError('BUFFER_FULL', 'no buffer memory became available within maxBlock', {
+    topic,
+    retriable: true,
+    hint:
+      'Records are produced faster than the brokers accept them. Await `send()`, use `sendMany()` or ' +
+      'raise bufferMemory.',
+  });
+}
+
+// A producer's state for one topic: the partition queues and the partition selection.
+//
+// Invariants: a queue stays with its partition across leader changes. Queues are never removed, even if the
+// topic is recreated with fewer partitions, because they may hold batches.
+
+export class ProducerTopic {
+  readonly name: string;
+  readonly queues: PartitionQueue[] = [];
+  /** The partition count, or 0 until metadata arrives. */
+  partitions = 0;
+  /** The partitions that have a leader, in ascending order. */
+  available: readonly number[] = [];
+  readonly sticky: StickyPartitioner;
+  /** Records that are waiting for the topic's metadata. */
+  waiting: WaitingRecord[] = [];
+  /** Whether a record was sent since the last idle check. */
+  used = true;
+  #id: Uint8Array | undefined;
+  #allPartitions: readonly number[] = [];
+  #roundRobinCounter = 0;
+
+  constructor(name: string, random: Random) {
+    this.name = name;
+    this.sticky = new StickyPartitioner(random);
+    this.#roundRobinCounter = random.integer(2 ** 20);
+  }
+
+  /** Applies new metadata. Calls `changed` for each partition whose leader or leader epoch changed. */
+  update(
+    info: TopicInfo,
+    changed: (queue: PartitionQueue, leader: number, leaderEpoch: number) => void,
+  ): void {
+    const count = info.partitions.length;
+    // Leader epochs start over in a recreated topic.
+    if (this.#id !== undefined && !uuidEquals(this.#id, info.id))
+      for (const queue of this.queues) {
+        queue.leaderEpoch = -1;
+        queue.resetBrokerState();
+      }
+    this.#id = info.id;
+    while (this.queues.length < count) this.queues.push(new PartitionQueue(this.name, this.queues.length));
+    if (count !== this.partitions) {
+      this.partitions = count;
+      this.#allPartitions = info.partitions.map((_, partition) => partition);
+    }
+    this.available = info.partitions.filter(({ leader }) => leader >= 0).map(({ partition }) => partition);
+    for (const { partition, leader, leaderEpoch } of info.partitions) {
+      const queue = this.queues[partition]!;
+      // The metadata may be older than a leader hint (KIP-951).
+      if (leaderEpoch >= 0 && leaderEpoch < queue.leaderEpoch) continue;
+      if (leader !== queue.leader || leaderEpoch !== queue.leaderEpoch) changed(queue, leader, leaderEpoch);
+    }
+  }
+
+  /**
+   * Chooses the partition of a record that does not specify one.
+   *
+   * @throws KafkaError INVALID_ARGUMENT if a custom partitioner returns an invalid partition
+   */
+  choose(
+    partitioner: Partitioner,
+    key: unknown,
+    keyBytes: Uint8Array | null,
+    value: unknown,
+    valueBytes: Uint8Array | null,
+  ): number {
+    const { partitions } = this;
+    if (partitioner === 'default')
+      return keyBytes === null ? this.#stickyPartition() : partitionForKey(keyBytes, partitions);
+    if (partitioner === 'sticky') return this.#stickyPartition();
+    const { available } = this;
+    if (partitioner === 'round-robin') {
+      const candidates = available.length > 0 ? available : this.#allPartitions;
+      this.#roundRobinCounter = (this.#roundRobinCounter + 1) % 2 ** 30;
+      return candidates[this.#roundRobinCounter % candidates.length]!;
+    }
+    const topic = this.name;
+    const chosen = partitioner({ topic, key, keyBytes, value, valueBytes, partitions, available });
+    if (Number.isInteger(chosen) && chosen >= 0 && chosen < partitions) return chosen;
+    throw clientError('INVALID_ARGUMENT', `the partitioner returned ${String(chosen)}`, {
+      topic,
+      hint: `It must return an integer from 0 to ${partitions - 1}.`,
+    });
+  }
+
+  #stickyPartition(): number {
+    const { sticky } = this;
+    if (sticky.partition >= 0) return sticky.partition;
+    const candidates = this.available.length > 0 ? this.available : this.#allPartitions;
+    return sticky.choose(candidates, (partition) => this.queues[partition]!.waiting.length);
+  }
+}
+
+/** A serialized record. One instance is reused for all records, so it must not be retained. */
+export interface SerializedRecord {
+  /** The original key and value, for a custom partitioner. */
+  key: unknown;
+  value: unknown;
+  keyBytes: Uint8Array | null;
+  valueBytes: Uint8Array | null;
+  headers: RecordHeader[] | undefined;
+  timestamp: number;
+  /** The partition, or -1 to let the partitioner choose. */
+  partition: number;
+}
+
+export class RecordAccumulator {
+  readonly #clock: Clock;
+  readonly #config: ProducerConfig;
+  readonly #pool: BufferPool;
+  readonly #sender: Sender;
+  readonly #partitioner: Partitioner;
+
+  constructor(clock: Clock, config: ProducerConfig, pool: BufferPool, sender: Sender) {
+    this.#clock = clock;
+    this.#config = config;
+    this.#pool = pool;
+    this.#sender = sender;
+    this.#partitioner = config.partitioner;
+  }
+
+  /**
+   * Appends a record to a topic whose partitions are known. Returns its batch, or undefined if no memory is
+   * available.
+   *
+   * @throws KafkaError RECORD_TOO_LARGE, INVALID_ARGUMENT
+   */
+  append(topic: ProducerTopic, record: SerializedRecord): ProducerBatch | undefined {
+    let { partition } = record;
+    const sticky =
+      partition < 0 &&
+      (this.#partitioner === 'sticky' || (this.#partitioner === 'default' && record.keyBytes === null));
+    if (partition < 0) partition = this.#choose(topic, record);
+    let queue = topic.queues[partition]!;
+    const { timestamp, keyBytes, valueBytes, headers } = record;
+    const open = queue.open;
+    if (open !== undefined) {
+      const before = open.records.end;
+      if (open.append(timestamp, keyBytes, valueBytes, headers) || this.#grow(queue, open, record)) {
+        if (sticky) topic.sticky.appended(open.records.end - before, this.#config.batchSize, false);
+        return open;
+      }
+      this.#sender.batchFull(queue, open);
+      if (sticky) {
+        topic.sticky.reset();
+        queue = topic.queues[this.#choose(topic, record)]!;
+        // The new sticky partition may still have an open batch from earlier.
+        if (queue.open !== undefined) return this.append(topic, record);
+      }
+    }
+    const batch = this.#startBatch(queue, record);
+    if (batch === undefined) return undefined;
+    if (sticky) topic.sticky.appended(batch.records.end, this.#config.batchSize, true);
+    return batch;
+  }
+
+  #choose(topic: ProducerTopic, { key, keyBytes, value, valueBytes }: SerializedRecord): number {
+    return topic.choose(this.#partitioner, key, keyBytes, value, valueBytes);
+  }
+
+  /** Moves the open batch to a larger buffer and appends the record. */
+  #grow(queue: PartitionQueue, batch: ProducerBatch, record: SerializedRecord): boolean {
+    const { timestamp, keyBytes, valueBytes, headers } = record;
+    const needed = batch.records.end + maxRecordSize(keyBytes, valueBytes, headers);
+    if (needed > Math.min(this.#config.batchSize, queue.batchLimit)) return false;
+    const larger = this.#pool.tryAllocate(needed);
+    if (larger === undefined) return false;
+    this.#pool.release(batch.records.moveTo(larger, queue.batchLimit), true);
+    return batch.append(timestamp, keyBytes, valueBytes, headers);
+  }
+
+  #startBatch(queue: PartitionQueue, record: SerializedRecord): ProducerBatch | undefined {
+    const { timestamp, keyBytes, valueBytes, headers } = record;
+    const needed = RECORD_BATCH_OVERHEAD + maxRecordSize(keyBytes, valueBytes, headers);
+    this.#checkSize(queue, needed);
+    const usual = Math.min(queue.typicalSize, this.#config.batchSize, queue.batchLimit);
+    // Only an idle partition may fall back to a small buffer. Otherwise memory pressure would produce more
+    // and more tiny batches.
+    const bytes =
+      this.#pool.tryAllocate(Math.max(needed, usual)) ??
+      (queue.idle ? this.#pool.tryAllocate(needed) : undefined);
+    if (bytes === undefined) return undefined;
+    const now = this.#clock.monotonic();
+    const batch = new ProducerBatch(
+      queue.topic,
+      queue.partition,
+      bytes,
+      now,
+      now + this.#config.deliveryTimeout,
+    );
+    batch.records.limit = Math.min(bytes.length, Math.max(needed, queue.batchLimit));
+    batch.append(timestamp, keyBytes, valueBytes, headers);
+    queue.waiting.push(batch);
+    this.#sender.batchAdded(queue, batch);
+    return batch;
+  }
+
+  #checkSize(queue: PartitionQueue, size: number): void {
+    const { maxRequestSize, bufferMemory } = this.#config;
+    const limit = Math.min(maxRequestSize, bufferMemory);
+    if (size <= limit) return;
+    const optionName = maxRequestSize <= bufferMemory ? 'maxRequestSize' : 'bufferMemory';
+    throw new KafkaError('RECORD_TOO_LARGE', {
+      message: `a record of ${size} bytes is larger than ${optionName} (${limit})`,
+      topic: queue.topic,
+      partition: queue.partition,
+      hint:
+        `Raise the producer's ${optionName}${optionName === 'maxRequestSize' ? ' and the topic’s max.message.bytes' : ''}, ` +
+        'or send smaller records.',
+    });
+  }
+}

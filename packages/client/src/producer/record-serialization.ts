@@ -1,0 +1,137 @@
+// Validates and serializes the fields of a record before it reaches a batch.
+
+import type { RecordHeader } from '@moldau/protocol/records/index.ts';
+
+import { clientError, type KafkaError } from '../errors/kafka-error.ts';
+import type { HeadersToSend, HeaderValue, RecordToSend } from '../record.ts';
+import type { AnyTopic } from '../topic.ts';
+
+/** A record for a topic that is given by name. Strings are encoded as UTF-8. */
+export type UntypedRecord = RecordToSend<Uint8Array | string | null, Uint8Array | string | null>;
+
+// oxlint-disable-next-line typescript/no-explicit-any -- of any topic
+export type AnyRecord = RecordToSend<any, any>;
+
+export function topicName(topic: AnyTopic | string): string {
+  return typeof topic === 'string' ? topic : topic.name;
+}
+
+/** @throws KafkaError SERIALIZATION_FAILED */
+export function serializeKey(topic: AnyTopic | string, record: AnyRecord): Uint8Array | null {
+  const key: unknown = record.key;
+  if (typeof topic === 'string') return rawBytes(topic, 'key', key);
+  try {
+    return topic.key.serialize(key);
+  } catch (cause) {
+    throw serializationError(topic.name, 'key', topic.key.name, cause);
+  }
+}
+
+/** @throws KafkaError SERIALIZATION_FAILED */
+export function serializeValue(topic: AnyTopic | string, record: AnyRecord): Uint8Array | null {
+  const value: unknown = record.value;
+  if (typeof topic === 'string') return rawBytes(topic, 'value', value);
+  try {
+    return topic.value.serialize(value);
+  } catch (cause) {
+    throw serializationError(topic.name, 'value', topic.value.name, cause);
+  }
+}
+
+/**
+ * Converts headers to a list. Returns undefined if there are none.
+ *
+ * @throws KafkaError INVALID_ARGUMENT
+ */
+export function serializeHeaders(
+  topic: AnyTopic | string,
+  headers: HeadersToSend | undefined,
+): RecordHeader[] | undefined {
+  if (headers === undefined) return undefined;
+  if (typeof headers !== 'object' || headers === null)
+    throw clientError('INVALID_ARGUMENT', `invalid record headers: ${String(headers)}`, {
+      topic: topicName(topic),
+      hint: 'Pass an object, a Map, name/value pairs or the headers of a consumed record.',
+    });
+  const pairs: RecordHeader[] = [];
+  if (isPairs(headers)) {
+    for (const [key, value] of headers) pairs.push(toHeader(topic, key, value));
+  } else {
+    for (const key of Object.keys(headers)) {
+      const value = headers[key]!;
+      if (Array.isArray(value))
+        for (const item of value) pairs.push(toHeader(topic, key, item as HeaderValue));
+      else pairs.push(toHeader(topic, key, value as HeaderValue));
+    }
+  }
+  return pairs.length === 0 ? undefined : pairs;
+}
+
+/**
+ * Validates a timestamp, which defaults to `now`.
+ *
+ * @throws KafkaError INVALID_ARGUMENT
+ */
+export function resolveTimestamp(
+  topic: AnyTopic | string,
+  timestamp: number | Date | undefined,
+  now: number,
+): number {
+  if (timestamp === undefined) return now;
+  const ms = typeof timestamp === 'number' ? timestamp : timestamp.getTime();
+  if (!Number.isSafeInteger(ms) || ms < 0 || ms > MAX_TIMESTAMP)
+    throw clientError('INVALID_ARGUMENT', `invalid record timestamp ${String(timestamp)}`, {
+      topic: topicName(topic),
+      hint: 'Pass a valid Date or an integer number of milliseconds since the Unix epoch.',
+    });
+  return ms;
+}
+
+/**
+ * Validates a partition. Returns -1 if the record has none.
+ *
+ * @throws KafkaError INVALID_ARGUMENT
+ */
+export function resolvePartition(topic: AnyTopic | string, partition: number | undefined): number {
+  if (partition === undefined) return -1;
+  if (Number.isInteger(partition) && partition >= 0) return partition;
+  throw clientError('INVALID_ARGUMENT', `invalid record partition ${String(partition)}`, {
+    topic: topicName(topic),
+  });
+}
+
+/** This limit keeps the difference between two timestamps a safe integer. */
+const MAX_TIMESTAMP = 2 ** 52;
+
+function rawBytes(topic: string, part: 'key' | 'value', input: unknown): Uint8Array | null {
+  if (input instanceof Uint8Array) return input;
+  if (typeof input === 'string') return Buffer.from(input);
+  if (input === null || (input === undefined && part === 'key')) return null;
+  const cause = new TypeError(
+    `a topic given by name accepts only bytes, strings and null, got ${typeof input}`,
+  );
+  throw serializationError(topic, part, 'bytes', cause);
+}
+
+function toHeader(topic: AnyTopic | string, key: string, value: HeaderValue): RecordHeader {
+  if (typeof key === 'string') {
+    if (value === null || value instanceof Uint8Array) return { key, value };
+    if (typeof value === 'string') return { key, value: Buffer.from(value) };
+  }
+  throw clientError('INVALID_ARGUMENT', `header ${key} has the invalid type ${typeof value}`, {
+    topic: topicName(topic),
+    hint: 'A header name must be a string. Its value must be a string, bytes or null.',
+  });
+}
+
+function isPairs(headers: HeadersToSend): headers is Iterable<readonly [string, HeaderValue]> {
+  return Symbol.iterator in headers;
+}
+
+function serializationError(topic: string, part: 'key' | 'value', serde: string, cause: unknown): KafkaError {
+  const reason = cause instanceof Error ? cause.message : String(cause);
+  return clientError('SERIALIZATION_FAILED', `cannot serialize the record's ${part} as ${serde}: ${reason}`, {
+    topic,
+    cause,
+  });
+}

@@ -1,0 +1,202 @@
+// The outcome of a batch and its classification.
+//
+//   stored             acknowledged
+//   retry              retry on the current leader
+//   split              too large for the topic, and has more than one record
+//   out-of-order       the sequence is not the one that the broker expects
+//   unknown-producer   the broker has no state for this producer
+//   old-epoch          the broker has seen a later epoch
+//   failed             permanent failure
+
+import { ErrorCode, isRetriable, refreshesMetadata } from '@moldau/protocol';
+import { withoutHint } from '../../connection/connection-errors.ts';
+import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
+import type { ProducerBatch } from '../batch/producer-batch.ts';
+
+/** The broker's response for one batch. */
+export interface BatchResponse {
+  readonly errorCode: number;
+  readonly baseOffset: number;
+  /** The append time, or -1 if the records keep their timestamps. */
+  readonly logAppendTime: number;
+  readonly errorMessage: string | null;
+  /** The rejected records, by index in the batch. */
+  readonly recordErrors: readonly {
+    readonly batchIndex: number;
+    readonly batchIndexErrorMessage: string | null;
+  }[];
+  /** The leader hint (KIP-951), or -1 if there is none. */
+  readonly leader: number;
+  readonly leaderEpoch: number;
+}
+
+/** A response, or the error that prevented one. `unsent` means that the request was never written. */
+export type BatchOutcome = BatchResponse | { readonly lost: KafkaError; readonly unsent: boolean };
+
+export type ProduceResultKind =
+  | 'stored'
+  | 'retry'
+  | 'split'
+  | 'out-of-order'
+  | 'unknown-producer'
+  | 'old-epoch'
+  | 'failed';
+
+export function classifyProduceError(errorCode: number, records: number): ProduceResultKind {
+  switch (errorCode) {
+    case ErrorCode.NONE:
+    case ErrorCode.DUPLICATE_SEQUENCE_NUMBER:
+      return 'stored';
+    case ErrorCode.MESSAGE_TOO_LARGE:
+      return records > 1 ? 'split' : 'failed';
+    case ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
+      return 'out-of-order';
+    case ErrorCode.UNKNOWN_PRODUCER_ID:
+      return 'unknown-producer';
+    case ErrorCode.INVALID_PRODUCER_EPOCH:
+      return 'old-epoch';
+    default:
+      return isRetriable(errorCode) ? 'retry' : 'failed';
+  }
+}
+
+/** Whether the records may be in the log despite this error. */
+export function mayBeStored(errorCode: number): boolean {
+  return (
+    errorCode === ErrorCode.REQUEST_TIMED_OUT ||
+    errorCode === ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND ||
+    errorCode === ErrorCode.UNKNOWN_SERVER_ERROR
+  );
+}
+
+/** Whether this error indicates stale metadata. */
+export function needsMetadataRefresh(errorCode: number): boolean {
+  return refreshesMetadata(errorCode);
+}
+
+// Builds the errors for failed batches, with hints.
+
+const HINTS: ReadonlyMap<number, string> = new Map([
+  [
+    ErrorCode.MESSAGE_TOO_LARGE,
+    'The record is too large for the topic. Raise its max.message.bytes (or the broker’s ' +
+      'message.max.bytes), enable compression or send smaller records.',
+  ],
+  [ErrorCode.TOPIC_AUTHORIZATION_FAILED, 'The principal needs the Write ACL on the topic.'],
+  [
+    ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
+    'Before Kafka 2.8, an idempotent producer needs the IdempotentWrite ACL on the cluster.',
+  ],
+  [
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+    'The topic was deleted, or it does not exist and auto.create.topics.enable is off. Create it first.',
+  ],
+  [ErrorCode.INVALID_REQUIRED_ACKS, 'Set acks to 0, 1 or all.'],
+  [
+    ErrorCode.INVALID_RECORD,
+    'The broker rejected the record. On a compacted topic, every record needs a key.',
+  ],
+  [
+    ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
+    'The broker does not support this codec (zstd requires Kafka 2.1). Choose another one.',
+  ],
+  [
+    ErrorCode.INVALID_TIMESTAMP,
+    'The timestamp is further from the broker’s clock than message.timestamp.before.max.ms or message.timestamp.after.max.ms allow.',
+  ],
+  [
+    ErrorCode.NOT_ENOUGH_REPLICAS,
+    'The partition has fewer in-sync replicas than min.insync.replicas. Restore the brokers or ' +
+      'lower that config.',
+  ],
+  [
+    ErrorCode.PRODUCER_FENCED,
+    'Another producer with the same transactional id has fenced this one. Close this producer.',
+  ],
+]);
+
+/** Errors that make the producer unusable. */
+const FATAL: ReadonlySet<number> = new Set([
+  ErrorCode.PRODUCER_FENCED,
+  ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
+  ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+  ErrorCode.INVALID_PRODUCER_ID_MAPPING,
+]);
+
+/** Creates the error for a broker's error code. In a transaction, a non-fatal error is abortable. */
+export function produceError(
+  batch: ProducerBatch,
+  errorCode: number,
+  message: string | null,
+  broker: number,
+  transactional: boolean,
+  cause?: KafkaError,
+): KafkaError {
+  const fatal = FATAL.has(errorCode);
+  return brokerError(errorCode, {
+    message,
+    topic: batch.topic,
+    partition: batch.partition,
+    broker: String(broker),
+    fatal,
+    abortable: transactional && !fatal,
+    hint: HINTS.get(errorCode),
+    cause,
+  });
+}
+
+/** Creates the error for a batch that exceeded `deliveryTimeout`. */
+export function expiredError(
+  batch: ProducerBatch,
+  deliveryTimeout: number,
+  transactional: boolean,
+): KafkaError {
+  const { lastError: last, count } = batch;
+  const attempts = batch.attempts - (batch.inFlight && !batch.written ? 1 : 0);
+  const stored = batch.possiblyStored ? '; the broker may have stored them' : '';
+  return clientError(
+    'TIMED_OUT',
+    `${count} ${count === 1 ? 'record' : 'records'} not acknowledged within deliveryTimeout (${deliveryTimeout} ms), after ${attempts} ${attempts === 1 ? 'attempt' : 'attempts'}` +
+      `${last === undefined ? '' : `; the last error was ${last.code}${connectionDetails(last)}`}${stored}`,
+    {
+      topic: batch.topic,
+      partition: batch.partition,
+      retriable: true,
+      abortable: transactional,
+      cause: last,
+      hint: last?.hint ?? (attempts === 0 ? 'Check that the partition leader is reachable.' : undefined),
+    },
+  );
+}
+
+/** Returns the details of a connection error, because its code does not name the host. */
+function connectionDetails(last: KafkaError): string {
+  const { cause } = last;
+  return last.code === 'CONNECTION_FAILED'
+    ? `: ${withoutHint(cause instanceof KafkaError ? cause : last)}`
+    : '';
+}
+
+/** Creates the error for a batch that was pending when the producer closed. */
+export function closedBatchError(batch: ProducerBatch, reason: string): KafkaError {
+  const { topic, partition, lastError: cause } = batch;
+  const outcome = batch.possiblyStored ? 'the broker may have stored it' : 'it was not stored';
+  return clientError('CLOSED', `${reason}; ${outcome}`, { topic, partition, fatal: true, cause });
+}
+
+/** Adds the batch's topic and partition to a request error, and makes it abortable in a transaction. */
+export function lostError(batch: ProducerBatch, error: KafkaError, transactional: boolean): KafkaError {
+  if (error.topic === batch.topic && error.partition === batch.partition) return error;
+  return new KafkaError(error.code, {
+    message: withoutHint(error),
+    hint: error.hint,
+    ...(error.errorCode === undefined ? {} : { errorCode: error.errorCode }),
+    retriable: error.retriable,
+    fatal: error.fatal,
+    abortable: error.abortable || (transactional && !error.fatal),
+    topic: batch.topic,
+    partition: batch.partition,
+    broker: error.broker,
+    cause: error,
+  });
+}

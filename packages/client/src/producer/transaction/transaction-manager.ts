@@ -1,0 +1,341 @@
+// The identity of a transactional producer, like `TransactionManager` in the Java client. It drives
+// TransactionState against the coordinators and gates the sender's batches.
+//
+//   transaction() ──begin, commit, abort──> TransactionState <──ready, acknowledged, failed── Sender
+//                                              │  ^
+//                                         next │  │ handleResponse
+//                                              v  │
+//                                     sendTransactionRequest (one at a time, retried with backoff)
+//
+// Invariants: if the response to a commit or abort is lost, the request is resent. The outcome is never
+// guessed.
+
+import { ErrorCode } from '@moldau/protocol';
+import type { Timer } from '@moldau/runtime';
+
+import type { Cluster } from '../../cluster/cluster.ts';
+import { backoff } from '../../connection/backoff.ts';
+import type { GroupMetadata, OffsetToCommit } from '../../record.ts';
+import { clientError, KafkaError } from '../../errors/kafka-error.ts';
+import type { IdAndEpoch, ProducerIdentity } from '../producer-identity.ts';
+import { sendTransactionRequest, type TransactionalId } from './transaction-requests.ts';
+import { classifyBatchFailure, type TransactionOutcome } from './transaction-errors.ts';
+import {
+  TransactionState,
+  type OffsetsJob,
+  type TransactionPhase,
+  type TransactionRequest,
+} from './transaction-state.ts';
+
+/** The last Produce version for protocol V1. Later ones add partitions implicitly. */
+const LAST_V1_PRODUCE_VERSION = 11;
+const FEATURE = 'transaction.version';
+const CONCURRENT = ErrorCode.CONCURRENT_TRANSACTIONS;
+/** A short backoff in ms, because the previous transaction's markers are still being written. */
+const CONCURRENT_BACKOFF = { initial: 5, max: 100 };
+
+export class TransactionManager implements ProducerIdentity {
+  readonly transactional = true;
+  readonly sequenced = true;
+  onReady: () => void = () => {};
+  readonly #cluster: Cluster;
+  readonly #producer: TransactionalId;
+  readonly #state = new TransactionState();
+  /** Whether a coordinator request is in flight. */
+  #requestInFlight = false;
+  #failures = 0;
+  #closed = false;
+  #timer: Timer | undefined;
+  #waiters: {
+    readonly condition: () => boolean;
+    readonly resolve: () => void;
+    readonly reject: (error: unknown) => void;
+  }[] = [];
+
+  constructor(cluster: Cluster, producer: TransactionalId) {
+    this.#cluster = cluster;
+    this.#producer = producer;
+  }
+
+  get transactionalId(): string {
+    return this.#producer.transactionalId;
+  }
+
+  get maxProduceVersion(): number | undefined {
+    return this.#state.protocol === 2 ? undefined : LAST_V1_PRODUCE_VERSION;
+  }
+
+  get current(): IdAndEpoch | undefined {
+    return this.#state.id;
+  }
+
+  get phase(): TransactionPhase {
+    return this.#state.phase;
+  }
+
+  /** Whether the producer has had a fatal error. */
+  get hasFatalError(): boolean {
+    return this.#state.phase === 'fatal';
+  }
+
+  /** The error that failed the transaction or the producer. */
+  get error(): KafkaError | undefined {
+    return this.#state.error;
+  }
+
+  ready(topic: string, partition: number): boolean {
+    const { phase, error } = this.#state;
+    if (phase === 'failed' || phase === 'fatal') throw error ?? this.#notOpenError();
+    if (phase === 'aborting' || phase === 'idle') throw this.#notOpenError();
+    if (this.#state.mayProduce(topic, partition)) return true;
+    this.#sendNext();
+    return false;
+  }
+
+  acknowledged(): void {
+    this.#state.produced();
+  }
+
+  failed(_topic: string, _partition: number, error: KafkaError): void {
+    this.fail(error);
+  }
+
+  renew(): boolean {
+    return false;
+  }
+
+  sendError(): KafkaError | undefined {
+    const { phase, error } = this.#state;
+    if (phase === 'fatal' || phase === 'failed') return error;
+    if (phase === 'starting' || phase === 'open') return undefined;
+    return clientError('INVALID_STATE', 'a transactional producer can send only inside a transaction', {
+      hint: 'Use producer.transaction(async (tx) => { await tx.send(...) }).',
+    });
+  }
+
+  /** Fails the open transaction. It can then only be aborted. */
+  fail(error: KafkaError): void {
+    this.#state.fail(classifyBatchFailure(error, this.transactionalId));
+    this.#changed();
+  }
+
+  /**
+   * Begins a transaction. Resolves once the producer has an id.
+   *
+   * @throws KafkaError on a fatal error or when `signal` is aborted
+   */
+  async begin(signal?: AbortSignal): Promise<void> {
+    this.#state.begin(this.#protocol());
+    this.#sendNext();
+    await this.#waitUntil(() => this.#state.phase !== 'starting', signal);
+    if (this.#state.phase === 'fatal') throw this.#state.error ?? this.#notOpenError();
+    // The cluster's features are known now that the coordinator has responded.
+    this.#state.setProtocol(this.#protocol());
+  }
+
+  /**
+   * Adds offsets to the open transaction.
+   *
+   * @throws KafkaError if the transaction fails
+   */
+  async addOffsets(group: GroupMetadata, offsets: readonly OffsetToCommit[]): Promise<void> {
+    if (this.#state.phase !== 'open') throw this.#state.error ?? this.#notOpenError();
+    const job: OffsetsJob = { group, offsets, added: false };
+    this.#state.addOffsets(job);
+    this.#sendNext();
+    await this.#waitUntil(() => job.offsets.length === 0 || this.#state.phase !== 'open');
+    if (job.offsets.length > 0 || this.#state.phase !== 'open')
+      throw this.#state.error ?? this.#notOpenError();
+  }
+
+  /**
+   * Commits the transaction. All batches must have been acknowledged.
+   *
+   * @throws KafkaError that is either fatal or abortable. After an abortable error, call `abort()`.
+   */
+  async commit(): Promise<void> {
+    this.#state.commit();
+    this.#sendNext();
+    await this.#waitUntil(() => this.#state.phase !== 'committing');
+    if (this.#state.phase !== 'idle') throw this.#state.error ?? this.#notOpenError();
+  }
+
+  /** Resolves when the commit in progress has completed. */
+  committed(): Promise<void> {
+    return this.#waitUntil(() => this.#state.phase !== 'committing');
+  }
+
+  /**
+   * Aborts the transaction. `drain` must resolve once no batch is in flight.
+   *
+   * @throws KafkaError on a fatal error such as PRODUCER_FENCED
+   */
+  async abort(drain: () => Promise<unknown>): Promise<void> {
+    this.#state.abort();
+    this.#changed();
+    if (this.#state.phase === 'aborting') {
+      await drain();
+      this.#state.drained();
+      this.#sendNext();
+      await this.#waitUntil(() => this.#state.phase !== 'aborting');
+    }
+    if (this.#state.phase === 'fatal') throw this.#state.error ?? this.#notOpenError();
+  }
+
+  /** Stops sending requests and rejects all waiters with CLOSED. */
+  close(): void {
+    this.#closed = true;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#settleWaiters();
+  }
+
+  #protocol(): 1 | 2 {
+    return this.#cluster.feature(FEATURE) >= 2 ? 2 : 1;
+  }
+
+  #notOpenError(): KafkaError {
+    return clientError(
+      'INVALID_STATE',
+      `the transaction of ${this.transactionalId} is being aborted or has ended`,
+      { abortable: true },
+    );
+  }
+
+  #sendNext(): void {
+    if (this.#requestInFlight || this.#timer !== undefined || this.#isClosed) return;
+    const request = this.#state.next();
+    if (request === undefined) return;
+    this.#requestInFlight = true;
+    this.#state.onRequestSent(request);
+    void this.#send(request);
+  }
+
+  async #send(request: TransactionRequest): Promise<void> {
+    let outcome: TransactionOutcome;
+    let id: IdAndEpoch | undefined;
+    try {
+      const result = await sendTransactionRequest(
+        this.#cluster,
+        this.#producer,
+        this.#state.protocol,
+        request,
+      );
+      outcome = result.outcome;
+      id = result.id;
+      if (outcome.kind === 'retry' && outcome.lookUp)
+        this.#cluster.invalidateCoordinator(result.coordinator.type, result.coordinator.key);
+    } catch (error) {
+      outcome = this.#handleRequestFailure(request, error);
+    }
+    this.#requestInFlight = false;
+    if (outcome.kind === 'retry') this.#scheduleRetry(outcome.errorCode);
+    else {
+      this.#failures = 0;
+      this.#state.handleResponse(request, outcome, id);
+      this.#changed();
+    }
+  }
+
+  #handleRequestFailure(request: TransactionRequest, error: unknown): TransactionOutcome {
+    const cause = error instanceof KafkaError ? error : new KafkaError('PROTOCOL_ERROR', { cause: error });
+    if (cause.code === 'CLOSED') this.#settleWaiters();
+    if (cause.retriable) {
+      // A lost connection may mean that the coordinator has moved.
+      const { transactionalId } = this.#producer;
+      if (request.kind === 'commit-offsets')
+        this.#cluster.invalidateCoordinator('group', request.job.group.groupId);
+      else this.#cluster.invalidateCoordinator('transaction', transactionalId);
+      return { kind: 'retry', errorCode: 0, lookUp: false };
+    }
+    return {
+      kind: 'fatal',
+      error: new KafkaError(cause.code, {
+        // Strip the code prefix, which the constructor adds again.
+        message: cause.message.replace(`${cause.code}: `, ''),
+        fatal: true,
+        cause,
+      }),
+    };
+  }
+
+  #scheduleRetry(errorCode: number): void {
+    if (this.#isClosed) return;
+    const concurrent = errorCode === CONCURRENT;
+    const limits = concurrent ? CONCURRENT_BACKOFF : this.#cluster.retryBackoff;
+    const delay = backoff(limits, ++this.#failures, this.#cluster.random);
+    this.#timer = this.#cluster.clock.setTimer(delay, () => {
+      this.#timer = undefined;
+      this.#sendNext();
+    });
+  }
+
+  #changed(): void {
+    this.#settleWaiters();
+    this.onReady();
+    this.#sendNext();
+  }
+
+  #settleWaiters(): void {
+    const isClosed = this.#isClosed;
+    const waiters = this.#waiters;
+    this.#waiters = waiters.filter((waiter) => !waiter.condition() && !isClosed);
+    for (const waiter of waiters) {
+      if (waiter.condition()) waiter.resolve();
+      else if (isClosed) waiter.reject(this.#closedError());
+    }
+  }
+
+  /** Whether the producer or the client is closed. */
+  get #isClosed(): boolean {
+    return this.#closed || this.#cluster.closed.aborted;
+  }
+
+  #closedError(): KafkaError {
+    const unknown = this.#state.phase === 'committing' || this.#state.phase === 'aborting';
+    return clientError(
+      'CLOSED',
+      unknown
+        ? `the producer was closed while the transaction of ${this.transactionalId} was ending, so its ` +
+            'outcome is not known'
+        : 'the producer was closed',
+    );
+  }
+
+  #waitUntil(condition: () => boolean, signal?: AbortSignal): Promise<void> {
+    if (condition()) return Promise.resolve();
+    if (this.#isClosed) return Promise.reject(this.#closedError());
+    const { closed } = this.#cluster;
+    return new Promise((resolve, reject) => {
+      // Listen only while waiting, because the client may outlive this producer.
+      const onClosed = (): void => this.#settleWaiters();
+      const removeListeners = (): void => {
+        signal?.removeEventListener('abort', stop);
+        closed.removeEventListener('abort', onClosed);
+      };
+      const waiter = {
+        condition,
+        resolve: () => {
+          removeListeners();
+          resolve();
+        },
+        reject: (error: unknown) => {
+          removeListeners();
+          reject(error);
+        },
+      };
+      const stop = (): void => {
+        this.#waiters = this.#waiters.filter((entry) => entry !== waiter);
+        waiter.reject(
+          clientError('ABORTED', "the transaction was aborted by the caller's signal", {
+            cause: signal?.reason,
+          }),
+        );
+      };
+      signal?.addEventListener('abort', stop, { once: true });
+      closed.addEventListener('abort', onClosed, { once: true });
+      this.#waiters.push(waiter);
+      if (signal?.aborted === true) stop();
+    });
+  }
+}

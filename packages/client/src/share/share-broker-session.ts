@@ -1,0 +1,314 @@
+// Sends ShareFetch and ShareAcknowledge requests to one broker. Acknowledgements are piggybacked on fetches
+// where possible.
+//
+//   acknowledged records ──> pending ──┬── a fetch is due ───────────> ShareFetch
+//                                      └── no fetch, or a renewal ──> ShareAcknowledge
+//
+// Invariants:
+// - At most one request is in flight, as share sessions require.
+// - Every acknowledgement gets exactly one result.
+// - A failed request resets the session.
+
+import { ErrorCode } from '@moldau/protocol';
+import {
+  newShareAcknowledgeRequest,
+  shareAcknowledgeRequest,
+  shareAcknowledgeResponse,
+  type ShareAcknowledgeResponse,
+} from '@moldau/protocol/generated/share-acknowledge.ts';
+import {
+  newShareFetchRequest,
+  shareFetchRequest,
+  shareFetchResponse,
+  type FetchTopic,
+  type PartitionData,
+} from '@moldau/protocol/generated/share-fetch.ts';
+import type { BrokerResponse, Cluster, DedicatedConnectionKey } from '../cluster/cluster.ts';
+import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
+import { Acknowledgements, type AcknowledgeType } from './acknowledgements.ts';
+import type { ShareConsumerConfig } from './share-options.ts';
+import { sharePartitionKey, ShareSession, type SharePartition } from './share-session.ts';
+
+/** One partition's data from a ShareFetch response. */
+export interface ShareFetchResult extends SharePartition {
+  readonly data: PartitionData;
+  /** Duration of the acquisition lock, in ms. */
+  readonly lockMs: number;
+}
+
+/** The result of one partition's acknowledgements. */
+export interface ShareAcknowledgeOutcome extends SharePartition {
+  readonly offsets: readonly number[];
+  /** Duration of renewed locks, in ms. */
+  readonly lockMs: number;
+  readonly error: KafkaError | undefined;
+}
+
+const RENEW_VERSION = 2;
+const fetchApi = { request: shareFetchRequest, response: shareFetchResponse };
+const acknowledgeApi = { request: shareAcknowledgeRequest, response: shareAcknowledgeResponse };
+
+interface Pending {
+  readonly partition: SharePartition;
+  readonly acknowledgements: Acknowledgements;
+}
+
+/** A share session is bound to its connection, so all requests use the consumer's dedicated connection. */
+export interface ShareBrokerConfig extends ShareConsumerConfig {
+  readonly connectionKey: DedicatedConnectionKey;
+}
+
+export class ShareBrokerSession {
+  readonly id: number;
+  readonly #cluster: Cluster;
+  readonly #config: ShareBrokerConfig;
+  readonly #memberId: string;
+  readonly #onAcknowledged: (results: readonly ShareAcknowledgeOutcome[]) => void;
+  readonly #session = new ShareSession();
+  #pending = new Map<string, Pending>();
+  #busy = false;
+  #acknowledging = false;
+
+  // oxlint-disable-next-line eslint/max-params -- constructed in one place
+  constructor(
+    id: number,
+    cluster: Cluster,
+    config: ShareBrokerConfig,
+    memberId: string,
+    onAcknowledged: (results: readonly ShareAcknowledgeOutcome[]) => void,
+  ) {
+    this.id = id;
+    this.#cluster = cluster;
+    this.#config = config;
+    this.#memberId = memberId;
+    this.#onAcknowledged = onAcknowledged;
+  }
+
+  /** Whether a request is in flight. */
+  get busy(): boolean {
+    return this.#busy;
+  }
+
+  /** Whether the in-flight request carries acknowledgements. */
+  get acknowledging(): boolean {
+    return this.#acknowledging;
+  }
+
+  get hasPending(): boolean {
+    return this.#pending.size > 0;
+  }
+
+  get hasRenewals(): boolean {
+    return this.#pending.values().some(({ acknowledgements }) => acknowledgements.hasRenewals);
+  }
+
+  add(partition: SharePartition, offset: number, acknowledgement: AcknowledgeType): void {
+    const key = sharePartitionKey(partition);
+    let pending = this.#pending.get(key);
+    if (pending === undefined)
+      this.#pending.set(key, (pending = { partition, acknowledgements: new Acknowledgements() }));
+    pending.acknowledgements.add(offset, acknowledgement);
+  }
+
+  /**
+   * Fetches these partitions and sends all pending acknowledgements.
+   *
+   * @throws KafkaError if the request fails
+   */
+  async fetch(
+    requested: readonly SharePartition[],
+    maxRecords: number,
+  ): Promise<readonly ShareFetchResult[]> {
+    this.#failWithoutSession();
+    const request = this.#session.fetch(requested);
+    const { maxBytes, maxWait, group, strictLimit, connectionKey } = this.#config;
+    const sent = this.#takePending();
+    const topics = fetchTopics([...request.added, ...sent.map(({ partition }) => partition)], sent);
+    const message = newShareFetchRequest({
+      groupId: group,
+      memberId: this.#memberId,
+      shareSessionEpoch: request.epoch,
+      maxWaitMs: maxWait,
+      minBytes: 1,
+      maxBytes,
+      maxRecords,
+      batchSize: maxRecords,
+      shareAcquireMode: strictLimit ? 1 : 0,
+      topics,
+      forgottenTopicsData: byTopic(request.forgotten, ({ partition }) => partition),
+    });
+    const { message: response } = await this.#send(sent, () =>
+      this.#cluster.request(this.id, fetchApi, message, { brokerWaitMs: maxWait, connectionKey }),
+    );
+    const lockMs = response.acquisitionLockTimeoutMs;
+    const results = response.responses.flatMap(({ topicId, partitions }) =>
+      partitions.map((data) => ({
+        topicId: new Uint8Array(topicId),
+        partition: data.partitionIndex,
+        data,
+        lockMs,
+      })),
+    );
+    this.#reportResults(sent, lockMs, (partition) => {
+      const result = results.find((item) => sharePartitionKey(item) === sharePartitionKey(partition));
+      return {
+        // Acknowledgements that the response omits count as failed.
+        errorCode: result === undefined ? ErrorCode.INVALID_RECORD_STATE : result.data.acknowledgeErrorCode,
+        message: result?.data.acknowledgeErrorMessage ?? null,
+      };
+    });
+    return results;
+  }
+
+  /**
+   * Sends the pending acknowledgements without a fetch. Partition errors go to the callback. Only a failed
+   * request throws.
+   */
+  async acknowledge(close = false): Promise<void> {
+    this.#failWithoutSession();
+    if (this.#session.isNew) return;
+    const sent = this.#takePending();
+    if (sent.length === 0 && !close) return;
+    const renews = sent.some(({ acknowledgements }) => acknowledgements.hasRenewals);
+    const epoch = close ? this.#session.close() : this.#session.acknowledge();
+    const message = newShareAcknowledgeRequest({
+      groupId: this.#config.group,
+      memberId: this.#memberId,
+      shareSessionEpoch: epoch,
+      isRenewAck: renews,
+      topics: fetchTopics(
+        sent.map(({ partition }) => partition),
+        sent,
+      ),
+    });
+    const request = (): Promise<BrokerResponse<ShareAcknowledgeResponse>> =>
+      this.#cluster.request(this.id, acknowledgeApi, message, {
+        connectionKey: this.#config.connectionKey,
+        ...(renews ? { minVersion: RENEW_VERSION } : {}),
+      });
+    let response: ShareAcknowledgeResponse;
+    try {
+      response = (await this.#send(sent, request)).message;
+    } catch (error) {
+      // Brokers before Kafka 4.2 cannot renew locks. These acknowledgements fail, but the consumer continues.
+      if (renews && error instanceof KafkaError && error.code === 'UNSUPPORTED_BY_BROKER') return;
+      throw error;
+    }
+    const codes = new Map(
+      response.responses.flatMap(({ topicId, partitions }) =>
+        partitions.map(
+          (item) => [sharePartitionKey({ topicId, partition: item.partitionIndex }), item] as const,
+        ),
+      ),
+    );
+    this.#reportResults(sent, response.acquisitionLockTimeoutMs, (partition) => {
+      const item = codes.get(sharePartitionKey(partition));
+      return {
+        errorCode: item === undefined ? ErrorCode.INVALID_RECORD_STATE : item.errorCode,
+        message: item?.errorMessage ?? null,
+      };
+    });
+    if (close) this.#session.failed();
+  }
+
+  /** Fails all pending acknowledgements without sending them. */
+  abandon(error: KafkaError): void {
+    this.#fail(this.#takePending(), error);
+    this.#session.failed();
+  }
+
+  #takePending(): readonly Pending[] {
+    const all = [...this.#pending.values()];
+    this.#pending = new Map();
+    return all;
+  }
+
+  /**
+   * Fails pending acknowledgements if their session is gone, because the broker has released those records.
+   */
+  #failWithoutSession(): void {
+    if (!this.#session.isNew || this.#pending.size === 0) return;
+    this.#fail(
+      this.#takePending(),
+      brokerError(ErrorCode.SHARE_SESSION_NOT_FOUND, { broker: String(this.id) }),
+    );
+  }
+
+  async #send<
+    Result extends { readonly message: { readonly errorCode: number; readonly errorMessage: string | null } },
+  >(sent: readonly Pending[], request: () => Promise<Result>): Promise<Result> {
+    this.#busy = true;
+    this.#acknowledging = sent.length > 0;
+    try {
+      const response = await request();
+      const { errorCode, errorMessage } = response.message;
+      if (errorCode !== 0) throw brokerError(errorCode, { message: errorMessage, broker: String(this.id) });
+      this.#session.succeeded();
+      return response;
+    } catch (error) {
+      this.#session.failed();
+      const failure =
+        error instanceof KafkaError
+          ? error
+          : clientError('PROTOCOL_ERROR', String(error), { cause: error, broker: String(this.id) });
+      this.#fail(sent, failure);
+      throw failure;
+    } finally {
+      this.#busy = false;
+      this.#acknowledging = false;
+    }
+  }
+
+  #fail(sent: readonly Pending[], error: KafkaError): void {
+    if (sent.length === 0) return;
+    this.#onAcknowledged(
+      sent.map(({ partition, acknowledgements }) => ({
+        ...partition,
+        offsets: acknowledgements.offsets,
+        lockMs: 0,
+        error,
+      })),
+    );
+  }
+
+  #reportResults(
+    sent: readonly Pending[],
+    lockMs: number,
+    findError: (partition: SharePartition) => { readonly errorCode: number; readonly message: string | null },
+  ): void {
+    if (sent.length === 0) return;
+    this.#onAcknowledged(
+      sent.map(({ partition, acknowledgements }) => {
+        const { errorCode, message } = findError(partition);
+        const error =
+          errorCode === 0 ? undefined : brokerError(errorCode, { message, broker: String(this.id) });
+        return { ...partition, offsets: acknowledgements.offsets, lockMs, error };
+      }),
+    );
+  }
+}
+
+function fetchTopics(partitions: readonly SharePartition[], sent: readonly Pending[]): FetchTopic[] {
+  const batches = new Map(
+    sent.map(({ partition, acknowledgements }) => [sharePartitionKey(partition), acknowledgements.batches()]),
+  );
+  const distinct = new Map(partitions.map((partition) => [sharePartitionKey(partition), partition]));
+  return byTopic([...distinct.values()], (partition) => ({
+    partitionIndex: partition.partition,
+    acknowledgementBatches: batches.get(sharePartitionKey(partition)) ?? [],
+  }));
+}
+
+function byTopic<T>(
+  partitions: readonly SharePartition[],
+  part: (partition: SharePartition) => T,
+): { topicId: Uint8Array; partitions: T[] }[] {
+  const topics = new Map<string, { topicId: Uint8Array; partitions: T[] }>();
+  for (const partition of partitions) {
+    const key = sharePartitionKey({ topicId: partition.topicId, partition: 0 });
+    let topic = topics.get(key);
+    if (topic === undefined) topics.set(key, (topic = { topicId: partition.topicId, partitions: [] }));
+    topic.partitions.push(part(partition));
+  }
+  return [...topics.values()];
+}

@@ -1,0 +1,417 @@
+// Schedules ShareFetch and ShareAcknowledge requests to the leaders of the assigned partitions.
+//
+// Invariants:
+// - Each broker has at most one request in flight, which preserves the session's order.
+// - A failing broker or partition backs off without delaying the others.
+// - At most `maxRecords` records are held, except that a broker may round up to whole batches.
+
+import { ErrorCode, uuidToString } from '@moldau/protocol';
+import { concatRecords } from '@moldau/protocol/records/record-buffers.ts';
+import type { Timer } from '@moldau/runtime';
+import type { Cluster } from '../cluster/cluster.ts';
+import { acquireConnectionKey, type ConnectionKeyLease } from '../cluster/connection-keys.ts';
+import { backoff } from '../connection/backoff.ts';
+import { fetchChannel } from '../diagnostics/channels.ts';
+import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
+import type { AcknowledgeType } from './acknowledgements.ts';
+import { type HeldRecord, type HeldRecords, readAcquiredRecords } from './held-records.ts';
+import {
+  type ShareAcknowledgeOutcome,
+  ShareBrokerSession,
+  type ShareFetchResult,
+} from './share-broker-session.ts';
+import type { AcknowledgeResult, ShareConsumerConfig } from './share-options.ts';
+import { type SharePartition, sharePartitionKey } from './share-session.ts';
+
+// Tracks the retry backoff of each failing broker or partition, so that one does not delay the others.
+
+/** Consecutive failures after which the consumer is `stalled`. */
+const STALL_THRESHOLD = 3;
+
+interface BackoffState {
+  readonly count: number;
+  readonly error: KafkaError;
+  /** Monotonic time at which the backoff ends, in ms. */
+  readonly until: number;
+}
+
+export class BackoffTracker<Key> {
+  readonly #cluster: Pick<Cluster, 'clock' | 'random' | 'retryBackoff'>;
+  readonly #states = new Map<Key, BackoffState>();
+
+  constructor(cluster: Pick<Cluster, 'clock' | 'random' | 'retryBackoff'>) {
+    this.#cluster = cluster;
+  }
+
+  /** Records a failure. Returns the backoff in ms. */
+  recordFailure(key: Key, error: KafkaError): number {
+    const { clock, random, retryBackoff } = this.#cluster;
+    const count = (this.#states.get(key)?.count ?? 0) + 1;
+    const wait = backoff(retryBackoff, count, random);
+    this.#states.set(key, { count, error, until: clock.monotonic() + wait });
+    return wait;
+  }
+
+  recordSuccess(key: Key): void {
+    this.#states.delete(key);
+  }
+
+  isBackingOff(key: Key, now: number): boolean {
+    const state = this.#states.get(key);
+    return state !== undefined && now < state.until;
+  }
+
+  /** The error of a key that keeps failing, or undefined if there is none. */
+  get stallError(): KafkaError | undefined {
+    return this.#states.values().find(({ count }) => count >= STALL_THRESHOLD)?.error;
+  }
+}
+
+export interface ShareFetcherEvents {
+  /** Called when new records may be available. */
+  received(): void;
+  failed(error: KafkaError): void;
+  acknowledged(results: readonly AcknowledgeResult[]): void;
+}
+
+export interface NamedPartition {
+  readonly topic: string;
+  readonly partition: SharePartition;
+}
+
+/** How often a full consumer checks for expired locks. */
+const LOCK_CHECK_MS = 500;
+/** Maximum time that closing waits for in-flight requests. */
+const CLOSE_TIMEOUT_MS = 5_000;
+
+/** Errors that fail the consumer. */
+const FATAL: ReadonlySet<string> = new Set([
+  'GROUP_AUTHORIZATION_FAILED',
+  'TOPIC_AUTHORIZATION_FAILED',
+  'UNSUPPORTED_BY_BROKER',
+  'UNSUPPORTED_VERSION',
+  'INVALID_REQUEST',
+  'PROTOCOL_ERROR',
+]);
+
+const MOVED: ReadonlySet<number> = new Set([
+  ErrorCode.NOT_LEADER_OR_FOLLOWER,
+  ErrorCode.FENCED_LEADER_EPOCH,
+  ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+  ErrorCode.UNKNOWN_TOPIC_ID,
+  ErrorCode.LEADER_NOT_AVAILABLE,
+]);
+
+export class ShareFetcher {
+  readonly #cluster: Cluster;
+  readonly #config: ShareConsumerConfig;
+  readonly #memberId: string;
+  readonly #held: HeldRecords;
+  readonly #events: ShareFetcherEvents;
+  readonly #brokers = new Map<number, ShareBrokerSession>();
+  readonly #topics = new Map<string, string>();
+  #assigned: readonly NamedPartition[] = [];
+  readonly #brokerBackoff: BackoffTracker<number>;
+  /** Keyed by `sharePartitionKey`. */
+  readonly #partitionBackoff: BackoffTracker<string>;
+  #timers = new Set<Timer>();
+  #rechecking = false;
+  /** Monotonic time at which acknowledgements are sent even without a fetch. */
+  #flushAt = Infinity;
+  #idle: (() => void)[] = [];
+  #collectors = new Set<AcknowledgeResult[]>();
+  #closed = false;
+  readonly #unsubscribe: () => void;
+  readonly #connectionKey: ConnectionKeyLease;
+
+  // oxlint-disable-next-line eslint/max-params -- constructed in one place
+  constructor(
+    cluster: Cluster,
+    config: ShareConsumerConfig,
+    memberId: string,
+    held: HeldRecords,
+    events: ShareFetcherEvents,
+  ) {
+    this.#cluster = cluster;
+    this.#config = config;
+    this.#memberId = memberId;
+    this.#held = held;
+    this.#events = events;
+    this.#brokerBackoff = new BackoffTracker(cluster);
+    this.#partitionBackoff = new BackoffTracker(cluster);
+    this.#connectionKey = acquireConnectionKey(cluster, 'fetch');
+    // New metadata may name a leader for a leaderless partition.
+    this.#unsubscribe = cluster.onImage(() => this.sendRequests());
+  }
+
+  /** The error of a broker or partition that keeps failing, if any. */
+  get stallError(): KafkaError | undefined {
+    return this.#brokerBackoff.stallError ?? this.#partitionBackoff.stallError;
+  }
+
+  assign(partitions: readonly NamedPartition[]): void {
+    this.#assigned = partitions;
+    for (const { topic, partition } of partitions) this.#topics.set(sharePartitionKey(partition), topic);
+    this.sendRequests();
+  }
+
+  /** Sends any fetches and acknowledgements that are due. */
+  sendRequests(): void {
+    if (this.#closed || this.#allBusy()) return;
+    const now = this.#cluster.clock.monotonic();
+    const byLeader = this.#byLeader(now);
+    for (const id of byLeader.keys()) this.#broker(id);
+    for (const broker of this.#brokers.values()) {
+      if (broker.busy || this.#brokerBackoff.isBackingOff(broker.id, now)) continue;
+      const requested = byLeader.get(broker.id) ?? [];
+      const capacity = this.#capacity(now, Math.max(1, byLeader.size));
+      // A renewal cannot be combined with a fetch.
+      if (
+        broker.hasPending &&
+        (broker.hasRenewals || ((capacity === 0 || requested.length === 0) && now >= this.#flushAt))
+      ) {
+        void this.#run(broker, () => broker.acknowledge());
+      } else if (requested.length > 0 && capacity > 0) {
+        void this.#run(broker, async () => {
+          this.#received(broker, requested, await broker.fetch(requested, capacity));
+        });
+      } else if (broker.hasPending) this.#flushSoon();
+      else if (requested.length > 0 && this.#held.undelivered === 0) this.#recheckSoon();
+    }
+    if (![...this.#brokers.values()].some(({ hasPending }) => hasPending)) this.#flushAt = Infinity;
+  }
+
+  /** Fetches more once half of the buffer is free. It runs for every record, so it must be cheap. */
+  onPolled(): void {
+    if (this.#held.undelivered * 2 <= this.#config.maxRecords) this.sendRequests();
+  }
+
+  acknowledge(held: HeldRecord, acknowledgement: AcknowledgeType): void {
+    held.broker.add(held.partition, held.bytes.offset, acknowledgement);
+    if (acknowledgement === 'renew') this.sendRequests();
+    else {
+      this.#held.acknowledged(held);
+      this.#flushSoon();
+    }
+  }
+
+  /** Sends all pending acknowledgements and resolves with their results. */
+  async commit(): Promise<readonly AcknowledgeResult[]> {
+    const results: AcknowledgeResult[] = [];
+    this.#collectors.add(results);
+    try {
+      while (
+        !this.#closed &&
+        [...this.#brokers.values()].some((broker) => broker.hasPending || broker.acknowledging)
+      ) {
+        this.#flushAt = 0;
+        this.sendRequests();
+        await new Promise<void>((resolve) => this.#idle.push(resolve));
+      }
+    } finally {
+      this.#collectors.delete(results);
+    }
+    return results;
+  }
+
+  /** Sends pending acknowledgements and closes all sessions. Never throws. */
+  async close(): Promise<void> {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.#unsubscribe();
+    for (const timer of this.#timers) timer.cancel();
+    const deadline = this.#cluster.clock.monotonic() + CLOSE_TIMEOUT_MS;
+    await Promise.all(
+      Array.from(this.#brokers.values(), async (broker) => {
+        while (broker.busy && this.#cluster.clock.monotonic() < deadline && !this.#cluster.closed.aborted) {
+          await this.#untilIdle(deadline);
+        }
+        try {
+          if (!broker.busy) await broker.acknowledge(true);
+        } catch {
+          // The locks expire on the broker anyway.
+        }
+        broker.abandon(clientError('CLOSED', 'the share consumer was closed'));
+      }),
+    );
+    this.#connectionKey.release();
+    this.#wakeIdle();
+  }
+
+  /** If all brokers are busy, the next response triggers `sendRequests()`. */
+  #allBusy(): boolean {
+    return this.#brokers.size > 0 && this.#brokers.values().every(({ busy }) => busy);
+  }
+
+  #byLeader(now: number): Map<number, SharePartition[]> {
+    const byLeader = new Map<number, SharePartition[]>();
+    for (const { topic, partition } of this.#assigned) {
+      const leader = this.#cluster.image.topics.get(topic)?.partitions[partition.partition]?.leader ?? -1;
+      if (leader < 0 || this.#partitionBackoff.isBackingOff(sharePartitionKey(partition), now)) continue;
+      const existing = byLeader.get(leader);
+      if (existing === undefined) byLeader.set(leader, [partition]);
+      else existing.push(partition);
+    }
+    return byLeader;
+  }
+
+  #broker(id: number): ShareBrokerSession {
+    let broker = this.#brokers.get(id);
+    if (broker === undefined) {
+      const config = { ...this.#config, connectionKey: this.#connectionKey.name };
+      broker = new ShareBrokerSession(id, this.#cluster, config, this.#memberId, (results) =>
+        this.#reportResults(results),
+      );
+      this.#brokers.set(id, broker);
+    }
+    return broker;
+  }
+
+  /**
+   * Returns how many records to request from each broker. Fetching waits until half of the buffer is
+   * consumed, because buffered records hold locks.
+   */
+  #capacity(now: number, brokers: number): number {
+    const { maxRecords } = this.#config;
+    if (this.#held.undelivered * 2 > maxRecords) return 0;
+    if (this.#held.size >= maxRecords) this.#held.expire(now);
+    const free = maxRecords - this.#held.size;
+    return free <= 0 ? 0 : Math.max(1, Math.floor(free / brokers));
+  }
+
+  async #run(broker: ShareBrokerSession, send: () => Promise<void>): Promise<void> {
+    try {
+      await send();
+      this.#brokerBackoff.recordSuccess(broker.id);
+    } catch (error) {
+      this.#handleFailure(error, broker);
+    }
+    this.#wakeIdle();
+    this.sendRequests();
+  }
+
+  #handleFailure(error: unknown, broker: ShareBrokerSession): void {
+    if (this.#closed) return;
+    if (!(error instanceof KafkaError) || FATAL.has(error.code) || error.code === 'CLOSED') {
+      const failure =
+        error instanceof KafkaError
+          ? error
+          : clientError('PROTOCOL_ERROR', String(error), { cause: error, broker: String(broker.id) });
+      this.#events.failed(failure);
+      return;
+    }
+    this.#wakeAfter(this.#brokerBackoff.recordFailure(broker.id, error));
+    void this.#refresh();
+  }
+
+  #received(
+    broker: ShareBrokerSession,
+    requested: readonly SharePartition[],
+    results: readonly ShareFetchResult[],
+  ): void {
+    const now = this.#cluster.clock.monotonic();
+    let moved = false;
+    // The response omits partitions that have nothing new.
+    const healthy = new Set(requested.map(sharePartitionKey));
+    for (const { topicId, partition: number, data, lockMs } of results) {
+      const partition = { topicId, partition: number };
+      const topic = this.#topics.get(sharePartitionKey(partition));
+      if (topic === undefined) continue;
+      if (data.errorCode !== 0) {
+        const error = brokerError(data.errorCode, {
+          message: data.errorMessage,
+          topic,
+          partition: number,
+          broker: String(broker.id),
+        });
+        if (FATAL.has(error.code)) return this.#events.failed(error);
+        moved ||= MOVED.has(data.errorCode);
+        healthy.delete(sharePartitionKey(partition));
+        this.#wakeAfter(this.#partitionBackoff.recordFailure(sharePartitionKey(partition), error));
+        continue;
+      }
+      const records = readAcquiredRecords(concatRecords(data.records), data.acquiredRecords, (offset) =>
+        broker.add(partition, offset, 'gap'),
+      );
+      this.#held.add(
+        records.map((bytes) => ({ topic, partition, broker, bytes, lockedUntil: 0 })),
+        now,
+        lockMs,
+      );
+      if (fetchChannel.hasSubscribers && records.length > 0)
+        fetchChannel.publish({
+          clientId: this.#cluster.clientId,
+          group: this.#config.group,
+          topic,
+          partition: number,
+          records: records.length,
+          bytes: data.records?.length ?? 0,
+          highWatermark: undefined,
+        });
+    }
+    for (const key of healthy) this.#partitionBackoff.recordSuccess(key);
+    if (moved) void this.#refresh();
+    this.#events.received();
+  }
+
+  #reportResults(results: readonly ShareAcknowledgeOutcome[]): void {
+    const now = this.#cluster.clock.monotonic();
+    const named = results.map(({ topicId, partition, offsets, error, lockMs }) => {
+      if (error === undefined && lockMs > 0) this.#held.renewed({ topicId, partition }, offsets, now, lockMs);
+      const topic = this.#topics.get(sharePartitionKey({ topicId, partition })) ?? uuidToString(topicId);
+      return { topic, partition, offsets, error };
+    });
+    for (const collector of this.#collectors) collector.push(...named);
+    this.#events.acknowledged(named);
+  }
+
+  async #refresh(): Promise<void> {
+    try {
+      await this.#cluster.refreshMetadata('share fetch');
+    } catch {
+      // The next failed request triggers another refresh.
+    }
+    this.sendRequests();
+  }
+
+  #flushSoon(): void {
+    if (this.#flushAt < Infinity) return;
+    const { acknowledgeLinger } = this.#config;
+    this.#flushAt = this.#cluster.clock.monotonic() + acknowledgeLinger;
+    this.#wakeAfter(acknowledgeLinger);
+  }
+
+  /** Schedules a single check for expired locks. */
+  #recheckSoon(): void {
+    if (this.#rechecking) return;
+    this.#rechecking = true;
+    this.#wakeAfter(LOCK_CHECK_MS, () => (this.#rechecking = false));
+  }
+
+  #wakeAfter(delay: number, callback: () => void = () => {}): void {
+    // Add 1 ms, because a timer that fired early would find nothing due and not be rearmed.
+    const timer = this.#cluster.clock.setTimer(delay + 1, () => {
+      this.#timers.delete(timer);
+      callback();
+      this.sendRequests();
+    });
+    this.#timers.add(timer);
+  }
+
+  async #untilIdle(deadline: number): Promise<void> {
+    const { clock } = this.#cluster;
+    let timer: Timer | undefined;
+    await new Promise<void>((resolve) => {
+      this.#idle.push(resolve);
+      timer = clock.setTimer(Math.max(0, deadline - clock.monotonic()), resolve);
+    });
+    // The timer would keep the process alive.
+    timer?.cancel();
+  }
+
+  #wakeIdle(): void {
+    const idle = this.#idle;
+    this.#idle = [];
+    for (const wake of idle) wake();
+  }
+}

@@ -1,0 +1,276 @@
+// Parses and validates a raw config against its definitions. All errors are reported together, each with the
+// config name and a fix.
+//
+// Invariants: no message contains the value of a secret.
+
+import { type ConfigProviders, resolvePlaceholders } from '@moldau/primitives/config-providers.ts';
+import type { ConfigDef, ConfigKey, ParsedConfig } from './config-def.ts';
+
+// Suggests the known name with the smallest edit distance to a misspelled name.
+
+/** A name is suggested only if its edit distance is at most this fraction of the input's length. */
+const MAX_DISTANCE_RATIO = 0.34;
+
+/** Longer inputs get no suggestion. All known names are much shorter. */
+const MAX_NAME_LENGTH = 200;
+
+export function closestName(input: string, known: readonly string[]): string | undefined {
+  if (input.length > MAX_NAME_LENGTH) return undefined;
+  let closest: string | undefined;
+  let minDistance = Math.floor(input.length * MAX_DISTANCE_RATIO) + 1;
+  for (const name of known) {
+    const distance = editDistance(input.toLowerCase(), name.toLowerCase());
+    if (distance < minDistance) [closest, minDistance] = [name, distance];
+  }
+  return closest;
+}
+
+/** Returns the Levenshtein distance. */
+function editDistance(from: string, to: string): number {
+  let previousRow = Array.from({ length: to.length + 1 }, (_, column) => column);
+  for (let row = 1; row <= from.length; row++) {
+    const currentRow = [row];
+    for (let column = 1; column <= to.length; column++) {
+      const replaced = previousRow[column - 1]! + (from[row - 1] === to[column - 1] ? 0 : 1);
+      currentRow.push(Math.min(replaced, previousRow[column]! + 1, currentRow[column - 1]! + 1));
+    }
+    previousRow = currentRow;
+  }
+  return previousRow[to.length]!;
+}
+
+/**
+ * A config before validation. The values are strings, or the numbers, booleans and lists of a YAML or JSON
+ * file.
+ */
+export type RawConfig = Readonly<Record<string, unknown>>;
+
+/** Thrown if a configuration is invalid. The message lists every error. */
+export class ConfigError extends Error {
+  override readonly name = 'ConfigError';
+  /** One message per validation error. */
+  readonly errors: readonly string[];
+
+  constructor(errors: readonly string[]) {
+    super(errors.join('\n'));
+    this.errors = errors;
+  }
+}
+
+export interface ValidationOptions {
+  /** The connector name, which prefixes each error message. */
+  readonly connector: string;
+  readonly providers: ConfigProviders;
+  /** Configs that are accepted but have no effect, each with the reason. */
+  readonly ignoredConfigs?: Readonly<Record<string, string>>;
+  /**
+   * If set, an unknown config is reported here and ignored, as in Kafka Connect. Otherwise it is an error.
+   */
+  readonly warnUnknown?: ((message: string) => void) | undefined;
+  /** Receives warnings about valid configs. */
+  readonly warn?: (warning: string) => void;
+  /** Returns errors for the local paths in a converter's or transform's configs. */
+  readonly checkPaths?: (configDef: ConfigDef, values: ParsedConfig<ConfigDef>) => readonly string[];
+}
+
+/** Parses `raw` and appends validation errors to `errors`. An invalid config has no value in the result. */
+export function parseConfig<S extends ConfigDef>(
+  configDef: S,
+  raw: RawConfig,
+  options: ValidationOptions,
+  errors: string[],
+): ParsedConfig<S> {
+  const addError = (text: string): void => void errors.push(`${options.connector}: ${text}`);
+  const known = Object.keys(configDef);
+  for (const name of Object.keys(raw)) {
+    if (Object.hasOwn(configDef, name) || Object.hasOwn(options.ignoredConfigs ?? {}, name)) continue;
+    const suggestion = closestName(name, known);
+    const hint =
+      suggestion === undefined ? `Valid configs: ${known.join(', ')}.` : `Did you mean "${suggestion}"?`;
+    if (toConfigString(raw[name] ?? '') === undefined)
+      addError(`"${name}" must be a single value or a list, not an object.`);
+    else if (options.warnUnknown === undefined) addError(`"${name}" is not a known config. ${hint}`);
+    else
+      options.warnUnknown(
+        `"${name}" is unknown and has no effect.${suggestion === undefined ? '' : ` ${hint}`}`,
+      );
+  }
+  const values: Record<string, unknown> = {};
+  for (const [name, definition] of Object.entries(configDef)) {
+    const value = raw[name];
+    // Web forms send every config, and leave the unused ones empty.
+    const empty = value === '' && definition.parse('') === undefined;
+    if (
+      value === undefined ||
+      value === null ||
+      (empty && (definition.optional || isEmpty(definition.default)))
+    ) {
+      if (definition.default === undefined && !definition.optional)
+        addError(`"${name}" is missing (${definition.doc}). It must be ${definition.kind}.`);
+      values[name] = definition.default;
+    } else values[name] = parseValue(name, definition, value, options.providers, addError);
+  }
+  return values as ParsedConfig<S>;
+}
+
+function parseValue(
+  name: string,
+  definition: ConfigKey,
+  value: unknown,
+  providers: ConfigProviders,
+  addError: (text: string) => void,
+): unknown {
+  const rawText = toConfigString(value);
+  if (rawText === undefined) {
+    addError(`"${name}" is not a single value. It must be ${definition.kind}.`);
+    return undefined;
+  }
+  let text: string;
+  try {
+    text = resolvePlaceholders(rawText, providers);
+  } catch (error) {
+    addError(`"${name}": ${(error as Error).message}`);
+    return undefined;
+  }
+  const parsed = definition.parse(text);
+  if (parsed === undefined) {
+    const hidden = definition.secret || text !== rawText || CONTAINS_CREDENTIALS.test(text);
+    const message = hidden ? 'is invalid' : `is ${JSON.stringify(text)}`;
+    addError(`"${name}" ${message}. It must be ${definition.kind}.`);
+  }
+  return parsed;
+}
+
+const isEmpty = (value: unknown): boolean => Array.isArray(value) && value.length === 0;
+
+/** Matches a URL with user info, or with a password parameter. */
+const CONTAINS_CREDENTIALS = /:\/\/[^/]*@|password=/i;
+
+/**
+ * Converts a raw value to a string, with commas between list items, as Kafka Connect stores it. Returns
+ * undefined for any other type.
+ */
+export function toConfigString(value: unknown): string | undefined {
+  if (typeof value === 'string') return value;
+  if (typeof value === 'number' || typeof value === 'boolean') return String(value);
+  if (!Array.isArray(value)) return undefined;
+  const parts = value.map(toConfigString);
+  return parts.includes(undefined) ? undefined : parts.join(',');
+}
+
+/** The mask that replaces a secret. */
+export const SECRET_MASK = '********';
+
+/** Returns a config for display, with its secrets masked. */
+export function maskSecrets(configDef: ConfigDef, raw: RawConfig): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(raw).map(([name, value]) => {
+      // A config without a definition may still be a secret, so judge it by its name.
+      const hidden =
+        configDef[name]?.secret ??
+        /password|secret|token|credential|jaas|user\.info|key$|request\.(?:sensitive\.)?headers$/i.test(name);
+      const text = toConfigString(value) ?? '';
+      return [name, hidden || CONTAINS_CREDENTIALS.test(text) ? SECRET_MASK : text];
+    }),
+  );
+}
+
+// Validates the configs of one converter, transform or predicate, such as `transforms.route.*`.
+//
+// Invariants:
+// - An unknown config is rejected even if the connector tolerates unknown connector configs, because ignoring
+//   it could change what is stored. The exception is a config that Kafka is known to ignore too, unless it
+//   looks like a typo.
+// - Messages use the full config names.
+
+export interface ConfigSection<S extends ConfigDef = ConfigDef> {
+  readonly configDef: S;
+  /** Maps alternative config names, such as deprecated ones, to the current names. */
+  readonly aliases?: Readonly<Record<string, string>>;
+  /** Configs that cannot change the result, with the reason. A name that ends in a dot is a prefix. */
+  readonly ignoredConfigs?: Readonly<Record<string, string>>;
+  /** True if `configDef` has every config of the Java class, which means that Kafka ignores any other. */
+  readonly complete?: boolean;
+  /** Validates combinations of configs. Runs only if each config is valid by itself. */
+  check?(configDef: ParsedConfig<S>): readonly string[];
+  /** Returns warnings about valid values that are not fully applied. */
+  warnings?(configDef: ParsedConfig<S>): readonly string[];
+}
+
+/** Returns the values of the configs that start with `prefix`, and appends validation errors to `errors`. */
+export function parseConfigSection<S extends ConfigDef>(
+  prefix: string,
+  section: ConfigSection<S>,
+  raw: RawConfig,
+  options: ValidationOptions,
+  errors: string[],
+): ParsedConfig<S> {
+  const { configDef, aliases = {}, ignoredConfigs = {} } = section;
+  const fullName = (name: string): string => `${prefix}${name}`;
+  const known = [...Object.keys(configDef), ...Object.keys(aliases)];
+  const isUnknownToKafka = (name: string): boolean =>
+    section.complete === true && options.warnUnknown !== undefined && !resemblesAny(name, known);
+  const initialErrorCount = errors.length;
+  const sectionValues = new Map<string, unknown>();
+  for (const [full, value] of Object.entries(raw)) {
+    if (!full.startsWith(prefix)) continue;
+    const name = full.slice(prefix.length);
+    const ignored = Object.entries(ignoredConfigs).find(([key]) =>
+      key.endsWith('.') ? name.startsWith(key) : name === key,
+    );
+    const target = fullName(Object.hasOwn(aliases, name) ? aliases[name]! : name);
+    if (ignored !== undefined && !Object.hasOwn(configDef, name))
+      reportIgnored(full, ignored[1], options, errors);
+    else if (isUnknownToKafka(name))
+      options.warnUnknown?.(`"${full}" has no effect: Kafka Connect ignores it too.`);
+    else if (sectionValues.has(target) && sectionValues.get(target) !== value)
+      errors.push(
+        `${options.connector}: "${target}" is also set under another name, with a different value. Remove one.`,
+      );
+    else sectionValues.set(target, value);
+  }
+  const prefixed = Object.fromEntries(
+    Object.entries(configDef).map(([name, definition]) => [fullName(name), definition]),
+  );
+  const values = parseConfig(
+    prefixed,
+    Object.fromEntries(sectionValues),
+    { ...options, warnUnknown: undefined },
+    errors,
+  );
+  errors.push(
+    ...(options.checkPaths?.(prefixed, values) ?? []).map((message) => `${options.connector}: ${message}`),
+  );
+  const result = Object.fromEntries(
+    Object.keys(configDef).map((name) => [name, values[fullName(name)]]),
+  ) as ParsedConfig<S>;
+  const withFullNames = (message: string): string =>
+    message.replaceAll(/"([^"]+)"/g, (all, name: string) =>
+      Object.hasOwn(configDef, name) ? `"${fullName(name)}"` : all,
+    );
+  if (errors.length === initialErrorCount)
+    errors.push(
+      ...(section.check?.(result) ?? []).map((message) => `${options.connector}: ${withFullNames(message)}`),
+    );
+  if (errors.length === initialErrorCount)
+    for (const warning of section.warnings?.(result) ?? []) options.warn?.(withFullNames(warning));
+  return result;
+}
+
+/** Also detects swapped letters, which are too many edits for closestName() in a short name. */
+function resemblesAny(name: string, known: readonly string[]): boolean {
+  const letters = (text: string): string => text.split('').toSorted().join('');
+  return closestName(name, known) !== undefined || known.map(letters).includes(letters(name));
+}
+
+/** Reports a config that has no effect: as a warning if the connector allows that, else as an error. */
+export function reportIgnored(
+  name: string,
+  reason: string,
+  options: ValidationOptions,
+  errors: string[],
+): void {
+  const message = `"${name}" has no effect: ${reason}.`;
+  if (options.warnUnknown === undefined) errors.push(`${options.connector}: ${message} Remove it.`);
+  else options.warnUnknown(message);
+}

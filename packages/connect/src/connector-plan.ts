@@ -1,0 +1,279 @@
+// Validates a complete configuration and turns it into a plan: the connectors to run, each with a typed
+// config. Planning opens no connections and reads no records.
+
+import { hasPlaceholder } from '@moldau/primitives/config-providers.ts';
+import {
+  boolean,
+  type ConfigDef,
+  type ConfigKey,
+  integer,
+  nonEmptyString,
+  oneOf,
+  optional,
+  type ParsedConfig,
+} from './config/config-def.ts';
+import {
+  ConfigError,
+  parseConfig,
+  type RawConfig,
+  SECRET_MASK,
+  toConfigString,
+  type ValidationOptions,
+} from './config/parse-config.ts';
+import { type ConnectorAccess, validatePaths } from './connector-access.ts';
+import { findConnector, hasAlias } from './connector-registry.ts';
+import type { ConnectorDefinition, SinkDefinition, SourceDefinition } from './connector.ts';
+import { omitConversionConfigs, planConversion, type PlannedConversion } from './conversion.ts';
+import {
+  resolveConfigAliases,
+  SINK_CONFIG_DEF,
+  type SinkConfig,
+  validateSinkConfig,
+} from './sink/sink-config.ts';
+import { SOURCE_CONFIG_DEF } from './source/source-config.ts';
+
+// Handles the configs of other vendors' connectors that the equivalent built-in sink does not have.
+// Invariants: such a config is rejected, or it is reported as having no effect. It is never dropped silently.
+
+export interface VendorConfigs {
+  /** The remaining configs, with the defaults that depend on them. */
+  readonly remaining: RawConfig;
+  readonly errors: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+const CLIENT_OVERRIDE_REASON =
+  "a connector uses the worker's brokers and credentials. Run it on a worker that is configured with them";
+
+/** Ignoring one of these would read another cluster, or read as another principal. */
+const CLIENT_OVERRIDES = Object.fromEntries(
+  ['bootstrap.servers', 'security.protocol', 'sasl.', 'ssl.'].map((name) => [
+    `consumer.override.${name}`,
+    CLIENT_OVERRIDE_REASON,
+  ]),
+);
+
+export function separateVendorConfigs(sink: SinkDefinition, original: RawConfig): VendorConfigs {
+  const errors: string[] = [];
+  const warnings: string[] = [];
+  const raw = sink.translate?.(original, errors) ?? original;
+  const remaining = Object.entries(raw).filter(([name, value]) => {
+    if (Object.hasOwn(sink.config, name)) return true;
+    const feature = findReason(sink.mustBeOff, name);
+    if (feature !== undefined && /^(?:false|none)$/i.test(toConfigString(value) ?? '')) return false;
+    const unsupported = feature ?? findReason({ ...CLIENT_OVERRIDES, ...sink.unsupported }, name);
+    const ignored = findReason(sink.ignoredConfigs, name);
+    if (unsupported === undefined && ignored === undefined) return true;
+    // Web forms send every config, and leave the unused ones empty.
+    const text = toConfigString(value ?? '');
+    if (text === '') return false;
+    if (unsupported === undefined) warnings.push(`"${name}" has no effect: ${ignored}.`);
+    else errors.push(`"${name}" is not supported: ${unsupported}.`);
+    return false;
+  });
+  return { remaining: { ...sink.defaults?.(raw), ...Object.fromEntries(remaining) }, errors, warnings };
+}
+
+function findReason(reasons: Readonly<Record<string, string>> = {}, name: string): string | undefined {
+  return Object.entries(reasons).find(([key]) =>
+    key.endsWith('.') ? name.startsWith(key) : name === key,
+  )?.[1];
+}
+
+// Validates the Kafka Connect runtime configs for which this runtime has only one behaviour.
+//
+// Invariants: an invalid value is an error. A value that requests different behaviour causes a warning. None
+// of these configs can change which records are delivered, or their content.
+
+/**
+ * Each entry has a definition, whose `doc` describes the fixed behaviour, and the value that selects that
+ * behaviour.
+ */
+type FixedConfigs = Readonly<Record<string, readonly [definition: ConfigKey, fixed: unknown]>>;
+
+function fixedConfigs(kind: 'sink' | 'source', connector?: string): FixedConfigs {
+  const common: FixedConfigs = {
+    name: [nonEmptyString(`the connector is named "${connector}"`), connector],
+    'config.action.reload': [
+      oneOf('placeholders are resolved only when the connector starts', ['none', 'restart']),
+      'none',
+    ],
+  };
+  if (kind === 'source') return { ...common, 'tasks.max': [integer('a source has one task', { min: 1 }), 1] };
+  return {
+    ...common,
+    'errors.log.enable': [boolean('skipped records are always logged'), true],
+    'errors.log.include.messages': [
+      boolean("the log has a record's topic, partition and offset, but not its content"),
+      false,
+    ],
+  };
+}
+
+/** Returns the names of these configs, in the form of `ValidationOptions.ignoredConfigs`. */
+export function runtimeConfigNames(kind: 'sink' | 'source'): Readonly<Record<string, string>> {
+  return Object.fromEntries(Object.entries(fixedConfigs(kind)).map(([name, [{ doc }]]) => [name, doc]));
+}
+
+/** Returns warnings, and appends validation errors to `errors`. */
+export function checkRuntimeConfigs(
+  kind: 'sink' | 'source',
+  raw: RawConfig,
+  options: ValidationOptions,
+  errors: string[],
+): readonly string[] {
+  return Object.entries(fixedConfigs(kind, options.connector)).flatMap(([name, [definition, fixed]]) => {
+    const value = parseConfig({ [name]: optional(definition) }, { [name]: raw[name] }, options, errors)[name];
+    return value === undefined || value === fixed ? [] : [`"${name}" has no effect: ${definition.doc}.`];
+  });
+}
+
+interface PlannedConnector {
+  readonly name: string;
+  /** Warnings about configs that have no effect. */
+  readonly warnings: readonly string[];
+  readonly conversion: PlannedConversion;
+  /** The paths that the connector may use. Undefined allows every path. */
+  readonly allowedPaths: readonly string[] | undefined;
+}
+
+export interface PlannedSink extends PlannedConnector {
+  readonly kind: 'sink';
+  readonly definition: SinkDefinition;
+  readonly common: SinkConfig;
+  readonly config: ParsedConfig<ConfigDef>;
+}
+
+export interface PlannedSource extends PlannedConnector {
+  readonly kind: 'source';
+  readonly definition: SourceDefinition;
+  readonly common: ParsedConfig<typeof SOURCE_CONFIG_DEF>;
+  readonly config: ParsedConfig<ConfigDef>;
+}
+
+export interface PlanOptions {
+  /** The base directory for plugin paths. If it is unset, plugins cannot be loaded by path. */
+  readonly directory?: string;
+  readonly access: ConnectorAccess;
+  /** Custom connectors, in addition to the built-in ones. */
+  readonly plugins?: readonly ConnectorDefinition[];
+}
+
+/**
+ * Validates and plans all connectors.
+ *
+ * @throws ConfigError with every validation error
+ */
+export async function planConnectors(
+  raw: Readonly<Record<string, RawConfig>>,
+  options: PlanOptions,
+): Promise<readonly (PlannedSink | PlannedSource)[]> {
+  const errors: string[] = [];
+  const planned: (PlannedSink | PlannedSource)[] = [];
+  for (const [name, config] of Object.entries(raw)) {
+    const definition = await findConnector(config['connector.class'], options.directory, options.plugins);
+    if (typeof definition === 'string') errors.push(`${name}: ${definition}`);
+    else {
+      const plan = (access: ConnectorAccess, found: string[]): PlannedSink | PlannedSource =>
+        planConnector(name, definition, config, access, found);
+      const found: string[] = [];
+      planned.push(plan(options.access, found));
+      errors.push(...withoutResolvedValues(found, name, config, options.access, plan));
+    }
+  }
+  if (errors.length > 0) throw new ConfigError(errors);
+  return planned;
+}
+
+/**
+ * Replaces each message that depends on the value of a placeholder. Searching messages for the value is not enough,
+ * because a check may quote it split, trimmed or escaped. So the config is planned again with every placeholder
+ * masked, and only the messages that both plans produce are kept.
+ */
+function withoutResolvedValues(
+  errors: readonly string[],
+  connector: string,
+  config: RawConfig,
+  access: ConnectorAccess,
+  plan: (access: ConnectorAccess, errors: string[]) => unknown,
+): readonly string[] {
+  const names = Object.keys(config).filter((name) => hasPlaceholder(toConfigString(config[name]) ?? ''));
+  if (!access.hidesResolvedValues || errors.length === 0 || names.length === 0) return errors;
+  const providers = new Map(
+    access.providers.entries().map(([name, provider]) => {
+      const masked = (reference: string): string => (provider(reference), SECRET_MASK);
+      return [name, masked] as const;
+    }),
+  );
+  const safe: string[] = [];
+  plan({ ...access, providers }, safe);
+  const hidden = errors.map((error) => {
+    if (safe.includes(error)) return error;
+    const name = Object.keys(config).find((item) => error.startsWith(`${connector}: "${item}"`));
+    return (
+      `${connector}: "${name ?? names[0]}" is not valid. The reason is hidden because it could reveal the value of ` +
+      'a placeholder. To see it, run "moldau connect run --check" on the worker\'s machine.'
+    );
+  });
+  return [...new Set(hidden)];
+}
+
+/** Returns the definitions of all configs that a connector accepts, including the common ones. */
+export function getConfigDef({ kind, config }: ConnectorDefinition): ConfigDef {
+  return { ...(kind === 'sink' ? SINK_CONFIG_DEF : SOURCE_CONFIG_DEF), ...config };
+}
+
+function planConnector(
+  name: string,
+  definition: ConnectorDefinition,
+  original: RawConfig,
+  access: ConnectorAccess,
+  errors: string[],
+): PlannedSink | PlannedSource {
+  const isSink = definition.kind === 'sink';
+  const foreign = isSink ? separateVendorConfigs(definition, resolveConfigAliases(original)) : undefined;
+  const raw = foreign?.remaining ?? original;
+  const initialErrorCount = errors.length;
+  errors.push(...(foreign?.errors ?? []).map((error) => `${name}: ${error}`));
+  const ignoredConfigs = {
+    ...runtimeConfigNames(definition.kind),
+    ...definition.ignoredConfigs,
+  };
+  const warnings = [...(foreign?.warnings ?? [])];
+  const warn = (warning: string): void => void warnings.push(warning);
+  const warnUnknown = hasAlias(definition, raw['connector.class']) ? warn : undefined;
+  const checkPaths = (config: ConfigDef, values: ParsedConfig<ConfigDef>): readonly string[] =>
+    validatePaths({ config }, values, values, access);
+  const options = {
+    connector: name,
+    providers: access.providers,
+    ignoredConfigs,
+    warnUnknown,
+    warn,
+    checkPaths,
+  };
+  warnings.push(...checkRuntimeConfigs(definition.kind, raw, options, errors));
+  const parsed = parseConfig(getConfigDef(definition), omitConversionConfigs(raw), options, errors);
+  const common = parsed as SinkConfig | PlannedSource['common'];
+  const conversion = planConversion(common, raw, options, errors);
+  if (errors.length === initialErrorCount) {
+    const crossFieldErrors = [
+      ...(isSink ? validateSinkConfig(parsed as SinkConfig) : []),
+      ...(definition.check?.(parsed, raw) ?? []),
+      ...validatePaths(definition, parsed, raw, access),
+    ];
+    errors.push(...crossFieldErrors.map((error) => `${name}: ${error}`));
+    if (isSink && crossFieldErrors.length === 0) warnings.push(...(definition.warnings?.(parsed) ?? []));
+  }
+  const { allowedPaths } = access;
+  return {
+    kind: definition.kind,
+    name,
+    definition,
+    common,
+    config: parsed,
+    conversion,
+    warnings,
+    allowedPaths,
+  } as PlannedSink | PlannedSource;
+}

@@ -1,0 +1,107 @@
+// Tests the store against a fake NameNode and DataNode that respond as Hadoop 3.4 does.
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { buffer } from 'node:stream/consumers';
+import { WebHdfsStore } from './hdfs.ts';
+
+/** Starts a fake WebHDFS server, and returns its files by absolute path. */
+async function startFakeHadoop(
+  t: TestContext,
+): Promise<{ readonly url: string; readonly files: Map<string, Buffer> }> {
+  const files = new Map<string, Buffer>();
+  const server = createServer((request, response) => {
+    const { pathname, searchParams } = new URL(request.url!, 'http://x');
+    const path = decodeURIComponent(pathname.replace('/webhdfs/v1', ''));
+    const json = (status: number, value: unknown): void => {
+      request.resume();
+      response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(value));
+    };
+    const missing = (): void =>
+      json(404, { RemoteException: { exception: 'FileNotFoundException', message: `no ${path}` } });
+    switch (searchParams.get('op')) {
+      case 'CREATE':
+        request.resume();
+        response.writeHead(307, { location: `${url}/data${pathname}` }).end();
+        return;
+      case 'RENAME': {
+        const to = searchParams.get('destination')!;
+        const content = files.get(path);
+        if (content === undefined || files.has(to)) return json(200, { boolean: false });
+        files.delete(path);
+        files.set(to, content);
+        return json(200, { boolean: true });
+      }
+      case 'MKDIRS':
+        return json(200, { boolean: true });
+      case 'DELETE':
+        return json(200, { boolean: files.delete(path) });
+      case 'GETFILESTATUS':
+        return files.has(path) ? json(200, { FileStatus: { length: files.get(path)!.length } }) : missing();
+      case 'OPEN':
+        return files.has(path) ? void response.end(files.get(path)) : missing();
+      case 'LISTSTATUS': {
+        const inside = [...files.keys()].filter((name) => name.startsWith(`${path}/`));
+        if (inside.length === 0) return missing();
+        const names = inside.map((name) => ({ pathSuffix: name.slice(path.length + 1) }));
+        return json(200, { FileStatuses: { FileStatus: names } });
+      }
+      default:
+        // A DataNode sends 100 Continue even if the request does not ask for it.
+        response.writeContinue();
+        void buffer(request).then((content) => {
+          files.set(path.replace('/data', ''), content);
+          response.writeHead(201).end();
+        });
+    }
+  });
+  server.listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  t.after(() => server.close());
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return { url, files };
+}
+
+function createStore(url: string): WebHdfsStore {
+  const endpoint = { displayName: 'HDFS', configKey: 'hdfs.url', timeoutMs: 5000, headers: {} };
+  return new WebHdfsStore({ url: `${url}/webhdfs/v1`, directory: '/topics', authParams: {}, endpoint });
+}
+
+void test('uploads files, renames them idempotently, and lets only one caller claim a name', async (t) => {
+  const { url, files } = await startFakeHadoop(t);
+  const staging = mkdtempSync(join(tmpdir(), 'moldau-hdfs-'));
+  t.after(() => rmSync(staging, { recursive: true }));
+  const store = createStore(url);
+  writeFileSync(join(staging, 'grown'), 'records');
+  await store.upload(join(staging, 'grown'), '_moldau/draft', 7);
+  await assert.rejects(store.upload(join(staging, 'grown'), '_moldau/short', 8), /7 bytes instead of 8/);
+  await store.move('_moldau/draft', 'clicks/day=1/a+b.jsonl');
+  await store.move('_moldau/draft', 'clicks/day=1/a+b.jsonl');
+  assert.equal(files.get('/topics/clicks/day=1/a+b.jsonl')!.toString(), 'records');
+  await assert.rejects(store.move('_moldau/none', 'clicks/none'), /did not rename _moldau\/none/);
+  assert.equal(await store.claim('_moldau/0.json', Buffer.from('one')), true);
+  assert.equal(await store.claim('_moldau/0.json', Buffer.from('two')), false);
+  assert.equal(Buffer.from(await store.read('_moldau/0.json')).toString(), 'one');
+  assert.deepEqual(await store.list('_moldau'), ['0.json']);
+  assert.deepEqual(await store.list('nowhere'), []);
+  await assert.rejects(
+    store.read('nothing'),
+    /HDFS request for \/topics\/nothing failed: no \/topics\/nothing/,
+  );
+});
+
+void test('names the endpoint that cannot be reached', async () => {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  server.close();
+  await assert.rejects(
+    createStore(`http://127.0.0.1:${port}`).list('x'),
+    /^RetriableError: HDFS at http:\/\/127.0.0.1:\d+ \("hdfs.url"\) cannot be reached: .*ECONNREFUSED/,
+  );
+});

@@ -1,0 +1,314 @@
+// Sink `hdfs`: writes an archive to HDFS.
+
+import { randomUUID } from 'node:crypto';
+import { openAsBlob } from 'node:fs';
+import { request as plainRequest } from 'node:http';
+import { request as secureRequest } from 'node:https';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
+import { pipeline } from 'node:stream/promises';
+import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
+import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-config.ts';
+import { createArchivePlan } from '../archive/archive-plan.ts';
+import { Archive } from '../archive/archive.ts';
+import { checkSize, type FileStore, IncompleteFile } from '../archive/file-store.ts';
+import { integer, nonEmptyString, optional, secret, url, writablePath } from '../config/config-def.ts';
+import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
+import { probeDestination } from '../sink/retry.ts';
+import {
+  basicAuthHeader,
+  type HttpEndpoint,
+  request,
+  throwIfUnauthorized,
+  unreachableError,
+} from './http-client.ts';
+
+// Uploads a file to a DataNode. A DataNode sends `100 Continue` even if the request does not ask for it, and
+// fetch() treats that as a protocol error. So this module uses node:http.
+
+/**
+ * Resolves to the complete response.
+ *
+ * @throws RetriableError if the DataNode does not respond in time
+ */
+export async function sendFile(endpoint: HttpEndpoint, url: string, content: Blob): Promise<Response> {
+  const timeoutSignal = AbortSignal.timeout(endpoint.timeoutMs);
+  const headers = {
+    ...endpoint.headers,
+    'content-type': 'application/octet-stream',
+    'content-length': String(content.size),
+  };
+  const startRequest = url.startsWith('https:') ? secureRequest : plainRequest;
+  try {
+    const request = startRequest(url, { method: 'PUT', headers, signal: timeoutSignal });
+    const responsePromise = new Promise<Readable & { readonly statusCode?: number }>((resolve, reject) => {
+      request.once('response', resolve).once('error', reject);
+    });
+    const [response] = await Promise.all([responsePromise, pipeline(content.stream(), request)]);
+    return new Response(await text(response), { status: response.statusCode ?? 500 });
+  } catch (error) {
+    throw unreachableError(endpoint, url, timeoutSignal.aborted, error);
+  }
+}
+
+// Stores an archive in HDFS through the WebHDFS REST API, directly or through a Knox gateway.
+//     CREATE ──307──> a DataNode receives the bytes          RENAME is atomic, and fails if the target exists
+// Invariants: a file is renamed only after its length has been verified. If two workers claim a name, the one
+// whose RENAME succeeds owns it.
+
+export interface WebHdfsOptions {
+  /** The base URL, which ends with `/webhdfs/v1`. */
+  readonly url: string;
+  /** Absolute path of the archive. */
+  readonly directory: string;
+  /** Query parameters of every request: `user.name` and `delegation`. */
+  readonly authParams: Readonly<Record<string, string>>;
+  readonly endpoint: HttpEndpoint;
+}
+
+interface Operation {
+  readonly method: 'GET' | 'PUT' | 'DELETE';
+  readonly path: string;
+  readonly op: string;
+  readonly query?: Readonly<Record<string, string>>;
+}
+
+interface Reply {
+  readonly status: number;
+  readonly location?: string | null;
+  readonly body: Buffer;
+}
+
+/** Exceptions that a retry cannot fix. WebHDFS also returns 403 for temporary ones, such as safe mode. */
+const PERMANENT =
+  /"exception"\s*:\s*"(?:AccessControl|Security|InvalidPath|IllegalArgument|ParentNotDirectory|PathComponentTooLong)Exception"/;
+
+export class WebHdfsStore implements FileStore {
+  readonly #options: WebHdfsOptions;
+
+  constructor(options: WebHdfsOptions) {
+    this.#options = options;
+  }
+
+  async upload(staged: string, to: string, bytes: number): Promise<void> {
+    const content = await openAsBlob(staged).catch((cause: unknown) => {
+      throw new IncompleteFile(`The staging file ${staged} cannot be read.`, { cause });
+    });
+    checkSize(staged, content.size, bytes);
+    await this.#create(to, content);
+  }
+
+  async move(from: string, to: string): Promise<void> {
+    if (await this.#rename(from, to)) return;
+    if ((await this.#length(to)) === undefined)
+      throw new RetriableError(`HDFS did not rename ${from} to ${to}`);
+    // An earlier attempt, or the partition's next owner, may have renamed it.
+    if ((await this.#length(from)) === undefined) return;
+    throw new ConnectorFailure(
+      `HDFS already has ${this.#absolute(to)}, which this connector did not write. Remove it, or change "topics.dir".`,
+    );
+  }
+
+  async claim(path: string, content: Uint8Array): Promise<boolean> {
+    const draft = `${path}.${randomUUID()}.draft`;
+    await this.#create(draft, new Blob([content as Uint8Array<ArrayBuffer>]));
+    if (await this.#rename(draft, path)) return true;
+    if ((await this.#length(path)) === undefined)
+      throw new RetriableError(`HDFS did not rename ${draft} to ${path}`);
+    await this.remove([draft]);
+    return false;
+  }
+
+  async read(path: string): Promise<Uint8Array> {
+    return this.#check(await this.#send({ method: 'GET', path, op: 'OPEN' }), path);
+  }
+
+  async list(directory: string): Promise<readonly string[]> {
+    const listing = await this.#json<{ FileStatuses: { FileStatus: { pathSuffix: string }[] } }>({
+      method: 'GET',
+      path: directory,
+      op: 'LISTSTATUS',
+    });
+    return listing?.FileStatuses.FileStatus.map(({ pathSuffix }) => pathSuffix) ?? [];
+  }
+
+  async remove(paths: readonly string[]): Promise<void> {
+    for (const path of paths) await this.#json({ method: 'DELETE', path, op: 'DELETE' });
+  }
+
+  /** Returns undefined if the file is missing. */
+  async #length(path: string): Promise<number | undefined> {
+    const status = await this.#json<{ FileStatus: { length: number } }>({
+      method: 'GET',
+      path,
+      op: 'GETFILESTATUS',
+    });
+    return status?.FileStatus.length;
+  }
+
+  async #rename(from: string, to: string): Promise<boolean> {
+    await this.#json({ method: 'PUT', path: to.slice(0, to.lastIndexOf('/')), op: 'MKDIRS' });
+    const query = { destination: this.#absolute(to) };
+    const result = await this.#json<{ boolean: boolean }>({ method: 'PUT', path: from, op: 'RENAME', query });
+    return result?.boolean === true;
+  }
+
+  async #create(path: string, content: Blob): Promise<void> {
+    const redirect = await this.#send(
+      { method: 'PUT', path, op: 'CREATE', query: { overwrite: 'true' } },
+      'manual',
+    );
+    if (redirect.status !== 307 || typeof redirect.location !== 'string') throw this.#error(redirect, path);
+    const response = await sendFile(this.#options.endpoint, redirect.location, content);
+    this.#check({ status: response.status, body: Buffer.from(await response.arrayBuffer()) }, path);
+    checkSize(this.#absolute(path), (await this.#length(path)) ?? 0, content.size);
+  }
+
+  #absolute(path: string): string {
+    return `${this.#options.directory.replace(/\/$/, '')}/${path}`;
+  }
+
+  /** Returns undefined for status 404. */
+  async #json<T>(operation: Operation): Promise<T | undefined> {
+    const reply = await this.#send(operation);
+    if (reply.status === 404) return undefined;
+    const text = this.#check(reply, operation.path).toString();
+    try {
+      return JSON.parse(text) as T;
+    } catch {
+      throw this.#error(reply, operation.path);
+    }
+  }
+
+  async #send(
+    { method, path, op, query = {} }: Operation,
+    redirect: 'follow' | 'manual' = 'follow',
+  ): Promise<Reply> {
+    const { url, authParams, endpoint } = this.#options;
+    const search = new URLSearchParams({ op, ...authParams, ...query }).toString();
+    const encoded = this.#absolute(path).split('/').map(encodeURIComponent).join('/');
+    const response = await request(endpoint, `${url}${encoded}?${search}`, { method, redirect });
+    if (response.status === 401)
+      throwIfUnauthorized(endpoint, response, '"hadoop.user", "delegation.token" or "connection.password"');
+    const body = await response.arrayBuffer().catch((error: unknown) => {
+      throw unreachableError(endpoint, url, false, error);
+    });
+    return { status: response.status, location: response.headers.get('location'), body: Buffer.from(body) };
+  }
+
+  #check(reply: Reply, path: string): Buffer {
+    if (reply.status >= 200 && reply.status < 300) return reply.body;
+    throw this.#error(reply, path);
+  }
+
+  #error({ status, body }: Reply, path: string): Error {
+    const text = body.toString();
+    const reason = /"message"\s*:\s*"((?:[^"\\]|\\.)*)"/.exec(text)?.[1]?.split('\\n')[0];
+    const message = `HDFS request for ${this.#absolute(path)} failed: ${reason ?? `status ${status}: ${text.slice(0, 200)}`}`;
+    return PERMANENT.test(text) ? new ConnectorFailure(message) : new RetriableError(message);
+  }
+}
+
+const WEBHDFS_URL = url(
+  'the WebHDFS address of the NameNode, such as http://namenode:9870, or a Knox address with its prefix. hdfs://HOST means port 9870 of that host',
+);
+const RPC_URL = /^hdfs:\/\/([\w.-]+)(?::\d+)?\/?$/;
+
+/** An hdfs:// address names the RPC port, which we cannot use. Hadoop 3 serves WebHDFS on port 9870. */
+const webHdfsUrl = (address: string): string => address.replace(RPC_URL, 'http://$1:9870');
+
+export const hdfs = defineSink({
+  name: 'hdfs',
+  ...ARCHIVE_SINK,
+  doc: 'writes records to files in HDFS, exactly once',
+  aliases: ['io.confluent.connect.hdfs.HdfsSinkConnector', 'io.confluent.connect.hdfs3.Hdfs3SinkConnector'],
+  config: {
+    'hdfs.url': {
+      ...WEBHDFS_URL,
+      kind: 'a WebHDFS address such as http://namenode:9870, or hdfs://namenode:8020',
+      parse: (value: string) => (RPC_URL.test(value) ? value : WEBHDFS_URL.parse(value)),
+    },
+    'hadoop.user': optional(nonEmptyString('the user that owns the files')),
+    'delegation.token': optional(secret(nonEmptyString('a Hadoop delegation token'))),
+    'connection.username': optional(nonEmptyString('the user name for Knox')),
+    'connection.password': optional(secret(nonEmptyString('the password for Knox'))),
+    'topics.dir': nonEmptyString('the directory of the archive', { default: '/topics' }),
+    'staging.dir': writablePath(
+      nonEmptyString('the local directory for files that are still being written', {
+        default: join(tmpdir(), 'moldau-connect'),
+      }),
+    ),
+    'read.timeout.ms': integer('the timeout of a request, including the upload of one file', {
+      default: 120_000,
+      min: 1,
+    }),
+    'store.url': optional(nonEmptyString('used if hdfs.url is not set')),
+    ...ARCHIVE_CONFIG_DEF,
+  },
+  defaults: (raw) => ({ ...ARCHIVE_SINK.defaults(raw), 'hdfs.url': raw['store.url'] }),
+  warnings(config) {
+    const { 'hdfs.url': address, 'store.url': other = address } = config;
+    const warnings = [...ARCHIVE_SINK.warnings(config)];
+    if (RPC_URL.test(address))
+      warnings.push(
+        `${address} is an RPC address, so WebHDFS at ${webHdfsUrl(address)} is used. Set "hdfs.url" to an http:// address to change that.`,
+      );
+    if (other !== address) warnings.push('"store.url" has no effect: "hdfs.url" is set.');
+    return warnings;
+  },
+  ignoredConfigs: {
+    ...ARCHIVE_SINK.ignoredConfigs,
+    'logs.dir': 'the commit log is stored under _moldau in "topics.dir"',
+    'hadoop.conf.dir': 'WebHDFS needs no Hadoop configuration',
+    'hadoop.home': 'WebHDFS needs no Hadoop installation',
+    'hive.': 'Hive tables are not created',
+    'confluent.': 'no license is needed',
+  },
+  unsupported: {
+    'topic.capture.groups.regex': '"topics.dir" has no placeholders',
+    'connect.hdfs.': 'there is no Kerberos support. Use "delegation.token" or Knox',
+  },
+  mustBeOff: {
+    'hive.integration': 'Hive tables are not created. Define an external table on "topics.dir"',
+    'hdfs.authentication.kerberos': 'there is no Kerberos support. Use "delegation.token" or Knox',
+  },
+  check(config, raw) {
+    const placeholder = /\$\{.*?\}/.exec(config['topics.dir'])?.[0];
+    return [
+      ...ARCHIVE_SINK.check(config, raw),
+      ...(placeholder === undefined
+        ? []
+        : [`"topics.dir" has the placeholder ${placeholder}, which is not supported.`]),
+    ];
+  },
+  async open({ config, clock, random, log }) {
+    const user = config['hadoop.user'];
+    const token = config['delegation.token'];
+    const baseUrl = webHdfsUrl(config['hdfs.url']);
+    const store = new WebHdfsStore({
+      url: /\/webhdfs\/v\d+$/.test(baseUrl) ? baseUrl : `${baseUrl}/webhdfs/v1`,
+      directory: `/${config['topics.dir'].replaceAll(/^\/+|\/+$/g, '')}`,
+      authParams: {
+        ...(user === undefined ? {} : { 'user.name': user }),
+        ...(token === undefined ? {} : { delegation: token }),
+      },
+      endpoint: {
+        displayName: 'HDFS',
+        configKey: 'hdfs.url',
+        timeoutMs: config['read.timeout.ms'],
+        headers: basicAuthHeader(config['connection.username'], config['connection.password']),
+      },
+    });
+    await probeDestination(() => store.list('_moldau'), log);
+    return new Archive({
+      store: () => store,
+      stagingParent: config['staging.dir'],
+      disk: new NodeDisk(),
+      clock,
+      newId: randomUUID,
+      ...(await createArchivePlan(config, { clock, random })),
+    });
+  },
+});

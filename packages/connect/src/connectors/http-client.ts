@@ -1,0 +1,298 @@
+// Sends HTTP requests to a destination, and reports failures with the destination's name and config key.
+
+import { readFile } from 'node:fs/promises';
+import http, { type IncomingMessage } from 'node:http';
+import https from 'node:https';
+import { Readable } from 'node:stream';
+import { createSecureContext, type SecureContext } from 'node:tls';
+import { loadKeystore, loadTruststore } from '@moldau/runtime/node/key-stores.ts';
+import {
+  integer,
+  nonEmptyString,
+  oneOf,
+  optional,
+  type ParsedConfig,
+  readablePath,
+  secret,
+} from '../config/config-def.ts';
+import { ConnectorFailure, RetriableError } from '../connector.ts';
+import { errorMessage } from '../sink/retry.ts';
+
+// Sends HTTP requests with a truststore, a client certificate or a proxy of one connector. The global fetch() has
+// no public option for these, so this uses `node:http` and `node:https`.
+//
+// Invariants: a truststore replaces the system's CAs, as in Java. Host names are always verified. Redirects are
+// not followed. Stores are read on the first request, so a config can be checked on a machine without them.
+
+const storeType = optional(
+  oneOf('the format of the store. As in Java, the actual format is detected from the content', [
+    'JKS',
+    'PKCS12',
+    'PEM',
+  ]),
+);
+
+const TLS_CONFIG_DEF = {
+  'truststore.location': optional(
+    readablePath(nonEmptyString("a file with the CAs to trust instead of the system's")),
+  ),
+  'truststore.password': optional(secret(nonEmptyString('the password of the truststore'))),
+  'truststore.type': storeType,
+  'keystore.location': optional(
+    readablePath(nonEmptyString('a file with the client certificate and its key')),
+  ),
+  'keystore.password': optional(secret(nonEmptyString('the password of the keystore'))),
+  'keystore.type': storeType,
+  'key.password': optional(
+    secret(nonEmptyString("the password of the key, if it differs from the keystore's")),
+  ),
+  protocol: optional(
+    oneOf('the highest TLS version', ['TLSv1.2', 'TLSv1.3'], { aliases: { TLS: 'TLSv1.3' } }),
+  ),
+};
+
+const PROXY_CONFIG_DEF = {
+  host: optional<string>({
+    ...nonEmptyString('the host of an HTTP proxy'),
+    kind: 'a host name or an IP address, without a scheme or a port',
+    parse: (value) =>
+      /^(?:[\w.-]+|\[[\da-f:]+\])$/i.test(value) && URL.canParse(`http://${value}`) ? value : undefined,
+  }),
+  port: optional(integer('the port of the proxy', { min: 1, max: 65_535 })),
+  user: optional(nonEmptyString('the user for the proxy')),
+  password: optional(secret(nonEmptyString('the password for the proxy'))),
+};
+
+type TlsConfig = ParsedConfig<typeof TLS_CONFIG_DEF>;
+type ProxyConfig = ParsedConfig<typeof PROXY_CONFIG_DEF>;
+
+/** The key prefixes under which a connector or converter has its TLS and proxy configs. */
+export interface TransportPrefixes {
+  readonly tls: string;
+  readonly proxy: string;
+}
+
+export type Transport = (url: string, init: RequestInit) => Promise<Response>;
+
+/** Returns the configs of a transport under the given prefixes. */
+export function transportConfigDef({ tls, proxy }: TransportPrefixes): object {
+  return Object.fromEntries([
+    ...Object.entries(TLS_CONFIG_DEF).map(([name, definition]) => [tls + name, definition]),
+    ...Object.entries(PROXY_CONFIG_DEF).map(([name, definition]) => [proxy + name, definition]),
+  ]);
+}
+
+function section(prefix: string, names: object, values: Readonly<Record<string, unknown>>): unknown {
+  return Object.fromEntries(Object.keys(names).map((name) => [name, values[prefix + name]]));
+}
+
+export function validateTransportConfig(
+  { proxy }: TransportPrefixes,
+  values: Readonly<Record<string, unknown>>,
+): readonly string[] {
+  const { host, port, user, password } = section(proxy, PROXY_CONFIG_DEF, values) as ProxyConfig;
+  if ((host ?? port ?? user ?? password) === undefined) return [];
+  if (host === undefined || port === undefined) return [`A proxy needs "${proxy}host" and "${proxy}port".`];
+  if (password !== undefined && user === undefined) return [`"${proxy}password" needs "${proxy}user".`];
+  // Older versions ignore the `proxyEnv` option, and would connect directly.
+  return /^24\.[0-4]\./.test(process.versions.node) ? [`"${proxy}host" needs Node 24.5 or later.`] : [];
+}
+
+/**
+ * Returns undefined if no config needs a custom transport. A request throws ConnectorFailure if a store
+ * cannot be loaded.
+ */
+export function createTransport(
+  prefixes: TransportPrefixes,
+  values: Readonly<Record<string, unknown>>,
+): Transport | undefined {
+  const tls = section(prefixes.tls, TLS_CONFIG_DEF, values) as TlsConfig;
+  const proxy = section(prefixes.proxy, PROXY_CONFIG_DEF, values) as ProxyConfig;
+  if ((tls['truststore.location'] ?? tls['keystore.location'] ?? tls.protocol ?? proxy.host) === undefined)
+    return undefined;
+  // Idle sockets do not keep the process alive, and the timeout closes them. The agents need no cleanup.
+  const options = { keepAlive: true, timeout: 5000, proxyEnv: proxyEnvironment(proxy) };
+  const plain = new http.Agent(options);
+  let secure: Promise<http.Agent> | undefined;
+  return async (url, init) => {
+    if (new URL(url).protocol === 'http:') return send(http, plain, url, init);
+    // The timeout of an agent also limits a proxy's response to CONNECT.
+    secure ??= loadContext(prefixes.tls, tls).then(
+      (secureContext) => new https.Agent({ ...options, secureContext }),
+    );
+    return send(https, await secure, url, init);
+  };
+}
+
+function proxyEnvironment({ host, port, user, password }: ProxyConfig): http.ProxyEnv | undefined {
+  if (host === undefined) return process.env.NODE_USE_ENV_PROXY === '1' ? process.env : undefined;
+  const userInfo =
+    user === undefined ? '' : `${encodeURIComponent(user)}:${encodeURIComponent(password ?? '')}@`;
+  const url = `http://${userInfo}${host}:${port}`;
+  return { HTTP_PROXY: url, HTTPS_PROXY: url };
+}
+
+const loadJks = () => import('jks-js');
+
+async function loadContext(prefix: string, tls: TlsConfig): Promise<SecureContext> {
+  const truststore = { location: tls['truststore.location'], password: tls['truststore.password'] };
+  const keystore = {
+    location: tls['keystore.location'],
+    password: tls['keystore.password'],
+    keyPassword: tls['key.password'],
+  };
+  try {
+    const ca =
+      truststore.location === undefined
+        ? undefined
+        : await loadTruststore(truststore, await readFile(truststore.location), loadJks);
+    const keys =
+      keystore.location === undefined
+        ? {}
+        : await loadKeystore(keystore, await readFile(keystore.location), loadJks);
+    return createSecureContext({
+      ...keys,
+      // Node adds the CA certificates of a `pfx` to the trusted ones. They must not become trust anchors.
+      ...(ca === undefined ? {} : { ca, allowPartialTrustChain: keys.pfx === undefined }),
+      maxVersion: tls.protocol ?? 'TLSv1.3',
+    });
+  } catch (error) {
+    throw new ConnectorFailure(`Cannot load the stores of "${prefix}*": ${errorMessage(error)}`, {
+      cause: error,
+    });
+  }
+}
+
+async function send(
+  client: Pick<typeof http, 'request'>,
+  agent: http.Agent,
+  url: string,
+  init: RequestInit,
+): Promise<Response> {
+  const request = new Request(url, init);
+  const body = request.body === null ? undefined : Buffer.from(await request.arrayBuffer());
+  const { method } = request;
+  const headers = { ...Object.fromEntries(request.headers), ...(body && { 'content-length': body.length }) };
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    client
+      .request(url, { method, headers, agent, signal: init.signal ?? undefined }, resolve)
+      .on('error', reject)
+      .end(body);
+  });
+  const status = response.statusCode!;
+  const hasBody = method !== 'HEAD' && ![204, 205, 304].includes(status);
+  if (!hasBody) response.resume();
+  return new Response(hasBody ? (Readable.toWeb(response) as ReadableStream<Uint8Array>) : null, { status });
+}
+
+export interface HttpEndpoint {
+  /** The name in error messages, such as `The search engine`. */
+  readonly displayName: string;
+  /** The config that holds the endpoint's address. */
+  readonly configKey: string;
+  /** Timeout for receiving a complete response, in ms. */
+  readonly timeoutMs: number;
+  readonly headers: Readonly<Record<string, string>>;
+  /** Default: the global fetch(). */
+  readonly transport?: Transport | undefined;
+}
+
+/**
+ * Sends a request, and resolves when the response headers have arrived.
+ *
+ * @throws RetriableError if the endpoint does not respond in time
+ */
+export async function request(
+  endpoint: HttpEndpoint,
+  url: string,
+  init: RequestInit = {},
+  signal?: AbortSignal,
+): Promise<Response> {
+  const timeoutSignal = AbortSignal.timeout(endpoint.timeoutMs);
+  try {
+    return await (endpoint.transport ?? fetch)(url, {
+      ...init,
+      headers: { ...endpoint.headers, ...(init.headers as Record<string, string> | undefined) },
+      signal: signal === undefined ? timeoutSignal : AbortSignal.any([timeoutSignal, signal]),
+    });
+  } catch (error) {
+    if (error instanceof ConnectorFailure) throw error;
+    throw unreachableError(endpoint, url, timeoutSignal.aborted, error);
+  }
+}
+
+export interface HttpResponse {
+  readonly status: number;
+  readonly text: string;
+}
+
+/**
+ * Sends a request and reads the response body, so that a connection that breaks in the body is retried too.
+ *
+ * @param maxBytes the body is truncated to this size. Default: 256 MiB.
+ * @throws RetriableError if there is no complete response in time
+ */
+export async function exchange(
+  endpoint: HttpEndpoint,
+  url: string,
+  init: RequestInit,
+  signal?: AbortSignal,
+  maxBytes = 2 ** 28,
+): Promise<HttpResponse> {
+  const response = await request(endpoint, url, init, signal);
+  const chunks: Uint8Array[] = [];
+  let size = 0;
+  try {
+    for await (const chunk of response.body ?? []) {
+      chunks.push(chunk);
+      if ((size += chunk.length) >= maxBytes) break;
+    }
+  } catch (error) {
+    throw unreachableError(endpoint, url, (error as Error).name === 'TimeoutError', error);
+  }
+  return { status: response.status, text: Buffer.concat(chunks, Math.min(size, maxBytes)).toString() };
+}
+
+/** The reasons for rejecting the keystore, truststore and proxy configs of Java connectors. */
+export const TLS_UNSUPPORTED =
+  'Java key stores and client certificates cannot be used. To trust a private CA, set NODE_EXTRA_CA_CERTS to its PEM file';
+export const PROXY_UNSUPPORTED = 'set NODE_USE_ENV_PROXY=1 and HTTPS_PROXY for the worker instead';
+
+/** Creates the error for an endpoint that does not respond. */
+export function unreachableError(
+  endpoint: HttpEndpoint,
+  url: string,
+  timedOut: boolean,
+  cause: unknown,
+): Error {
+  const { origin } = new URL(url);
+  const reason = timedOut ? `no response within ${endpoint.timeoutMs} ms` : systemReason(cause);
+  return new RetriableError(
+    `${endpoint.displayName} at ${origin} ("${endpoint.configKey}") cannot be reached: ${reason}`,
+    {
+      cause,
+    },
+  );
+}
+
+/** Throws a ConnectorFailure for status 401 or 403, because retrying cannot fix rejected credentials. */
+export function throwIfUnauthorized(endpoint: HttpEndpoint, response: Response, configKeys: string): void {
+  if (response.status !== 401 && response.status !== 403) return;
+  throw new ConnectorFailure(
+    `${endpoint.displayName} denied access (status ${response.status}). Check ${configKeys}, and the user's ` +
+      'permissions.',
+  );
+}
+
+export function basicAuthHeader(
+  user: string | undefined,
+  password: string | undefined,
+): Record<string, string> {
+  if (user === undefined) return {};
+  return { authorization: `Basic ${Buffer.from(`${user}:${password ?? ''}`).toString('base64')}` };
+}
+
+/** fetch() reports only "fetch failed". The actual reason is in the error's cause. */
+function systemReason(error: unknown): string {
+  return errorMessage(error instanceof Error && error.cause instanceof Error ? error.cause : error);
+}

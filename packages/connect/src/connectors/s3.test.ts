@@ -1,0 +1,115 @@
+// Tests the `s3` sink against a real object store.
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { connect } from '@moldau/client';
+import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
+import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
+import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
+import { testBucket } from '@moldau/runtime/test-support/test-bucket.ts';
+import { startBroker } from '@moldau/testing';
+import { runConnectors } from '../run-connectors.ts';
+import { writeAndFlush, openSink, sinkRecord } from '../../test-support/open-sink.ts';
+
+const testStore = await testBucket('sink');
+const staging = mkdtempSync(join(tmpdir(), 'moldau-s3-'));
+after(async () => {
+  rmSync(staging, { recursive: true, force: true });
+  if (testStore.missing === false) await testStore.drop();
+});
+
+void test(
+  'stores each record once across two runs, in hourly directories',
+  { skip: testStore.missing },
+  async () => {
+    await using broker = await startBroker({ topics: { clicks: 1 } });
+    await using kafka = connect({ brokers: broker.brokers });
+    const { bucket, endpoint, credentials } = testStore.options;
+    const [, name, prefix] = /^s3:\/\/([^/]+)\/(.*)$/.exec(bucket)!;
+    for (const group of ['one', 'other']) {
+      const records = Array.from({ length: 7 }, (_, n) => ({
+        value: Buffer.from(`"${group} ${n}"`),
+        timestamp: Date.UTC(2026, 11, 20, 9),
+      }));
+      await kafka.producer().sendMany('clicks', records);
+      const running = await runConnectors({
+        kafka,
+        connectors: {
+          archive: {
+            'connector.class': 's3',
+            topics: 'clicks',
+            'group.id': group,
+            's3.bucket.name': name,
+            'topics.dir': prefix,
+            'store.url': endpoint,
+            'aws.access.key.id': credentials!.accessKeyId,
+            'aws.secret.access.key': credentials!.secretAccessKey,
+            'staging.dir': staging,
+            'partitioner.class': 'hourly',
+          },
+        },
+      });
+      const expectedCount = group === 'one' ? 7 : 14;
+      while (running.status[0]!.records < expectedCount)
+        await new Promise((resolve) => setTimeout(resolve, 10));
+      await running.close();
+    }
+    const store = await openBucket({
+      ...testStore.options,
+      clock: new NodeClock(),
+      random: new NodeRandom(),
+    });
+    const keys = (await store.list('clicks/')).map(({ key }) => key);
+    assert.deepEqual(keys, [
+      'clicks/year=2026/month=12/day=20/hour=09/clicks+0+0000000000+0000000006.jsonl',
+      'clicks/year=2026/month=12/day=20/hour=09/clicks+0+0000000007+0000000013.jsonl',
+    ]);
+    assert.match(Buffer.from(await store.get(keys[1]!)).toString(), /^"other 0"\n[^]*"other 6"\n$/);
+    store.close();
+  },
+);
+
+void test(
+  'stores partition values with spaces and other characters',
+  { skip: testStore.missing },
+  async (t) => {
+    const { bucket, endpoint, credentials } = testStore.options;
+    const [, name, prefix] = /^s3:\/\/([^/]+)\/(.*)$/.exec(bucket)!;
+    const sink = await openSink({
+      'connector.class': 'io.confluent.connect.s3.S3SinkConnector',
+      's3.bucket.name': name,
+      'topics.dir': `${prefix}/fields`,
+      'store.url': endpoint,
+      'aws.access.key.id': credentials!.accessKeyId,
+      'aws.secret.access.key': credentials!.secretAccessKey,
+      'staging.dir': staging,
+      'partitioner.class': 'io.confluent.connect.storage.partitioner.FieldPartitioner',
+      'partition.field.name': 'city',
+    });
+    const cities = ['../x', 'New York', 'a&b (<c>)!+~', '서울', 'x'.repeat(300)];
+    const records = cities.map((city, offset) => sinkRecord(offset, null, { city }));
+    const rejected = await writeAndFlush(
+      await sink.openPartition({ topic: 'clicks', partition: 0 }, t.signal),
+      records,
+    );
+    await sink.close?.();
+    assert.match(rejected.join('\n'), /^4: .*longer than 255 bytes\.$/);
+    const store = await openBucket({
+      ...testStore.options,
+      clock: new NodeClock(),
+      random: new NodeRandom(),
+    });
+    t.after(() => store.close());
+    const keys = (await store.list('fields/clicks/')).map(({ key }) => key);
+    assert.deepEqual(
+      keys,
+      ['..%2Fx', ...cities.slice(1, 4)].map(
+        (city, n) => `fields/clicks/city=${city}/clicks+0+000000000${n}.json`,
+      ),
+    );
+    await store.remove(keys);
+    assert.deepEqual(await store.list('fields/clicks/'), []);
+  },
+);

@@ -1,0 +1,216 @@
+// Sink `s3`: writes an archive to Amazon S3 or a compatible object store.
+
+import { randomUUID } from 'node:crypto';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type Disk, type ObjectStore, ObjectStoreError } from '@moldau/runtime';
+import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
+import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-config.ts';
+import { createArchivePlan } from '../archive/archive-plan.ts';
+import { Archive } from '../archive/archive.ts';
+import { checkSize, type FileStore } from '../archive/file-store.ts';
+import {
+  integer,
+  nonEmptyString,
+  oneOf,
+  optional,
+  secret,
+  string,
+  url,
+  writablePath,
+} from '../config/config-def.ts';
+import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
+import { asSentence, probeDestination } from '../sink/retry.ts';
+
+// Stores an archive in a bucket. Objects cannot be renamed, so a move copies the object and deletes the original.
+//
+// Invariants: a conditional write lets only one worker claim a name. A key is never written with different bytes.
+
+export class BucketStore implements FileStore {
+  readonly #disk: Disk;
+  readonly #bucket: ObjectStore;
+
+  constructor(disk: Disk, bucket: ObjectStore) {
+    this.#disk = disk;
+    this.#bucket = bucket;
+  }
+
+  async upload(staged: string, to: string, bytes: number): Promise<void> {
+    const file = await this.#disk.open(staged, { mode: 'read' });
+    try {
+      const content = new Uint8Array(await file.size());
+      let size = 0;
+      for (let length = 1; length > 0 && size < content.length; size += length)
+        length = await file.read(content.subarray(size), size);
+      checkSize(staged, size, bytes);
+      // The store verifies the upload's checksum.
+      await this.#bucket.put(to, [content]);
+    } finally {
+      await file.close();
+    }
+  }
+
+  async move(from: string, to: string): Promise<void> {
+    let content: Uint8Array;
+    try {
+      content = await this.#bucket.get(from);
+    } catch (error) {
+      // An earlier attempt, or the partition's next owner, may have moved it.
+      const isMissing = error instanceof ObjectStoreError && error.code === 'NOT_FOUND';
+      if (isMissing && (await this.#bucket.list(to)).some(({ key }) => key === to)) return;
+      throw error;
+    }
+    await this.#bucket.put(to, [content]);
+    await this.#bucket.remove([from]);
+  }
+
+  async claim(path: string, content: Uint8Array): Promise<boolean> {
+    try {
+      await this.#bucket.put(path, [content], { ifAbsent: true });
+      return true;
+    } catch (error) {
+      if (error instanceof ObjectStoreError && error.code === 'EXISTS') return false;
+      throw error;
+    }
+  }
+
+  read(path: string): Promise<Uint8Array> {
+    return this.#bucket.get(path);
+  }
+
+  async list(directory: string): Promise<readonly string[]> {
+    const names: string[] = [];
+    let after: string | undefined;
+    for (;;) {
+      const page = await this.#bucket.list(`${directory}/`, after);
+      if (page.length === 0) return names;
+      names.push(...page.map(({ key }) => key.slice(directory.length + 1)));
+      after = page.at(-1)!.key;
+    }
+  }
+
+  remove(paths: readonly string[]): Promise<void> {
+    return this.#bucket.remove(paths);
+  }
+}
+
+const CONFIG_HINT = 'Check "s3.bucket.name", "store.url", "aws.access.key.id" and "aws.secret.access.key".';
+
+export const s3 = defineSink({
+  name: 's3',
+  ...ARCHIVE_SINK,
+  doc: 'writes records to objects in a bucket, exactly once',
+  aliases: ['io.confluent.connect.s3.S3SinkConnector'],
+  config: {
+    's3.bucket.name': nonEmptyString(
+      "the bucket. It is created if it is missing, unless connector.class is Confluent's class name",
+    ),
+    'topics.dir': string('the key prefix of the archive', { default: 'topics' }),
+    's3.credentials.provider.class': oneOf(
+      'the source of credentials if aws.access.key.id is not set',
+      ['default'],
+      {
+        default: 'default',
+        aliases: {
+          'com.amazonaws.auth.DefaultAWSCredentialsProviderChain': 'default',
+          'software.amazon.awssdk.auth.credentials.DefaultCredentialsProvider': 'default',
+        },
+      },
+    ),
+    's3.region': optional(nonEmptyString('the region of the bucket. Default: discovered')),
+    'store.url': optional(url('the endpoint of an S3-compatible store')),
+    'aws.access.key.id': optional(
+      nonEmptyString('the access key id. Default: the AWS credential provider chain'),
+    ),
+    'aws.secret.access.key': optional(secret(nonEmptyString('the secret access key'))),
+    'staging.dir': writablePath(
+      nonEmptyString('the local directory for files that are still being written', {
+        default: join(tmpdir(), 'moldau-connect'),
+      }),
+    ),
+    ...ARCHIVE_CONFIG_DEF,
+    's3.compression.type': oneOf('gzip has the same effect as gzip=true', ['none', 'gzip'], {
+      default: 'none',
+    }),
+    's3.compression.level': integer('the gzip level; -1 is the default of zlib', {
+      default: -1,
+      min: -1,
+      max: 9,
+    }),
+    // An object is uploaded from memory.
+    'flush.bytes': integer('object size at which the objects are published, in bytes', {
+      default: 33_554_432,
+      min: 1,
+    }),
+  },
+  ignoredConfigs: {
+    ...ARCHIVE_SINK.ignoredConfigs,
+    's3.part.size': 'an object is uploaded in one request. See "flush.bytes"',
+    's3.part.retries': 'see "errors.retry.timeout"',
+    's3.retry.backoff.ms': 'see "retry.backoff.ms"',
+    's3.elastic.buffer.': 'objects are staged on the local disk',
+    's3.http.send.expect.continue': 'the header is never sent',
+    's3.send.digest': 'every upload has a CRC32 checksum',
+    's3.path.style.access.enabled': 'path style is used with "store.url", and virtual hosts with Amazon',
+    'keys.format.class': 'keys are not stored',
+    'headers.format.class': 'headers are not stored',
+  },
+  unsupported: {
+    's3.ssea.name': "set the bucket's default encryption instead",
+    's3.sse.': "set the bucket's default encryption instead",
+    's3.acl.canned': 'use a bucket policy instead',
+    's3.proxy.': 'requests are sent directly',
+    's3.credentials.provider.': 'set "aws.access.key.id", or configure the role in the AWS profile',
+  },
+  mustBeOff: {
+    'store.kafka.keys': 'add @key to "columns" instead',
+    'store.kafka.headers': 'headers are not stored',
+    's3.object.tagging': 'objects are not tagged',
+    's3.wan.mode': 'set "store.url" to the accelerated endpoint instead',
+    's3.schema.partition.affix.type': 'paths do not include the schema name',
+  },
+  warnings: (config) =>
+    ARCHIVE_SINK.warnings({ ...config, gzip: config.gzip || config['s3.compression.type'] === 'gzip' }),
+  check(config, raw) {
+    const errors = [...ARCHIVE_SINK.check(config, raw)];
+    if ((config['aws.access.key.id'] === undefined) !== (config['aws.secret.access.key'] === undefined))
+      errors.push('Set both "aws.access.key.id" and "aws.secret.access.key", or neither.');
+    return errors;
+  },
+  async open({ config, clock, random, log }) {
+    const { openBucket } = await import('@moldau/runtime/node/open-bucket.ts');
+    const [accessKeyId, secretAccessKey] = [config['aws.access.key.id'], config['aws.secret.access.key']];
+    const prefix = config['topics.dir'].replaceAll(/^\/+|\/+$/g, '');
+    const connectToBucket = (): Promise<ObjectStore> =>
+      openBucket({
+        bucket: `s3://${config['s3.bucket.name']}/${prefix}`,
+        endpoint: config['store.url'],
+        region: config['s3.region'],
+        mustExist: config['file.conventions'] === 'confluent-s3',
+        clock,
+        random,
+        ...(accessKeyId === undefined
+          ? {}
+          : { credentials: { accessKeyId, secretAccessKey: secretAccessKey! } }),
+      }).catch((error: unknown) => {
+        bucket = undefined;
+        if (!(error instanceof ObjectStoreError)) throw error;
+        if (error.code === 'UNAVAILABLE')
+          throw new RetriableError(`${error.message} ("store.url")`, { cause: error });
+        throw new ConnectorFailure(`${asSentence(error.message)} ${CONFIG_HINT}`, { cause: error });
+      });
+    let bucket: Promise<ObjectStore> | undefined;
+    await probeDestination(() => (bucket ??= connectToBucket()), log);
+    const disk = new NodeDisk();
+    const gzip = config.gzip || config['s3.compression.type'] === 'gzip';
+    return new Archive({
+      store: async () => new BucketStore(disk, await (bucket ??= connectToBucket())),
+      closeStore: async () => (await bucket?.catch(() => undefined))?.close(),
+      stagingParent: config['staging.dir'],
+      disk,
+      clock,
+      newId: randomUUID,
+      ...(await createArchivePlan({ ...config, gzip }, { clock, random }, config['s3.compression.level'])),
+    });
+  },
+});

@@ -1,0 +1,116 @@
+// Validates a connector's converter and transform configs, and builds its conversion pipeline:
+//
+//     topic ── key.converter, value.converter ──> data ── transforms ──> sink
+//     source ── transforms ──> data ── key.converter, value.converter ──> topic
+//
+// Invariants: every config in one of these sections is applied, rejected, or reported as having no effect.
+
+import type { Clock } from '@moldau/runtime';
+import {
+  closestName,
+  parseConfigSection,
+  type RawConfig,
+  reportIgnored,
+  toConfigString,
+  type ValidationOptions,
+} from './config/parse-config.ts';
+import { CONVERTERS } from './converters/built-in-converters.ts';
+import type { Converter } from './converters/converter.ts';
+import { planTransforms, type TransformAliases } from './transforms/transform-chain.ts';
+import type { Part, Transform } from './transforms/transform.ts';
+
+export interface Conversion {
+  /** Without a converter, text is UTF-8, bytes are unchanged, and everything else is JSON. */
+  readonly key: Converter | undefined;
+  readonly value: Converter | undefined;
+  readonly transform: Transform | undefined;
+}
+
+export interface ConversionConfig extends TransformAliases {
+  readonly 'key.converter': string | undefined;
+  readonly 'value.converter': string | undefined;
+}
+
+export type PlannedConversion = (clock: Clock) => Conversion;
+
+const SECTIONS = /^(?:(?:transforms|predicates|(?:key|value|header)\.converter)\.|header\.converter$)/;
+
+/** Headers are passed through as bytes, which is what these converters do for text. */
+const HEADER_CONVERTERS = [
+  'org.apache.kafka.connect.storage.SimpleHeaderConverter',
+  'org.apache.kafka.connect.storage.StringConverter',
+  'org.apache.kafka.connect.converters.ByteArrayConverter',
+];
+
+/** Returns the configs that planConversion() does not check. */
+export function omitConversionConfigs(raw: RawConfig): RawConfig {
+  return Object.fromEntries(Object.entries(raw).filter(([name]) => !SECTIONS.test(name)));
+}
+
+/** Appends validation errors to `errors`. If there are any, the result must not be used. */
+export function planConversion(
+  config: ConversionConfig,
+  raw: RawConfig,
+  options: ValidationOptions,
+  errors: string[],
+): PlannedConversion {
+  const transform = planTransforms(config, raw, options, errors);
+  const [key, value] = (['key', 'value'] as const).map((part) =>
+    planConverter(part, config[`${part}.converter`], raw, options, errors),
+  );
+  checkHeaderConverter(raw, options, errors);
+  return (clock) => ({ key: key!(clock), value: value!(clock), transform });
+}
+
+function planConverter(
+  part: Part,
+  name: string | undefined,
+  raw: RawConfig,
+  options: ValidationOptions,
+  errors: string[],
+): (clock: Clock) => Converter | undefined {
+  const prefix = `${part}.converter.`;
+  if (name === undefined) {
+    reportSection(prefix, `"${part}.converter" is not set`, raw, options, errors);
+    return () => undefined;
+  }
+  const found = CONVERTERS.find(
+    (item) => item.name === name || item.classes.some((full) => isClass(name, full)),
+  );
+  if (found === undefined) {
+    const names = CONVERTERS.map((item) => item.name);
+    const closest = closestName(name, [...names, ...CONVERTERS.flatMap((item) => item.classes)]);
+    const advice = closest === undefined ? `Use one of ${names.join(', ')}.` : `Did you mean "${closest}"?`;
+    errors.push(
+      `${options.connector}: "${part}.converter" is "${name}", which is not a known converter. ${advice}`,
+    );
+    return () => undefined;
+  }
+  const config = parseConfigSection(prefix, found, raw, options, errors);
+  return (clock) => found.open(config, { part, byClass: name !== found.name, clock });
+}
+
+/** Kafka Connect also accepts a plugin's simple class name. */
+function isClass(name: string, className: string): boolean {
+  return className === name || className.endsWith(`.${name}`);
+}
+
+function checkHeaderConverter(raw: RawConfig, options: ValidationOptions, errors: string[]): void {
+  const name = toConfigString(raw['header.converter'] ?? '') ?? '';
+  if (name !== '' && !HEADER_CONVERTERS.some((className) => isClass(name, className)))
+    errors.push(
+      `${options.connector}: "header.converter" is "${name}", which is not supported. Headers are passed on as bytes; remove it or use SimpleHeaderConverter, StringConverter or ByteArrayConverter.`,
+    );
+  reportSection('header.converter.', 'headers are passed on as bytes', raw, options, errors);
+}
+
+function reportSection(
+  prefix: string,
+  reason: string,
+  raw: RawConfig,
+  options: ValidationOptions,
+  errors: string[],
+): void {
+  for (const name of Object.keys(raw))
+    if (name.startsWith(prefix)) reportIgnored(name, reason, options, errors);
+}

@@ -1,0 +1,257 @@
+// Parses and generates .proto files.
+//
+// Confluent's serializers do not register Protobuf's well-known types, `google.type.*` or `confluent.*` as
+// references, so their definitions are built in.
+
+import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import protobuf from 'protobufjs';
+import { atField, DataError } from '../../data/data-error.ts';
+import { getLogicalType, JSON_TEXT } from '../../data/logical-type.ts';
+import { type DataSchema, DATE, type SchemaType, TIME } from '../../data/schema.ts';
+import type { RegisteredSchema } from './schema-registry.ts';
+
+/** protobufjs silently drops a field or an enum value named `__proto__`, so it is parsed under this name. */
+const ESCAPED_PROTO = '__moldau_proto__';
+
+/** The files that protobufjs ships as text, apart from `protobuf.common`. */
+const BUNDLED =
+  /^google\/(?:protobuf\/(?:api|descriptor|source_context|type)|api\/(?:annotations|http))\.proto$/;
+
+const enumText = (name: string, values: string): string =>
+  `enum ${name} { ${values
+    .split(' ')
+    .map((value, number) => `${value} = ${number};`)
+    .join(' ')} }`;
+/** Returns the text of a message whose fields are numbered from 1. */
+const messageText = (name: string, fields: string, rest = ''): string =>
+  `message ${name} { ${fields
+    .split(', ')
+    .map((field, index) => `${field} = ${index + 1};`)
+    .join(' ')} ${rest} }`;
+
+/** The wire format of the files in `google/type/` (github.com/googleapis/googleapis), by file name. */
+const GOOGLE_TYPES: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    calendar_period: enumText(
+      'CalendarPeriod',
+      'CALENDAR_PERIOD_UNSPECIFIED DAY WEEK FORTNIGHT MONTH QUARTER HALF YEAR',
+    ),
+    color: `import "google/protobuf/wrappers.proto"; ${messageText('Color', 'float red, float green, float blue, google.protobuf.FloatValue alpha')}`,
+    date: messageText('Date', 'int32 year, int32 month, int32 day'),
+    datetime: [
+      'import "google/protobuf/duration.proto";',
+      messageText(
+        'DateTime',
+        'int32 year, int32 month, int32 day, int32 hours, int32 minutes, int32 seconds, int32 nanos',
+        'oneof time_offset { google.protobuf.Duration utc_offset = 8; TimeZone time_zone = 9; }',
+      ),
+      messageText('TimeZone', 'string id, string version'),
+    ].join(' '),
+    dayofweek: enumText(
+      'DayOfWeek',
+      'DAY_OF_WEEK_UNSPECIFIED MONDAY TUESDAY WEDNESDAY THURSDAY FRIDAY SATURDAY SUNDAY',
+    ),
+    decimal: messageText('Decimal', 'string value'),
+    expr: messageText('Expr', 'string expression, string title, string description, string location'),
+    fraction: messageText('Fraction', 'int64 numerator, int64 denominator'),
+    interval: `import "google/protobuf/timestamp.proto"; ${messageText('Interval', 'google.protobuf.Timestamp start_time, google.protobuf.Timestamp end_time')}`,
+    latlng: messageText('LatLng', 'double latitude, double longitude'),
+    localized_text: messageText('LocalizedText', 'string text, string language_code'),
+    money: messageText('Money', 'string currency_code, int64 units, int32 nanos'),
+    month: enumText(
+      'Month',
+      'MONTH_UNSPECIFIED JANUARY FEBRUARY MARCH APRIL MAY JUNE JULY AUGUST SEPTEMBER OCTOBER NOVEMBER DECEMBER',
+    ),
+    phone_number: `message PhoneNumber {
+    ${messageText('ShortCode', 'string region_code, string number')}
+    oneof kind { string e164_number = 1; ShortCode short_code = 2; }
+    string extension = 3;
+  }`,
+    postal_address: messageText(
+      'PostalAddress',
+      'int32 revision, string region_code, string language_code, string postal_code, string sorting_code, ' +
+        'string administrative_area, string locality, string sublocality, repeated string address_lines, ' +
+        'repeated string recipients, string organization',
+    ),
+    quaternion: messageText('Quaternion', 'double x, double y, double z, double w'),
+    timeofday: messageText('TimeOfDay', 'int32 hours, int32 minutes, int32 seconds, int32 nanos'),
+  }),
+);
+
+function builtInText(path: string): string | undefined {
+  if (BUNDLED.test(path))
+    return readFileSync(createRequire(import.meta.url).resolve(`protobufjs/${path}`), 'utf8');
+  if (path === 'confluent/type/decimal.proto')
+    return `syntax = "proto3"; package confluent.type; ${messageText('Decimal', 'bytes value, uint32 precision, int32 scale')}`;
+  const body = GOOGLE_TYPES.get(/^google\/type\/(\w+)\.proto$/.exec(path)?.[1] ?? '');
+  return body === undefined ? undefined : `syntax = "proto3"; package google.type; ${body}`;
+}
+
+/** Returns the unescaped name of a field or an enum value. */
+export function originalName(name: string): string {
+  return name === ESCAPED_PROTO ? '__proto__' : name;
+}
+
+/**
+ * Returns the top-level messages of a schema, in the order of its text. An import that is neither a reference
+ * nor built in is skipped: such files usually define only options, and a missing type is reported by name.
+ *
+ * @throws Error from protobufjs if the schema is invalid
+ */
+export function parseProto({
+  text,
+  references,
+}: Pick<RegisteredSchema, 'text' | 'references'>): readonly protobuf.Type[] {
+  const root = new protobuf.Root();
+  const loaded = new Set<string>();
+  const load = (path: string): void => {
+    if (loaded.has(path)) return;
+    loaded.add(path);
+    const source = references.find(({ name }) => name === path)?.text ?? builtInText(path);
+    const json = protobuf.common.get(path);
+    if (json?.nested !== undefined) root.addJSON(json.nested);
+    else if (source !== undefined) parseInto(source);
+  };
+  const parseInto = (source: string): void => {
+    const { imports = [], weakImports = [] } = parse(source, root);
+    for (const path of [...imports, ...weakImports]) load(path);
+  };
+  parseInto(text);
+  for (const { name } of references) load(name);
+  // Extensions of the descriptor declare options, which do not affect the data.
+  root.deferred.length = 0;
+  root.resolveAll();
+  // `root` also holds the messages of imported files in the same package.
+  const mainFile = parse(text, new protobuf.Root());
+  const namespace = mainFile.package === undefined ? mainFile.root : mainFile.root.define(mainFile.package);
+  return nestedMessages(namespace).map(({ fullName }) => root.lookupType(fullName));
+}
+
+/** Returns the messages that are declared directly in a package or a message. */
+export function nestedMessages(parent: protobuf.NamespaceBase): readonly protobuf.Type[] {
+  return parent.nestedArray.filter((item): item is protobuf.Type => item instanceof protobuf.Type);
+}
+
+function parse(source: string, root: protobuf.Root): protobuf.IParserResult {
+  return protobuf.parse(source.replaceAll(/\b__proto__\b/g, ESCAPED_PROTO), root, { keepCase: true });
+}
+
+// Generates a proto3 file for a struct schema. Fields are numbered in order, so a compatible change adds
+// fields at the end. Types that Protobuf lacks are described in `confluent.field_meta` options.
+
+const SCALARS: Readonly<Partial<Record<SchemaType, string>>> = {
+  int8: 'int32',
+  int16: 'int32',
+  int32: 'int32',
+  int64: 'int64',
+  float: 'float',
+  double: 'double',
+  boolean: 'bool',
+  string: 'string',
+  bytes: 'bytes',
+};
+const IMPORTS = {
+  'google.protobuf.Timestamp': 'google/protobuf/timestamp.proto',
+  'google.type.Date': 'google/type/date.proto',
+  'google.type.TimeOfDay': 'google/type/timeofday.proto',
+  'confluent.type.Decimal': 'confluent/type/decimal.proto',
+} as const;
+const NAME = /^[A-Za-z_]\w*$/;
+
+interface FieldType {
+  readonly type: string;
+  readonly parameters?: Readonly<Record<string, string | number | undefined>>;
+}
+
+/**
+ * Returns the text of a .proto file for a struct schema.
+ *
+ * @throws DataError if Protobuf cannot describe the schema
+ */
+export function protoFor(schema: DataSchema): string {
+  if (schema.type !== 'struct')
+    throw new DataError(
+      `Protobuf requires a struct, but found ${schema.type}. Use the HoistField transform.`,
+    );
+  const parts = (schema.name ?? 'ConnectDefault')
+    .split('.')
+    .map((part) => part.replaceAll(/\W|^(?=\d|$)/g, '_'));
+  const imports = new Set<string>();
+  const message = messageLines(schema, parts.pop()!, imports);
+  return [
+    'syntax = "proto3";',
+    ...(parts.length === 0 ? [] : [`package ${parts.join('.')};`]),
+    ...[...imports].sort().map((path) => `import "${path}";`),
+    ...message,
+  ].join('\n');
+}
+
+function messageLines({ fields = [] }: DataSchema, name: string, imports: Set<string>): string[] {
+  const names = new Set(fields.map(({ field }) => field));
+  const nested: string[] = [];
+  const toFieldType = (schema: DataSchema, field: string): FieldType => {
+    const scalar = scalarType(schema);
+    if (scalar !== undefined) {
+      if (scalar.type in IMPORTS) imports.add(IMPORTS[scalar.type as keyof typeof IMPORTS]);
+      return scalar;
+    }
+    if (schema.type !== 'struct')
+      throw new DataError('Protobuf cannot nest an array or a map in another one.');
+    let type = `${field.charAt(0).toUpperCase()}${field.slice(1)}Message`;
+    while (names.has(type)) type += '_';
+    names.add(type);
+    nested.push(...messageLines(schema, type, imports));
+    return { type };
+  };
+  const lines = fields.map((field, index) => {
+    try {
+      if (!NAME.test(field.field))
+        throw new DataError(
+          'Protobuf does not allow this field name. Rename it with the ReplaceField transform.',
+        );
+      const { type, parameters = {} } = toFieldType(field.items ?? field.values ?? field, field.field);
+      const options = Object.entries(parameters)
+        .filter(([, value]) => value !== undefined)
+        .map(([key, value]) => `{ key: "${key}", value: "${value}" }`);
+      if (options.length > 0) imports.add('confluent/meta.proto');
+      const meta =
+        options.length === 0 ? '' : ` [(confluent.field_meta) = { params: [${options.join(', ')}] }]`;
+      return `${declaration(field, type)} ${field.field} = ${index + 1}${meta};`;
+    } catch (error) {
+      throw atField(field.field, error);
+    }
+  });
+  return [`message ${name} {`, ...[...nested, ...lines].map((line) => `  ${line}`), '}'];
+}
+
+function declaration({ type, keys, optional }: DataSchema, valueType: string): string {
+  if (type === 'array') return `repeated ${valueType}`;
+  if (type !== 'map') return optional === true ? `optional ${valueType}` : valueType;
+  const key = getLogicalType(keys) === undefined ? SCALARS[keys!.type] : undefined;
+  if (key === undefined || !/^(?:int|bool|string)/.test(key))
+    throw new DataError('The keys of a Protobuf map must be integers, booleans or strings.');
+  return `map<${key}, ${valueType}>`;
+}
+
+/** Returns undefined for an array, a map or an ordinary struct. */
+function scalarType(schema: DataSchema): FieldType | undefined {
+  if (schema.type === 'json') return { type: 'string', parameters: { 'connect.name': JSON_TEXT } };
+  const logical = getLogicalType(schema);
+  if (logical?.kind === 'decimal')
+    return {
+      type: 'confluent.type.Decimal',
+      parameters: { precision: logical.precision, scale: logical.scale },
+    };
+  if (logical?.kind === 'timestamp' && logical.zoned) return { type: 'google.protobuf.Timestamp' };
+  if (schema.name === DATE) return { type: 'google.type.Date' };
+  if (schema.name === TIME || schema.name === 'google.type.TimeOfDay')
+    return { type: 'google.type.TimeOfDay' };
+  const type = SCALARS[schema.type];
+  if (type === undefined) return undefined;
+  const narrow = schema.type === 'int8' || schema.type === 'int16' ? schema.type : undefined;
+  return {
+    type,
+    parameters: { 'connect.type': narrow, 'connect.name': logical === undefined ? undefined : schema.name },
+  };
+}

@@ -1,0 +1,55 @@
+// Protects the secrets in connector configs. It masks them for display, including those of converters, and
+// detects a change that would send a stored secret to a new destination.
+
+import type { ConfigDef } from './config/config-def.ts';
+import { maskSecrets, type RawConfig, toConfigString } from './config/parse-config.ts';
+import { getConfigDef } from './connector-plan.ts';
+import { findRegisteredConnector } from './connector-registry.ts';
+import type { ConnectorDefinition } from './connector.ts';
+import { CONVERTERS } from './converters/built-in-converters.ts';
+
+const CONVERTER_CONFIG_DEF: ConfigDef = Object.fromEntries(
+  CONVERTERS.flatMap(({ configDef }) =>
+    Object.entries(configDef).flatMap(([name, definition]) =>
+      ['key', 'value'].map((part) => [`${part}.converter.${name}`, definition] as const),
+    ),
+  ),
+);
+
+export function maskConnectorConfig(
+  config: RawConfig,
+  plugins: readonly ConnectorDefinition[],
+): Record<string, string> {
+  const found = findRegisteredConnector(config['connector.class'], plugins);
+  const configDef = typeof found === 'string' ? {} : getConfigDef(found);
+  return maskSecrets({ ...CONVERTER_CONFIG_DEF, ...configDef }, config);
+}
+
+// Prevents a stored secret from being sent to a new destination.
+// The REST API never shows a secret, but a request can keep one: PUT sends `********`, PATCH omits the key,
+// and a
+// connector inherits the worker's converter configs. If the same request could change the URL, the connector
+// would
+// deliver the secret to a server that the caller controls.
+// Invariants: the test for a destination config is deliberately broad, because it must cover plugins too.
+// After a false match, the caller only has to send the secret again.
+
+/** Names of configs that choose where a connector connects, or how it authenticates the server. */
+const DESTINATION =
+  /(?:^|[._-])(?:ur[li]s?|hosts?|hostname|port|endpoint|address|servers?|proxy|region|bucket|ssl|tls|protocol)(?:$|[._-])/i;
+const CONVERTER = /^(?:key|value)\.converter(?=$|\.)/;
+
+/**
+ * Returns a config that differs between `before` and `after` and determines where `secret` is sent. A
+ * converter's secret depends only on that converter's configs.
+ */
+export function changedDestination(secret: string, before: RawConfig, after: RawConfig): string | undefined {
+  const scope = CONVERTER.exec(secret)?.[0];
+  return [...Object.keys(before), ...Object.keys(after)].find((name) => {
+    if (CONVERTER.exec(name)?.[0] !== scope || /^(?:transforms|predicates)\./.test(name)) return false;
+    const values = [toConfigString(before[name]), toConfigString(after[name])];
+    if (values[0] === values[1]) return false;
+    const choosesClass = name === (scope ?? 'connector.class');
+    return choosesClass || DESTINATION.test(name) || values.some((value) => value?.includes('://'));
+  });
+}

@@ -1,0 +1,164 @@
+// Converts consumed records to sink records by applying the converters and then the transforms.
+//
+// Invariants: a record that cannot be converted is rejected individually, together with the stage that
+// rejected it.
+
+import type { ConsumerRecord, Headers, HeaderValue } from '@moldau/client';
+import type { RawRecord } from '@moldau/client/consumer/record-source.ts';
+import { ConnectorFailure, RetriableError, type SinkRecord } from '../connector.ts';
+import type { Conversion } from '../conversion.ts';
+import type { Converter } from '../converters/converter.ts';
+import type { Data } from '../data/schema.ts';
+import type { Transform } from '../transforms/transform.ts';
+import type { RejectedRecord } from './dead-letters.ts';
+import type { ConvertedBatch } from './partition-pipeline.ts';
+
+// Presents headers that a transform has changed through the same interface as the headers of a consumed
+// record.
+
+type Pair = readonly [name: string, value: Uint8Array | null];
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+export class HeaderList implements Headers {
+  readonly #pairs: readonly Pair[];
+
+  constructor(pairs: readonly (readonly [string, HeaderValue])[]) {
+    this.#pairs = pairs.map(([name, value]) => [
+      name,
+      typeof value === 'string' ? encoder.encode(value) : value,
+    ]);
+  }
+
+  get size(): number {
+    return this.#pairs.length;
+  }
+
+  get(name: string): Uint8Array | null | undefined {
+    return this.getAll(name).at(-1);
+  }
+
+  text(name: string): string | undefined {
+    const value = this.get(name);
+    return value === undefined || value === null ? undefined : decoder.decode(value);
+  }
+
+  getAll(name: string): readonly (Uint8Array | null)[] {
+    return this.#pairs.filter((pair) => pair[0] === name).map((pair) => pair[1]);
+  }
+
+  has(name: string): boolean {
+    return this.#pairs.some((pair) => pair[0] === name);
+  }
+
+  [Symbol.iterator](): Iterator<Pair> {
+    return this.#pairs[Symbol.iterator]();
+  }
+}
+
+export type RawConsumerRecord = ConsumerRecord<string, Uint8Array | null, Uint8Array | null>;
+
+const NULL_DATA: Data = { schema: undefined, value: null };
+
+/**
+ * Converts the records from offset `from` on. As in Kafka Connect, any other error of a converter or
+ * transform rejects the record.
+ *
+ * @throws RetriableError or ConnectorFailure, for example from a schema registry
+ */
+export async function convertRecords(
+  records: readonly RawConsumerRecord[],
+  from: number,
+  { key: keyConverter, value: valueConverter, transform }: Conversion,
+  raw: (record: RawConsumerRecord) => RawRecord,
+): Promise<ConvertedBatch> {
+  const converted: SinkRecord[] = [];
+  const rejected: RejectedRecord[] = [];
+  for (const record of records) {
+    if (record.offset < from) continue;
+    let stage: RejectedRecord['stage'] = 'KEY_CONVERTER';
+    try {
+      // Most converters are synchronous, so await only if one returns a promise.
+      const readKey = read(keyConverter, record.key, record.topic);
+      const key = readKey instanceof Promise ? await readKey : readKey;
+      stage = 'VALUE_CONVERTER';
+      const readValue = read(valueConverter, record.value, record.topic);
+      const value = readValue instanceof Promise ? await readValue : readValue;
+      stage = 'TRANSFORMATION';
+      const output =
+        transform === undefined
+          ? sinkRecord(record, key, value)
+          : applyTransform(record, key, value, transform);
+      if (output !== undefined) converted.push(output);
+    } catch (error) {
+      if (error instanceof RetriableError || error instanceof ConnectorFailure) throw error;
+      rejected.push({ record: raw(record), reason: error, stage });
+    }
+  }
+  return { records: converted, rejected };
+}
+
+function read(
+  converter: Converter | undefined,
+  bytes: Uint8Array | null,
+  topic: string,
+): Data | Promise<Data> {
+  if (bytes === null) return NULL_DATA;
+  return converter === undefined ? { schema: undefined, value: bytes } : converter.read(bytes, topic);
+}
+
+function sinkRecord(
+  {
+    topic,
+    partition,
+    offset,
+    timestamp,
+    headers,
+  }: Pick<SinkRecord, 'topic' | 'partition' | 'offset' | 'timestamp' | 'headers'>,
+  key: Data,
+  value: Data,
+): SinkRecord {
+  return {
+    topic,
+    partition,
+    offset,
+    timestamp,
+    headers,
+    key: key.value,
+    value: value.value,
+    keySchema: key.schema,
+    valueSchema: value.schema,
+  };
+}
+
+function applyTransform(
+  record: RawConsumerRecord,
+  key: Data,
+  value: Data,
+  transform: Transform,
+): SinkRecord | undefined {
+  const { topic, partition, offset, timestamp } = record;
+  const headers = [...record.headers];
+  const output = transform({
+    topic,
+    partition,
+    offset,
+    timestamp: timestamp < 0 ? undefined : timestamp,
+    key,
+    value,
+    headers,
+  });
+  if (output === undefined) return undefined;
+  const headersUnchanged = output.headers === headers;
+  const result = sinkRecord(
+    {
+      ...record,
+      topic: output.topic,
+      headers: headersUnchanged ? record.headers : new HeaderList(output.headers),
+    },
+    output.key,
+    output.value,
+  );
+  return output.topic === topic ? result : { ...result, originalTopic: topic };
+}

@@ -1,0 +1,193 @@
+// Delivers one partition to the destination, one operation at a time and in offset order.
+//
+//     write ──> writer.put ──> dead letters ──> writer.flush, with retries ──> durable ──> committed
+//                                                    ^
+//           every second ────────────────────────────┘
+//
+// Invariants:
+// - `durable` advances past a record only when the destination has it, or when its dead letter is stored.
+// - After an operation has failed permanently, the writer is never used again. Its buffers may be partly
+//   consumed, so flushing it could publish incomplete data.
+
+import type { OwnedPartition } from '@moldau/client';
+import {
+  type PartitionWriter,
+  RewindError,
+  type RejectRecord,
+  RetriableError,
+  type SinkRecord,
+} from '../connector.ts';
+import type { DeadLetters, RejectedRecord } from './dead-letters.ts';
+import { type RetryOptions, retry } from './retry.ts';
+
+export interface PartitionPipelineOptions {
+  readonly partition: OwnedPartition;
+  /** Offset of the first record that was read from the partition. */
+  readonly startOffset: number;
+  readonly open: (signal: AbortSignal) => Promise<PartitionWriter>;
+  readonly retryOptions: RetryOptions;
+  readonly deadLetters: DeadLetters;
+}
+
+export interface ConvertedBatch {
+  readonly records: readonly SinkRecord[];
+  readonly rejected: readonly RejectedRecord[];
+}
+
+export class PartitionPipeline {
+  readonly partition: OwnedPartition;
+  /** Offsets before this one may be committed. */
+  durable: number;
+  committed: number;
+  readonly #options: PartitionPipelineOptions;
+  readonly #retryOptions: RetryOptions;
+  readonly #abortController = new AbortController();
+  readonly #signal: AbortSignal;
+  #writer: PartitionWriter | undefined;
+  #queue: Promise<unknown> = Promise.resolve();
+  /** Number of operations that are running or queued. */
+  #pending = 0;
+  #retrying = false;
+  #failure: { readonly error: unknown } | undefined;
+  /** Rejected records whose dead letters are not stored yet. */
+  #rejected: RejectedRecord[] = [];
+
+  constructor(options: PartitionPipelineOptions) {
+    this.partition = options.partition;
+    this.durable = options.startOffset;
+    this.committed = options.startOffset;
+    this.#options = options;
+    this.#signal = AbortSignal.any([this.#abortController.signal, options.partition.signal]);
+    this.#retryOptions = {
+      ...options.retryOptions,
+      onFailure: (error, backoffMs) => {
+        this.#retrying = true;
+        options.retryOptions.onFailure(error, backoffMs);
+      },
+      onRecovery: () => {
+        this.#retrying = false;
+        options.retryOptions.onRecovery();
+      },
+    };
+  }
+
+  /** True after the pipeline was discarded or its partition was revoked. */
+  get isClosed(): boolean {
+    return this.#signal.aborted;
+  }
+
+  /**
+   * Delivers one batch. The first call opens the writer.
+   *
+   * @param next the offset after the batch
+   * @param convert converts the batch from the given offset on
+   * @param raw returns the original bytes of a record, for its dead letter
+   */
+  async write(
+    next: number,
+    convert: (from: number) => Promise<ConvertedBatch>,
+    raw: (record: SinkRecord) => RejectedRecord['record'],
+  ): Promise<void> {
+    const fatal = await this.#withWriter(async () => {
+      const writer = (this.#writer ??= await this.#retry(() => this.#options.open(this.#signal)));
+      const { records, rejected } = await this.#retry(() => convert(writer.position));
+      // The records before a fatal one are still delivered and committed, so that an operator can skip exactly one.
+      const first = this.#options.deadLetters.canSkip ? undefined : rejected[0];
+      const end = first?.record.offset ?? next;
+      if (first === undefined) this.#rejected = this.#rejected.concat(rejected);
+      await this.#flushDeadLetters();
+      const reject: RejectRecord = (record, reason) =>
+        void this.#rejected.push({ record: raw(record), reason, stage: 'TASK_PUT' });
+      const accepted = first === undefined ? records : records.filter(({ offset }) => offset < end);
+      try {
+        await writer.put(accepted, end, reject, () => this.#flushDeadLetters());
+      } catch (error) {
+        // The writer may hold a part of the batch, so the retry needs a new writer.
+        throw error instanceof RetriableError ? new RewindError(error.message, { cause: error }) : error;
+      }
+      await this.#flushDeadLetters();
+      await this.#advanceDurable(await this.#retry(() => writer.flush(false)));
+      return first;
+    });
+    if (fatal !== undefined)
+      await this.#options.deadLetters.handle([fatal], this.#retryOptions, this.#signal);
+  }
+
+  /**
+   * Flushes the records that are due. Does nothing while another operation runs, because that operation
+   * flushes too.
+   */
+  async tick(): Promise<void> {
+    const writer = this.#writer;
+    if (this.#pending > 0 || writer === undefined || this.isClosed) return;
+    await this.#withWriter(async () => this.#advanceDurable(await this.#retry(() => writer.flush(false))));
+  }
+
+  /**
+   * Flushes everything before the partition is revoked. Does not retry, and does not wait past the deadline.
+   *
+   * @throws any error from the writer
+   */
+  async end(deadline: AbortSignal): Promise<void> {
+    if (this.#retrying) this.#abortController.abort(new Error('the partition is being revoked'));
+    if (this.#failure !== undefined) return;
+    const flush = this.#withWriter(async () => {
+      if (this.#writer !== undefined) await this.#advanceDurable(await this.#writer.flush(true));
+    });
+    await Promise.race([flush, aborted(deadline)]);
+  }
+
+  /** Drops all buffered records that have not been flushed. */
+  async discard(): Promise<void> {
+    if (!this.#abortController.signal.aborted)
+      this.#abortController.abort(new Error('the partition was revoked'));
+    await this.#enqueue(async () => {
+      const writer = this.#writer;
+      this.#writer = undefined;
+      await writer?.discard();
+    }).catch(() => {});
+  }
+
+  async #advanceDurable(durable: number): Promise<void> {
+    await this.#flushDeadLetters();
+    if (durable > this.durable) this.durable = durable;
+  }
+
+  async #flushDeadLetters(): Promise<void> {
+    if (this.#rejected.length === 0) return;
+    await this.#options.deadLetters.handle(this.#rejected, this.#retryOptions, this.#signal);
+    this.#rejected = [];
+  }
+
+  #retry<T>(attempt: () => Promise<T>): Promise<T> {
+    return retry(this.#retryOptions, this.#signal, attempt);
+  }
+
+  /** Runs an operation on the writer, unless an earlier one has failed. */
+  #withWriter<T>(operation: () => Promise<T>): Promise<T> {
+    return this.#enqueue(async () => {
+      if (this.#failure !== undefined) throw this.#failure.error;
+      this.#signal.throwIfAborted();
+      try {
+        return await operation();
+      } catch (error) {
+        this.#failure = { error };
+        throw error;
+      }
+    });
+  }
+
+  #enqueue<T>(operation: () => Promise<T>): Promise<T> {
+    this.#pending++;
+    const result = this.#queue.then(operation).finally(() => this.#pending--);
+    this.#queue = result.catch(() => {});
+    return result;
+  }
+}
+
+function aborted(signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    if (signal.aborted) resolve();
+    else signal.addEventListener('abort', () => resolve(), { once: true });
+  });
+}

@@ -1,0 +1,140 @@
+// Retries an operation with exponential backoff while the destination is unavailable.
+//
+// Invariants: only a RetriableError is retried. Any other error could be a bug, and retrying it would stall the
+// task while its status looks healthy.
+
+import { KafkaError } from '@moldau/client';
+import type { Clock, Random } from '@moldau/runtime';
+import { ConnectorFailure, RetriableError, type RetryPolicy } from '../connector.ts';
+
+export interface RetryOptions extends RetryPolicy {
+  readonly clock: Clock;
+  readonly random: Random;
+  /** How long to retry, in ms. -1 means indefinitely. */
+  readonly timeoutMs: number;
+  /** Maximum backoff, in ms. */
+  readonly maxBackoffMs: number;
+  /** Called before each backoff. */
+  readonly onFailure: (error: unknown, backoffMs: number) => void;
+  /** Called when an attempt succeeds after a failure. */
+  readonly onRecovery: () => void;
+}
+
+const INITIAL_BACKOFF_MS = 100;
+
+/** The retry state of one operation. The retry timeout starts when it is created. */
+export class Backoff {
+  readonly #policy: RetryOptions;
+  readonly #start: number;
+  #failures = 0;
+
+  constructor(policy: RetryOptions) {
+    this.#policy = policy;
+    this.#start = policy.clock.monotonic();
+  }
+
+  /**
+   * Reports a failure and waits until the next attempt is due, or until the signal is aborted.
+   *
+   * @throws ConnectorFailure when errors.retry.timeout has expired, or after `maxRetries` retries
+   */
+  async wait(error: unknown, signal: AbortSignal): Promise<void> {
+    const { clock, random, timeoutMs, maxBackoffMs, onFailure } = this.#policy;
+    const { maxRetries = Infinity, initialBackoffMs = INITIAL_BACKOFF_MS } = this.#policy;
+    if (this.#failures >= maxRetries)
+      throw new ConnectorFailure(
+        `${asSentence(errorMessage(error))} The configured limit of ${maxRetries} retries was reached.`,
+        { cause: error },
+      );
+    const jitter = 0.8 + random.integer(401) / 1000;
+    const doubled = initialBackoffMs * 2 ** Math.min(this.#failures++, 30);
+    const ms = Math.max(this.#policy.initialBackoffMs ?? 0, Math.min(maxBackoffMs, doubled)) * jitter;
+    if (timeoutMs >= 0 && clock.monotonic() - this.#start + ms > timeoutMs)
+      throw new ConnectorFailure(
+        `${asSentence(errorMessage(error))} Retrying timed out after ${timeoutMs} ms (errors.retry.timeout).`,
+        { cause: error },
+      );
+    onFailure(error, ms);
+    await sleep(clock, ms, signal);
+  }
+}
+
+/**
+ * Calls `attempt` until it succeeds.
+ *
+ * @throws any error other than a RetriableError immediately; ConnectorFailure when errors.retry.timeout has
+ *   expired; the signal's reason when it is aborted
+ */
+export async function retry<T>(
+  options: RetryOptions,
+  signal: AbortSignal,
+  attempt: () => Promise<T>,
+): Promise<T> {
+  const backoff = new Backoff(options);
+  for (let retried = false; ; retried = true) {
+    signal.throwIfAborted();
+    try {
+      const result = await attempt();
+      if (retried) options.onRecovery();
+      return result;
+    } catch (error) {
+      if (!(error instanceof RetriableError)) throw error;
+      signal.throwIfAborted();
+      await backoff.wait(error, signal);
+    }
+  }
+}
+
+const UNAVAILABLE: ReadonlySet<string> = new Set(['TIMED_OUT', 'CONNECTION_FAILED', 'BUFFER_FULL']);
+
+/** True if a call of the Kafka client failed because the cluster is unavailable. */
+export function isRetriableKafkaError(error: unknown): boolean {
+  return error instanceof KafkaError && (error.retriable || UNAVAILABLE.has(error.code));
+}
+
+/** Resolves after `ms`, or when the signal is aborted. */
+export function sleep(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      timer.cancel();
+      signal.removeEventListener('abort', end);
+      resolve();
+    };
+    const timer = clock.setTimer(ms, end);
+    if (signal.aborted) return end();
+    signal.addEventListener('abort', end, { once: true });
+  });
+}
+
+/** Returns the error's message, followed by that of its root cause unless it already contains it. */
+export function errorMessage(error: unknown): string {
+  // Node reports a failed connection to a host with several addresses this way.
+  if (error instanceof AggregateError && error.message === '' && error.errors.length > 0)
+    return errorMessage(error.errors[0]);
+  if (!(error instanceof Error)) return String(error);
+  let { cause } = error;
+  while (cause instanceof Error && cause.cause instanceof Error) cause = cause.cause;
+  const causeMessage = cause instanceof Error ? cause.message : '';
+  return error.message.includes(causeMessage) ? error.message : `${error.message}: ${causeMessage}`;
+}
+
+/** Appends a full stop if the text has none. */
+export function asSentence(text: string): string {
+  return /[.!?]$/.test(text) ? text : `${text}.`;
+}
+
+/**
+ * Probes a destination when a sink starts, so that a wrong address or wrong credentials are reported
+ * immediately. A RetriableError is only logged, because the first write retries. Other errors are thrown.
+ */
+export async function probeDestination(
+  probe: () => Promise<unknown>,
+  log: (message: string) => void,
+): Promise<void> {
+  try {
+    await probe();
+  } catch (error) {
+    if (!(error instanceof RetriableError)) throw error;
+    log(`${asSentence(errorMessage(error))} Waiting for it to become available.`);
+  }
+}

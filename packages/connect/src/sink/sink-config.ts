@@ -1,0 +1,112 @@
+// The configs that every sink has, with Kafka Connect's names.
+
+import type { RawConfig } from '../config/parse-config.ts';
+import {
+  oneOf,
+  boolean,
+  list,
+  optional,
+  nonEmptyString,
+  integer,
+  type ParsedConfig,
+} from '../config/config-def.ts';
+import { TRANSFORM_CONFIG_DEF } from '../transforms/transform-chain.ts';
+
+export const SINK_CONFIG_DEF = {
+  'connector.class': nonEmptyString('the name of the connector, or the path of a plugin module'),
+  topics: optional(list('the topics to consume')),
+  'topics.regex': optional(
+    nonEmptyString('instead of topics: a regular expression that must match the entire topic name'),
+  ),
+  'tasks.max': integer('the number of consumer group members to run in this process', {
+    default: 1,
+    min: 1,
+    max: 100,
+  }),
+  'group.id': optional(
+    nonEmptyString('the consumer group. Default: connect- followed by the connector name'),
+  ),
+  'auto.offset.reset': oneOf('where to start if the group has no committed offset', ['earliest', 'latest'], {
+    default: 'earliest',
+  }),
+  'key.converter': nonEmptyString('the converter for record keys', { default: 'string' }),
+  'value.converter': nonEmptyString('the converter for record values', { default: 'json' }),
+  ...TRANSFORM_CONFIG_DEF,
+  'errors.tolerance': oneOf(
+    'whether a rejected record fails the connector (none) or is skipped (all)',
+    ['none', 'all'],
+    { default: 'none' },
+  ),
+  'errors.deadletterqueue.topic.name': optional(
+    nonEmptyString('the dead-letter topic for skipped records; requires errors.tolerance=all'),
+  ),
+  'errors.deadletterqueue.topic.replication.factor': integer(
+    "the replication factor for creating the dead-letter topic if it is missing; -1 uses the broker's default",
+    { default: -1, min: -1, max: 32_767 },
+  ),
+  'errors.deadletterqueue.context.headers.enable': boolean(
+    'whether dead letters have headers that describe the error',
+    {
+      default: true,
+    },
+  ),
+  'errors.retry.timeout': integer('how long to retry a failing destination, in ms; -1 retries indefinitely', {
+    default: -1,
+    min: -1,
+  }),
+  'errors.retry.delay.max.ms': integer('the maximum backoff between retries', { default: 60_000, min: 1 }),
+  'offset.flush.interval.ms': integer('how often offsets are committed', { default: 5000, min: 1 }),
+  'max.in.flight.requests': integer('the maximum number of partitions that are written concurrently', {
+    default: 5,
+    min: 1,
+  }),
+  'buffer.memory': integer('the maximum number of bytes to fetch ahead', { default: 33_554_432, min: 1024 }),
+};
+
+export type SinkConfig = ParsedConfig<typeof SINK_CONFIG_DEF>;
+
+/** Maps Kafka Connect's consumer overrides to the equivalent sink configs. */
+const CONFIG_ALIASES: Readonly<Record<string, string>> = {
+  'consumer.override.group.id': 'group.id',
+  'consumer.override.auto.offset.reset': 'auto.offset.reset',
+};
+
+export function resolveConfigAliases(raw: RawConfig): RawConfig {
+  return Object.fromEntries(
+    Object.entries(raw).map(([name, value]) => [CONFIG_ALIASES[name] ?? name, value]),
+  );
+}
+
+/** Validates combinations of the common sink configs. */
+export function validateSinkConfig(config: SinkConfig): readonly string[] {
+  const { topics, 'topics.regex': pattern, 'errors.deadletterqueue.topic.name': deadLetterTopic } = config;
+  const errors: string[] = [];
+  if ((topics === undefined) === (pattern === undefined))
+    errors.push('Set exactly one of "topics" and "topics.regex".');
+  if (pattern !== undefined && !isPattern(pattern))
+    errors.push('"topics.regex" is not a valid regular expression.');
+  if (deadLetterTopic !== undefined && config['errors.tolerance'] === 'none')
+    errors.push(
+      '"errors.deadletterqueue.topic.name" requires errors.tolerance=all. Otherwise the first ' +
+        'rejected record fails the connector.',
+    );
+  const matches = (name: string): boolean =>
+    pattern !== undefined && isPattern(pattern) && new RegExp(`^(?:${pattern})$`, 'u').test(name);
+  if (
+    deadLetterTopic !== undefined &&
+    (topics?.includes(deadLetterTopic) === true || matches(deadLetterTopic))
+  )
+    errors.push(
+      '"errors.deadletterqueue.topic.name" is one of "topics" or matches "topics.regex", so the ' +
+        'connector would consume its own dead letters.',
+    );
+  return errors;
+}
+
+function isPattern(pattern: string): boolean {
+  try {
+    return new RegExp(pattern, 'u') instanceof RegExp;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,284 @@
+// Debezium's ExtractNewRecordState: replaces a change event with the row after the change.
+//
+//     { op: 'u', before: { id: 1, … }, after: { id: 1, … }, source: { table: … } }  ->  { id: 1, … }
+//
+// Debezium sends two records for a deleted row: an event without `after`, and a tombstone. The defaults are
+// those of Debezium 2.x, which drops both. Unlike Debezium, this also accepts events without a schema.
+
+import type { HeaderValue } from '@moldau/client';
+import {
+  boolean,
+  list,
+  nonEmptyString,
+  oneOf,
+  optional,
+  type ParsedConfig,
+  string,
+} from '../config/config-def.ts';
+import { conform, isFieldHolder } from '../data/conform.ts';
+import { DataError, mismatch } from '../data/data-error.ts';
+import { fromBigInt } from '../data/exact-number.ts';
+import { inferSchema } from '../data/infer-schema.ts';
+import { parseJson } from '../data/json.ts';
+import {
+  type Data,
+  type DataSchema,
+  getField,
+  isPlainObject,
+  memoizeBySchema,
+  setField,
+} from '../data/schema.ts';
+import { headerText } from '../data/value-text.ts';
+import { extract } from './field-transforms.ts';
+import {
+  copyFields,
+  type DataRecord,
+  defineTransform,
+  fieldSchema,
+  NULL_TO_DEFAULT,
+  withFields,
+} from './transform.ts';
+
+const CONFIG_DEF = {
+  'delete.tombstone.handling.mode': optional(
+    oneOf(
+      'what a deleted row becomes: nothing (drop), a tombstone, its last state with __deleted (rewrite), or both of these',
+      ['drop', 'tombstone', 'rewrite', 'rewrite-with-tombstone'],
+    ),
+  ),
+  'delete.handling.mode': oneOf(
+    'if delete.tombstone.handling.mode is not set, what a delete event becomes: nothing (drop), a ' +
+      'tombstone (none), or the last state with __deleted (rewrite)',
+    ['drop', 'none', 'rewrite'],
+    { default: 'drop' },
+  ),
+  'drop.tombstones': boolean('if delete.tombstone.handling.mode is not set, whether tombstones are dropped', {
+    default: true,
+  }),
+  'add.fields': list("the event's metadata to add as fields, such as op,table,source.ts_ms:changed", {
+    default: [],
+  }),
+  'add.fields.prefix': string('the prefix of those fields', { default: '__' }),
+  'add.headers': list("the event's metadata to add as headers", { default: [] }),
+  'add.headers.prefix': string('the prefix of those headers', { default: '__' }),
+  'route.by.field': optional(nonEmptyString('the field of the row that holds the new topic')),
+  ...NULL_TO_DEFAULT,
+};
+
+type Config = ParsedConfig<typeof CONFIG_DEF>;
+
+/** A field of the event, and the name of the field or header that it is added as. */
+interface Metadata {
+  readonly name: string;
+  readonly path: readonly string[];
+}
+
+const EVENT_FIELDS = new Set(['op', 'ts_ms', 'ts_us', 'ts_ns']);
+const TRANSACTION_FIELDS = new Set(['id', 'total_order', 'data_collection_order']);
+const DELETED = '__deleted';
+
+export const extractNewRecordState = defineTransform({
+  name: 'ExtractNewRecordState',
+  className: 'io.debezium.transforms.ExtractNewRecordState',
+  doc: 'replaces a Debezium change event with the row after the change',
+  configDef: CONFIG_DEF,
+  open(config) {
+    const { deletes, keepTombstones } = deleteHandling(config);
+    const headers = parseMetadata(config['add.headers'], config['add.headers.prefix']);
+    const extractRow = rowExtractor(config, deletes === 'rewrite');
+    return (record) => {
+      const event = record.value;
+      if (event.value === null) {
+        const added = headers.filter(({ path }) => path[0] === 'op').map(({ name }) => [name, 'd'] as const);
+        return keepTombstones ? { ...record, headers: [...record.headers, ...added] } : undefined;
+      }
+      if (
+        !isFieldHolder(event.value) ||
+        !Object.hasOwn(event.value, 'op') ||
+        !Object.hasOwn(event.value, 'after')
+      )
+        return record;
+      const deleted = (getField(event.value, 'after') ?? null) === null;
+      if (getField(event.value, 'op') === 't' || (deleted && deletes === 'drop')) return undefined;
+      const state = deleted ? 'before' : 'after';
+      return {
+        ...record,
+        topic: routeTopic(record, state, config['route.by.field']),
+        value: deleted && deletes === 'none' ? extract(event, 'after', false) : extractRow(event, state),
+        headers: [...record.headers, ...headers.map((header) => toHeader(event, header))],
+      };
+    };
+  },
+});
+
+/** The name of ExtractNewRecordState before Debezium 0.10. */
+export const unwrapFromEnvelope = defineTransform({
+  name: 'UnwrapFromEnvelope',
+  className: 'io.debezium.transforms.UnwrapFromEnvelope',
+  doc: 'the former name of ExtractNewRecordState',
+  configDef: {
+    ...CONFIG_DEF,
+    'drop.deletes': optional(boolean('true means delete.handling.mode=drop, and false means none')),
+  },
+  open({ 'drop.deletes': drop, ...config }, part) {
+    const mode = drop === undefined ? config['delete.handling.mode'] : drop ? 'drop' : 'none';
+    return extractNewRecordState.open({ ...config, 'delete.handling.mode': mode }, part);
+  },
+});
+
+function deleteHandling(config: Config): {
+  readonly deletes: Config['delete.handling.mode'];
+  readonly keepTombstones: boolean;
+} {
+  const mode = config['delete.tombstone.handling.mode'];
+  if (mode === undefined)
+    return { deletes: config['delete.handling.mode'], keepTombstones: !config['drop.tombstones'] };
+  if (mode === 'drop') return { deletes: 'drop', keepTombstones: false };
+  if (mode === 'tombstone') return { deletes: 'none', keepTombstones: false };
+  return { deletes: 'rewrite', keepTombstones: mode === 'rewrite-with-tombstone' };
+}
+
+/** Parses entries such as `op`, `table` and `source.ts_ms:changed`. */
+function parseMetadata(entries: readonly string[], prefix: string): readonly Metadata[] {
+  return entries.map((entry) => {
+    const [field = '', name = field.replace('.', '_')] = entry.split(':');
+    const parent = TRANSACTION_FIELDS.has(field) ? 'transaction' : 'source';
+    return {
+      name: `${prefix}${name}`,
+      path: field.includes('.') || EVENT_FIELDS.has(field) ? field.split('.') : [parent, field],
+    };
+  });
+}
+
+function valueAt(value: unknown, path: readonly string[]): unknown {
+  return path.reduce(
+    (parent, name) => (isFieldHolder(parent) ? (getField(parent, name) ?? null) : null),
+    value,
+  );
+}
+
+function schemaAt(schema: DataSchema | undefined, path: readonly string[]): DataSchema | undefined {
+  return path.reduce(fieldSchema, schema);
+}
+
+function toHeader(event: Data, { name, path }: Metadata): readonly [string, HeaderValue] {
+  const value = valueAt(event.value, path);
+  return [name, value === null ? null : headerText(value, schemaAt(event.schema, path))];
+}
+
+function routeTopic({ topic, value }: DataRecord, state: string, field: string | undefined): string {
+  const routed = field === undefined ? topic : valueAt(value.value, [state, field]);
+  if (typeof routed !== 'string') throw mismatch(`a topic name in the field "${field}"`, routed);
+  return routed;
+}
+
+function rowExtractor(
+  config: Config,
+  markDeleted: boolean,
+): (event: Data, state: 'before' | 'after') => Data {
+  const defaults = config['replace.null.with.default'];
+  const added = parseMetadata(config['add.fields'], config['add.fields.prefix']);
+  const rowSchemaBuilder = (state: string): ((event: DataSchema) => DataSchema) =>
+    memoizeBySchema((event) => {
+      const row = fieldSchema(event, state)!;
+      const marker = markDeleted ? [{ type: 'string' as const, optional: true, field: DELETED }] : [];
+      const metadata = added.map(({ name, path }) => ({
+        ...(schemaAt(event, path) ?? { type: 'string' as const }),
+        optional: true,
+        field: name,
+      }));
+      return withFields({ ...row, optional: false }, [...row.fields!, ...marker, ...metadata]);
+    });
+  const schemas = { before: rowSchemaBuilder('before'), after: rowSchemaBuilder('after') };
+  return (event, state) => {
+    const row = extract(event, state, defaults);
+    const fields = copyFields(row, defaults);
+    if (markDeleted) fields[DELETED] = String(state === 'before');
+    for (const { name, path } of added) setField(fields, name, valueAt(event.value, path));
+    return { schema: row.schema && schemas[state](event.schema!), value: fields };
+  };
+}
+
+// Debezium's ExtractNewDocumentState: replaces a MongoDB change event with the document after the change. The
+// event's `after` and the key's `id` are text in MongoDB Extended JSON.
+//
+//     { op: 'u', after: '{"_id": {"$numberLong": "7"}, "name": "Al"}' }  ->  { _id: 7, name: 'Al' }
+//
+// Invariants: an event without the full document, or with a BSON type that is not listed here, is rejected.
+
+const NULL: Data = { schema: undefined, value: null };
+
+export const extractNewDocumentState = defineTransform({
+  name: 'ExtractNewDocumentState',
+  className: 'io.debezium.connector.mongodb.transforms.ExtractNewDocumentState',
+  doc: 'replaces a Debezium change event from MongoDB with the document after the change',
+  configDef: {
+    'delete.handling.mode': oneOf(
+      'what a delete event becomes: nothing (drop) or a tombstone (none)',
+      ['drop', 'none'],
+      { default: 'drop' },
+    ),
+    'drop.tombstones': boolean('whether tombstones are dropped', { default: true }),
+  },
+  open: (config) => (record) => {
+    const id = isFieldHolder(record.key.value) ? getField(record.key.value, 'id') : undefined;
+    const event = record.value.value;
+    const withValue = (value: Data): typeof record => {
+      if (typeof id !== 'string') throw mismatch('a key with the text field "id"', record.key.value);
+      return { ...record, key: typed({ id: fromExtendedJson(parseJson(id)) }), value };
+    };
+    if (event === null) return config['drop.tombstones'] ? undefined : withValue(NULL);
+    if (!isFieldHolder(event) || !Object.hasOwn(event, 'op')) return record;
+    if (getField(event, 'op') === 'd')
+      return config['delete.handling.mode'] === 'drop' ? undefined : withValue(NULL);
+    const after = getField(event, 'after');
+    if (typeof after !== 'string')
+      throw new DataError(
+        'The event has no document in "after". Set capture.mode=change_streams_update_full in the source connector.',
+      );
+    return withValue(typed(fromExtendedJson(parseJson(after))));
+  },
+});
+
+function typed(value: unknown): Data {
+  const schema = inferSchema(value);
+  return { schema, value: conform(schema, value) };
+}
+
+/**
+ * Converts Extended JSON to the data model. parseJson() has already limited the depth.
+ *
+ * @throws DataError for an unsupported BSON type
+ */
+function fromExtendedJson(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(fromExtendedJson);
+  if (!isPlainObject(value)) return value;
+  const entries = Object.entries(value);
+  const [type = '', content] = entries[0] ?? [];
+  // A DBRef starts with $ref, and is an ordinary document.
+  if (!type.startsWith('$') || type === '$ref')
+    return Object.fromEntries(entries.map(([name, item]) => [name, fromExtendedJson(item)]));
+  const converted = convertScalar(type, content);
+  if (converted === undefined)
+    throw new DataError(
+      `The document has an invalid or unsupported ${type.slice(0, 30).toWellFormed()} value.`,
+    );
+  return converted;
+}
+
+function convertScalar(type: string, content: unknown): unknown {
+  if (type === '$date') {
+    const time = fromExtendedJson(content);
+    const isInstant = typeof time === 'number' || (typeof time === 'string' && /^\d{4}-.*T.*Z$/.test(time));
+    return isInstant && !Number.isNaN(new Date(time).getTime()) ? new Date(time) : undefined;
+  }
+  const text = type === '$binary' && isPlainObject(content) ? content.base64 : content;
+  if (typeof text !== 'string') return undefined;
+  if (type === '$oid' || type === '$numberDecimal') return text;
+  if (type === '$numberLong' || type === '$numberInt')
+    return /^-?\d{1,19}$/.test(text) ? fromBigInt(BigInt(text)) : undefined;
+  if (type === '$numberDouble') return /^(?:NaN|-?Infinity)$/.test(text) ? Number(text) : parseJson(text);
+  if (type !== '$binary') return undefined;
+  const bytes = Buffer.from(text, 'base64');
+  return bytes.toString('base64') === text ? bytes : undefined;
+}

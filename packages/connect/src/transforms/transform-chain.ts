@@ -1,0 +1,262 @@
+// Validates a connector's transforms and predicates, and composes them into one function:
+//
+//     transforms: mask, drop                      applied in this order
+//     transforms.mask.type: MaskField$Value       followed by the transform's configs
+//     transforms.drop.type: Filter
+//     transforms.drop.predicate: tests            applied only if the predicate is true (false with `negate:
+//                                                 true`)
+//     predicates: tests
+//     predicates.tests.type: TopicNameMatches
+
+import {
+  boolean,
+  type ConfigDef,
+  list,
+  nonEmptyString,
+  optional,
+  type ParsedConfig,
+} from '../config/config-def.ts';
+import {
+  closestName,
+  parseConfigSection,
+  type RawConfig,
+  type ValidationOptions,
+} from '../config/parse-config.ts';
+import { cast } from './cast.ts';
+import { extractNewDocumentState, extractNewRecordState, unwrapFromEnvelope } from './debezium.ts';
+import {
+  extractField,
+  flatten,
+  hoistField,
+  insertField,
+  maskField,
+  replaceField,
+  setSchemaMetadata,
+  valueToKey,
+} from './field-transforms.ts';
+import { filter, tombstoneHandler } from './filters.ts';
+import { dropHeaders, headerFrom, insertHeader } from './header-transforms.ts';
+import { anchored, javaPattern } from './java-pattern.ts';
+import { regexRouter, timestampRouter } from './routers.ts';
+import { timestampConverter } from './timestamp-converter.ts';
+import type { DataRecord, Part, Transform, TransformDefinition } from './transform.ts';
+
+// The built-in transforms: all that ship with Kafka Connect 4.3, and some of Debezium's and Confluent's.
+
+export const TRANSFORMS: readonly TransformDefinition[] = [
+  cast,
+  dropHeaders,
+  extractField,
+  extractNewDocumentState,
+  extractNewRecordState,
+  filter,
+  flatten,
+  headerFrom,
+  hoistField,
+  insertField,
+  insertHeader,
+  maskField,
+  regexRouter,
+  replaceField,
+  setSchemaMetadata,
+  timestampConverter,
+  timestampRouter,
+  tombstoneHandler,
+  unwrapFromEnvelope,
+  valueToKey,
+];
+
+// The built-in predicates, which select the records that a transform applies to (KIP-585).
+
+export type Predicate = (record: DataRecord) => boolean;
+
+export interface PredicateDefinition<S extends ConfigDef = ConfigDef> {
+  readonly name: string;
+  readonly doc: string;
+  readonly configDef: S;
+  check?(configDef: ParsedConfig<S>): readonly string[];
+  open(configDef: ParsedConfig<S>): Predicate;
+}
+
+function definePredicate<const S extends ConfigDef>(
+  definition: { readonly configDef: S } & Omit<PredicateDefinition<NoInfer<S>>, 'configDef'>,
+): PredicateDefinition<S> {
+  return definition;
+}
+
+export const PREDICATES: readonly PredicateDefinition[] = [
+  definePredicate({
+    name: 'HasHeaderKey',
+    doc: 'matches records that have a header with the given name',
+    configDef: { name: nonEmptyString("the header's name") },
+    open:
+      ({ name }) =>
+      ({ headers }) =>
+        headers.some(([item]) => item === name),
+  }),
+  definePredicate({
+    name: 'RecordIsTombstone',
+    doc: 'matches records whose value is null',
+    configDef: {},
+    open:
+      () =>
+      ({ value }) =>
+        value.value === null,
+  }),
+  definePredicate({
+    name: 'TopicNameMatches',
+    doc: 'matches records whose topic matches a pattern',
+    configDef: { pattern: nonEmptyString('a regular expression that must match the entire topic name') },
+    check: ({ pattern }) =>
+      javaPattern(pattern) === undefined ? ['"pattern" is not a valid or supported regular expression.'] : [],
+    open({ pattern }) {
+      const fullMatch = anchored(javaPattern(pattern)!);
+      return ({ topic }) => fullMatch.test(topic);
+    },
+  }),
+];
+
+export const TRANSFORM_CONFIG_DEF = {
+  transforms: list(
+    'aliases of the transforms to apply to each record, in order; each needs transforms.NAME.type',
+    { default: [] },
+  ),
+  predicates: list('aliases of the predicates that transforms can use; each needs predicates.NAME.type', {
+    default: [],
+  }),
+};
+
+/** The configs that every transform has. */
+export const COMMON_TRANSFORM_CONFIG_DEF = {
+  type: nonEmptyString('the name or Java class of the transform'),
+  predicate: optional(
+    nonEmptyString('the alias of a predicate that selects the records to transform. Default: all records'),
+  ),
+  negate: boolean('whether to transform the records for which the predicate is false instead', {
+    default: false,
+  }),
+};
+
+const CLASSES = /^org\.apache\.kafka\.connect\.transforms\.(?:predicates\.)?/;
+
+export interface TransformAliases {
+  readonly transforms: readonly string[];
+  readonly predicates: readonly string[];
+}
+
+/** Returns undefined if no transforms are configured. Appends validation errors to `errors`. */
+export function planTransforms(
+  { transforms, predicates }: TransformAliases,
+  raw: RawConfig,
+  options: ValidationOptions,
+  errors: string[],
+): Transform | undefined {
+  const predicatesByAlias = new Map(
+    predicates.map((name) => [name, planPredicate(`predicates.${name}.`, raw, options, errors)]),
+  );
+  const steps = transforms.map((name) =>
+    planStep(`transforms.${name}.`, raw, predicatesByAlias, options, errors),
+  );
+  for (const name of Object.keys(raw)) {
+    const [kind, alias] = name.split('.');
+    const known = kind === 'transforms' ? transforms : kind === 'predicates' ? predicates : undefined;
+    if (alias === undefined || known?.includes(alias) !== false) continue;
+    if (options.warnUnknown === undefined)
+      errors.push(
+        `${options.connector}: "${name}" refers to ${alias}, which is not listed in "${kind}". Add it there.`,
+      );
+    else options.warnUnknown(`"${name}" has no effect: ${alias} is not listed in "${kind}".`);
+  }
+  if (steps.length === 0) return undefined;
+  return (record) => {
+    let current: ReturnType<Transform> = record;
+    for (const step of steps) if (current !== undefined) current = step(current);
+    return current;
+  };
+}
+
+function planPredicate(
+  prefix: string,
+  raw: RawConfig,
+  options: ValidationOptions,
+  errors: string[],
+): Predicate {
+  const { type } = COMMON_TRANSFORM_CONFIG_DEF;
+  const name = configuredType(raw, prefix);
+  const found = PREDICATES.find((item) => item.name === name);
+  if (found === undefined) {
+    errors.push(
+      unknownTypeError(
+        `${prefix}type`,
+        name,
+        PREDICATES.map((item) => item.name),
+        options,
+      ),
+    );
+    return () => false;
+  }
+  const initialErrorCount = errors.length;
+  const config = parseConfigSection(
+    prefix,
+    { ...found, configDef: { type, ...found.configDef } },
+    raw,
+    options,
+    errors,
+  );
+  return errors.length === initialErrorCount ? found.open(config) : () => false;
+}
+
+function planStep(
+  prefix: string,
+  raw: RawConfig,
+  predicatesByAlias: ReadonlyMap<string, Predicate>,
+  options: ValidationOptions,
+  errors: string[],
+): Transform {
+  const [name, part] = configuredType(raw, prefix).split('$');
+  const found = TRANSFORMS.find((item) => item.name === name || item.className === name);
+  if (found === undefined || found.hasKeyValueVariants !== (part === 'Key' || part === 'Value')) {
+    const names = TRANSFORMS.flatMap((item) =>
+      item.hasKeyValueVariants ? [`${item.name}$Value`, `${item.name}$Key`] : [item.name],
+    );
+    errors.push(unknownTypeError(`${prefix}type`, name!, names, options));
+    return (record) => record;
+  }
+  const initialErrorCount = errors.length;
+  // kafka-transforms.test.ts compares the configs of Kafka's own transforms with their ConfigDefs.
+  const complete = found.className === undefined;
+  const all = { ...found, complete, configDef: { ...found.configDef, ...COMMON_TRANSFORM_CONFIG_DEF } };
+  const config = parseConfigSection(prefix, all, raw, options, errors);
+  const { predicate, negate } = config as ParsedConfig<typeof COMMON_TRANSFORM_CONFIG_DEF>;
+  const condition = predicate === undefined ? undefined : predicatesByAlias.get(predicate);
+  if (predicate !== undefined && condition === undefined)
+    errors.push(
+      `${options.connector}: "${prefix}predicate" is "${predicate}", which is not listed in "predicates".`,
+    );
+  if (predicate === undefined && negate)
+    errors.push(`${options.connector}: "${prefix}negate" needs "${prefix}predicate".`);
+  if (errors.length > initialErrorCount) return (record) => record;
+  const transform = found.open(config, part === 'Key' ? ('key' satisfies Part) : 'value');
+  if (condition === undefined) return transform;
+  return (record) => (condition(record) === negate ? record : transform(record));
+}
+
+/** Returns the configured type without Kafka's package name, or '' if it is not set. */
+function configuredType(raw: RawConfig, prefix: string): string {
+  const type = raw[`${prefix}type`];
+  return typeof type === 'string' ? type.replace(CLASSES, '') : '';
+}
+
+function unknownTypeError(
+  key: string,
+  name: string,
+  names: readonly string[],
+  { connector }: ValidationOptions,
+): string {
+  if (name === '') return `${connector}: "${key}" is missing. It must be one of ${names.join(', ')}.`;
+  const suggestion = names.find((item) => item.startsWith(`${name}$`)) ?? closestName(name, names);
+  return (
+    `${connector}: "${key}" is "${name}", which is not a known type. ` +
+    `${suggestion === undefined ? `Use one of ${names.join(', ')}.` : `Did you mean "${suggestion}"?`}`
+  );
+}

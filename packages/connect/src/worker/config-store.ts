@@ -1,0 +1,149 @@
+// The state in the config topic: the connectors, their configs and target states, and the leader. Keys and
+// values have Kafka Connect's format, so a Moldau worker can resume what Kafka Connect's workers stored:
+//
+//     connector-NAME           { properties: { … } }         null deletes the connector
+//     target-state-NAME        { state, "state.v2" }         STARTED if absent
+//     commit-NAME              { tasks: 2, slots: [0, 3] }   the tasks. `slots` (Moldau only) assigns them
+//     restart-connector-NAME   a request to all running workers, ignored on replay
+//     logger-cluster-NAME      likewise
+//     leader                   { worker_id }                 Moldau only: the leader, as host:port
+//
+// Invariants: there is no I/O. The same records in the same order give the same state on every worker.
+
+import { isObject } from '../data/json.ts';
+import type { TopicEntry } from './compacted-topic.ts';
+
+export type TargetState = 'STARTED' | 'PAUSED' | 'STOPPED';
+export type ConnectorConfig = Readonly<Record<string, string>>;
+
+export interface StoredConnector {
+  readonly name: string;
+  readonly config: ConnectorConfig;
+  readonly targetState: TargetState;
+  /** The slot of each task. */
+  readonly slots: readonly number[];
+}
+
+export interface RestartRequest {
+  readonly connector: string;
+  readonly includeTasks: boolean;
+  readonly onlyFailed: boolean;
+  /** Restarts only this task. */
+  readonly task?: number;
+}
+
+export const configRecord = (name: string, config: ConnectorConfig | null): TopicEntry => [
+  `connector-${name}`,
+  config === null ? null : { properties: config },
+];
+
+/** Workers before Kafka 3.5 do not know STOPPED, so `state` says PAUSED for them. */
+export const targetRecord = (name: string, target: TargetState | null): TopicEntry => [
+  `target-state-${name}`,
+  target === null ? null : { state: target === 'STOPPED' ? 'PAUSED' : target, 'state.v2': target },
+];
+
+export const tasksRecord = (name: string, slots: readonly number[] | null): TopicEntry => [
+  `commit-${name}`,
+  slots === null ? null : { tasks: slots.length, slots },
+];
+
+export const restartRecord = ({ connector, includeTasks, onlyFailed, task }: RestartRequest): TopicEntry => [
+  `restart-connector-${connector}`,
+  { 'include-tasks': includeTasks, 'only-failed': onlyFailed, ...(task === undefined ? {} : { task }) },
+];
+
+export const leaderRecord = (worker: string): TopicEntry => ['leader', { worker_id: worker }];
+export const loggerRecord = (name: string, level: string): TopicEntry => [
+  `logger-cluster-${name}`,
+  { level },
+];
+
+/** Handles requests that are broadcast to all workers. */
+export interface WorkerRequests {
+  restart(request: RestartRequest): void;
+  logLevel(logger: string, level: string): void;
+}
+
+/** Each of these is set and deleted by a separate record. */
+interface ConnectorRecords {
+  readonly config?: ConnectorConfig | undefined;
+  readonly target?: TargetState | undefined;
+  readonly slots?: readonly number[] | undefined;
+}
+
+export class StoredConnectors {
+  readonly #records = new Map<string, ConnectorRecords>();
+  readonly #requests: WorkerRequests;
+  #leader: string | undefined;
+
+  constructor(requests: WorkerRequests) {
+    this.#requests = requests;
+  }
+
+  /** The leader, as host:port. */
+  get leader(): string | undefined {
+    return this.#leader;
+  }
+
+  get names(): readonly string[] {
+    return this.all.map(({ name }) => name);
+  }
+
+  get all(): readonly StoredConnector[] {
+    return [...this.#records.keys()].flatMap((name) => this.get(name) ?? []);
+  }
+
+  get(name: string): StoredConnector | undefined {
+    const { config, target: targetState = 'STARTED', slots = [] } = this.#records.get(name) ?? {};
+    return config === undefined ? undefined : { name, config, targetState, slots };
+  }
+
+  apply(key: string, value: unknown, isReplay: boolean): void {
+    const fields = isObject(value) ? value : undefined;
+    if (key === 'leader') this.#leader = textOr(fields?.worker_id, undefined);
+    const [, kind, name = ''] =
+      /^(connector|target-state|commit|restart-connector|logger-cluster)-(.+)$/s.exec(key) ?? [];
+    if (kind === 'connector') this.#update(name, { config: parseStoredConfig(fields?.properties) });
+    else if (kind === 'target-state')
+      this.#update(name, { target: parseTargetState(fields?.['state.v2'] ?? fields?.state) });
+    else if (kind === 'commit') this.#update(name, { slots: parseSlots(fields?.slots) });
+    else if (isReplay || fields === undefined) return;
+    else if (kind === 'restart-connector')
+      this.#requests.restart({
+        connector: name,
+        includeTasks: fields['include-tasks'] === true,
+        onlyFailed: fields['only-failed'] === true,
+        ...(typeof fields.task === 'number' ? { task: fields.task } : {}),
+      });
+    else if (kind === 'logger-cluster') this.#requests.logLevel(name, textOr(fields.level, 'INFO'));
+  }
+
+  #update(name: string, changes: ConnectorRecords): void {
+    const records = { ...this.#records.get(name), ...changes };
+    if (Object.values(records).every((part) => part === undefined)) this.#records.delete(name);
+    else this.#records.set(name, records);
+  }
+}
+
+function parseStoredConfig(value: unknown): ConnectorConfig | undefined {
+  if (!isObject(value)) return undefined;
+  return Object.fromEntries(
+    Object.entries(value).flatMap(([name, text]) => (typeof text === 'string' ? [[name, text]] : [])),
+  );
+}
+
+function parseTargetState(value: unknown): TargetState | undefined {
+  return value === 'STARTED' || value === 'PAUSED' || value === 'STOPPED' ? value : undefined;
+}
+
+/** Records from Kafka Connect's workers have a task count but no slots. */
+function parseSlots(value: unknown): readonly number[] | undefined {
+  return Array.isArray(value) && value.every((slot) => Number.isInteger(slot))
+    ? (value as number[])
+    : undefined;
+}
+
+function textOr<T>(value: unknown, fallback: T): string | T {
+  return typeof value === 'string' ? value : fallback;
+}

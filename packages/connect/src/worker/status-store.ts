@@ -1,0 +1,76 @@
+// The state in the status topic: the status of connectors and tasks, and their active topics. Keys and values
+// have Kafka Connect's format:
+//     status-connector-NAME, status-task-NAME-0    { state, trace, worker_id, generation }
+//     status-topic-TOPIC:connector-NAME            { topic: { name, connector, task, discoverTimestamp } }
+
+import { isObject } from '../data/json.ts';
+import type { TopicEntry } from './compacted-topic.ts';
+
+export type State = 'RUNNING' | 'PAUSED' | 'STOPPED' | 'FAILED' | 'UNASSIGNED' | 'RESTARTING';
+
+export interface StoredState {
+  readonly state: State;
+  /** The error of a failed task, or the error that a running task is retrying. */
+  readonly trace: string | null;
+  /** The worker's address, as host:port. */
+  readonly worker_id: string;
+  /** Unused, but Kafka Connect's workers require a number. */
+  readonly generation: number;
+}
+
+export const connectorKey = (connector: string): string => `status-connector-${connector}`;
+export const taskKey = (connector: string, task: number): string => `status-task-${connector}-${task}`;
+const TOPIC_KEY_PREFIX = 'status-topic-';
+/** Separates the topic from the connector in an active-topic key. Topic names cannot contain a colon. */
+const CONNECTOR_SEPARATOR = ':connector-';
+
+export function topicRecord(topic: string, connector: string, task: number, now: number): TopicEntry {
+  const value = { topic: { name: topic, connector, task, discoverTimestamp: now } };
+  return [`${TOPIC_KEY_PREFIX}${topic}${CONNECTOR_SEPARATOR}${connector}`, value];
+}
+
+/** Returns the connector of an active-topic key, or undefined for any other key. */
+export function connectorFromTopicKey(key: string): string | undefined {
+  return key.startsWith(TOPIC_KEY_PREFIX)
+    ? key.slice(key.indexOf(CONNECTOR_SEPARATOR) + CONNECTOR_SEPARATOR.length)
+    : undefined;
+}
+
+export class StoredStates {
+  readonly #values = new Map<string, unknown>();
+
+  get keys(): Iterable<string> {
+    return this.#values.keys();
+  }
+
+  apply(key: string, value: unknown): void {
+    if (value === null) this.#values.delete(key);
+    else this.#values.set(key, value);
+  }
+
+  connector(name: string): StoredState | undefined {
+    return this.#state(connectorKey(name));
+  }
+
+  task(connector: string, task: number): StoredState | undefined {
+    return this.#state(taskKey(connector, task));
+  }
+
+  /** Returns the status keys of a connector's active topics, by topic name. */
+  topics(connector: string): ReadonlyMap<string, string> {
+    const keys = [...this.#values.keys()].filter((key) => connectorFromTopicKey(key) === connector);
+    return new Map(
+      keys.map((key) => [key.slice(TOPIC_KEY_PREFIX.length, key.indexOf(CONNECTOR_SEPARATOR)), key]),
+    );
+  }
+
+  /** Returns true if the record is already stored. */
+  has([key, value]: TopicEntry): boolean {
+    return JSON.stringify(this.#values.get(key) ?? null) === JSON.stringify(value);
+  }
+
+  #state(key: string): StoredState | undefined {
+    const value = this.#values.get(key);
+    return isObject(value) ? (value as unknown as StoredState) : undefined;
+  }
+}

@@ -1,0 +1,163 @@
+// Assigns tasks to workers. Each task has a slot, and each slot is a partition of the offsets topic. The
+// workers form a consumer group on that topic, and the owner of a partition runs the tasks in its slot. A
+// worker that dies therefore loses its tasks as a consumer loses its partitions, and a task never has two
+// valid owners.
+//
+// Invariants:
+// - Every slot has exactly one worker.
+// - Tasks stay on their previous worker, unless it would have at least two tasks more than another.
+
+import type { TopicEntry } from './compacted-topic.ts';
+import { leaderRecord, type StoredConnector, type StoredConnectors, tasksRecord } from './config-store.ts';
+import {
+  connectorFromTopicKey,
+  connectorKey,
+  type State,
+  type StoredState,
+  type StoredStates,
+  taskKey,
+} from './status-store.ts';
+
+/** A slot that has tasks. */
+export interface SlotLoad {
+  readonly slot: number;
+  readonly tasks: number;
+  /** The worker that last ran the tasks. */
+  readonly worker?: string | undefined;
+}
+
+/** The slots of each worker. */
+export type SlotAssignment = ReadonlyMap<string, readonly number[]>;
+
+class WorkerLoad {
+  readonly worker: string;
+  readonly loads: SlotLoad[] = [];
+
+  constructor(worker: string) {
+    this.worker = worker;
+  }
+
+  get tasks(): number {
+    return this.loads.reduce((sum, { tasks }) => sum + tasks, 0);
+  }
+}
+
+/** Assigns slots 0 to `count` - 1 to the workers. */
+export function assignSlots(
+  workers: readonly string[],
+  count: number,
+  loads: readonly SlotLoad[],
+): SlotAssignment {
+  const workerLoads = workers.map((worker) => new WorkerLoad(worker));
+  const leastLoaded = (): WorkerLoad => workerLoads.reduce((a, b) => (b.tasks < a.tasks ? b : a));
+  const mostLoaded = (): WorkerLoad => workerLoads.reduce((a, b) => (b.tasks > a.tasks ? b : a));
+  const [sticky, orphaned] = [true, false].map((stays) =>
+    loads.filter(({ worker }) => workerLoads.some((workerLoad) => workerLoad.worker === worker) === stays),
+  );
+  for (const load of sticky!) workerLoads.find(({ worker }) => worker === load.worker)!.loads.push(load);
+  for (const load of orphaned!) leastLoaded().loads.push(load);
+  for (;;) {
+    const [from, to] = [mostLoaded(), leastLoaded()];
+    const moved = from.loads.findIndex(({ tasks }) => tasks < from.tasks - to.tasks);
+    if (moved < 0) break;
+    to.loads.push(...from.loads.splice(moved, 1));
+  }
+  // Distribute the empty slots too, so that each worker has slots for future tasks.
+  const usedSlots = new Set(loads.map(({ slot }) => slot));
+  for (let slot = 0; slot < count; slot++)
+    if (!usedSlots.has(slot))
+      workerLoads.reduce((a, b) => (b.loads.length < a.loads.length ? b : a)).loads.push({ slot, tasks: 0 });
+  return new Map(
+    workerLoads.map(({ worker, loads: workerSlots }) => [worker, workerSlots.map(({ slot }) => slot)]),
+  );
+}
+
+/**
+ * Returns the slot for a new task: the least loaded slot of the least loaded worker.
+ *
+ * @param tasks the number of tasks in each slot
+ */
+export function slotForTask(assignment: SlotAssignment, tasks: ReadonlyMap<number, number>): number {
+  const taskCount = (slot: number): number => tasks.get(slot) ?? 0;
+  const sum = (slots: readonly number[]): number => slots.reduce((total, slot) => total + taskCount(slot), 0);
+  const candidates = [...assignment.values()].filter((slots) => slots.length > 0);
+  const slots = candidates.reduce((a, b) => (sum(b) < sum(a) ? b : a), candidates[0] ?? [0]);
+  return slots.reduce((a, b) => (taskCount(b) < taskCount(a) ? b : a));
+}
+
+// Computes the records that the leader must write: its own address, the slots of tasks, the status of each
+// connector, and tombstones for the statuses of deleted connectors and tasks.
+//
+// Invariants: the functions are pure. Once all returned records are stored, they return no more.
+
+export interface Leader {
+  /** The leader's address, which is also its worker id. */
+  readonly worker: string;
+  readonly assignment: SlotAssignment;
+  /** Returns the number of tasks that a connector needs, or an error message if it cannot run. */
+  readonly taskCount: (connector: StoredConnector) => number | string;
+}
+
+/** Returns the records that the config topic lacks. */
+export function missingConfigRecords(connectors: StoredConnectors, leader: Leader): readonly TopicEntry[] {
+  const { all } = connectors;
+  const tasks = new Map<number, number>();
+  const count = (slot: number): unknown => tasks.set(slot, (tasks.get(slot) ?? 0) + 1);
+  for (const { slots } of all) slots.forEach(count);
+  const missing: TopicEntry[] = connectors.leader === leader.worker ? [] : [leaderRecord(leader.worker)];
+  for (const connector of all) {
+    const requested = leader.taskCount(connector);
+    const wanted = connector.targetState === 'STOPPED' || typeof requested === 'string' ? 0 : requested;
+    const slots = connector.slots.slice(0, wanted);
+    for (let task = slots.length; task < wanted; task++) {
+      const slot = slotForTask(leader.assignment, tasks);
+      slots.push(slot);
+      count(slot);
+    }
+    if (slots.length !== connector.slots.length) missing.push(tasksRecord(connector.name, slots));
+  }
+  return missing;
+}
+
+/** Returns the records that the status topic lacks. */
+export function missingStatusRecords(
+  connectors: StoredConnectors,
+  states: StoredStates,
+  leader: Leader,
+): readonly TopicEntry[] {
+  const expected = new Set<string>();
+  const wanted: TopicEntry[] = [];
+  for (const connector of connectors.all) {
+    const { name, slots } = connector;
+    const failure = leader.taskCount(connector);
+    const state = typeof failure === 'string' ? 'FAILED' : toConnectorState(connector);
+    const trace = typeof failure === 'string' ? failure : null;
+    wanted.push([
+      connectorKey(name),
+      { state, trace, worker_id: leader.worker, generation: 0 } satisfies StoredState,
+    ]);
+    expected.add(connectorKey(name));
+    for (const task of slots.keys()) expected.add(taskKey(name, task));
+  }
+  const isCurrent = (key: string): boolean => {
+    const connectorName = connectorFromTopicKey(key);
+    return connectorName === undefined ? expected.has(key) : connectors.get(connectorName) !== undefined;
+  };
+  const tombstones = [...states.keys].filter((key) => !isCurrent(key)).map((key): TopicEntry => [key, null]);
+  return [...wanted.filter((record) => !states.has(record)), ...tombstones];
+}
+
+function toConnectorState({ targetState }: StoredConnector): State {
+  return targetState === 'STARTED' ? 'RUNNING' : targetState;
+}
+
+/** Returns each slot that has tasks, with the worker that last ran them. */
+export function slotLoads(connectors: StoredConnectors, states: StoredStates): readonly SlotLoad[] {
+  const loads = new Map<number, SlotLoad>();
+  for (const { name, slots } of connectors.all)
+    for (const [task, slot] of slots.entries()) {
+      const worker = states.task(name, task)?.worker_id;
+      loads.set(slot, { slot, tasks: (loads.get(slot)?.tasks ?? 0) + 1, worker });
+    }
+  return [...loads.values()];
+}

@@ -1,0 +1,78 @@
+// Opens a sink from a raw config as the runtime does, and builds records for it. Lets tests exercise a sink
+// without a broker.
+
+import type { TopicPartition } from '@moldau/client';
+import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
+import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
+import type { BufferingSinkWriter, PartitionWriter, RejectRecord, SinkRecord } from '../src/connector.ts';
+import { trustedAccess } from '../src/connector-access.ts';
+import { planConnectors } from '../src/connector-plan.ts';
+import { toBufferingWriter } from '../src/sink/direct-writer.ts';
+import type { RawConfig } from '../src/config/parse-config.ts';
+
+export interface TestSink extends BufferingSinkWriter {
+  /** The messages that the sink has logged. */
+  readonly logged: readonly string[];
+  /** The records that it has produced, with their values as text. */
+  readonly produced: readonly { topic: string; value: string; headers: unknown }[];
+  /** Resets the destination's offsets, as the REST API does. */
+  readonly resetOffsets: (partitions?: readonly TopicPartition[]) => Promise<void>;
+}
+
+/**
+ * Opens a sink.
+ *
+ * @throws ConfigError, or the error that the connector throws
+ */
+export async function openSink(config: RawConfig): Promise<TestSink> {
+  const connectors = { sink: { topics: 'clicks', ...config } };
+  const [planned] = await planConnectors(connectors, { directory: '.', access: trustedAccess({}) });
+  if (planned?.kind !== 'sink') throw new TypeError('The connector is not a sink.');
+  const logged: string[] = [];
+  const { definition, config: parsed } = planned;
+  const produced: TestSink['produced'][number][] = [];
+  const context = {
+    name: 'sink',
+    config: parsed,
+    clock: new NodeClock(),
+    random: new NodeRandom(),
+    log: (message: string) => void logged.push(message),
+    produce: async (topic: string, { value, headers }: { value: Uint8Array; headers: unknown }) =>
+      void produced.push({ topic, value: Buffer.from(value).toString(), headers }),
+  };
+  const sink = toBufferingWriter(await definition.open(context));
+  return {
+    logged,
+    produced,
+    resetOffsets: async (partitions) => definition.resetOffsets?.(context, partitions),
+    openPartition: (partition, signal) => sink.openPartition(partition, signal),
+    close: async () => sink.close?.(),
+  };
+}
+
+/** Returns a record of partition 0 of the topic `clicks`. */
+export function sinkRecord(offset: number, key: unknown, value: unknown): SinkRecord {
+  const headers = new Map() as never;
+  return {
+    topic: 'clicks',
+    partition: 0,
+    offset,
+    timestamp: Date.UTC(2026, 11, 20, 23, 59),
+    key,
+    value,
+    headers,
+  };
+}
+
+/** Writes and flushes records. Resolves to the rejections, each as `offset: message`. */
+export async function writeAndFlush(
+  writer: PartitionWriter,
+  records: readonly SinkRecord[],
+): Promise<readonly string[]> {
+  const rejected: string[] = [];
+  const reject: RejectRecord = ({ offset }, reason) =>
+    void rejected.push(`${offset}: ${(reason as Error).message}`);
+  await writer.put(records, records.at(-1)!.offset + 1, reject, () => Promise.resolve());
+  await writer.flush(true);
+  return rejected;
+}

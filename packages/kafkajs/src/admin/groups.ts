@@ -1,0 +1,188 @@
+// The group and offset methods of the KafkaJS admin.
+
+import type { Kafka as Client } from '@moldau/client';
+import { asKafkaJSError, throwIfUnreachable } from '../error-mapping.ts';
+import { KafkaJSDeleteGroupsError, KafkaJSNonRetriableError, type KafkaJSProtocolError } from '../errors.ts';
+import { describeGroup } from '../group-description.ts';
+import { EARLIEST_OFFSET, groupByTopic, LATEST_OFFSET, parseOffset } from '../offsets.ts';
+import type { Admin, DeleteGroupsResult, FetchOffsetsPartition, SeekEntry } from './api.ts';
+
+/** Returns the start and end offsets of a topic's partitions. */
+export async function fetchTopicOffsets(
+  client: Client,
+  topic: string,
+): Promise<(SeekEntry & { high: string; low: string })[]> {
+  const partitions = await listPartitions(client, topic);
+  const [low, high] = await Promise.all([
+    listOffsets(client, topic, partitions, 'earliest'),
+    listOffsets(client, topic, partitions, 'latest'),
+  ]);
+  return partitions.map((partition, at) => ({
+    partition,
+    offset: String(high[at]),
+    high: String(high[at]),
+    low: String(low[at]),
+  }));
+}
+
+/** Returns the first offset at or after `timestamp` in each partition, or the end offset if there is none. */
+export async function fetchTopicOffsetsByTimestamp(
+  client: Client,
+  topic: string,
+  timestamp: number | undefined,
+): Promise<SeekEntry[]> {
+  const partitions = await listPartitions(client, topic);
+  const high = await listOffsets(client, topic, partitions, 'latest');
+  const found =
+    timestamp === undefined || timestamp === null
+      ? high
+      : await listOffsets(client, topic, partitions, { time: timestamp });
+  return partitions.map((partition, at) => ({
+    partition,
+    offset: String(found[at]! >= 0 ? found[at] : high[at]),
+  }));
+}
+
+export async function fetchOffsets(
+  client: Client,
+  { groupId, topics = [], resolveOffsets = false }: Parameters<Admin['fetchOffsets']>[0],
+): Promise<{ topic: string; partitions: FetchOffsetsPartition[] }[]> {
+  checkGroup(groupId);
+  if (!Array.isArray(topics)) throw new KafkaJSNonRetriableError('Expected topics array to be set');
+  const committed = await client.admin.groups.committed(groupId);
+  const known = new Map(committed.map((at) => [`${at.topic}:${at.partition}`, at]));
+  const requested =
+    topics.length === 0
+      ? committed.map(({ topic, partition }) => ({ topic, partition }))
+      : (
+          await Promise.all(
+            topics.map(async (topic) =>
+              (await listPartitions(client, topic)).map((partition) => ({ topic, partition })),
+            ),
+          )
+        ).flat();
+  const result = groupByTopic(requested, ({ topic, partition }) => {
+    const at = known.get(`${topic}:${partition}`);
+    const metadata = at === undefined || at.metadata === '' ? null : at.metadata;
+    return { partition, offset: String(at?.offset ?? LATEST_OFFSET), metadata };
+  });
+  if (!resolveOffsets) return result;
+  return Promise.all(result.map((topicOffsets) => resolveAndCommit(client, groupId, topicOffsets)));
+}
+
+/** Resolves missing and symbolic offsets to the partition's actual offsets, and commits them. */
+async function resolveAndCommit(
+  client: Client,
+  groupId: string,
+  { topic, partitions }: { topic: string; partitions: FetchOffsetsPartition[] },
+): Promise<{ topic: string; partitions: FetchOffsetsPartition[] }> {
+  const ends = new Map((await fetchTopicOffsets(client, topic)).map((at) => [at.partition, at]));
+  const found = partitions.map((at) => {
+    const end = ends.get(at.partition);
+    if (end === undefined || Number(at.offset) >= 0) return at;
+    return { ...at, offset: Number(at.offset) === EARLIEST_OFFSET ? end.low : end.high };
+  });
+  await setOffsets(client, { groupId, topic, partitions: found });
+  return { topic, partitions: found };
+}
+
+/** Offset -1 means latest and -2 means earliest. @throws KafkaJSNonRetriableError if the group has members */
+export async function setOffsets(
+  client: Client,
+  { groupId, topic, partitions }: Parameters<Admin['setOffsets']>[0],
+): Promise<void> {
+  checkGroup(groupId);
+  checkTopic(topic);
+  if (!Array.isArray(partitions) || partitions.length === 0)
+    throw new KafkaJSNonRetriableError('Invalid partitions');
+  const { state } = await describeGroup(client, groupId);
+  if (state !== 'Empty' && state !== 'Dead')
+    throw new KafkaJSNonRetriableError(
+      `The consumer group must have no running instances, current state: ${state}`,
+    );
+  const offsets = partitions.map(({ partition, offset }) => ({
+    topic,
+    partition,
+    offset: parseOffset(offset),
+  }));
+  const ends = offsets.some(({ offset }) => offset < 0)
+    ? new Map((await fetchTopicOffsets(client, topic)).map((at) => [at.partition, at]))
+    : undefined;
+  const absolute = offsets.map((at) => {
+    if (at.offset >= 0) return at;
+    const end = ends?.get(at.partition);
+    if (end === undefined) throw new KafkaJSNonRetriableError(`${topic} has no partition ${at.partition}`);
+    return { ...at, offset: Number(at.offset === EARLIEST_OFFSET ? end.low : end.high) };
+  });
+  (await client.admin.groups.alterOffsets(groupId, absolute)).orThrow();
+}
+
+export async function resetOffsets(
+  client: Client,
+  { groupId, topic, earliest = false }: Parameters<Admin['resetOffsets']>[0],
+): Promise<void> {
+  checkGroup(groupId);
+  const offset = String(earliest ? EARLIEST_OFFSET : LATEST_OFFSET);
+  const partitions = await listPartitions(client, topic);
+  await setOffsets(client, {
+    groupId,
+    topic,
+    partitions: partitions.map((partition) => ({ partition, offset })),
+  });
+}
+
+/** @throws KafkaJSDeleteGroupsError if some groups could not be deleted */
+export async function deleteGroups(
+  client: Client,
+  groupIds: readonly string[],
+): Promise<DeleteGroupsResult[]> {
+  checkGroups(groupIds);
+  const results = await client.admin.groups.delete([...groupIds]);
+  throwIfUnreachable(results);
+  const failed = [...results].flatMap(({ item, error }) => {
+    if (error === undefined) return [];
+    return [
+      {
+        groupId: item,
+        errorCode: error.errorCode ?? -1,
+        error: asKafkaJSError(error) as KafkaJSProtocolError,
+      },
+    ];
+  });
+  if (failed.length > 0) throw new KafkaJSDeleteGroupsError('Error in DeleteGroups', failed);
+  return groupIds.map((groupId) => ({ groupId, errorCode: 0 }));
+}
+
+export function checkGroups(groupIds: unknown): asserts groupIds is string[] {
+  if (!Array.isArray(groupIds))
+    throw new KafkaJSNonRetriableError(`Invalid groupIds array ${String(groupIds)}`);
+  const invalid: unknown = groupIds.find((groupId) => typeof groupId !== 'string');
+  if (invalid !== undefined)
+    throw new KafkaJSNonRetriableError(`Invalid groupId name: ${JSON.stringify(invalid)}`);
+}
+
+async function listPartitions(client: Client, topic: string): Promise<number[]> {
+  checkTopic(topic);
+  const { partitions } = await client.admin.topics.describe(topic);
+  return partitions.map(({ partition }) => partition);
+}
+
+async function listOffsets(
+  client: Client,
+  topic: string,
+  partitions: readonly number[],
+  at: 'earliest' | 'latest' | { readonly time: number },
+): Promise<number[]> {
+  const results = await client.admin.offsets.list(partitions.map((partition) => ({ topic, partition, at })));
+  return results.orThrow().map(({ offset }) => offset);
+}
+
+function checkGroup(groupId: unknown): void {
+  if (typeof groupId !== 'string' || groupId === '')
+    throw new KafkaJSNonRetriableError(`Invalid groupId ${String(groupId)}`);
+}
+
+function checkTopic(topic: unknown): void {
+  if (typeof topic !== 'string' || topic === '')
+    throw new KafkaJSNonRetriableError(`Invalid topic ${String(topic)}`);
+}

@@ -1,0 +1,116 @@
+// The client connection owned by one producer, consumer or admin. It exists from `connect` to `disconnect`
+// and can be reopened.
+//
+//   disconnected ──connect──> connecting ──a broker responded──> connected ──disconnect──> disconnected
+//                                  └── all attempts failed ──> disconnected
+//
+// Invariants:
+// - Concurrent `connect` calls share one connection attempt.
+// - Nothing stays open after `disconnect`.
+
+import { connect, type Kafka as Client, type KafkaError } from '@moldau/client';
+
+import { asFinalError } from './error-mapping.ts';
+import { KafkaJSError, KafkaJSNonRetriableError } from './errors.ts';
+import { toConnectOptions, requestTimeout, type KafkaConfig } from './kafka-config.ts';
+import type { Logger } from './logger.ts';
+import { retryBackoffMs, resolveRetryPolicy, type RetryOptions, type RetryPolicy } from './retry.ts';
+
+export interface ClientConnectionOptions {
+  readonly config: KafkaConfig;
+  readonly retry?: RetryOptions | undefined;
+  readonly metadataMaxAge?: number | undefined;
+  readonly logger: Logger;
+  /** The owner's name for error messages, such as 'producer'. */
+  readonly ownerName: string;
+}
+
+export class ClientConnection {
+  readonly #options: ClientConnectionOptions;
+  readonly retry: RetryPolicy;
+  /** In ms. */
+  readonly requestTimeout: number;
+  #client: Client | undefined;
+  #connecting: Promise<Client> | undefined;
+
+  constructor(options: ClientConnectionOptions) {
+    this.#options = options;
+    this.retry = resolveRetryPolicy(options.config.retry, options.retry);
+    this.requestTimeout = requestTimeout(options.config);
+  }
+
+  /** @throws KafkaJSError if it is not connected */
+  get client(): Client {
+    if (this.#client !== undefined) return this.#client;
+    throw new KafkaJSError(`The ${this.#options.ownerName} is disconnected`);
+  }
+
+  get connected(): boolean {
+    return this.#client !== undefined;
+  }
+
+  /** @throws KafkaJSNumberOfRetriesExceeded, KafkaJSSASLAuthenticationError, KafkaJSNonRetriableError */
+  async connect(): Promise<void> {
+    if (this.#client !== undefined) return;
+    this.#connecting ??= this.#connect();
+    try {
+      this.#client = await this.#connecting;
+    } finally {
+      this.#connecting = undefined;
+    }
+  }
+
+  async disconnect(): Promise<void> {
+    await this.#connecting?.catch(() => {});
+    const client = this.#client;
+    this.#client = undefined;
+    await client?.close();
+  }
+
+  async #connect(): Promise<Client> {
+    const client = connect(await resolveConnectOptions(this.#options));
+    try {
+      await this.#waitUntilReachable(client);
+      return client;
+    } catch (error) {
+      await client.close();
+      throw error;
+    }
+  }
+
+  async #waitUntilReachable(client: Client): Promise<void> {
+    const { logger, config } = this.#options;
+    const timeout = (config.connectionTimeout ?? 1_000) + (config.sasl === undefined ? 1_000 : 11_000);
+    for (let failures = 0; ; failures++) {
+      const { healthy, error } = await client.health({ timeout });
+      if (healthy) return;
+      const backoffMs = retryBackoffMs(this.retry, failures + 1, Math.random);
+      const exhausted = failures >= this.retry.retries || !isTransient(error!);
+      logger.error(`Failed to connect: ${error!.message}`, { retryCount: failures, retryTime: backoffMs });
+      if (exhausted) throw asFinalError(unwrapConnectionError(error!), failures, backoffMs);
+      await new Promise((resolve) => setTimeout(resolve, backoffMs));
+    }
+  }
+}
+
+async function resolveConnectOptions(
+  linkOptions: ClientConnectionOptions,
+): ReturnType<typeof toConnectOptions> {
+  try {
+    return await toConnectOptions(linkOptions.config, linkOptions);
+  } catch (error) {
+    if (error instanceof KafkaJSError) throw error;
+    throw new KafkaJSNonRetriableError(
+      `Failed to connect: "config.brokers" threw: ${error instanceof Error ? error.message : String(error)}`,
+      { cause: error },
+    );
+  }
+}
+
+const isTransient = (error: KafkaError): boolean => error.retriable || error.code === 'TIMED_OUT';
+
+/** After a timeout, prefer the last connection error, which is more informative. */
+function unwrapConnectionError(error: KafkaError): unknown {
+  const cause = error.cause as KafkaError | undefined;
+  return error.code === 'TIMED_OUT' && cause?.code === 'CONNECTION_FAILED' ? cause : error;
+}

@@ -1,0 +1,563 @@
+// The KafkaJS consumer: its methods and its lifecycle across runs and crashes. Each run has its own client
+// consumer.
+//
+//   idle ──run──> joining ──> running ──stop──> idle
+//    ^                           │ crash
+//    └──(no restart)── disconnected ──backoff──> joining …
+//
+// Invariants:
+// - At most one run is active at a time.
+// - The consumer never restarts after `stop` or `disconnect`.
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { CommonConsumerOptions } from '@moldau/client/consumer/consumer-options.ts';
+import { isInHandler, runOutsideHandlers } from '@moldau/client/consumer/handler-scope.ts';
+import { ClientConnection } from '../client-connection.ts';
+import { asFinalError, isRestartable, withErrorMapping } from '../error-mapping.ts';
+import { KafkaJSNonRetriableError } from '../errors.ts';
+import { describeGroup, type GroupDescription } from '../group-description.ts';
+import { type CompletedRequest, Instrumentation, NetworkEvents } from '../instrumentation.ts';
+import type { KafkaConfig } from '../kafka-config.ts';
+import type { Logger } from '../logger.ts';
+import {
+  checkPartition,
+  EARLIEST_OFFSET,
+  groupByTopic,
+  LATEST_OFFSET,
+  parseOffset,
+  type TopicPartition,
+  type TopicPartitionOffset,
+  type TopicPartitionOffsetAndMetadata,
+  type TopicPartitions,
+} from '../offsets.ts';
+import {
+  type Consumer,
+  CONSUMER_EVENTS,
+  type ConsumerConfig,
+  type ConsumerRunConfig,
+  type ConsumerSubscribeTopic,
+  type ConsumerSubscribeTopics,
+} from './api.ts';
+import { assignmentByTopic, toAssignors } from './assigners.ts';
+import { checkSelections, PausedPartitions, type TopicSelection } from './paused-partitions.ts';
+import { type BytesConsumer, ConsumerRun } from './run.ts';
+
+// Converts the KafkaJS consumer config to the client's options, with KafkaJS's defaults.
+
+const MIB = 1024 * 1024;
+const DEFAULT_SESSION_TIMEOUT = 30_000;
+const DEFAULT_HEARTBEAT_INTERVAL = 3_000;
+/**
+ * KafkaJS uses 5,000. A lower value makes seeks faster, because the new position is fetched only after the
+ * pending fetch returns.
+ */
+const DEFAULT_MAX_WAIT = 500;
+
+/** @throws KafkaJSNonRetriableError */
+export function checkConsumerConfig(config: ConsumerConfig): void {
+  const { groupId } = config;
+  if (typeof groupId !== 'string' || groupId === '')
+    throw new KafkaJSNonRetriableError('Consumer groupId must be a non-empty string.');
+  const { sessionTimeout = DEFAULT_SESSION_TIMEOUT, heartbeatInterval = DEFAULT_HEARTBEAT_INTERVAL } = config;
+  if (heartbeatInterval >= sessionTimeout)
+    throw new KafkaJSNonRetriableError(
+      `Consumer heartbeatInterval (${heartbeatInterval}) must be lower than sessionTimeout (${sessionTimeout}). It is recommended to set heartbeatInterval to approximately a third of the sessionTimeout.`,
+    );
+}
+
+/**
+ * The run commits offsets, so the client's auto-commit is off. The classic group protocol lets KafkaJS
+ * members join the same group.
+ */
+export function toConsumerOptions(config: ConsumerConfig): Omit<CommonConsumerOptions, 'assignors'> {
+  return {
+    group: config.groupId,
+    protocol: 'classic',
+    autoCommit: false,
+    isolation: config.readUncommitted === true ? 'read_uncommitted' : 'read_committed',
+    sessionTimeout: config.sessionTimeout ?? DEFAULT_SESSION_TIMEOUT,
+    rebalanceTimeout: config.rebalanceTimeout ?? 60_000,
+    heartbeatInterval: config.heartbeatInterval ?? DEFAULT_HEARTBEAT_INTERVAL,
+    fetch: {
+      minBytes: config.minBytes ?? 1,
+      maxBytes: config.maxBytes ?? 10 * MIB,
+      maxBytesPerPartition: config.maxBytesPerPartition ?? MIB,
+      maxWait: config.maxWaitTimeInMs ?? DEFAULT_MAX_WAIT,
+    },
+    topicRefresh: config.metadataMaxAge ?? 300_000,
+    ...(config.rackId === undefined || config.rackId === '' ? {} : { rack: config.rackId }),
+  };
+}
+
+// Stopping a consumer waits for its handlers, so a handler that stops its own consumer needs special
+// treatment:
+//
+// - `void consumer.disconnect().then(exit)` works as in KafkaJS. The handler returns, everything is
+//   committed, and then the promise resolves.
+// - `await consumer.disconnect()` would deadlock, as it does in KafkaJS. Here the promise resolves after a
+//   grace period, and the consumer stops once the handler has returned.
+//
+// The two cases differ only in whether the handler is still running after the grace period.
+
+/** A handler that is still running after this long is assumed to be awaiting the shutdown. */
+const HANDLER_GRACE_MS = 1_000;
+
+/** Starts `stop` for the consumer `owner`, without deadlocking if one of its handlers is the caller. */
+export function stopWithoutDeadlock(owner: object, stop: () => Promise<void>): Promise<void> {
+  const stopping = runOutsideHandlers(stop);
+  return isInHandler(owner)
+    ? Promise.race([stopping, sleep(HANDLER_GRACE_MS, undefined, { ref: false })])
+    : stopping;
+}
+
+// A consumer's subscriptions and the start position of each topic.
+
+export class Subscriptions {
+  readonly #subscribed: { readonly topic: string | RegExp; readonly fromBeginning: boolean }[] = [];
+
+  /** Adds a subscription and returns its literal topic names. @throws KafkaJSNonRetriableError */
+  add(subscription: ConsumerSubscribeTopics | ConsumerSubscribeTopic): string[] {
+    const {
+      topic,
+      topics,
+      fromBeginning = false,
+    } = subscription as Partial<ConsumerSubscribeTopics & ConsumerSubscribeTopic>;
+    if (topic === undefined && topics === undefined)
+      throw new KafkaJSNonRetriableError('Missing required argument "topics"');
+    if (topics !== undefined && !Array.isArray(topics))
+      throw new KafkaJSNonRetriableError('Argument "topics" must be an array');
+    const added = topics ?? [topic!];
+    const invalid = added.find(
+      (entry) => (typeof entry !== 'string' || entry === '') && !(entry instanceof RegExp),
+    );
+    if (invalid !== undefined)
+      throw new KafkaJSNonRetriableError(
+        `Invalid topic ${String(invalid)} (${typeof invalid}), the topic name has to be a String or a RegExp`,
+      );
+    for (const entry of added) this.#subscribed.push({ topic: entry, fromBeginning });
+    return added.filter((entry) => typeof entry === 'string');
+  }
+
+  get topics(): (string | RegExp)[] {
+    return this.#subscribed.map(({ topic }) => topic);
+  }
+
+  /** Undefined if the subscriptions differ in `fromBeginning`. */
+  get fromBeginning(): boolean | undefined {
+    const first = this.#subscribed[0]?.fromBeginning ?? false;
+    return this.#subscribed.every(({ fromBeginning }) => fromBeginning === first) ? first : undefined;
+  }
+
+  /** Returns `fromBeginning` of the latest subscription that matches the topic. */
+  startsAtBeginning(name: string): boolean {
+    const last = this.#subscribed.findLast(({ topic }) =>
+      typeof topic === 'string'
+        ? topic === name
+        : new RegExp(topic.source, topic.flags.replace(/[gy]/g, '')).test(name),
+    );
+    return last?.fromBeginning ?? false;
+  }
+}
+
+const JOIN_POLL_INTERVAL_MS = 20;
+
+/**
+ * Timeout for leaving the group. Together with the final commit, it fits within a container's usual shutdown
+ * grace period.
+ */
+const LEAVE_TIMEOUT_MS = 3_000;
+
+const NOT_RUNNING = 'Consumer group was not initialized, consumer#run must be called first';
+
+export function createConsumer(config: KafkaConfig, options: ConsumerConfig, logger: Logger): Consumer {
+  checkConsumerConfig(options);
+  const consumer = new KafkaJSConsumer(config, options, logger);
+  return {
+    connect: () => consumer.connect(),
+    disconnect: () => consumer.disconnect(),
+    subscribe: (subscription) => consumer.subscribe(subscription),
+    stop: () => consumer.stop(),
+    run: (run) => consumer.run(run),
+    commitOffsets: (offsets) => consumer.commitOffsets(offsets),
+    seek: (at) => consumer.seek(at),
+    describeGroup: () => consumer.describeGroup(),
+    pause: (selections) => consumer.pause(selections),
+    paused: () => consumer.paused(),
+    resume: (selections) => consumer.resume(selections),
+    on: (name: string, listener: (event: never) => unknown) =>
+      consumer.instrumentation.on(name, listener as never),
+    logger: () => logger,
+    events: CONSUMER_EVENTS,
+  };
+}
+
+/** A run and its client consumer. */
+interface ActiveRun {
+  readonly consumer: BytesConsumer;
+  readonly run: ConsumerRun;
+  /** Seeks requested before the group was joined. */
+  readonly pendingSeeks: Map<string, TopicPartition & { readonly offset: number }>;
+  joined: boolean;
+  /** When this join started, as a Unix timestamp in ms. */
+  joinStartedAt: number;
+}
+
+class KafkaJSConsumer {
+  readonly #options: ConsumerConfig;
+  readonly #logger: Logger;
+  readonly #connection: ClientConnection;
+  readonly instrumentation: Instrumentation;
+  readonly #network: NetworkEvents;
+  readonly #subscriptions = new Subscriptions();
+  readonly #paused = new PausedPartitions();
+  readonly #assignors: ReturnType<typeof toAssignors>;
+  #running: ActiveRun | undefined;
+  #config: ConsumerRunConfig | undefined;
+  #stopping: Promise<void> | undefined;
+  #restart: NodeJS.Timeout | undefined;
+
+  constructor(config: KafkaConfig, options: ConsumerConfig, logger: Logger) {
+    this.#options = options;
+    this.#logger = logger;
+    this.#connection = new ClientConnection({ config, ...options, logger, ownerName: 'consumer' });
+    this.#assignors = toAssignors(options.partitionAssigners, {
+      groupId: options.groupId,
+      logger,
+      client: () => this.#connection.client,
+      topics: () => this.#subscriptions.topics.filter((topic) => typeof topic === 'string'),
+    });
+    this.instrumentation = new Instrumentation(CONSUMER_EVENTS, 'consumer', logger);
+    this.#network = new NetworkEvents(this.instrumentation, CONSUMER_EVENTS, config.clientId ?? 'kafkajs', {
+      names: [CONSUMER_EVENTS.HEARTBEAT, CONSUMER_EVENTS.FETCH_START, CONSUMER_EVENTS.FETCH],
+      onStart: ({ api, broker }) => {
+        if (api === 'Fetch') this.instrumentation.emit(CONSUMER_EVENTS.FETCH_START, { nodeId: broker });
+      },
+      onEnd: (request) => this.#onRequestEnded(request),
+    });
+  }
+
+  async connect(): Promise<void> {
+    await this.#connection.connect();
+    this.#network.start();
+    this.instrumentation.emit(CONSUMER_EVENTS.CONNECT, null);
+  }
+
+  disconnect(): Promise<void> {
+    return stopWithoutDeadlock(this, () => this.#disconnect());
+  }
+
+  async #disconnect(): Promise<void> {
+    await this.#stopOnce();
+    await withErrorMapping(() => this.#connection.disconnect());
+    this.#network.stop();
+    this.instrumentation.emit(CONSUMER_EVENTS.DISCONNECT, null);
+  }
+
+  async subscribe(subscription: ConsumerSubscribeTopics | ConsumerSubscribeTopic): Promise<void> {
+    if (this.#running !== undefined)
+      throw new KafkaJSNonRetriableError('Cannot subscribe to topic while consumer is running');
+    const names = this.#subscriptions.add(subscription);
+    // As in KafkaJS, calling `connect` first is optional.
+    if (!this.#connection.connected) await this.connect();
+    const { client } = this.#connection;
+    const autoCreate = this.#options.allowAutoTopicCreation ?? true;
+    if (names.length > 0) await withErrorMapping(() => client.cluster.topics(names, { autoCreate }));
+  }
+
+  async run(config: ConsumerRunConfig = {}): Promise<void> {
+    if (this.#running !== undefined) {
+      this.#logger.warn('consumer#run was called, but the consumer is already running', { ...this.#group });
+      return;
+    }
+    this.#config = config;
+    // If already connected, start synchronously, so that `seek` can follow without awaiting `run`.
+    if (!this.#connection.connected) await this.connect();
+    if (this.#running !== undefined) return;
+    await this.#start();
+  }
+
+  stop(): Promise<void> {
+    return stopWithoutDeadlock(this, () => this.#stopOnce());
+  }
+
+  async commitOffsets(offsets: readonly TopicPartitionOffsetAndMetadata[] = []): Promise<void> {
+    for (const { topic, partition, offset, metadata } of offsets) {
+      checkPartition(topic, partition);
+      if (parseOffset(offset) < 0) throw new KafkaJSNonRetriableError('Offset must not be a negative number');
+      if (metadata !== undefined && metadata !== null && typeof metadata !== 'string')
+        throw new KafkaJSNonRetriableError(
+          `Invalid offset metadata, expected string or null, received ${String(metadata)}`,
+        );
+    }
+    const { run } = this.#requireRunning();
+    await withErrorMapping(() =>
+      run.commit({
+        topics: groupByTopic(offsets, ({ partition, offset, metadata }) => ({ partition, offset, metadata })),
+      }),
+    );
+  }
+
+  seek({ topic, partition, offset: text }: TopicPartitionOffset): void {
+    checkPartition(topic, partition);
+    const offset = parseOffset(text);
+    if (offset < 0 && offset !== EARLIEST_OFFSET && offset !== LATEST_OFFSET)
+      throw new KafkaJSNonRetriableError('Offset must not be a negative number');
+    const running = this.#requireRunning();
+    const at = { topic, partition, offset };
+    if (this.#isAssigned(at)) this.#seekNow(running, at);
+    else if (!running.joined) running.pendingSeeks.set(`${topic}:${partition}`, at);
+  }
+
+  async describeGroup(): Promise<GroupDescription> {
+    const { client } = this.#connection;
+    return withErrorMapping(() => describeGroup(client, this.#options.groupId));
+  }
+
+  pause(selections: readonly TopicSelection[] = []): void {
+    checkSelections(selections);
+    this.#requireRunning();
+    this.#paused.pause(selections);
+    this.#applyPauses();
+  }
+
+  resume(selections: readonly TopicSelection[] = []): void {
+    checkSelections(selections);
+    this.#requireRunning();
+    this.#paused.resume(selections);
+    this.#applyPauses();
+    this.#running?.run.onResumed();
+  }
+
+  paused(): TopicPartitions[] {
+    const paused = this.#assignment.filter(({ topic, partition }) => this.#paused.has(topic, partition));
+    return groupByTopic(paused, ({ partition }) => partition);
+  }
+
+  get #group(): { readonly groupId: string } {
+    return { groupId: this.#options.groupId };
+  }
+
+  get #assignment(): readonly TopicPartition[] {
+    return this.#running?.consumer.assignment ?? [];
+  }
+
+  #requireRunning(): ActiveRun {
+    if (this.#running === undefined) throw new KafkaJSNonRetriableError(NOT_RUNNING);
+    return this.#running;
+  }
+
+  #isAssigned(at: TopicPartition): boolean {
+    return this.#assignment.some(({ topic, partition }) => topic === at.topic && partition === at.partition);
+  }
+
+  async #start(): Promise<void> {
+    const { client } = this.#connection;
+    this.#logger.info('Starting', { ...this.#group });
+    const { topics, fromBeginning } = this.#subscriptions;
+    const consumer = client.consumer({
+      ...toConsumerOptions(this.#options),
+      assignors: this.#assignors,
+      topics,
+      // If `fromBeginning` differs by topic, start at earliest and seek the other topics to latest on
+      // assignment.
+      from: fromBeginning === false ? 'latest' : 'earliest',
+      onRebalance: { assigned: (partitions) => this.#onAssigned(running, partitions) },
+    }) as unknown as BytesConsumer;
+    const run = new ConsumerRun(consumer, this.#config ?? {}, {
+      ...this.#group,
+      clientId: client.cluster.clientId,
+      clock: client.cluster.clock,
+      owner: this,
+      logger: this.#logger.namespace('Runner'),
+      instrumentation: this.instrumentation,
+      retry: this.#connection.retry,
+      paused: this.#paused,
+      pause: (selections) => this.pause(selections),
+      resume: (selections) => this.resume(selections),
+      onCrash: (error) => void this.#crashed(error),
+    });
+    const running: ActiveRun = {
+      consumer,
+      run,
+      pendingSeeks: new Map(),
+      joined: false,
+      joinStartedAt: Date.now(),
+    };
+    this.#running = running;
+    run.start();
+    await this.#waitForJoin(running);
+  }
+
+  /** Resolves when the group has been joined, or when the run has ended or failed. */
+  async #waitForJoin(running: ActiveRun): Promise<void> {
+    for (;;) {
+      const { status, groupMetadata } = running.consumer;
+      const { state } = status;
+      if (this.#running !== running || state === 'failed' || state === 'closed') return;
+      // A stalled consumer may never have joined the group.
+      const notInGroup = state === 'stalled' && (groupMetadata?.generationId ?? -1) < 0;
+      if (running.joined || (state !== 'idle' && state !== 'joining' && !notInGroup)) break;
+      await sleep(JOIN_POLL_INTERVAL_MS);
+    }
+    if (!running.joined) this.#emitJoined(running);
+  }
+
+  #onAssigned(running: ActiveRun, partitions: readonly TopicPartition[]): void {
+    this.#applyPauses();
+    for (const at of partitions) {
+      const key = `${at.topic}:${at.partition}`;
+      const pendingSeeks = running.pendingSeeks.get(key);
+      if (pendingSeeks !== undefined) this.#seekNow(running, pendingSeeks);
+    }
+    let positioned = Promise.resolve();
+    if (this.#subscriptions.fromBeginning === undefined) {
+      const latestPartitions = partitions.filter(
+        ({ topic, partition }) =>
+          !this.#subscriptions.startsAtBeginning(topic) && !running.pendingSeeks.has(`${topic}:${partition}`),
+      );
+      if (latestPartitions.length > 0) positioned = this.#startAtEnd(running, latestPartitions);
+    }
+    running.pendingSeeks.clear();
+    // Starting at the earliest offset skips nothing, so no start offset needs to be committed.
+    if (this.#subscriptions.fromBeginning !== true && partitions.length > 0)
+      running.run.commitStartOffsets(partitions, positioned);
+    this.#emitJoined(running);
+  }
+
+  /**
+   * Seeks the partitions without a committed offset to latest. They are paused until the committed offsets
+   * are known.
+   */
+  async #startAtEnd({ consumer }: ActiveRun, partitions: readonly TopicPartition[]): Promise<void> {
+    consumer.pause(partitions);
+    try {
+      const committed = await consumer.committed(partitions);
+      const known = new Set(committed.map(({ topic, partition }) => `${topic}:${partition}`));
+      for (const at of partitions)
+        if (!known.has(`${at.topic}:${at.partition}`) && this.#isAssigned(at)) consumer.seek(at, 'latest');
+    } catch (error) {
+      this.#logger.error(`Failed to determine the start offsets: ${(error as Error).message}`, {
+        ...this.#group,
+      });
+    }
+    this.#applyPauses();
+  }
+
+  #emitJoined(running: ActiveRun): void {
+    running.joined = true;
+    const { consumer, joinStartedAt } = running;
+    const [first] = this.#assignors;
+    const memberAssignment = assignmentByTopic(consumer.assignment);
+    const memberId = consumer.groupMetadata?.memberId ?? '';
+    const duration = Date.now() - joinStartedAt;
+    this.#logger.info('Consumer has joined the group', {
+      ...this.#group,
+      memberId,
+      memberAssignment,
+      duration,
+    });
+    this.instrumentation.emit(CONSUMER_EVENTS.GROUP_JOIN, {
+      ...this.#group,
+      memberId,
+      leaderId: '',
+      isLeader: false,
+      memberAssignment,
+      groupProtocol: typeof first === 'object' ? first.name : first,
+      duration,
+    });
+  }
+
+  #applyPauses(): void {
+    const consumer = this.#running?.consumer;
+    if (consumer === undefined) return;
+    const isPaused = ({ topic, partition }: TopicPartition): boolean => this.#paused.has(topic, partition);
+    const pausedKeys = new Set(consumer.paused.map(({ topic, partition }) => `${topic}:${partition}`));
+    const { assignment } = consumer;
+    consumer.pause(assignment.filter((at) => isPaused(at) && !pausedKeys.has(`${at.topic}:${at.partition}`)));
+    consumer.resume(
+      assignment.filter((at) => !isPaused(at) && pausedKeys.has(`${at.topic}:${at.partition}`)),
+    );
+  }
+
+  #seekNow({ consumer, run }: ActiveRun, at: TopicPartition & { readonly offset: number }): void {
+    const { topic, partition, offset } = at;
+    const to = offset === EARLIEST_OFFSET ? 'earliest' : offset === LATEST_OFFSET ? 'latest' : offset;
+    consumer.seek({ topic, partition }, to);
+    run.onSeek(at, offset < 0 ? undefined : offset);
+  }
+
+  #stopOnce(): Promise<void> {
+    this.#stopping ??= this.#stop().finally(() => (this.#stopping = undefined));
+    return this.#stopping;
+  }
+
+  async #stop(): Promise<void> {
+    clearTimeout(this.#restart);
+    const running = this.#running;
+    if (running !== undefined) {
+      await running.run.stop();
+      this.#running = undefined;
+      await withErrorMapping(() => running.consumer.close({ timeout: LEAVE_TIMEOUT_MS }));
+      this.instrumentation.emit(CONSUMER_EVENTS.STOP, null);
+    }
+    this.#logger.info('Stopped', { ...this.#group });
+  }
+
+  async #crashed(error: Error): Promise<void> {
+    const { name, message, stack } = error;
+    this.#logger.error(`Crash: ${name}: ${message}`, { ...this.#group, stack });
+    try {
+      await this.#disconnect();
+    } catch (reason) {
+      this.#logger.error(`Caught error when disconnecting the consumer: ${String(reason)}`);
+    }
+    const restart = isRestartable(error) && (await this.#shouldRestart(error));
+    this.instrumentation.emit(CONSUMER_EVENTS.CRASH, { error, ...this.#group, restart });
+    if (!restart) return;
+    const retryTime = (error as { retryTime?: number }).retryTime ?? this.#connection.retry.initialRetryTime;
+    this.#logger.error(`Restarting the consumer in ${retryTime}ms`, { ...this.#group, retryTime });
+    this.#restart = setTimeout(() => void this.#restartRun(), retryTime);
+  }
+
+  async #restartRun(): Promise<void> {
+    try {
+      await this.connect();
+      await this.#start();
+    } catch (error) {
+      await this.#crashed(asFinalError(error, 0, this.#connection.retry.initialRetryTime) as Error);
+    }
+  }
+
+  async #shouldRestart(error: Error): Promise<boolean> {
+    const { restartOnFailure } = this.#options.retry ?? {};
+    if (restartOnFailure === undefined) return true;
+    try {
+      return await restartOnFailure(error);
+    } catch (reason) {
+      this.#logger.error('The "restartOnFailure" callback failed; restarting the consumer', {
+        error: (reason as Error).message,
+        ...this.#group,
+      });
+      return true;
+    }
+  }
+
+  #onRequestEnded({ context, sentAt, failed }: CompletedRequest): void {
+    if (failed) return;
+    if (context.api === 'Fetch') {
+      const duration = Date.now() - sentAt;
+      this.instrumentation.emit(CONSUMER_EVENTS.FETCH, {
+        numberOfBatches: 0,
+        duration,
+        nodeId: context.broker,
+      });
+    } else if (context.api === 'Heartbeat' && this.#running?.consumer.status.state === 'running') {
+      const member = this.#running.consumer.groupMetadata;
+      this.instrumentation.emit(CONSUMER_EVENTS.HEARTBEAT, {
+        ...this.#group,
+        memberId: member?.memberId ?? '',
+        groupGenerationId: member?.generationId ?? -1,
+      });
+    }
+  }
+}

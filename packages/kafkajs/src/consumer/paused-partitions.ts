@@ -1,0 +1,66 @@
+// The topics and partitions that the application has paused. The state persists across rebalances.
+//
+// Invariants:
+// - The latest `pause` or `resume` that covers a partition determines its state.
+// - A topic without a partition list means all its partitions, including future ones.
+
+import { KafkaJSNonRetriableError } from '../errors.ts';
+
+export interface TopicSelection {
+  readonly topic: string;
+  /** Default: all partitions. */
+  readonly partitions?: readonly number[] | undefined;
+}
+
+interface PausedTopic {
+  /** The state of the partitions that are not in `except`. */
+  paused: boolean;
+  except: Set<number>;
+}
+
+export class PausedPartitions {
+  readonly #topics = new Map<string, PausedTopic>();
+
+  pause(selections: readonly TopicSelection[]): void {
+    this.#set(selections, true);
+  }
+
+  resume(selections: readonly TopicSelection[]): void {
+    this.#set(selections, false);
+  }
+
+  has(topic: string, partition: number): boolean {
+    const entry = this.#topics.get(topic);
+    return entry !== undefined && entry.paused !== entry.except.has(partition);
+  }
+
+  #set(selections: readonly TopicSelection[], paused: boolean): void {
+    for (const { topic, partitions } of selections) {
+      let entry = this.#topics.get(topic);
+      if (entry === undefined) this.#topics.set(topic, (entry = { paused: false, except: new Set() }));
+      if (partitions === undefined || partitions === null) {
+        entry.paused = paused;
+        entry.except.clear();
+        continue;
+      }
+      for (const partition of partitions) {
+        if (entry.paused === paused) entry.except.delete(partition);
+        else entry.except.add(partition);
+      }
+    }
+  }
+}
+
+/** @throws KafkaJSNonRetriableError */
+export function checkSelections(selections: readonly TopicSelection[]): void {
+  for (const each of selections) {
+    if (typeof each?.topic !== 'string' || each.topic === '')
+      throw new KafkaJSNonRetriableError(`Invalid topic ${each?.topic}`);
+    const { partitions } = each;
+    if (partitions === undefined || partitions === null) continue;
+    if (!Array.isArray(partitions) || partitions.some((partition) => !Number.isInteger(partition)))
+      throw new KafkaJSNonRetriableError(
+        `Array of valid partitions required to pause or resume specific partitions of topic "${each.topic}"`,
+      );
+  }
+}

@@ -1,0 +1,503 @@
+// One run of a consumer, from `run` until `stop` or a crash. It takes batches from the client's consumer,
+// passes them to the application's handler, and retries failed messages.
+//
+//   take ──> hold the partition ──> eachMessage / eachBatch ──> done ──> release
+//                                        └ threw ──> back off, retry from the failed message
+//                                                            └ retries exhausted ──> crash
+//
+// Invariants:
+// - At most one batch per partition is processed at a time, and at most `partitionsConsumedConcurrently`
+//   overall.
+// - Before a partition is revoked, its running batch is awaited and committed.
+// - No handler is called after `stop`.
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Consumer as ClientConsumer, OwnedPartition, RecordSource } from '@moldau/client';
+import { waitAtMost } from '@moldau/client/cluster/close-options.ts';
+import { runInHandlerScope } from '@moldau/client/consumer/handler-scope.ts';
+import type { Clock } from '@moldau/runtime';
+import { asFinalError } from '../error-mapping.ts';
+import { KafkaJSNonRetriableError, KafkaJSNumberOfRetriesExceeded } from '../errors.ts';
+import type { Instrumentation } from '../instrumentation.ts';
+import type { Logger } from '../logger.ts';
+import {
+  groupByTopic,
+  type Offsets,
+  type OffsetsByTopicPartition,
+  parseOffset,
+  type TopicPartition,
+} from '../offsets.ts';
+import { retryBackoffMs, type RetryPolicy } from '../retry.ts';
+import { CONSUMER_EVENTS, type ConsumerRunConfig } from './api.ts';
+import { BatchScheduler } from './batch-scheduler.ts';
+import { BatchTask, type BatchTaskHost } from './batch-task.ts';
+import { type FetchedBytes, toBatch } from './batch.ts';
+import { OffsetTracker, type ResolvedOffset, toStringOffsets } from './offset-tracker.ts';
+import type { PausedPartitions, TopicSelection } from './paused-partitions.ts';
+
+// Commits resolved offsets, one commit at a time. Calls made while a commit is in flight share the next
+// commit.
+//
+// Invariants:
+// - An offset whose commit fails stays uncommitted and is included in the next commit.
+// - A failed auto-commit does not interrupt processing.
+
+export interface AutoCommitterDeps {
+  readonly consumer: Pick<ClientConsumer, 'commit'>;
+  readonly tracker: OffsetTracker;
+  readonly logger: Logger;
+  readonly onCommitted: (offsets: readonly ResolvedOffset[]) => void;
+}
+
+export class AutoCommitter {
+  readonly #deps: AutoCommitterDeps;
+  #current: Promise<void> | undefined;
+  #queued: Promise<void> | undefined;
+
+  constructor(deps: AutoCommitterDeps) {
+    this.#deps = deps;
+  }
+
+  /** Resolves when the currently resolved offsets have been committed, or the commit has failed. */
+  commit(): Promise<void> {
+    if (this.#current === undefined) return (this.#current = this.#run());
+    this.#queued ??= this.#current.then(() => {
+      this.#queued = undefined;
+      return (this.#current = this.#run());
+    });
+    return this.#queued;
+  }
+
+  async #run(): Promise<void> {
+    const { consumer, tracker, logger, onCommitted } = this.#deps;
+    const offsets = tracker.uncommitted();
+    try {
+      if (offsets.length === 0) return;
+      await consumer.commit(offsets);
+      tracker.committed(offsets, Date.now());
+      onCommitted(offsets);
+    } catch (error) {
+      logger.warn(`Failed to commit offsets: ${(error as Error).message}`);
+    } finally {
+      if (this.#queued === undefined) this.#current = undefined;
+    }
+  }
+}
+
+export type BytesConsumer = ClientConsumer<FetchedBytes['records'][number]>;
+
+export interface ConsumerRunDeps {
+  readonly clock: Clock;
+  readonly clientId: string;
+  readonly groupId: string;
+  /** The consumer on whose behalf handlers run. */
+  readonly owner: object;
+  readonly logger: Logger;
+  readonly instrumentation: Instrumentation;
+  readonly retry: RetryPolicy;
+  readonly paused: PausedPartitions;
+  pause(selections: readonly TopicSelection[]): void;
+  resume(selections: readonly TopicSelection[]): void;
+  /** Called when the run has failed. The consumer must stop it, and may start a new one. */
+  onCrash(error: Error): void;
+}
+
+// Commits the start offsets of partitions that have no committed offset, before any record is processed.
+// Otherwise the next member would start at the latest offset, and skip records that failed or arrived while
+// no member was running.
+//
+// Invariant: a start offset is recorded only for a partition that has no resolved offset.
+
+const POSITION_POLL_INTERVAL_MS = 50;
+
+const partitionKey = ({ topic, partition }: TopicPartition): string => `${topic}:${partition}`;
+
+export class StartOffsetCommitter {
+  readonly #consumer: BytesConsumer;
+  readonly #tracker: OffsetTracker;
+  readonly #commit: () => Promise<void>;
+  /** The first fetched offset of each partition. */
+  readonly #firstOffsets = new Map<string, number>();
+
+  constructor(consumer: BytesConsumer, tracker: OffsetTracker, commit: () => Promise<void>) {
+    this.#consumer = consumer;
+    this.#tracker = tracker;
+    this.#commit = commit;
+  }
+
+  onFetched(at: TopicPartition, offset: number): void {
+    const key = partitionKey(at);
+    if (!this.#firstOffsets.has(key)) this.#firstOffsets.set(key, offset);
+  }
+
+  /** Called after a revocation or a seek. */
+  remove(partitions: readonly TopicPartition[]): void {
+    for (const at of partitions) this.#firstOffsets.delete(partitionKey(at));
+  }
+
+  /**
+   * Commits the start offset of each partition that has none, as soon as its position is known. @throws
+   * KafkaError if the committed offsets cannot be fetched
+   */
+  async commitStartOffsets(partitions: readonly TopicPartition[], signal: AbortSignal): Promise<void> {
+    const committed = await this.#consumer.committed(partitions, { signal });
+    const known = new Set(committed.map(partitionKey));
+    let pending = partitions.filter((at) => !known.has(partitionKey(at)));
+    while (pending.length > 0 && !signal.aborted) {
+      const found = pending.filter((at) => this.#tryResolve(at));
+      if (found.length > 0) await this.#commit();
+      pending = pending.filter((at) => !found.includes(at));
+      if (pending.length > 0) await sleep(POSITION_POLL_INTERVAL_MS);
+    }
+  }
+
+  /**
+   * Records the partition's start offset if it is known. Returns true if it did, or if none is needed any
+   * more.
+   */
+  #tryResolve(at: TopicPartition): boolean {
+    const key = partitionKey(at);
+    if (
+      !this.#consumer.assignment.some((assigned) => partitionKey(assigned) === key) ||
+      this.#tracker.has(at)
+    )
+      return true;
+    const start = this.#firstOffsets.get(key) ?? this.#consumer.position(at);
+    if (start === undefined) return false;
+    this.#tracker.resolve(at, start, 0);
+    return true;
+  }
+}
+
+const MAX_BATCH_RECORDS = 5_000;
+
+/**
+ * Timeout of the final commit. Offsets that it fails to commit are reprocessed by the partition's next owner.
+ */
+const FINAL_COMMIT_TIMEOUT_MS = 5_000;
+
+/** Programming errors, which a retry cannot fix. */
+const UNRECOVERABLE = ['RangeError', 'ReferenceError', 'SyntaxError', 'TypeError'];
+
+export class ConsumerRun implements BatchTaskHost {
+  readonly #consumer: BytesConsumer;
+  readonly #source: RecordSource<FetchedBytes['records'][number]>;
+  readonly #deps: ConsumerRunDeps;
+  readonly #config: ConsumerRunConfig;
+  readonly #tracker = new OffsetTracker(Date.now());
+  readonly #committer: AutoCommitter;
+  readonly #startOffsets: StartOffsetCommitter;
+  readonly #stopping = new AbortController();
+  /** Aborted after the final commit. Start offsets are still being resolved while the run stops. */
+  readonly #stopped = new AbortController();
+  readonly #startCommits = new Set<Promise<void>>();
+  readonly #scheduler: BatchScheduler;
+  /** Consecutive failures per partition. */
+  readonly #failures = new Map<string, number>();
+  #loop: Promise<void> = Promise.resolve();
+
+  constructor(consumer: BytesConsumer, config: ConsumerRunConfig, deps: ConsumerRunDeps) {
+    this.#consumer = consumer;
+    this.#source = consumer.source;
+    this.#deps = deps;
+    this.#config = config;
+    this.#scheduler = new BatchScheduler(Math.max(1, config.partitionsConsumedConcurrently ?? 1), {
+      process: (task) => this.#processBatch(task),
+      isPaused: ({ fetched: { partition } }) => this.isPaused(partition.topic, partition.partition),
+      onDropped: ({ fetched }) => this.#source.release(fetched.partition),
+    });
+    this.#committer = new AutoCommitter({
+      consumer,
+      tracker: this.#tracker,
+      logger: deps.logger,
+      onCommitted: (offsets) => this.#emitCommitted(offsets),
+    });
+    this.#startOffsets = new StartOffsetCommitter(consumer, this.#tracker, () => this.#committer.commit());
+    this.#source.onRevoke((partitions, deadline) => this.#onRevoked(partitions, deadline));
+    consumer.onRebalance({ lost: (partitions) => this.#onLost(partitions) });
+  }
+
+  get running(): boolean {
+    return !this.#stopping.signal.aborted;
+  }
+
+  get clientId(): string {
+    return this.#deps.clientId;
+  }
+
+  get groupId(): string {
+    return this.#deps.groupId;
+  }
+
+  get eachBatchAutoResolve(): boolean {
+    return this.#config.eachBatchAutoResolve ?? true;
+  }
+
+  get #autoCommit(): boolean {
+    return this.#config.autoCommit ?? true;
+  }
+
+  start(): void {
+    this.#loop = this.#pollLoop();
+  }
+
+  /**
+   * Commits the start offsets of newly assigned partitions that have no committed offset. `positioned`
+   * resolves once the partitions are at their start positions.
+   */
+  commitStartOffsets(partitions: readonly TopicPartition[], positioned: Promise<void>): void {
+    if (!this.#autoCommit) return;
+    const { signal } = this.#stopped;
+    const startCommits = positioned
+      .then(() => this.#startOffsets.commitStartOffsets(partitions, signal))
+      .catch((error: Error) => {
+        if (!signal.aborted)
+          this.#deps.logger.warn(`Failed to commit the group's start offsets: ${error.message}`);
+      })
+      .finally(() => this.#startCommits.delete(startCommits));
+    this.#startCommits.add(startCommits);
+  }
+
+  /** Waits for running batches, then commits. */
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    this.#scheduler.stop();
+    await this.#loop;
+    await this.#scheduler.waitForRunning();
+    if (this.#autoCommit)
+      await waitAtMost(
+        this.#deps.clock,
+        FINAL_COMMIT_TIMEOUT_MS,
+        Promise.all([this.#committer.commit(), ...this.#startCommits]),
+      );
+    this.#stopped.abort();
+  }
+
+  /**
+   * Called after a seek. Marks the partition's running batch as stale. `offset` is undefined for a seek to
+   * earliest or latest.
+   */
+  onSeek(at: TopicPartition, offset: number | undefined): void {
+    this.#makeStale([at]);
+    this.#startOffsets.remove([at]);
+    this.#failures.delete(`${at.topic}:${at.partition}`);
+    if (offset === undefined || !this.#autoCommit) this.#tracker.remove([at]);
+    else {
+      this.#tracker.resolve(at, offset, 0);
+      void this.#committer.commit();
+    }
+  }
+
+  isPaused(topic: string, partition: number): boolean {
+    return this.#deps.paused.has(topic, partition);
+  }
+
+  /** Called after partitions have been resumed. */
+  onResumed(): void {
+    this.#scheduler.resumed();
+  }
+
+  pause(topic: string, partition: number): () => void {
+    const selection = [{ topic, partitions: [partition] }];
+    this.#deps.pause(selection);
+    return () => this.#deps.resume(selection);
+  }
+
+  onResolved(task: BatchTask, next: number, messages: number): void {
+    const { partition } = task.fetched;
+    this.#failures.delete(`${partition.topic}:${partition.partition}`);
+    this.#tracker.resolve(partition, next, messages);
+    if (this.#autoCommit && this.#isCommitDue()) void this.#committer.commit();
+  }
+
+  async commitIfNecessary(): Promise<void> {
+    if (this.#isCommitDue()) await this.#committer.commit();
+  }
+
+  /** Commits the given offsets, or all resolved offsets if the list is empty. @throws KafkaError */
+  async commit({ topics }: Offsets): Promise<void> {
+    const offsetsToCommit = topics.flatMap(({ topic, partitions }) =>
+      partitions.map(({ partition, offset, ...rest }) => {
+        const { metadata } = rest as { metadata?: string | null };
+        const at = { topic, partition, offset: parseOffset(offset) };
+        return typeof metadata === 'string' ? { ...at, metadata } : at;
+      }),
+    );
+    const offsets = offsetsToCommit.length === 0 ? this.#tracker.uncommitted() : offsetsToCommit;
+    if (offsets.length === 0) return;
+    await this.#consumer.commit(offsets);
+    this.#tracker.committed(offsets, Date.now());
+    this.#emitCommitted(offsets);
+  }
+
+  uncommitted(): OffsetsByTopicPartition {
+    const offsets = toStringOffsets(this.#tracker.uncommitted());
+    return { topics: groupByTopic(offsets, ({ partition, offset }) => ({ partition, offset })) };
+  }
+
+  #isCommitDue(): boolean {
+    const { autoCommitInterval = null, autoCommitThreshold = null } = this.#config;
+    return this.#tracker.isCommitDue(autoCommitInterval, autoCommitThreshold, Date.now());
+  }
+
+  async #pollLoop(): Promise<void> {
+    const { signal } = this.#stopping;
+    try {
+      while (!signal.aborted) {
+        await this.#scheduler.waitForSlot();
+        const fetched = await this.#source.poll(MAX_BATCH_RECORDS, signal);
+        if (fetched === undefined) return;
+        // A seek happened after this batch was fetched. Drop it; fetching resumes at the new position.
+        if (fetched.partition.signal.aborted) continue;
+        this.#startOffsets.onFetched(fetched.partition, fetched.records[0]?.offset ?? fetched.nextOffset);
+        this.#source.hold(fetched.partition);
+        if (fetched.records.length === 0) {
+          this.#source.done(fetched.partition, fetched.nextOffset);
+          this.#source.release(fetched.partition);
+        } else this.#scheduler.add(new BatchTask(fetched, this));
+      }
+    } catch (error) {
+      if (signal.aborted) return;
+      const { retries, initialRetryTime } = this.#deps.retry;
+      this.#crash(asFinalError(error, retries, initialRetryTime));
+    }
+  }
+
+  async #processBatch(task: BatchTask): Promise<void> {
+    const startedAt = Date.now();
+    const { eachMessage, eachBatch } = this.#config;
+    try {
+      const event =
+        this.#deps.instrumentation.has(CONSUMER_EVENTS.START_BATCH_PROCESS) ||
+        this.#deps.instrumentation.has(CONSUMER_EVENTS.END_BATCH_PROCESS)
+          ? toBatchEvent(task.fetched)
+          : undefined;
+      if (event !== undefined) this.#deps.instrumentation.emit(CONSUMER_EVENTS.START_BATCH_PROCESS, event);
+      await runInHandlerScope([this.#deps.owner], async () => {
+        if (eachMessage !== undefined && eachMessage !== null) await task.eachMessage(eachMessage);
+        else if (eachBatch !== undefined && eachBatch !== null) await task.eachBatch(eachBatch);
+      });
+      if (event !== undefined)
+        this.#deps.instrumentation.emit(CONSUMER_EVENTS.END_BATCH_PROCESS, {
+          ...event,
+          duration: Date.now() - startedAt,
+        });
+      this.#continueBatch(task, 0);
+      if (this.#autoCommit) void this.#committer.commit();
+    } catch (error) {
+      if (this.#autoCommit) void this.#committer.commit();
+      this.#onHandlerError(task, error);
+    }
+  }
+
+  /** Reschedules the rest of the batch after `delayMs`, or releases the partition for the next batch. */
+  #continueBatch(task: BatchTask, delayMs: number): void {
+    const { partition, nextOffset } = task.fetched;
+    const rest = task.finished || task.stale || task.revoking ? undefined : task.rest();
+    if (rest !== undefined) {
+      // Always use a timer. A handler that resolves nothing would otherwise starve the event loop.
+      this.#scheduler.addLater(rest, delayMs);
+      return;
+    }
+    if (task.finished) this.#source.done(partition, nextOffset);
+    else if (!task.stale) this.#source.rewind(partition, task.next);
+    this.#source.release(partition);
+  }
+
+  #onHandlerError(task: BatchTask, error: unknown): void {
+    const { partition } = task.fetched;
+    if (task.isRebalance(error)) {
+      this.#continueBatch(task, 0);
+      return;
+    }
+    const { topic, partition: number } = partition;
+    const { logger, retry } = this.#deps;
+    const { message, stack, name } = error as Error;
+    const handlerName = this.#config.eachMessage === undefined ? 'eachBatch' : 'eachMessage';
+    const position = { topic, partition: number, offset: String(task.next) };
+    logger.error(`Error when calling ${handlerName}`, { ...position, error: message, stack });
+    const key = `${topic}:${number}`;
+    const failures = (this.#failures.get(key) ?? 0) + 1;
+    this.#failures.set(key, failures);
+    const retryTime = retryBackoffMs(retry, failures, Math.random);
+    if ((error as { retriable?: boolean }).retriable === false || UNRECOVERABLE.includes(name))
+      this.#crash(new KafkaJSNonRetriableError(error as Error, { cause: (error as Error).cause ?? error }));
+    else if (failures > retry.retries)
+      this.#crash(
+        new KafkaJSNumberOfRetriesExceeded(error as Error, { retryCount: retry.retries, retryTime }),
+      );
+    else this.#continueBatch(task, retryTime);
+  }
+
+  async #onRevoked(partitions: readonly OwnedPartition[], deadline: AbortSignal): Promise<void> {
+    const { groupId, instrumentation } = this.#deps;
+    const memberId = this.#consumer.groupMetadata?.memberId ?? '';
+    if (this.running) instrumentation.emit(CONSUMER_EVENTS.REBALANCING, { groupId, memberId });
+    const isAffected = ({ fetched: { partition: batchPartition } }: BatchTask): boolean =>
+      partitions.some(
+        ({ topic, partition }) => topic === batchPartition.topic && partition === batchPartition.partition,
+      );
+    this.#scheduler.drop(isAffected);
+    for (const task of this.#scheduler.running) if (isAffected(task)) task.revoking = true;
+    const deadlineReached = new Promise<void>((resolve) =>
+      deadline.addEventListener('abort', () => resolve(), { once: true }),
+    );
+    await Promise.race([this.#scheduler.waitForRunning(isAffected), deadlineReached]);
+    // Batches that missed the deadline have lost their partitions, so their progress is ignored.
+    for (const task of this.#scheduler.running) if (isAffected(task)) task.stale = true;
+    if (this.#autoCommit && !deadline.aborted)
+      await Promise.race([this.#committer.commit(), deadlineReached]);
+    this.#tracker.remove(partitions);
+    this.#startOffsets.remove(partitions);
+  }
+
+  #onLost(partitions: readonly TopicPartition[]): void {
+    const { groupId, instrumentation } = this.#deps;
+    this.#makeStale(partitions);
+    this.#tracker.remove(partitions);
+    this.#startOffsets.remove(partitions);
+    const memberId = this.#consumer.groupMetadata?.memberId ?? '';
+    instrumentation.emit(CONSUMER_EVENTS.REBALANCING, { groupId, memberId });
+  }
+
+  /** Marks running batches of these partitions as stale and drops waiting ones. */
+  #makeStale(partitions: readonly TopicPartition[]): void {
+    const keys = new Set(partitions.map(({ topic, partition }) => `${topic}:${partition}`));
+    const isAffected = ({ fetched: { partition } }: BatchTask): boolean =>
+      keys.has(`${partition.topic}:${partition.partition}`);
+    for (const task of this.#scheduler.running) if (isAffected(task)) task.stale = true;
+    this.#scheduler.drop(isAffected);
+  }
+
+  #emitCommitted(offsets: readonly ResolvedOffset[]): void {
+    const { groupId, instrumentation } = this.#deps;
+    if (!instrumentation.has(CONSUMER_EVENTS.COMMIT_OFFSETS)) return;
+    const member = this.#consumer.groupMetadata;
+    instrumentation.emit(CONSUMER_EVENTS.COMMIT_OFFSETS, {
+      groupId,
+      memberId: member?.memberId ?? '',
+      groupGenerationId: member?.generationId ?? -1,
+      topics: groupByTopic(toStringOffsets(offsets), ({ partition, offset }) => ({ partition, offset })),
+    });
+  }
+
+  #crash(error: unknown): void {
+    if (!this.running) return;
+    this.#stopping.abort();
+    this.#deps.onCrash(error as Error);
+  }
+}
+
+function toBatchEvent(fetched: FetchedBytes): Record<string, unknown> {
+  const batch = toBatch({ ...fetched, records: [fetched.records[0]!] });
+  return {
+    topic: batch.topic,
+    partition: batch.partition,
+    highWatermark: batch.highWatermark,
+    offsetLag: batch.offsetLag(),
+    offsetLagLow: batch.offsetLagLow(),
+    batchSize: fetched.records.length,
+    firstOffset: batch.firstOffset(),
+    lastOffset: batch.lastOffset(),
+  };
+}

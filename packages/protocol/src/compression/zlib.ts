@@ -1,0 +1,160 @@
+// The gzip and zstd codecs, based on node:zlib.
+
+import type { Transform } from 'node:stream';
+import { promisify } from 'node:util';
+import type * as Zlib from 'node:zlib';
+import type { ZlibOptions, ZstdOptions } from 'node:zlib';
+import { type Codec, type CompressionError, corrupt, tooLarge } from './codec.ts';
+
+// node:zlib is loaded on first use. It costs 4 MB of memory and a few milliseconds, and most applications do
+// not need it.
+
+let loaded: typeof Zlib | undefined;
+
+export function zlib(): typeof Zlib {
+  return (loaded ??= process.getBuiltinModule('node:zlib'));
+}
+
+// The output chunk size for node:zlib. Larger chunks need fewer calls. But a result that fits into one chunk
+// retains the entire chunk, so a small input must get a small one.
+
+const MIN_OUTPUT_CHUNK_SIZE = 4 * 1024;
+const MAX_OUTPUT_CHUNK_SIZE = 256 * 1024;
+/** The typical compression ratio of text and JSON. */
+const TYPICAL_RATIO = 4;
+
+export function outputChunkSize(compressedSize: number): number {
+  return Math.min(Math.max(compressedSize * TYPICAL_RATIO, MIN_OUTPUT_CHUNK_SIZE), MAX_OUTPUT_CHUNK_SIZE);
+}
+
+// Chunked decompression. Each chunk is produced in the thread pool after the previous one has been consumed.
+
+/** The chunk size in bytes. It is large enough to amortize the thread handoff. */
+export const ZLIB_CHUNK_SIZE = 256 * 1024;
+
+/**
+ * Yields the output of `stream` for `bytes`, which must not change until iteration ends. Stopping early
+ * destroys the stream.
+ *
+ * @param toError converts a stream error
+ * @param tooLarge creates the error for an output above `maxSize` bytes
+ */
+export async function* zlibChunks(
+  stream: Transform,
+  bytes: Uint8Array,
+  maxSize: number,
+  toError: (error: unknown) => Error,
+  tooLarge: () => Error,
+): AsyncGenerator<Uint8Array, void, void> {
+  stream.end(bytes);
+  const chunks = stream[Symbol.asyncIterator]() as AsyncIterator<Uint8Array>;
+  let size = 0;
+  try {
+    for (;;) {
+      let next: IteratorResult<Uint8Array>;
+      try {
+        next = await chunks.next();
+      } catch (error) {
+        throw toError(error);
+      }
+      if (next.done === true) return;
+      size += next.value.length;
+      if (size > maxSize) throw tooLarge();
+      yield next.value;
+    }
+  } finally {
+    stream.destroy();
+  }
+}
+
+/** Levels match Kafka's `compression.gzip.level`: 1 to 9, or -1 for the zlib default (6). */
+export const GZIP_DEFAULT_LEVEL = -1;
+
+function gunzipOptions(bytes: Uint8Array, maxSize: number): ZlibOptions {
+  return { maxOutputLength: maxSize, chunkSize: outputChunkSize(bytes.length) };
+}
+
+function toGzipError(error: unknown, maxSize: number): CompressionError {
+  const code = (error as NodeJS.ErrnoException).code;
+  if (code === 'ERR_BUFFER_TOO_LARGE') return tooLarge('gzip', maxSize, error);
+  return corrupt('gzip', (error as Error).message, error);
+}
+
+export const gzip: Codec = {
+  compress: (bytes, level = GZIP_DEFAULT_LEVEL) => zlib().gzipSync(bytes, { level }),
+  compressAsync: (bytes, level = GZIP_DEFAULT_LEVEL) => promisify(zlib().gzip)(bytes, { level }),
+
+  decompress(bytes, maxSize) {
+    try {
+      return zlib().gunzipSync(bytes, gunzipOptions(bytes, maxSize));
+    } catch (error) {
+      throw toGzipError(error, maxSize);
+    }
+  },
+
+  async decompressAsync(bytes, maxSize) {
+    try {
+      return await promisify(zlib().gunzip)(bytes, gunzipOptions(bytes, maxSize));
+    } catch (error) {
+      throw toGzipError(error, maxSize);
+    }
+  },
+
+  decompressChunks: (bytes, maxSize) =>
+    zlibChunks(
+      zlib().createGunzip({ chunkSize: ZLIB_CHUNK_SIZE }),
+      bytes,
+      maxSize,
+      (error) => toGzipError(error, maxSize),
+      () => tooLarge('gzip', maxSize),
+    ),
+};
+
+// zstd levels match Kafka's `compression.zstd.level`: -131072 to 22, with a default of 3.
+
+export const ZSTD_DEFAULT_LEVEL = 3;
+
+function zstdDecompressOptions(bytes: Uint8Array, maxSize: number): ZstdOptions {
+  return { maxOutputLength: maxSize, chunkSize: outputChunkSize(bytes.length), rejectGarbageAfterEnd: true };
+}
+
+function levelOptions(level: number): { params: Record<number, number> } {
+  return { params: { [zlib().constants.ZSTD_c_compressionLevel]: level } };
+}
+
+function toZstdError(error: unknown, maxSize: number): CompressionError {
+  const code = (error as NodeJS.ErrnoException).code;
+  if (code === 'ERR_BUFFER_TOO_LARGE') return tooLarge('zstd', maxSize, error);
+  return corrupt('zstd', (error as Error).message, error);
+}
+
+export const zstd: Codec = {
+  compress: (bytes, level = ZSTD_DEFAULT_LEVEL) => zlib().zstdCompressSync(bytes, levelOptions(level)),
+  compressAsync: (bytes, level = ZSTD_DEFAULT_LEVEL) =>
+    promisify(zlib().zstdCompress)(bytes, levelOptions(level)),
+
+  decompress(bytes, maxSize) {
+    try {
+      return zlib().zstdDecompressSync(bytes, zstdDecompressOptions(bytes, maxSize));
+    } catch (error) {
+      throw toZstdError(error, maxSize);
+    }
+  },
+
+  async decompressAsync(bytes, maxSize) {
+    try {
+      return await promisify(zlib().zstdDecompress)(bytes, zstdDecompressOptions(bytes, maxSize));
+    } catch (error) {
+      throw toZstdError(error, maxSize);
+    }
+  },
+
+  decompressChunks: (bytes, maxSize) =>
+    zlibChunks(
+      zlib().createZstdDecompress({ chunkSize: ZLIB_CHUNK_SIZE, rejectGarbageAfterEnd: true }),
+      bytes,
+      maxSize,
+      (error) => toZstdError(error, maxSize),
+      () => tooLarge('zstd', maxSize),
+    ),
+};

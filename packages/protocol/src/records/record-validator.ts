@@ -1,0 +1,341 @@
+// Validates that the records of a batch match its header. It scans only the length fields, without allocating
+// or copying. The decompressed records may arrive in chunks that are split anywhere. See record-writer.ts for
+// the layout.
+//
+//   [ record ][ record ][ rec | ord ][ record ]        complete records: `#fastPath`, the hot loop
+//                           ^ chunk boundary           anything else: `#slowPath`, a resumable state machine
+//
+// Only `#slowPath` reports errors. `#fastPath` stops before any record that it cannot prove valid.
+//
+// Invariants, for any input:
+// - If `finish` returns, `RecordCursor` can read all records without an error, and their offset deltas are 0,
+//   1, 2 and so on.
+// - Memory use is constant.
+import { NO_TIMESTAMP, batchBaseTimestamp, batchRecordCount } from './batch-header.ts';
+import { RecordError } from './record-error.ts';
+import { MAX_RECORD_HEADERS } from './record-headers.ts';
+
+/** The reason why a well-formed record violates the rules. */
+export type RecordViolation = 'no-key' | 'too-old' | 'too-new';
+
+/** The rules that each record must meet. */
+export interface RecordRules {
+  readonly requiresKey: boolean;
+  /**
+   * The allowed timestamp range, in ms. A missing timestamp (-1) is always allowed, and an unsafe integer
+   * never is.
+   */
+  readonly minAllowedTimestamp: number;
+  readonly maxAllowedTimestamp: number;
+  /** `max.decompressed.message.bytes`. A larger record body throws RecordError. Unlimited by default. */
+  readonly maxRecordBytes?: number;
+  /** Called for each record that violates a rule. `index` starts at 0. */
+  onViolation(index: number, violation: RecordViolation, timestamp: number): void;
+}
+
+/** One byte each for size, attributes, timestamp, offset, key length, value length and header count. */
+const MIN_RECORD_SIZE = 7;
+
+/**
+ * The parser states, each named after the next expected field. HEADER_VALUE may be followed by HEADER_KEY.
+ */
+const SIZE = 0;
+const ATTRIBUTES = 1;
+const TIMESTAMP = 2;
+const OFFSET = 3;
+const KEY = 4;
+const VALUE = 5;
+const HEADER_COUNT = 6;
+const HEADER_KEY = 7;
+const HEADER_VALUE = 8;
+const RECORD_END = 9;
+
+/** A record with fewer headers than this does not count towards MAX_BATCH_HEADERS, and may take the fast path. */
+const MANY_HEADERS = 64;
+/** Maximum total number of headers in the records of one batch that have MANY_HEADERS or more. */
+const MAX_BATCH_HEADERS = 1_048_576;
+
+const MIN_INT32 = -(2 ** 31);
+/** The maximum encoded sizes of int32 and int64, in bytes. */
+const MAX_VARINT_SIZE = 5;
+const MAX_VARLONG_SIZE = 10;
+/**
+ * Skips the headers at `at` and returns their end position. `zigzag` is their one-byte encoded count. Handles
+ * only short keys and values. For anything else, returns a position other than `end`.
+ */
+function skipHeaders(bytes: Uint8Array, at: number, end: number, zigzag: number): number {
+  if (zigzag >= 0x80 || (zigzag & 1) === 1) return -1;
+  // The zigzag count is twice the header count, which equals the number of keys plus values.
+  for (let fields = zigzag; fields > 0; fields--) {
+    if (at >= end) return -1;
+    let size = bytes[at++]!;
+    if (size >= 0x80) size = (size & 0x7f) | (bytes[at++]! << 7);
+    if (size >= 0x4000) return -1;
+    if ((size & 1) === 0) at += size >> 1;
+    else if ((fields & 1) === 0) return -1;
+  }
+  return at;
+}
+
+export class RecordValidator {
+  readonly #count: number;
+  readonly #baseTimestamp: number;
+  readonly #rules: RecordRules;
+  readonly #oldest: number;
+  readonly #newest: number;
+  readonly #maxRecordBytes: number;
+  #maxTimestamp = NO_TIMESTAMP;
+  /** The number of records validated so far. */
+  #read = 0;
+  #batchHeaders = 0;
+
+  // The slow path state, for a record that spans chunks.
+  #next = SIZE;
+  /** The remaining bytes of the current key or value. */
+  #skip = 0;
+  /** The remaining bytes of the current record, including `#skip`. */
+  #left = 0;
+  #headers = 0;
+  #timestamp = NO_TIMESTAMP;
+  #hasKey = false;
+  /** The state of the current varint: the number of bytes read, and the sign and magnitude so far. */
+  #varintBytes = 0;
+  #negative = false;
+  #magnitude = 0;
+  #scale = 1;
+
+  /** @param at the start of a batch that has passed `checkBatchHeader` */
+  constructor(batch: Uint8Array, at: number, rules: RecordRules) {
+    this.#count = batchRecordCount(batch, at);
+    this.#baseTimestamp = batchBaseTimestamp(batch, at);
+    this.#rules = rules;
+    this.#maxRecordBytes = rules.maxRecordBytes ?? 2 ** 31 - 1;
+    this.#oldest = Math.max(rules.minAllowedTimestamp, Number.MIN_SAFE_INTEGER);
+    this.#newest = Math.min(rules.maxAllowedTimestamp, Number.MAX_SAFE_INTEGER);
+  }
+
+  /** The highest timestamp seen so far, in ms, or -1 if no record has one. */
+  get maxTimestamp(): number {
+    return this.#maxTimestamp;
+  }
+
+  /**
+   * Validates the next chunk of records, `bytes[at, end)`.
+   *
+   * @throws RecordError if the records do not match the header. The validator is unusable afterwards.
+   */
+  push(bytes: Uint8Array, at: number, end: number): void {
+    while (at < end) {
+      if (this.#next === SIZE && this.#varintBytes === 0) {
+        at = this.#fastPath(bytes, at, end);
+        if (at === end) return;
+        if (this.#read === this.#count) throw this.#error('unexpected bytes after the last record');
+      }
+      at = this.#slowPath(bytes, at, end);
+    }
+  }
+
+  /**
+   * Signals the end of the input.
+   *
+   * @throws RecordError if records are missing
+   */
+  finish(): void {
+    if (this.#read !== this.#count) throw this.#error('the batch ends before this record is complete');
+  }
+
+  /**
+   * Skips records that are complete within the chunk and clearly valid. Returns the position of the first
+   * other record.
+   *
+   * Varints of up to 4 bytes are decoded inline, because a function call doubles the run time. The
+   * continuation bit of each byte stays in the accumulated value, so a size comparison shows whether another
+   * byte follows.
+   */
+  #fastPath(bytes: Uint8Array, at: number, end: number): number {
+    const count = this.#count;
+    // Compare timestamps as deltas from the base timestamp.
+    const lowest = this.#oldest - this.#baseTimestamp;
+    const highest = this.#newest - this.#baseTimestamp;
+    const { requiresKey } = this.#rules;
+    // Zigzag-encoded, like the size that it is compared with.
+    const maxSize = Math.min(this.#maxRecordBytes, 0x7ff_ffff) * 2;
+    let read = this.#read;
+    let newest = MIN_INT32;
+    while (read < count && end - at >= MIN_RECORD_SIZE) {
+      let next = at;
+      let size = bytes[next++]!;
+      if (size >= 0x80) size = (size & 0x7f) | (bytes[next++]! << 7);
+      if (size >= 0x4000) size = (size & 0x3fff) | (bytes[next++]! << 14);
+      if (size >= 0x20_0000) size = (size & 0x1f_ffff) | (bytes[next++]! << 21);
+      const recordEnd = next + (size >> 1);
+      if ((size & 1) === 1 || size > maxSize || recordEnd > end) break;
+      next++;
+
+      let time = bytes[next++]!;
+      if (time >= 0x80) time = (time & 0x7f) | (bytes[next++]! << 7);
+      if (time >= 0x4000) time = (time & 0x3fff) | (bytes[next++]! << 14);
+      if (time >= 0x20_0000) time = (time & 0x1f_ffff) | (bytes[next++]! << 21);
+      if (time >= 0x1000_0000) break;
+      const timestamp = (time >> 1) ^ -(time & 1);
+      if (timestamp < lowest || timestamp > highest) break;
+
+      let offset = bytes[next++]!;
+      if (offset >= 0x80) offset = (offset & 0x7f) | (bytes[next++]! << 7);
+      if (offset >= 0x4000) offset = (offset & 0x3fff) | (bytes[next++]! << 14);
+      if (offset >= 0x20_0000) offset = (offset & 0x1f_ffff) | (bytes[next++]! << 21);
+      if (offset >= 0x1000_0000 || offset !== read << 1) break;
+
+      let key = bytes[next++]!;
+      if (key >= 0x80) key = (key & 0x7f) | (bytes[next++]! << 7);
+      if (key >= 0x4000) key = (key & 0x3fff) | (bytes[next++]! << 14);
+      if (key >= 0x20_0000 || (requiresKey && (key & 1) === 1)) break;
+      if ((key & 1) === 0) next += key >> 1;
+
+      if (next >= recordEnd) break;
+      let value = bytes[next++]!;
+      if (value >= 0x80) value = (value & 0x7f) | (bytes[next++]! << 7);
+      if (value >= 0x4000) value = (value & 0x3fff) | (bytes[next++]! << 14);
+      if (value >= 0x20_0000) value = (value & 0x1f_ffff) | (bytes[next++]! << 21);
+      if (value >= 0x1000_0000) break;
+      if ((value & 1) === 0) next += value >> 1;
+
+      if (next >= recordEnd) break;
+      const headers = bytes[next++]!;
+      if (headers !== 0) next = skipHeaders(bytes, next, recordEnd, headers);
+      if (next !== recordEnd) break;
+      if (timestamp > newest) newest = timestamp;
+      at = recordEnd;
+      read++;
+    }
+    this.#read = read;
+    if (newest > MIN_INT32) this.#maxTimestamp = Math.max(this.#maxTimestamp, this.#baseTimestamp + newest);
+    return at;
+  }
+
+  /** Parses field by field up to the end of the record or the chunk, and returns that position. */
+  #slowPath(bytes: Uint8Array, at: number, end: number): number {
+    for (;;) {
+      if (this.#skip > 0) {
+        const skipped = Math.min(this.#skip, end - at);
+        this.#skip -= skipped;
+        this.#left -= skipped;
+        at += skipped;
+      }
+      // Complete a record as soon as its last byte is consumed. Any other state at the end of a chunk is
+      // handled by the next chunk or by `finish`.
+      if (this.#skip === 0 && this.#next === RECORD_END) {
+        this.#endRecord();
+        return at;
+      }
+      if (at === end) return at;
+      if (this.#next !== SIZE && this.#left === 0)
+        throw this.#error('the record size is too small for its fields');
+      const byte = bytes[at++]!;
+      this.#left--;
+      if (this.#next === ATTRIBUTES) this.#next = TIMESTAMP;
+      else if (this.#readVarintByte(byte))
+        this.#onField(this.#negative ? -this.#magnitude - 1 : this.#magnitude);
+    }
+  }
+
+  /** Consumes one byte of a varint. Returns true if it was the last byte. */
+  #readVarintByte(byte: number): boolean {
+    if (this.#varintBytes === 0) {
+      this.#negative = (byte & 1) === 1;
+      this.#magnitude = (byte & 0x7f) >> 1;
+      this.#scale = 64;
+    } else {
+      this.#magnitude += (byte & 0x7f) * this.#scale;
+      this.#scale *= 128;
+    }
+    this.#varintBytes++;
+    const isLong = this.#next === TIMESTAMP;
+    if (!isLong && this.#magnitude >= 2 ** 31) throw this.#error('a varint exceeds 32 bits');
+    if (byte < 0x80) {
+      this.#varintBytes = 0;
+      return true;
+    }
+    if (this.#varintBytes === (isLong ? MAX_VARLONG_SIZE : MAX_VARINT_SIZE))
+      throw this.#error(`a varint is longer than ${this.#varintBytes} bytes`);
+    return false;
+  }
+
+  /** Handles the decoded varint of the current field. */
+  #onField(value: number): void {
+    switch (this.#next) {
+      case SIZE:
+        if (value <= 0) throw this.#error(`its size is ${value}`);
+        if (value > this.#maxRecordBytes)
+          throw this.#error(
+            `its size is ${value} bytes, which exceeds max.decompressed.message.bytes (${this.#maxRecordBytes})`,
+          );
+        this.#left = value;
+        this.#next = ATTRIBUTES;
+        return;
+      case TIMESTAMP:
+        // A delta beyond 2^53 is inexact and must be rejected, so do not let the sum bring it back into
+        // range.
+        this.#timestamp = Number.isSafeInteger(value) ? this.#baseTimestamp + value : value;
+        this.#next = OFFSET;
+        return;
+      case OFFSET:
+        if (value !== this.#read) throw this.#error(`its offset delta is ${value}, expected ${this.#read}`);
+        this.#next = KEY;
+        return;
+      case KEY:
+        this.#hasKey = value >= 0;
+        this.#skipField(value, 'key');
+        this.#next = VALUE;
+        return;
+      case VALUE:
+        this.#skipField(value, 'value');
+        this.#next = HEADER_COUNT;
+        return;
+      case HEADER_COUNT:
+        // A header takes at least 2 bytes.
+        if (value < 0 || value * 2 > this.#left)
+          throw this.#error(`it has ${value} headers in ${this.#left} bytes`);
+        if (value > MAX_RECORD_HEADERS)
+          throw this.#error(`it has ${value} headers, and the limit is ${MAX_RECORD_HEADERS}`);
+        if (value >= MANY_HEADERS) this.#batchHeaders += value;
+        if (this.#batchHeaders > MAX_BATCH_HEADERS)
+          throw this.#error(`the batch has more than ${MAX_BATCH_HEADERS} headers; send smaller batches`);
+        this.#headers = value;
+        this.#next = value === 0 ? RECORD_END : HEADER_KEY;
+        return;
+      case HEADER_KEY:
+        if (value < 0) throw this.#error('a header has a null key');
+        this.#skipField(value, 'header key');
+        this.#next = HEADER_VALUE;
+        return;
+      default:
+        this.#skipField(value, 'header value');
+        this.#headers--;
+        this.#next = this.#headers === 0 ? RECORD_END : HEADER_KEY;
+    }
+  }
+
+  #skipField(size: number, detail: string): void {
+    if (size > this.#left)
+      throw this.#error(`its ${detail} length ${size} exceeds the remaining ${this.#left} bytes`);
+    this.#skip = Math.max(size, 0);
+  }
+
+  #endRecord(): void {
+    if (this.#left !== 0) throw this.#error(`${this.#left} unexpected bytes after its last field`);
+    const timestamp = this.#timestamp;
+    const index = this.#read;
+    if (timestamp > this.#maxTimestamp) this.#maxTimestamp = timestamp;
+    this.#read++;
+    this.#next = SIZE;
+    if (this.#rules.requiresKey && !this.#hasKey) this.#rules.onViolation(index, 'no-key', timestamp);
+    else if (timestamp === NO_TIMESTAMP) return;
+    else if (timestamp < this.#oldest) this.#rules.onViolation(index, 'too-old', timestamp);
+    else if (timestamp > this.#newest) this.#rules.onViolation(index, 'too-new', timestamp);
+  }
+
+  #error(detail: string): RecordError {
+    return new RecordError(`record ${this.#read} of ${this.#count}: ${detail}`);
+  }
+}

@@ -1,0 +1,387 @@
+// Sends signed requests to one bucket, with timeouts, retries and connection reuse.
+//
+// Bodies carry a checksum instead of a signature, because signing them would cost more than the rest of the
+// request. We do not send `Expect: 100-continue`, which would add a round trip.
+//
+// Invariants:
+// - The buffers of a request body are not read after the request has settled.
+// - Errors contain no credentials.
+
+import http from 'node:http';
+import type { IncomingMessage, RequestOptions } from 'node:http';
+import https from 'node:https';
+import { text } from 'node:stream/consumers';
+import { defaultProvider } from '@aws-sdk/credential-provider-node';
+import { Sha256 } from '@smithy/core/checksum';
+import { loadConfig } from '@smithy/core/config';
+import { SignatureV4 } from '@smithy/signature-v4';
+import type { Clock } from '../clock.ts';
+import { ObjectStoreError } from '../object-store.ts';
+import type { Random } from '../random.ts';
+import { DirectReads } from './direct-reads.ts';
+import { NodeNetwork } from './node-network.ts';
+import { NodeTlsNetwork } from './node-tls-network.ts';
+import { S3Error } from './s3-error.ts';
+
+// Retries object storage requests, with a timeout for each attempt.
+//
+//   attempt --timeout or UNAVAILABLE--> wait 0-100 ms --> attempt --> wait 0-200 ms --> ... --> last error
+//
+// The backoff has full jitter, so that requests that failed together do not retry together.
+
+const INITIAL_BACKOFF_MS = 100;
+
+export interface RetryOptions {
+  readonly clock: Clock;
+  readonly random: Random;
+  /** The prefix of the error message, for example `Cannot read a`. */
+  readonly action: string;
+  /** The maximum number of attempts. Use 1 for a request that must not be repeated. */
+  readonly maxAttempts: number;
+  /** The timeout of each attempt. */
+  readonly timeoutMs: number;
+}
+
+/**
+ * Runs `work` until it succeeds, fails with a permanent error or runs out of attempts.
+ *
+ * @param work performs one attempt. It should stop soon after the signal is aborted, but is not awaited then.
+ * @throws ObjectStoreError from the last attempt
+ */
+export async function withRetries<T>(
+  options: RetryOptions,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const { clock, random, maxAttempts } = options;
+  for (let attemptNumber = 1; ; attemptNumber++) {
+    try {
+      return await withTimeout(options, work);
+    } catch (error) {
+      const shouldRetry =
+        error instanceof ObjectStoreError && error.code === 'UNAVAILABLE' && attemptNumber < maxAttempts;
+      if (!shouldRetry) throw error;
+    }
+    await new Promise<void>((resolve) => {
+      clock.setTimer(random.integer(INITIAL_BACKOFF_MS * 2 ** (attemptNumber - 1) + 1), resolve);
+    });
+  }
+}
+
+function withTimeout<T>(
+  { clock, action, timeoutMs }: RetryOptions,
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const controller = new AbortController();
+    const timer = clock.setTimer(timeoutMs, () => {
+      reject(new ObjectStoreError('UNAVAILABLE', `${action}: no response within ${timeoutMs} ms`));
+      controller.abort();
+    });
+    work(controller.signal)
+      .finally(() => timer.cancel())
+      .then(resolve, reject);
+  });
+}
+
+// Resolves S3 credentials and configuration from the standard AWS sources, using the AWS libraries.
+//
+//   credentials   environment, ~/.aws (profiles, SSO, processes), web identity, container and instance roles
+//   region        AWS_REGION, AWS_DEFAULT_REGION, the profile
+//   endpoint      AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, the profile
+//
+// Temporary credentials are refreshed before they expire.
+//
+// Invariants: reloading credentials bypasses the file cache, because the files may contain rotated keys.
+
+export interface S3Credentials {
+  readonly accessKeyId: string;
+  readonly secretAccessKey: string;
+  readonly sessionToken?: string;
+}
+
+export interface RequestToSign {
+  readonly method: string;
+  readonly protocol: string;
+  readonly hostname: string;
+  readonly path: string;
+  readonly query: Record<string, string>;
+  readonly headers: Record<string, string>;
+}
+
+export class S3Signer {
+  readonly #region: string;
+  readonly #staticCredentials: S3Credentials | undefined;
+  #signer: SignatureV4;
+  #hadCredentials = false;
+
+  constructor(region: string, credentials: S3Credentials | undefined) {
+    this.#region = region;
+    this.#staticCredentials = credentials;
+    this.#signer = this.#newSigner();
+  }
+
+  /**
+   * Returns the signed request headers.
+   *
+   * @throws ObjectStoreError with code `REFUSED` if credentials were never found, or `UNAVAILABLE` if they
+   *   were found before, which suggests that the provider is unreachable
+   */
+  async sign(request: RequestToSign, nowMs: number): Promise<Record<string, string>> {
+    try {
+      const signed = await this.#signer.sign(request, { signingDate: new Date(nowMs) });
+      this.#hadCredentials = true;
+      return signed.headers;
+    } catch (error) {
+      this.reloadCredentials();
+      // The message from the library lists the sources that it tried and contains no secrets.
+      throw new ObjectStoreError(
+        this.#hadCredentials ? 'UNAVAILABLE' : 'REFUSED',
+        `no credentials were found (${(error as Error).message}). Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, name a profile in AWS_PROFILE, or give this machine a role`,
+      );
+    }
+  }
+
+  /** Discards the cached credentials, so that the next request resolves them again. */
+  reloadCredentials(): void {
+    this.#signer = this.#newSigner();
+  }
+
+  #newSigner(): SignatureV4 {
+    return new SignatureV4({
+      service: 's3',
+      region: this.#region,
+      credentials: this.#staticCredentials ?? defaultProvider({ ignoreCache: true }),
+      sha256: Sha256,
+      uriEscapePath: false,
+    });
+  }
+}
+
+/** Returns the endpoint and region from the environment or the AWS profile. */
+export async function loadS3Config(): Promise<{ endpoint: string | undefined; region: string | undefined }> {
+  const [endpoint, region] = await Promise.all([
+    loadConfigValue(['AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'], 'endpoint_url'),
+    loadConfigValue(['AWS_REGION', 'AWS_DEFAULT_REGION'], 'region'),
+  ]);
+  return { endpoint, region };
+}
+
+async function loadConfigValue(variables: readonly string[], entry: string): Promise<string | undefined> {
+  const value = await loadConfig(
+    {
+      environmentVariableSelector: (environment) =>
+        variables.map((name) => environment[name]).find((found) => found !== undefined && found !== ''),
+      configFileSelector: (profile) => profile[entry],
+      default: '',
+    },
+    { ignoreCache: true },
+  )();
+  return value === '' ? undefined : value;
+}
+
+/** Further requests wait for a free connection. The wait counts toward their timeout. */
+const MAX_CONNECTIONS = 64;
+
+const MAX_ATTEMPTS = 3;
+
+const DEFAULT_TIMEOUT_MS = 5000;
+
+/** The minimum expected throughput, 1 MB/s. The timeout grows with the body size at this rate. */
+const MIN_BYTES_PER_MS = 1000;
+
+/** Errors after which credentials are reloaded, because they may have been rotated. */
+const CREDENTIAL_ERRORS: ReadonlySet<string> = new Set([
+  'ExpiredToken',
+  'InvalidAccessKeyId',
+  'SignatureDoesNotMatch',
+]);
+
+export interface S3Options {
+  readonly clock: Clock;
+  readonly random: Random;
+  /** Defaults to the standard AWS credential chain. */
+  readonly credentials?: S3Credentials | undefined;
+  /** The timeout of each attempt, plus 1 second per MB transferred. Defaults to 5,000 ms. */
+  readonly timeoutMs?: number | undefined;
+}
+
+export interface S3Request {
+  /** Describes the request in error messages, for example `read a from s3://bucket`. */
+  readonly action: string;
+  readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
+  /** Undefined for a request on the bucket itself. */
+  readonly key?: string;
+  readonly query?: Record<string, string>;
+  readonly headers?: Record<string, string>;
+  readonly body?: readonly Uint8Array[];
+  /** The number of bytes sent or requested. */
+  readonly bytes?: number;
+  /** Disables retries. */
+  readonly noRetry?: boolean;
+}
+
+export class S3Client {
+  readonly #base: URL;
+  readonly #options: S3Options;
+  readonly #signer: S3Signer;
+  readonly #agent: http.Agent;
+  readonly #reads: DirectReads;
+  /**
+   * The server time minus the local time. S3 rejects signatures whose timestamp is off by several minutes.
+   */
+  #clockSkewMs = 0;
+
+  /** @param base the URL of the bucket */
+  constructor(base: URL, region: string, options: S3Options) {
+    this.#base = base;
+    this.#options = options;
+    this.#signer = new S3Signer(region, options.credentials);
+    const { Agent } = base.protocol === 'https:' ? https : http;
+    this.#agent = new Agent({ keepAlive: true, maxSockets: MAX_CONNECTIONS });
+    const isSecure = base.protocol === 'https:';
+    const port = Number(base.port === '' ? (isSecure ? 443 : 80) : base.port);
+    const dialer = isSecure ? new NodeTlsNetwork() : new NodeNetwork();
+    this.#reads = new DirectReads(dialer, { host: bareHostname(base), port });
+  }
+
+  /**
+   * Sends a request, with retries.
+   *
+   * @param read consumes the entire response. It is called only for a successful response.
+   * @throws ObjectStoreError, which is an S3Error if the server responded
+   */
+  send<T>(request: S3Request, read: (response: IncomingMessage) => Promise<T>): Promise<T> {
+    return this.#retry(request, (action, signal) => this.#sendOnce(request, action, signal, read));
+  }
+
+  /**
+   * Like `send`, but reads a range directly into `into`. `read` is used only for the fallback to node:http.
+   */
+  sendInto(
+    request: S3Request,
+    into: Uint8Array,
+    read: (response: IncomingMessage) => Promise<Uint8Array>,
+  ): Promise<Uint8Array> {
+    return this.#retry(request, async (action, signal) => {
+      const { path, headers } = await this.#signed(request);
+      const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}`);
+      const head = [`GET ${path} HTTP/1.1`, ...lines].join('\r\n');
+      return (
+        (await this.#reads.get(head, into, signal)) ?? (await this.#sendOnce(request, action, signal, read))
+      );
+    });
+  }
+
+  #retry<T>(request: S3Request, work: (action: string, signal: AbortSignal) => Promise<T>): Promise<T> {
+    const { clock, random, timeoutMs = DEFAULT_TIMEOUT_MS } = this.#options;
+    const action = `Cannot ${request.action}`;
+    const retryOptions = {
+      clock,
+      random,
+      action,
+      maxAttempts: request.noRetry === true ? 1 : MAX_ATTEMPTS,
+      timeoutMs: timeoutMs + Math.ceil((request.bytes ?? 0) / MIN_BYTES_PER_MS),
+    };
+    return withRetries(retryOptions, async (signal) => {
+      try {
+        return await work(action, signal);
+      } catch (error) {
+        if (error instanceof S3Error) throw error;
+        if (error instanceof ObjectStoreError)
+          throw new ObjectStoreError(error.code, `${action}: ${error.message}`);
+        throw new ObjectStoreError(
+          'UNAVAILABLE',
+          `${action}: ${describeNetworkError(error as NodeJS.ErrnoException)}`,
+        );
+      }
+    });
+  }
+
+  /** Closes all connections. In-flight requests fail. */
+  close(): void {
+    this.#agent.destroy();
+    this.#reads.close();
+  }
+
+  async #sendOnce<T>(
+    request: S3Request,
+    action: string,
+    signal: AbortSignal,
+    read: (response: IncomingMessage) => Promise<T>,
+  ): Promise<T> {
+    const response = await this.#exchange(request, signal);
+    const { statusCode = 0, headers } = response;
+    if (statusCode < 300) return read(response);
+    const region = headers['x-amz-bucket-region'];
+    const error = new S3Error(
+      action,
+      statusCode,
+      await text(response),
+      region === undefined ? undefined : String(region),
+    );
+    this.#adjustAfterError(error, headers.date);
+    throw error;
+  }
+
+  /** Reloads credentials or corrects the clock skew for the next request. */
+  #adjustAfterError({ s3Code }: S3Error, date: string | undefined): void {
+    if (CREDENTIAL_ERRORS.has(s3Code)) this.#signer.reloadCredentials();
+    if (s3Code !== 'RequestTimeTooSkewed') return;
+    const serverTime = Date.parse(date ?? '');
+    if (!Number.isNaN(serverTime)) this.#clockSkewMs = serverTime - this.#options.clock.now();
+  }
+
+  async #signed(request: S3Request): Promise<{ path: string; headers: Record<string, string> }> {
+    const { method, key, query = {} } = request;
+    const { protocol, hostname, host, pathname } = this.#base;
+    const path = key === undefined ? pathname : `${pathname.replace(/\/$/, '')}/${encodeKey(key)}`;
+    const headers = { host, 'x-amz-content-sha256': 'UNSIGNED-PAYLOAD', ...request.headers };
+    const toSign = { method, protocol, hostname, path, query, headers };
+    const signed = await this.#signer.sign(toSign, this.#options.clock.now() + this.#clockSkewMs);
+    const search = new URLSearchParams(query).toString().replaceAll('+', '%20');
+    return { path: search === '' ? path : `${path}?${search}`, headers: signed };
+  }
+
+  async #exchange(request: S3Request, signal: AbortSignal): Promise<IncomingMessage> {
+    const { method, body = [] } = request;
+    const { protocol, port } = this.#base;
+    const options: RequestOptions = {
+      method,
+      protocol,
+      hostname: bareHostname(this.#base),
+      ...(await this.#signed(request)),
+      agent: this.#agent,
+      signal,
+      ...(port === '' ? {} : { port }),
+    };
+    return new Promise((resolve, reject) => {
+      const outgoing = (protocol === 'https:' ? https : http).request(options, resolve);
+      outgoing.on('error', reject);
+      outgoing.cork();
+      for (const chunk of body) outgoing.write(chunk);
+      outgoing.uncork();
+      outgoing.end();
+    });
+  }
+}
+
+/** Returns the host name, without the brackets around an IPv6 address. */
+function bareHostname({ hostname }: URL): string {
+  return hostname.replace(/^\[(.*)\]$/, '$1');
+}
+
+/** Describes a network error. */
+function describeNetworkError({ code, message }: NodeJS.ErrnoException): string {
+  // The OpenSSL message for this case only refers to OpenSSL source files.
+  if (code === 'EPROTO')
+    return 'the endpoint does not support TLS. Check whether it should be http:// instead of https://.';
+  // The error has no message if several addresses were tried.
+  return message === '' ? String(code) : message;
+}
+
+/** Signature Version 4 percent-encodes everything except unreserved characters (RFC 3986) and slashes. */
+function encodeKey(key: string): string {
+  return encodeURIComponent(key)
+    .replaceAll('%2F', '/')
+    .replaceAll(/[!'()*]/g, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`);
+}

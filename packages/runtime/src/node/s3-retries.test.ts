@@ -1,0 +1,84 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+
+import { ObjectStoreError, type ObjectStoreErrorCode } from '../object-store.ts';
+import { SimulatedScheduler } from '../simulated/simulated-scheduler.ts';
+import { withRetries } from './s3-client.ts';
+
+const failure = (code: ObjectStoreErrorCode, message = 'request failed'): Promise<never> =>
+  Promise.reject(new ObjectStoreError(code, message));
+
+describe('withRetries', () => {
+  it('retries with exponential backoff and jitter while the store is unavailable', async () => {
+    const backoffs = new Set<number>();
+    for (let seed = 0; seed < 50; seed++) {
+      const { clock, random, run } = createFixture(seed);
+      const startTimes: number[] = [];
+      const options = { clock, random, action: 'Cannot read', maxAttempts: 4, timeoutMs: 1000 };
+      const work = withRetries(options, () => {
+        startTimes.push(clock.monotonic());
+        return startTimes.length < 4 ? failure('UNAVAILABLE') : Promise.resolve('done');
+      });
+      assert.equal(await run(work), 'done');
+      const [first = 0, second = 0, third = 0, fourth = 0] = startTimes;
+      assert.ok(second - first <= 100 && third - second <= 200 && fourth - third <= 400);
+      backoffs.add(fourth - third);
+    }
+    assert.ok(Math.max(...backoffs) > 200 && backoffs.size > 20, 'the backoff must grow and vary');
+  });
+
+  it('throws the last error, or the first non-retriable error', async () => {
+    for (const [code, expected] of [
+      ['UNAVAILABLE', 3],
+      ['REFUSED', 1],
+      ['EXISTS', 1],
+      ['NOT_FOUND', 1],
+    ] as const) {
+      const { clock, random, run } = createFixture(1);
+      let count = 0;
+      const work = withRetries(
+        { clock, random, action: 'Cannot read', maxAttempts: 3, timeoutMs: 1000 },
+        () => failure(code, `number ${(count += 1)}`),
+      );
+      await assert.rejects(run(work), { code, message: `number ${expected}` });
+    }
+  });
+
+  it('times out and aborts an attempt that ignores the signal', async () => {
+    const { clock, random, run } = createFixture(1);
+    const signals: AbortSignal[] = [];
+    const work = withRetries(
+      { clock, random, action: 'Cannot read', maxAttempts: 2, timeoutMs: 1000 },
+      (signal) => {
+        signals.push(signal);
+        return new Promise<never>(() => {});
+      },
+    );
+    await assert.rejects(run(work), {
+      code: 'UNAVAILABLE',
+      message: 'Cannot read: no response within 1000 ms',
+    });
+    assert.ok(clock.monotonic() >= 2000 && clock.monotonic() <= 2100);
+    assert.deepEqual(
+      signals.map((signal) => signal.aborted),
+      [true, true],
+    );
+  });
+
+  it('cancels its timer on success', async () => {
+    const { clock, random, run } = createFixture(1);
+    await run(
+      withRetries({ clock, random, action: 'Cannot read', maxAttempts: 1, timeoutMs: 1000 }, () =>
+        Promise.resolve(),
+      ),
+    );
+    assert.equal(clock.pending, 0);
+  });
+});
+
+function createFixture(seed: number): Pick<SimulatedScheduler, 'clock' | 'random'> & {
+  run: <T>(work: Promise<T>) => Promise<T>;
+} {
+  const scheduler = SimulatedScheduler.fromSeed(seed);
+  return { clock: scheduler.clock, random: scheduler.random, run: (work) => scheduler.run(work) };
+}

@@ -1,0 +1,143 @@
+// Upgrades an accepted socket to TLS on the broker side.
+//
+// We do not use tls.Server, because it reports a connection only after the handshake. Connection limits would
+// then miss pending handshakes.
+//
+// Invariants: no data is delivered until the handshake has completed and the client certificate, if there is
+// one, is verified.
+import type net from 'node:net';
+import type tls from 'node:tls';
+import type { ListenerTls, TlsPeer } from '../network.ts';
+import type { NodeConnection } from './node-connection.ts';
+
+// Wraps an accepted socket in a TLSSocket that reads into our own buffer.
+//
+// Node allocates a buffer for each decrypted record, and garbage-collecting those costs twice as much as the
+// rest of the receive path (docs/decisions/network-reads.md). The `onread` option avoids that, but works only
+// for a TLSSocket that does not wrap another socket. So we pass no socket to the constructor, and inject the
+// accepted socket through two undocumented methods that the constructor calls. If those methods change, we
+// fall back to `data` events.
+
+/** The maximum size of a TLS record. */
+export const TLS_RECORD_BYTES = 16 * 1024;
+
+interface ReadingSocketOptions extends tls.TLSSocketOptions {
+  readonly onread: net.OnReadOpts;
+  readonly accepted: net.Socket & { readonly _handle?: object };
+}
+
+interface TlsSocketInternals extends tls.TLSSocket {
+  readonly _tlsOptions: ReadingSocketOptions;
+  _wrapHandle(wrap: net.Socket, handle: object | undefined, isBeingWritten: boolean): unknown;
+  _init(socket: net.Socket, wrap: net.Socket): void;
+}
+
+interface SocketClass {
+  new (socket: undefined, options: ReadingSocketOptions): TlsSocketInternals;
+  readonly prototype: Partial<TlsSocketInternals>;
+}
+
+/** Created on first use, because node:tls is slow to load. */
+let ReadingSocket: SocketClass | undefined;
+
+/**
+ * Creates the TLS socket. The caller must attach it to `connection`.
+ *
+ * @param accepted a socket that has not been read from or written to
+ */
+export function createServerTlsSocket(
+  accepted: net.Socket,
+  connection: NodeConnection,
+  options: tls.TLSSocketOptions,
+): tls.TLSSocket {
+  const { TLSSocket } = process.getBuiltinModule('node:tls');
+  ReadingSocket ??= readingSocketClass(TLSSocket as unknown as SocketClass);
+  if (ReadingSocket === undefined) return new TLSSocket(accepted, options);
+  const onread = connection.onread(Buffer.allocUnsafeSlow(TLS_RECORD_BYTES));
+  return new ReadingSocket(undefined, { ...options, onread, accepted });
+}
+
+function readingSocketClass(Base: SocketClass): SocketClass | undefined {
+  if (Base.prototype['_wrapHandle']?.length !== 3 || Base.prototype['_init']?.length !== 2) return undefined;
+  return class extends Base {
+    override _wrapHandle(): unknown {
+      const { accepted } = this['_tlsOptions'];
+      return super['_wrapHandle'](accepted, accepted['_handle'], false);
+    }
+
+    override _init(): void {
+      const { accepted } = this['_tlsOptions'];
+      super['_init'](accepted, accepted);
+    }
+  };
+}
+
+const BINDING_LABEL = 'EXPORTER-Channel-Binding';
+const BINDING_BYTES = 32;
+/** The fatal TLS alert "unexpected message". */
+const UNEXPECTED_MESSAGE_ALERT = Buffer.from([21, 3, 3, 0, 2, 2, 10]);
+/**
+ * A connection may update its keys this many times, plus once per BYTES_PER_KEY_UPDATE of traffic. Real
+ * clients update keys once in several gigabytes.
+ */
+const BASE_KEY_UPDATES = 100;
+const BYTES_PER_KEY_UPDATE = 16 * 1024;
+
+export function upgradeToTls(accepted: net.Socket, connection: NodeConnection, options: ListenerTls): void {
+  const socket = createServerTlsSocket(accepted, connection, {
+    isServer: true,
+    secureContext: options.context(),
+    requestCert: options.clientAuth !== 'none',
+    // This only fails the handshake if the certificate is missing. A presented certificate is verified below.
+    rejectUnauthorized: options.clientAuth === 'required',
+  });
+  connection.attach(socket);
+  // OpenSSL does not respond to a plaintext client, which would retry forever. Send the same alert as Kafka,
+  // which clients recognize and report.
+  socket.on('_tlsError', (error: NodeJS.ErrnoException) => {
+    if (error.code === 'ERR_SSL_WRONG_VERSION_NUMBER') accepted.write(UNEXPECTED_MESSAGE_ALERT);
+    // After the handshake, Node would keep reading and buffer everything that it cannot decrypt.
+    connection.destroy(error);
+  });
+  socket.on('secure', () => {
+    const certificate = options.clientAuth === 'none' ? undefined : socket.getPeerX509Certificate();
+    const verifyError = certificate === undefined ? null : (getTlsHandle(socket)?.verifyError() ?? null);
+    if (verifyError !== null) {
+      connection.destroy(new Error(`the client's certificate is not trusted: ${verifyError.message}`));
+      return;
+    }
+    connection.tlsPeer = createTlsPeer(socket, certificate?.raw);
+    limitKeyUpdates(socket, connection);
+  });
+}
+
+/**
+ * Limits the rate of TLS 1.3 KeyUpdate messages. Each costs the client 27 bytes but costs us as much as a
+ * large request, and no other limit applies because it carries no data. Node exposes key updates only as
+ * `keylog` events, so we count those without reading them.
+ */
+function limitKeyUpdates(socket: tls.TLSSocket, connection: NodeConnection): void {
+  let keyUpdates = 0;
+  socket.on('keylog', () => {
+    keyUpdates += 1;
+    if (keyUpdates > BASE_KEY_UPDATES + (socket.bytesRead + socket.bytesWritten) / BYTES_PER_KEY_UPDATE)
+      connection.destroy(new Error('the client sent too many TLS key updates'));
+  });
+  getTlsHandle(socket)?.enableKeylogCallback?.();
+}
+
+export const createTlsPeer = (socket: tls.TLSSocket, certificate: Uint8Array | undefined): TlsPeer => ({
+  certificate,
+  channelBinding: () => socket.exportKeyingMaterial(BINDING_BYTES, BINDING_LABEL, Buffer.alloc(0)),
+});
+
+/** The undocumented handle methods that tls.Server also uses. */
+interface TlsHandle {
+  verifyError(): Error | null;
+  enableKeylogCallback?(): void;
+}
+
+function getTlsHandle(socket: tls.TLSSocket): TlsHandle | null {
+  const { _handle: handle } = socket as unknown as { _handle: TlsHandle | null };
+  return handle;
+}

@@ -1,0 +1,392 @@
+// `moldau adopt` imports the topics of a stopped Kafka node into a data directory and preserves their
+// offsets.
+//
+// 1. Lock the source directories, read their metadata and build a plan.
+// 2. Lock the data directory. Check for conflicting topics and for free space.
+// 3. Write and sync every partition under `<data>/adopting/`.
+// 4. Add the partitions to `logs/checkpoint` and rename their directories into `logs/`.
+// 5. Create all topics in one metadata change. This commits the adoption.
+//
+// After an interruption before step 5, the next startup removes the staged files and any partitions without a
+// topic.
+//
+// Invariants:
+// - The source is never modified.
+// - After a crash at any point, the target has either all of the topics or none.
+// - Existing topics in the target are unchanged.
+import type { Clock, Disk, Random } from '@moldau/runtime';
+import { openDataDirectory, type DataDirectory } from '@moldau/broker/process/data-directory.ts';
+import { writeCheckpoint, type PartitionCheckpoint } from '@moldau/broker/storage/local/checkpoint-file.ts';
+import { partitionDirectoryName } from '@moldau/broker/storage/local/partition/partition-files.ts';
+import { DEFAULT_LOCAL_LOG_CONFIG } from '@moldau/broker/storage/local/config.ts';
+import { recoverStore } from '@moldau/broker/storage/local/recovery.ts';
+import type { MetadataChange } from '@moldau/broker/metadata/image/change.ts';
+import type { MetadataImage } from '@moldau/broker/metadata/image/image.ts';
+import { GROUP_METADATA_TOPIC, INTERNAL_TOPICS } from '@moldau/broker/config/internal-topics.ts';
+import { openLocalMetadataStore } from '@moldau/broker/metadata/local/local-metadata-store.ts';
+import { newClusterId, newTopicId } from '@moldau/broker/metadata/ids.ts';
+import { PRODUCER_ID_BLOCK_SIZE } from '@moldau/broker/metadata/controller/producer-ids.ts';
+import { findCollidingTopic } from '@moldau/broker/metadata/image/topic-name.ts';
+import { AdoptError } from './adopt-error.ts';
+import { adoptPartition } from './adopt-partition.ts';
+import {
+  planAdoption,
+  type AdoptionSelection,
+  type AdoptionPlan,
+  type PlannedTopic,
+} from './adoption-plan.ts';
+import { readClusterMetadata, type ClusterMetadata } from './kraft-metadata.ts';
+import { CommittedGroups } from './committed-groups.ts';
+import { lockKafkaLogDir, readKafkaLogDir, type KafkaLogDir } from './kafka-log-dir.ts';
+
+export interface AdoptOptions extends AdoptionSelection {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly random: Random;
+  /** Kafka's log directories, without trailing slashes. */
+  readonly from: readonly string[];
+  /** The target data directory. */
+  readonly data: string;
+  /** Hard-link sealed segments instead of copying them. */
+  readonly link: boolean;
+  /** Read and verify everything, but write nothing. */
+  readonly dryRun: boolean;
+  /** Called frequently with the progress. */
+  readonly onProgress?: (progress: AdoptProgress) => void;
+}
+
+export interface AdoptProgress {
+  /** `topic-partition`. */
+  readonly partition: string;
+  readonly bytes: number;
+  readonly totalBytes: number;
+}
+
+export interface AdoptedTopic {
+  readonly name: string;
+  readonly partitions: number;
+  /** The sum of end offset minus start offset over all partitions. */
+  readonly offsets: number;
+  readonly bytes: number;
+}
+
+export interface AdoptReport {
+  readonly clusterId: string | undefined;
+  readonly topics: readonly AdoptedTopic[];
+  /** The number of groups with committed offsets. */
+  readonly groups: number;
+  /** Warnings for the user, as full sentences. */
+  readonly notices: readonly string[];
+}
+
+const STAGING = 'adopting';
+/** Extra free space needed for the checkpoint, metadata and WAL. */
+const SPACE_RESERVE_BYTES = 64 * 1024 * 1024;
+const DEFAULT_INDEX_INTERVAL_BYTES = 4096;
+
+/**
+ * @throws AdoptError, DataDirectoryError, MetadataError, LogError or DiskError. The target is then unchanged.
+ */
+export async function adopt(options: AdoptOptions): Promise<AdoptReport> {
+  const { disk, from, data } = options;
+  checkPaths(from, data);
+  const locks = [];
+  try {
+    for (const path of from) locks.push(await lockKafkaLogDir(disk, path));
+    const dirs: KafkaLogDir[] = [];
+    for (const path of from) dirs.push(await readKafkaLogDir(disk, path));
+    const plan = planAdoption(dirs, await newestMetadata(disk, dirs), options);
+    return options.dryRun
+      ? await new Adoption(options, plan, undefined).dryRun()
+      : await adoptInto(options, plan);
+  } finally {
+    for (const lock of locks) await lock.release();
+  }
+}
+
+function checkPaths(from: readonly string[], data: string): void {
+  if (from.length === 0) throw new AdoptError('SOURCE', 'No Kafka log directory was given.');
+  for (const [i, path] of from.entries()) {
+    if (from.indexOf(path) !== i) throw new AdoptError('SOURCE', `${path} was given twice.`);
+    if (`${data}/`.startsWith(`${path}/`) || `${path}/`.startsWith(`${data}/`)) {
+      throw new AdoptError(
+        'TARGET',
+        `The data directory ${data} and the log directory ${path} overlap. Kafka's directory must not ` +
+          'be modified, so choose another with --data.',
+      );
+    }
+  }
+}
+
+/** Each node has a copy of the KRaft metadata log. Returns the copy with the highest end offset. */
+async function newestMetadata(
+  disk: Disk,
+  dirs: readonly KafkaLogDir[],
+): Promise<ClusterMetadata | undefined> {
+  let newest: ClusterMetadata | undefined;
+  for (const { metadataDirectory } of dirs) {
+    if (metadataDirectory === undefined) continue;
+    const metadata = await readClusterMetadata(disk, metadataDirectory);
+    if (newest === undefined || metadata.endOffset > newest.endOffset) newest = metadata;
+  }
+  const kraft = dirs.find((dir) => !dir.zooKeeper);
+  if (newest === undefined && kraft !== undefined) {
+    throw new AdoptError(
+      'SOURCE',
+      'None of the directories contains the KRaft metadata log (__cluster_metadata-0), which lists ' +
+        'the topics. Add another --from with the metadata.log.dir (or else all log.dirs) of the node ' +
+        `that owns ${kraft.path}.`,
+    );
+  }
+  return newest;
+}
+
+async function adoptInto(options: AdoptOptions, plan: AdoptionPlan): Promise<AdoptReport> {
+  const directory = await openDataDirectory(options.disk, options.data);
+  try {
+    return await new Adoption(options, plan, directory).run();
+  } finally {
+    await directory.release();
+  }
+}
+
+class Adoption {
+  readonly #options: AdoptOptions;
+  readonly #plan: AdoptionPlan;
+  readonly #target: DataDirectory | undefined;
+  readonly #notices: string[];
+  /** Topic IDs by name. Generated for topics that have none in Kafka. */
+  readonly #ids = new Map<string, string>();
+  readonly #checkpoints: PartitionCheckpoint[] = [];
+  readonly #topics: AdoptedTopic[] = [];
+  readonly #changes: MetadataChange[] = [];
+  #maxProducerId = -1;
+  #bytes = 0;
+  #totalBytes = 0;
+
+  constructor(options: AdoptOptions, plan: AdoptionPlan, target: DataDirectory | undefined) {
+    this.#options = options;
+    this.#plan = plan;
+    this.#target = target;
+    this.#notices = [...plan.notices];
+    for (const { name, id } of plan.topics) this.#ids.set(name, id ?? newTopicId(options.random));
+  }
+
+  /** Reads and verifies everything without writing. */
+  async dryRun(): Promise<AdoptReport> {
+    this.#totalBytes = await this.#sourceBytes();
+    await this.#partitions(undefined);
+    const groups = new CommittedGroups();
+    for (const topic of this.#plan.topics) {
+      if (topic.name !== GROUP_METADATA_TOPIC) continue;
+      for (const { source } of topic.partitions)
+        if (source !== undefined) await groups.read(this.#options.disk, source.directory.path);
+    }
+    return this.#report(groups.count);
+  }
+
+  async run(): Promise<AdoptReport> {
+    const { disk, data, clock } = this.#options;
+    const target = this.#target!;
+    const metadata = await openLocalMetadataStore({ disk, directory: target.metadata });
+    const staging = `${data}/${STAGING}`;
+    try {
+      const { image } = metadata;
+      this.#checkTopics(image);
+      await this.#checkSpace();
+      const recovered = await recoverStore({
+        disk,
+        clock,
+        directory: target.logs,
+        config: DEFAULT_LOCAL_LOG_CONFIG,
+      });
+      await disk.makeDirectory(staging);
+      await this.#partitions(staging);
+      await disk.syncDirectory(staging);
+      const groups = new CommittedGroups();
+      for (const { id } of this.#checkpoints) {
+        if (id.topic === GROUP_METADATA_TOPIC)
+          await groups.read(disk, `${staging}/${partitionDirectoryName(id)}`);
+      }
+      await this.#commit(staging, recovered, image);
+      await metadata.propose((now) => ({ changes: this.#metadataChanges(now), response: undefined }));
+      await disk.removeTree(staging);
+      return this.#report(groups.count);
+    } catch (error) {
+      await disk.removeTree(staging).catch(() => undefined);
+      throw error;
+    } finally {
+      await metadata.close();
+    }
+  }
+
+  #report(groups: number): AdoptReport {
+    return { clusterId: this.#plan.clusterId, topics: this.#topics, groups, notices: this.#notices };
+  }
+
+  #checkTopics(image: MetadataImage): void {
+    const { data } = this.#options;
+    for (const { name } of this.#plan.topics) {
+      const id = this.#ids.get(name)!;
+      const other = image.topics.has(name) ? name : findCollidingTopic(name, image.topics.keys());
+      if (other !== undefined) {
+        const hint = INTERNAL_TOPICS.has(name)
+          ? 'It already stores group offsets. Adopt into an empty directory, or use --without-groups.'
+          : 'Adopt into another directory, or select other topics with --topic.';
+        throw new AdoptError('TARGET', `The data directory ${data} already has a topic ${other}. ${hint}`);
+      }
+      if (image.topicNamesById.has(id)) {
+        throw new AdoptError(
+          'TARGET',
+          `Topic ${name} was already adopted into ${data}, where it is named ${image.topicNamesById.get(id)}.`,
+        );
+      }
+    }
+    if (image.clusterId !== '' && image.clusterId !== this.#plan.clusterId) {
+      this.#notices.push(
+        `The data directory keeps its cluster ID ${image.clusterId}. Kafka's was ` +
+          `${this.#plan.clusterId ?? '(none)'}.`,
+      );
+    }
+    if (image.nextProducerId > 0) {
+      this.#notices.push(
+        "The data directory has already allocated producer IDs, which may overlap with Kafka's. " +
+          'Restart the producers of the adopted topics.',
+      );
+    }
+  }
+
+  async #checkSpace(): Promise<void> {
+    const { disk, data, link } = this.#options;
+    this.#totalBytes = await this.#sourceBytes();
+    const needed = (link ? 0 : this.#totalBytes) + SPACE_RESERVE_BYTES;
+    const { free } = await disk.space(data);
+    if (free < needed) {
+      const advice = link ? '' : ', or use --link if both directories are on one file system';
+      throw new AdoptError(
+        'TARGET',
+        `The copies need ${needed} bytes, but only ${free} are free in ${data}. Free some space${advice}.`,
+      );
+    }
+  }
+
+  async #sourceBytes(): Promise<number> {
+    const { disk } = this.#options;
+    let sum = 0;
+    for (const { partitions } of this.#plan.topics) {
+      for (const { source } of partitions) {
+        if (source === undefined) continue;
+        for (const { name } of await disk.list(source.directory.path)) {
+          if (!name.endsWith('.log')) continue;
+          const file = await disk.open(`${source.directory.path}/${name}`, { mode: 'read' });
+          sum += await file.size();
+          await file.close();
+        }
+      }
+    }
+    return sum;
+  }
+
+  async #partitions(staging: string | undefined): Promise<void> {
+    for (const topic of this.#plan.topics) await this.#topic(topic, staging);
+  }
+
+  async #topic(topic: PlannedTopic, staging: string | undefined): Promise<void> {
+    const { disk, link, allowGaps } = this.#options;
+    const { configs, name } = topic;
+    const epochs: number[] = [];
+    let offsets = 0;
+    let bytes = 0;
+    for (const { index, source, leaderEpoch } of topic.partitions) {
+      epochs.push(leaderEpoch);
+      if (source === undefined) continue;
+      const { dir, directory } = source;
+      const id = { topic: name, topicId: this.#ids.get(name)!, partition: index };
+      const key = partitionDirectoryName(id);
+      const { checkpoint, maxProducerId, notices } = await adoptPartition(
+        {
+          id,
+          directory: directory.path,
+          startOffset: dir.startOffsets.get(key),
+          recoveryPoint: dir.recoveryPoints.get(key),
+          cleanedTo: dir.cleanedTo.get(key),
+          clean: dir.clean,
+          mayHaveGaps: allowGaps || (configs.get('cleanup.policy') ?? '').includes('compact'),
+          indexIntervalBytes: Number(configs.get('index.interval.bytes') ?? DEFAULT_INDEX_INTERVAL_BYTES),
+        },
+        {
+          disk,
+          link,
+          directory: staging === undefined ? undefined : `${staging}/${key}`,
+          progress: (read) => this.#progress(key, read),
+        },
+      );
+      this.#notices.push(...notices);
+      this.#maxProducerId = Math.max(this.#maxProducerId, maxProducerId);
+      if (checkpoint.endOffset > 0) this.#checkpoints.push(checkpoint);
+      epochs[index] = Math.max(leaderEpoch, checkpoint.epochs.at(-1)?.epoch ?? -1);
+      offsets += checkpoint.endOffset - checkpoint.startOffset;
+      bytes += checkpoint.sizeInBytes;
+    }
+    this.#topics.push({ name, partitions: topic.partitions.length, offsets, bytes });
+    this.#changes.push({
+      kind: 'topic-created',
+      name,
+      id: this.#ids.get(name)!,
+      internal: INTERNAL_TOPICS.has(name),
+      // Startup assigns the leaders. Bump the epoch, because the leader changes from Kafka to Moldau.
+      partitions: epochs.map((epoch) => ({ leader: 0, leaderEpoch: epoch + 1, replicas: [0], isr: [0] })),
+      configs: Object.fromEntries(configs),
+    });
+  }
+
+  #progress(partition: string, read: number): void {
+    this.#bytes += read;
+    this.#options.onProgress?.({ partition, bytes: this.#bytes, totalBytes: this.#totalBytes });
+  }
+
+  /** Moves the staged partitions into the log store. */
+  async #commit(
+    staging: string,
+    recovered: Awaited<ReturnType<typeof recoverStore>>,
+    image: MetadataImage,
+  ): Promise<void> {
+    const { disk } = this.#options;
+    const { logs } = this.#target!;
+    // Partitions without a topic are leftovers of an interrupted adoption or topic deletion.
+    const kept = [...recovered.partitions.values()].filter(
+      ({ id }) => image.topicNamesById.get(id.topicId) === id.topic,
+    );
+    const names = new Set(kept.map(({ id }) => partitionDirectoryName(id)));
+    for (const { id } of recovered.partitions.values()) {
+      const name = partitionDirectoryName(id);
+      if (!names.has(name)) await disk.removeTree(`${logs}/${name}`);
+    }
+    await disk.makeDirectory(logs);
+    await writeCheckpoint(disk, logs, {
+      walSequence: recovered.nextSequence,
+      walEpoch: recovered.nextEpoch,
+      partitions: [...kept, ...this.#checkpoints],
+      removed: [],
+    });
+    for (const { id } of this.#checkpoints) {
+      const name = partitionDirectoryName(id);
+      await disk.removeTree(`${logs}/${name}`);
+      if (await disk.exists(`${staging}/${name}`)) await disk.rename(`${staging}/${name}`, `${logs}/${name}`);
+    }
+    await disk.syncDirectory(logs);
+    await disk.syncDirectory(this.#options.data);
+  }
+
+  #metadataChanges(image: MetadataImage): MetadataChange[] {
+    const changes: MetadataChange[] = [];
+    if (image.clusterId === '') {
+      const clusterId = this.#plan.clusterId ?? newClusterId(this.#options.random);
+      changes.push({ kind: 'cluster-created', clusterId });
+    }
+    const used = Math.max(this.#plan.nextProducerId, this.#maxProducerId + 1);
+    const next = Math.ceil(used / PRODUCER_ID_BLOCK_SIZE) * PRODUCER_ID_BLOCK_SIZE;
+    if (next > image.nextProducerId) changes.push({ kind: 'producer-ids-allocated', next });
+    return [...changes, ...this.#changes];
+  }
+}

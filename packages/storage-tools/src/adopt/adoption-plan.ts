@@ -1,0 +1,299 @@
+// Decides which topics and partitions to adopt, from the KRaft metadata log and the directory listings. No
+// segment is read.
+//
+// - A directory with another topic ID is skipped, because its topic was deleted or recreated.
+// - A partition in two directories of one node is an error, as it is in Kafka.
+// - A partition on several nodes is taken from its leader, or else from an in-sync replica.
+// - A partition in none of the directories is an error, unless `--allow-missing` is set.
+//
+// A ZooKeeper-mode node has no metadata log. Its topics are derived from the directories, and their configs
+// are unknown.
+import { BROKER_CONFIG_DEFS } from '@moldau/broker/config/definitions/all-configs.ts';
+import { validateTopicConfigs } from '@moldau/broker/config/topic-config.ts';
+import { GROUP_METADATA_TOPIC } from '@moldau/broker/config/internal-topics.ts';
+import { AdoptError } from './adopt-error.ts';
+import type { ClusterMetadata, KafkaTopic } from './kraft-metadata.ts';
+import type { KafkaLogDir, KafkaPartitionDirectory } from './kafka-log-dir.ts';
+
+export interface AdoptionSelection {
+  /** Topic name patterns, in which `*` matches any text. Undefined selects all topics. */
+  readonly topics: readonly string[] | undefined;
+  /** Skip `__consumer_offsets` and `__transaction_state`. */
+  readonly withoutGroups: boolean;
+  /** Create missing partitions as empty. */
+  readonly allowMissing: boolean;
+  /** Allow missing segments in topics that are not compacted. */
+  readonly allowGaps: boolean;
+}
+
+export interface PlannedPartition {
+  readonly index: number;
+  /** Undefined if the partition starts empty. */
+  readonly source: { readonly dir: KafkaLogDir; readonly directory: KafkaPartitionDirectory } | undefined;
+  readonly leaderEpoch: number;
+}
+
+export interface PlannedTopic {
+  readonly name: string;
+  /** Undefined if the topic has no ID in Kafka. */
+  readonly id: string | undefined;
+  readonly partitions: readonly PlannedPartition[];
+  /** The replication factor in Kafka. */
+  readonly replicas: number;
+  readonly configs: ReadonlyMap<string, string>;
+}
+
+export interface AdoptionPlan {
+  readonly clusterId: string | undefined;
+  readonly nextProducerId: number;
+  readonly topics: readonly PlannedTopic[];
+  readonly notices: readonly string[];
+}
+
+export const TRANSACTION_TOPIC = '__transaction_state';
+const SHARE_TOPIC = '__share_group_state';
+const MAX_LISTED = 5;
+
+/** @throws AdoptError `SOURCE`, `INCOMPLETE` or `UNSUPPORTED` */
+export function planAdoption(
+  dirs: readonly KafkaLogDir[],
+  metadata: ClusterMetadata | undefined,
+  selection: AdoptionSelection,
+): AdoptionPlan {
+  const clusterIds = new Set(dirs.map((dir) => dir.clusterId).filter((id) => id !== undefined));
+  if (clusterIds.size > 1) {
+    throw new AdoptError(
+      'SOURCE',
+      `The directories belong to different clusters (${[...clusterIds].join(', ')}). Adopt each ` +
+        'cluster into its own data directory.',
+    );
+  }
+  const planner = new Planner(dirs, metadata, selection);
+  const topics = planner.topics();
+  return {
+    clusterId: [...clusterIds][0],
+    nextProducerId: metadata?.nextProducerId ?? 0,
+    topics,
+    notices: planner.notices,
+  };
+}
+
+class Planner {
+  readonly notices: string[] = [];
+  readonly #dirs: readonly KafkaLogDir[];
+  readonly #metadata: ClusterMetadata | undefined;
+  readonly #selection: AdoptionSelection;
+  /** Keyed by `topic-partition`. */
+  readonly #directories = new Map<string, { dir: KafkaLogDir; directory: KafkaPartitionDirectory }[]>();
+
+  constructor(
+    dirs: readonly KafkaLogDir[],
+    metadata: ClusterMetadata | undefined,
+    selection: AdoptionSelection,
+  ) {
+    this.#dirs = dirs;
+    this.#metadata = metadata;
+    this.#selection = selection;
+    for (const dir of dirs) {
+      this.notices.push(...dir.notices);
+      for (const directory of dir.partitions) {
+        const key = `${directory.topic}-${directory.partition}`;
+        this.#directories.set(key, [...(this.#directories.get(key) ?? []), { dir, directory }]);
+      }
+    }
+  }
+
+  topics(): PlannedTopic[] {
+    const known = this.#metadata?.topics ?? this.#topicsFromDirectories();
+    this.#reportStrays(known);
+    this.#reportSkippedMetadata();
+    const topics: PlannedTopic[] = [];
+    for (const topic of [...known.values()].sort((a, b) => (a.name < b.name ? -1 : 1))) {
+      if (this.#isSelected(topic.name)) topics.push(this.#topic(topic));
+    }
+    if (topics.length === 0) {
+      const where = this.#dirs.map((dir) => dir.path).join(', ');
+      throw new AdoptError('SOURCE', `There is no topic to adopt in ${where}.`);
+    }
+    return topics;
+  }
+
+  #isSelected(name: string): boolean {
+    const { topics, withoutGroups } = this.#selection;
+    if (name === SHARE_TOPIC) {
+      this.notices.push(
+        `${SHARE_TOPIC} is skipped: share groups start without state, at share.auto.offset.reset.`,
+      );
+      return false;
+    }
+    if (name === GROUP_METADATA_TOPIC || name === TRANSACTION_TOPIC) return !withoutGroups;
+    return topics === undefined || topics.some((pattern) => matches(pattern, name));
+  }
+
+  #topic(topic: KafkaTopic): PlannedTopic {
+    const configs = this.#configs(topic.name);
+    const count = Math.max(-1, ...topic.partitions.keys()) + 1;
+    const partitions: PlannedPartition[] = [];
+    const missing: number[] = [];
+    for (let index = 0; index < count; index++) {
+      const source = this.#source(topic, index);
+      if (source === undefined) missing.push(index);
+      partitions.push({ index, source, leaderEpoch: topic.partitions.get(index)?.leaderEpoch ?? -1 });
+    }
+    if (missing.length > 0) this.#reportMissing(topic, missing, count);
+    const replicas = Math.max(1, topic.partitions.get(0)?.replicas.length ?? 1);
+    return { name: topic.name, id: topic.id === '' ? undefined : topic.id, partitions, replicas, configs };
+  }
+
+  #reportMissing(topic: KafkaTopic, missing: readonly number[], count: number): void {
+    const nodes = new Set(missing.flatMap((index) => topic.partitions.get(index)?.replicas ?? []));
+    const listed = missing.slice(0, MAX_LISTED).join(', ') + (missing.length > MAX_LISTED ? ', ...' : '');
+    const problem = `${missing.length} of the ${count} partitions of ${topic.name} (${listed}) are in none of the directories`;
+    const where = nodes.size > 0 ? ` (they are on nodes ${[...nodes].sort((a, b) => a - b).join(', ')})` : '';
+    if (this.#selection.allowMissing) {
+      this.notices.push(`${problem}${where}. They start empty.`);
+      return;
+    }
+    throw new AdoptError(
+      'INCOMPLETE',
+      `${problem}${where}. Stop those nodes and add their log directories with --from, use ` +
+        '--allow-missing to start the partitions empty, or skip the topic with --topic or ' +
+        '--without-groups.',
+    );
+  }
+
+  /** Chooses the directory to import the partition from. */
+  #source(topic: KafkaTopic, index: number): PlannedPartition['source'] {
+    const found = (this.#directories.get(`${topic.name}-${index}`) ?? []).filter(
+      ({ directory }) => topic.id === '' || directory.topicId === undefined || directory.topicId === topic.id,
+    );
+    const byNode = new Map<number, (typeof found)[number]>();
+    for (const candidate of found) {
+      const other = byNode.get(candidate.dir.nodeId);
+      if (other !== undefined) {
+        throw new AdoptError(
+          'SOURCE',
+          `${topic.name}-${index} is in both ${other.directory.path} and ${candidate.directory.path}, which belong ` +
+            `to node ${candidate.dir.nodeId}. Give each directory only once. Kafka would not start on these ` +
+            'directories either.',
+        );
+      }
+      byNode.set(candidate.dir.nodeId, candidate);
+    }
+    if (found.length <= 1) return found[0];
+    const state = topic.partitions.get(index);
+    const order = [state?.leader ?? -1, ...(state?.isr ?? [])];
+    const preferred = order.map((node) => byNode.get(node)).find((candidate) => candidate !== undefined);
+    if (preferred === undefined) {
+      throw new AdoptError(
+        'SOURCE',
+        `${topic.name}-${index} is in ${found.map((candidate) => candidate.directory.path).join(', ')}, and it is ` +
+          'unknown which replica was in sync. Give the directory of only one of these nodes.',
+      );
+    }
+    return preferred;
+  }
+
+  /** Returns the topic's configs, without those that Moldau cannot keep. */
+  #configs(name: string): Map<string, string> {
+    const configs = new Map(this.#metadata?.topicConfigs.get(name) ?? this.#guessedConfigs(name));
+    if (configs.get('remote.storage.enable') === 'true') {
+      throw new AdoptError(
+        'UNSUPPORTED',
+        `${name} has part of its records in remote storage (remote.storage.enable), which Moldau ` +
+          'cannot read. Move them back to local storage first, or select other topics with --topic.',
+      );
+    }
+    for (const [key, value] of configs) {
+      const [problem] = validateTopicConfigs(new Map([[key, value]]), []);
+      if (problem === undefined) continue;
+      configs.delete(key);
+      this.notices.push(`${name}: config ${key}=${value} is skipped (${problem}).`);
+    }
+    const inSync = Number(configs.get('min.insync.replicas') ?? 1);
+    if (inSync > 1) {
+      configs.delete('min.insync.replicas');
+      this.notices.push(
+        `${name}: min.insync.replicas=${inSync} is skipped, because an adopted partition has one ` +
+          'replica. Set it again once there are more brokers.',
+      );
+    }
+    return configs;
+  }
+
+  /** Infers `cleanup.policy` from the node's files when there is no metadata log. */
+  #guessedConfigs(name: string): [string, string][] {
+    const compacted = this.#dirs.some((dir) =>
+      [...dir.cleanedTo.keys()].some((key) => key.slice(0, key.lastIndexOf('-')) === name),
+    );
+    return compacted || name === GROUP_METADATA_TOPIC || name === TRANSACTION_TOPIC
+      ? [['cleanup.policy', 'compact']]
+      : [];
+  }
+
+  #topicsFromDirectories(): Map<string, KafkaTopic> {
+    const topics = new Map<string, KafkaTopic>();
+    for (const dir of this.#dirs) {
+      for (const { topic, partition, topicId } of dir.partitions) {
+        const known = topics.get(topic) ?? { name: topic, id: topicId ?? '', partitions: new Map() };
+        topics.set(topic, known);
+        known.partitions.set(partition, {
+          replicas: [dir.nodeId],
+          isr: [dir.nodeId],
+          leader: dir.nodeId,
+          leaderEpoch: -1,
+        });
+      }
+    }
+    return topics;
+  }
+
+  #reportStrays(known: ReadonlyMap<string, KafkaTopic>): void {
+    for (const { dir, directory } of [...this.#directories.values()].flat()) {
+      const topic = known.get(directory.topic);
+      if (topic === undefined) {
+        this.notices.push(`${directory.path} is skipped: the cluster has no topic ${directory.topic}.`);
+      } else if (topic.id !== '' && directory.topicId !== undefined && directory.topicId !== topic.id) {
+        this.notices.push(
+          `${directory.path} is skipped: it belongs to an earlier topic of that name (ID ${directory.topicId}, ` +
+            `node ${dir.nodeId}).`,
+        );
+      }
+    }
+  }
+
+  #reportSkippedMetadata(): void {
+    const metadata = this.#metadata;
+    if (metadata === undefined) {
+      this.notices.push(
+        'Topic configs were stored in ZooKeeper and cannot be adopted. Set them again with ' +
+          'kafka-configs, starting with retention. Compacted topics stay compacted.',
+      );
+      return;
+    }
+    // Kafka sets some dynamic configs to their default values, which need no notice.
+    const changed = [...metadata.brokerConfigs].filter(
+      ([name, value]) => BROKER_CONFIG_DEFS.get(name)?.default !== value,
+    );
+    if (changed.length > 0) {
+      const config = changed.map(([name, value]) => `${name}=${value}`).join(', ');
+      this.notices.push(`Dynamic broker configs are not adopted. Set them again if needed: ${config}.`);
+    }
+    for (const [kind, count] of metadata.skippedRecords) {
+      this.notices.push(`Not adopted: ${count} x ${RECORD_DESCRIPTIONS[kind] ?? kind}.`);
+    }
+  }
+}
+
+const RECORD_DESCRIPTIONS: Readonly<Record<string, string>> = {
+  AccessControlEntryRecord: 'ACL',
+  ClientQuotaRecord: 'client quota',
+  UserScramCredentialRecord: 'SCRAM credential',
+  DelegationTokenRecord: 'delegation token',
+  ConfigRecord: 'group or client metrics config',
+};
+
+function matches(pattern: string, name: string): boolean {
+  const parts = pattern.split('*').map((part) => part.replaceAll(/[.\\+^$(){}|[\]?]/g, '\\$&'));
+  return new RegExp(`^${parts.join('.*')}$`).test(name);
+}

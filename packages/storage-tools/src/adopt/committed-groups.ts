@@ -1,0 +1,63 @@
+// Counts the groups with committed offsets in `__consumer_offsets`, for the summary of `adopt` and `migrate`.
+import type { Disk } from '@moldau/runtime';
+import { DecodeError, Reader } from '@moldau/protocol';
+import { CompressionError } from '@moldau/protocol/compression/codec.ts';
+import { offsetCommitKey } from '@moldau/protocol/generated/records/offset-commit.ts';
+import { batchIsControl } from '@moldau/protocol/records/batch-header.ts';
+import { RecordError } from '@moldau/protocol/records/record-error.ts';
+import { openBatch } from '@moldau/protocol/records/record-reader.ts';
+import { scanBatches } from '@moldau/broker/storage/batch-scan.ts';
+import { parseOffsetName } from '@moldau/broker/storage/local/partition/partition-files.ts';
+
+/** Key types 0 and 1 are offset commits. Higher types are group metadata. */
+const MAX_OFFSET_KEY_TYPE = 1;
+
+export class CommittedGroups {
+  /** By group: the partitions that have a committed offset. */
+  readonly #commits = new Map<string, Set<string>>();
+
+  get count(): number {
+    return this.#commits.size;
+  }
+
+  /** Reads the segments of one partition in offset order. Undecodable records are skipped. */
+  async read(disk: Disk, directory: string): Promise<void> {
+    if (!(await disk.exists(directory))) return;
+    const bases = (await disk.list(directory))
+      .filter(({ name }) => parseOffsetName(name)?.suffix === 'log')
+      .map(({ name }) => name)
+      .sort();
+    for (const name of bases) {
+      const file = await disk.open(`${directory}/${name}`, { mode: 'read' });
+      try {
+        await scanBatches(file, (bytes, at) => this.addBatch(bytes, at));
+      } finally {
+        await file.close();
+      }
+    }
+  }
+
+  /** Processes the next batch of a partition. */
+  addBatch(bytes: Uint8Array, at: number): void {
+    if (batchIsControl(bytes, at)) return;
+    try {
+      for (const cursor = openBatch(bytes, at); cursor.next();) this.#record(cursor.key, cursor.value);
+    } catch (error) {
+      const isDecodeError =
+        error instanceof RecordError || error instanceof CompressionError || error instanceof DecodeError;
+      if (!isDecodeError) throw error;
+    }
+  }
+
+  #record(key: Uint8Array | null, value: Uint8Array | null): void {
+    if (key === null) return;
+    const reader = new Reader(key);
+    if (reader.int16('kind') > MAX_OFFSET_KEY_TYPE) return;
+    const { group, topic, partition } = offsetCommitKey.decode(reader, 0);
+    const commits = this.#commits.get(group) ?? new Set();
+    if (value === null) commits.delete(`${topic}-${partition}`);
+    else commits.add(`${topic}-${partition}`);
+    if (commits.size > 0) this.#commits.set(group, commits);
+    else this.#commits.delete(group);
+  }
+}

@@ -1,0 +1,251 @@
+// Reads topics, partitions, configs and producer IDs from a node's copy of the KRaft metadata log. Loads the
+// newest snapshot, then replays the records after it.
+//
+//   __cluster_metadata-0/
+//     00000000000000012345-0000000003.checkpoint    a snapshot of all offsets below 12345
+//     00000000000000000000.log ...                  ordinary segments
+//
+// Records in a metadata transaction are applied when it ends, and dropped if it aborts.
+//
+// Invariants: an undecodable record is an error, because incomplete topic metadata would be dangerous.
+import { describeBatchFailure, scanBatches } from '@moldau/broker/storage/batch-scan.ts';
+import { DecodeError, uuidToString } from '@moldau/protocol';
+import { CompressionError } from '@moldau/protocol/compression/codec.ts';
+import { batchBaseOffset, batchIsControl, batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
+import { type MetadataRecord, readMetadataRecord } from '@moldau/protocol/records/metadata-record.ts';
+import { RecordError } from '@moldau/protocol/records/record-error.ts';
+import { openBatch } from '@moldau/protocol/records/record-reader.ts';
+import type { Disk } from '@moldau/runtime';
+import { AdoptError } from './adopt-error.ts';
+
+export interface KafkaPartition {
+  readonly replicas: readonly number[];
+  readonly isr: readonly number[];
+  readonly leader: number;
+  readonly leaderEpoch: number;
+}
+
+export interface KafkaTopic {
+  readonly name: string;
+  readonly id: string;
+  /** By partition index. A valid log has no gaps. */
+  readonly partitions: Map<number, KafkaPartition>;
+}
+
+export interface ClusterMetadata {
+  /** By name. */
+  readonly topics: ReadonlyMap<string, KafkaTopic>;
+  /** Topic configs, by topic and config name. */
+  readonly topicConfigs: ReadonlyMap<string, ReadonlyMap<string, string>>;
+  /**
+   * Dynamic broker configs. The key is `name` for a cluster-wide config and `name (node N)` for a per-broker
+   * one.
+   */
+  readonly brokerConfigs: ReadonlyMap<string, string>;
+  /** 0 if no producer ID was allocated. */
+  readonly nextProducerId: number;
+  readonly endOffset: number;
+  /** The number of records of each type that is not adopted. */
+  readonly skippedRecords: ReadonlyMap<string, number>;
+}
+
+const TOPIC_RESOURCE = 2;
+const BROKER_RESOURCE = 4;
+const SNAPSHOT_NAME = /^(\d{20})-(\d{10})\.checkpoint$/;
+const SEGMENT_NAME = /^(\d{20})\.log$/;
+/** Record types that are dropped without a notice, because they do not concern data. */
+const IGNORED_RECORDS: ReadonlySet<string> = new Set([
+  'RegisterBrokerRecord',
+  'UnregisterBrokerRecord',
+  'FenceBrokerRecord',
+  'UnfenceBrokerRecord',
+  'BrokerRegistrationChangeRecord',
+  'RegisterControllerRecord',
+  'NoOpRecord',
+  'ZkMigrationStateRecord',
+  'ClearElrRecord',
+]);
+
+/** @throws DiskError, or AdoptError `DAMAGED` */
+export async function readClusterMetadata(disk: Disk, directory: string): Promise<ClusterMetadata> {
+  const names = (await disk.list(directory)).map((entry) => entry.name).sort();
+  const snapshot = names.filter((name) => SNAPSHOT_NAME.test(name)).at(-1);
+  const metadata = new MetadataReplay();
+  if (snapshot !== undefined) {
+    await replayFile(disk, `${directory}/${snapshot}`, metadata, 0, true);
+    metadata.endOffset = Number(SNAPSHOT_NAME.exec(snapshot)![1]);
+  }
+  const segments = names.filter((name) => SEGMENT_NAME.test(name));
+  for (const [i, name] of segments.entries()) {
+    const next = segments[i + 1];
+    if (next !== undefined && Number(next.slice(0, 20)) <= metadata.endOffset) continue;
+    if (Number(name.slice(0, 20)) > metadata.endOffset) {
+      throw new AdoptError(
+        'DAMAGED',
+        `The metadata log in ${directory} has a gap: ${name} follows offset ${metadata.endOffset}. Use ` +
+          'the log directory of another node with a complete copy.',
+      );
+    }
+    // The last segment may end with a torn write.
+    await replayFile(disk, `${directory}/${name}`, metadata, metadata.endOffset, next !== undefined);
+  }
+  return metadata;
+}
+
+async function replayFile(
+  disk: Disk,
+  path: string,
+  metadata: MetadataReplay,
+  from: number,
+  mustBeIntact: boolean,
+): Promise<void> {
+  const file = await disk.open(path, { mode: 'read' });
+  try {
+    const end = await scanBatches(file, (bytes, at, position) => {
+      if (batchLastOffset(bytes, at) < from) return;
+      if (!batchIsControl(bytes, at)) replayBatch(bytes, at, metadata, from, `${path}, byte ${position}`);
+      metadata.endOffset = batchLastOffset(bytes, at) + 1;
+    });
+    if (end.problem !== undefined && mustBeIntact) {
+      throw new AdoptError(
+        'DAMAGED',
+        `${path} is corrupt at byte ${end.position}: ${describeBatchFailure(end.problem)}. Every node has a ` +
+          'copy, so list the log directory of another node first.',
+      );
+    }
+  } finally {
+    await file.close();
+  }
+}
+
+function replayBatch(
+  bytes: Uint8Array,
+  at: number,
+  metadata: MetadataReplay,
+  from: number,
+  location: string,
+): void {
+  try {
+    for (const cursor = openBatch(bytes, at); cursor.next();) {
+      if (cursor.offset >= from) metadata.record(readMetadataRecord(cursor.value));
+    }
+  } catch (error) {
+    const isDecodeError =
+      error instanceof RecordError || error instanceof CompressionError || error instanceof DecodeError;
+    if (!isDecodeError) throw error;
+    throw new AdoptError(
+      'DAMAGED',
+      `Cannot read a record of the metadata log (${location}, batch at offset ` +
+        `${batchBaseOffset(bytes, at)}): ${error.message}.`,
+      { cause: error },
+    );
+  }
+}
+
+/** Applies metadata records. Exported for tests. Use `readClusterMetadata`. */
+export class MetadataReplay implements ClusterMetadata {
+  readonly topics = new Map<string, KafkaTopic>();
+  readonly topicConfigs = new Map<string, Map<string, string>>();
+  readonly brokerConfigs = new Map<string, string>();
+  readonly skippedRecords = new Map<string, number>();
+  nextProducerId = 0;
+  endOffset = 0;
+  readonly #names = new Map<string, string>();
+  /** The records of the open metadata transaction. */
+  #open: MetadataRecord[] | undefined;
+
+  record(record: MetadataRecord): void {
+    switch (record.name) {
+      case 'BeginTransactionRecord':
+        this.#open = [];
+        return;
+      case 'AbortTransactionRecord':
+        this.#open = undefined;
+        return;
+      case 'EndTransactionRecord': {
+        const records = this.#open ?? [];
+        this.#open = undefined;
+        for (const buffered of records) this.#apply(buffered);
+        return;
+      }
+      default:
+        if (this.#open === undefined) this.#apply(record);
+        else this.#open.push(record);
+    }
+  }
+
+  #apply(record: MetadataRecord): void {
+    if (record.message === undefined) {
+      if (!IGNORED_RECORDS.has(record.name))
+        this.skippedRecords.set(record.name, (this.skippedRecords.get(record.name) ?? 0) + 1);
+      return;
+    }
+    switch (record.name) {
+      case 'TopicRecord': {
+        const { name, topicId } = record.message;
+        const id = uuidToString(topicId);
+        this.#names.set(id, name);
+        this.topics.set(name, { name, id, partitions: new Map() });
+        return;
+      }
+      case 'RemoveTopicRecord': {
+        const name = this.#names.get(uuidToString(record.message.topicId));
+        if (name === undefined) return;
+        this.#names.delete(uuidToString(record.message.topicId));
+        this.topics.delete(name);
+        this.topicConfigs.delete(name);
+        return;
+      }
+      case 'PartitionRecord': {
+        const { partitionId, topicId, replicas, isr, leader, leaderEpoch } = record.message;
+        this.#partitions(topicId)?.set(partitionId, { replicas, isr, leader, leaderEpoch });
+        return;
+      }
+      case 'PartitionChangeRecord': {
+        const { partitionId, topicId, replicas, isr, leader } = record.message;
+        const partitions = this.#partitions(topicId);
+        const before = partitions?.get(partitionId);
+        if (partitions === undefined || before === undefined) return;
+        partitions.set(partitionId, {
+          replicas: replicas ?? before.replicas,
+          isr: isr ?? before.isr,
+          leader: leader === NO_LEADER_CHANGE ? before.leader : leader,
+          // The controller bumps the epoch on every leader change and on some replica changes. Err on the
+          // high side.
+          leaderEpoch: before.leaderEpoch + (leader === NO_LEADER_CHANGE && replicas === null ? 0 : 1),
+        });
+        return;
+      }
+      case 'ConfigRecord':
+        this.#config(record.message);
+        return;
+      case 'ProducerIdsRecord':
+        this.nextProducerId = Math.max(this.nextProducerId, record.message.nextProducerId);
+        return;
+      case 'FeatureLevelRecord':
+        return;
+    }
+  }
+
+  #config(record: { resourceType: number; resourceName: string; name: string; value: string | null }): void {
+    const { resourceType, resourceName, name, value } = record;
+    if (resourceType === TOPIC_RESOURCE) {
+      const configs = this.topicConfigs.get(resourceName) ?? new Map<string, string>();
+      this.topicConfigs.set(resourceName, configs);
+      if (value === null) configs.delete(name);
+      else configs.set(name, value);
+    } else if (resourceType === BROKER_RESOURCE) {
+      const key = resourceName === '' ? name : `${name} (node ${resourceName})`;
+      if (value === null) this.brokerConfigs.delete(key);
+      else this.brokerConfigs.set(key, value);
+    } else {
+      this.skippedRecords.set('ConfigRecord', (this.skippedRecords.get('ConfigRecord') ?? 0) + 1);
+    }
+  }
+
+  #partitions(topicId: Uint8Array): Map<number, KafkaPartition> | undefined {
+    return this.topics.get(this.#names.get(uuidToString(topicId)) ?? '')?.partitions;
+  }
+}
+
+const NO_LEADER_CHANGE = -2;

@@ -1,0 +1,165 @@
+// Copies one partition to another engine. Every batch keeps its bytes, offset and leader epoch.
+//
+//   source            [ 40..44 ]      [ 50..59 ][ 60 ]       compacted, start offset 42
+//   target   [ empty ][ 40..44 ][ e ][ 50..59 ][ 60 ]        then everything before 42 is deleted
+//
+// Appends must be contiguous, so compaction gaps are filled with empty batches. An interrupted copy resumes
+// at the target's end offset.
+//
+// Invariants: nothing else writes to the source or the target during the copy.
+import { createHash } from 'node:crypto';
+import type { Partition } from '@moldau/broker/partition/partition.ts';
+import { emptyBatches, isEmptyBatch } from '@moldau/broker/storage/batches.ts';
+import type { EpochEntry } from '@moldau/broker/storage/leader-epoch-cache.ts';
+import type { AppendedBatch, PartitionLog } from '@moldau/broker/storage/partition-log.ts';
+import {
+  batchBaseOffset,
+  batchLastOffset,
+  batchLeaderEpoch,
+  batchMaxTimestamp,
+} from '@moldau/protocol/records/batch-header.ts';
+import { batchEnd } from '@moldau/protocol/records/batch-positions.ts';
+import { MigrateError } from './migrate-error.ts';
+
+// Reads a log's batches and epochs through the PartitionLog interface.
+
+const READ_BYTES = 4 * 1024 * 1024;
+
+/**
+ * Yields the batches, starting with the batch that contains `from`.
+ * @throws LogError `CORRUPT`, `IO` or `DAMAGED`
+ */
+export async function* readBatches(log: PartitionLog, from: number): AsyncGenerator<AppendedBatch> {
+  let offset = Math.max(from, log.startOffset);
+  const upToOffset = log.durableEndOffset;
+  if (log.offlineError !== undefined) throw log.offlineError;
+  while (offset < upToOffset) {
+    const { buffers } = await log.read(offset, {
+      maxBytes: READ_BYTES,
+      atLeastOneBatch: true,
+      upToOffset,
+    });
+    // Compaction removed the last offsets.
+    if (buffers.length === 0) return;
+    for (const buffer of buffers) {
+      for (let at = 0; at < buffer.length;) {
+        const end = batchEnd(buffer, at);
+        const bytes = buffer.subarray(at, end);
+        at = end;
+        const lastOffset = batchLastOffset(bytes, 0);
+        offset = lastOffset + 1;
+        yield {
+          bytes,
+          baseOffset: batchBaseOffset(bytes, 0),
+          lastOffset,
+          leaderEpoch: batchLeaderEpoch(bytes, 0),
+          maxTimestamp: batchMaxTimestamp(bytes, 0),
+        };
+      }
+    }
+  }
+}
+
+/**
+ * Returns the log's epochs with their start offsets, oldest first. The first epoch starts at the log start
+ * offset.
+ */
+export function listEpochs(log: PartitionLog): EpochEntry[] {
+  const entries: EpochEntry[] = [];
+  for (let epoch = log.latestEpoch; epoch !== undefined;) {
+    // An epoch starts where the previous epoch ended.
+    const previous = log.endOffsetForEpoch(epoch - 1);
+    const startOffset = Math.max(previous?.endOffset ?? 0, log.startOffset);
+    entries.unshift({ epoch, startOffset });
+    epoch = startOffset > log.startOffset ? previous?.epoch : undefined;
+  }
+  return entries;
+}
+
+/** The maximum size of a partition's batches that are not yet durable. */
+const IN_FLIGHT_BYTES = 16 * 1024 * 1024;
+
+/** @throws LogError or MigrateError */
+export async function copyPartition(
+  source: PartitionLog,
+  target: Partition,
+  progress: (bytes: number) => void,
+): Promise<void> {
+  const epochs = listEpochs(source);
+  const { log } = target;
+  let inFlight = 0;
+  const add = async (batch: AppendedBatch): Promise<void> => {
+    target.importBatch(batch);
+    inFlight += batch.bytes.length;
+    if (inFlight < IN_FLIGHT_BYTES) return;
+    await awaitDurable(target);
+    inFlight = 0;
+  };
+  const fill = async (to: number): Promise<void> => {
+    while (log.endOffset < to) {
+      const { epoch, end } = epochAt(epochs, log.endOffset);
+      for (const batch of emptyBatches(log.endOffset, Math.min(end, to), epoch)) await add(batch);
+    }
+  };
+  for await (const batch of readBatches(source, log.endOffset)) {
+    await fill(batch.baseOffset);
+    await add(batch);
+    progress(batch.bytes.length);
+  }
+  await fill(source.durableEndOffset);
+  await awaitDurable(target);
+  if (source.startOffset > log.startOffset) await log.deleteBefore(source.startOffset);
+}
+
+/**
+ * Returns the epoch at `offset` and its end offset. Offsets before the first epoch use that epoch, as they
+ * are deleted afterwards.
+ */
+function epochAt(epochs: readonly EpochEntry[], offset: number): { epoch: number; end: number } {
+  const next = epochs.findIndex(({ startOffset }, i) => i > 0 && startOffset > offset);
+  const current = next === -1 ? epochs.at(-1) : epochs[next - 1];
+  return { epoch: current?.epoch ?? 0, end: next === -1 ? Infinity : epochs[next]!.startOffset };
+}
+
+async function awaitDurable(target: Partition): Promise<void> {
+  const { log, id } = target;
+  const wanted = log.endOffset;
+  await target.drain();
+  if (log.durableEndOffset >= wanted) return;
+  throw new MigrateError(
+    'TARGET',
+    `Cannot write ${id.topic}-${id.partition} beyond offset ${log.durableEndOffset}. Run the ` +
+      'migration again to resume.',
+  );
+}
+
+// An engine-independent digest of a partition: its offsets, its epochs and the bytes of every batch.
+
+export interface PartitionDigest {
+  /** SHA-256 of the offsets, the epochs and all batches except filler batches. */
+  readonly checksum: string;
+  readonly startOffset: number;
+  readonly endOffset: number;
+  readonly bytes: number;
+}
+
+/**
+ * @param visit called for every batch that is included in the digest
+ * @throws LogError
+ */
+export async function computeDigest(
+  log: PartitionLog,
+  visit: (batch: AppendedBatch) => void = () => {},
+): Promise<PartitionDigest> {
+  const { startOffset, durableEndOffset: endOffset } = log;
+  const hash = createHash('sha256');
+  hash.update(JSON.stringify([startOffset, endOffset, listEpochs(log)]));
+  let bytes = 0;
+  for await (const batch of readBatches(log, startOffset)) {
+    if (isEmptyBatch(batch.bytes, 0)) continue;
+    hash.update(batch.bytes);
+    bytes += batch.bytes.length;
+    visit(batch);
+  }
+  return { checksum: hash.digest('hex'), startOffset, endOffset, bytes };
+}

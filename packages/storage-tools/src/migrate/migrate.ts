@@ -1,0 +1,309 @@
+// `moldau migrate` moves all data between the local and cluster engines, in either direction. Clients see
+// only a new address.
+//
+// It creates the topics, copies every partition, rereads and compares both sides, and then copies the
+// remaining metadata. An interrupted migration resumes when it is run again with the same source.
+//
+// Invariants:
+// - The source changes only as it would in a normal startup.
+// - No broker starts on the target until the migration has been verified and completed.
+import type { BrokerConfig } from '@moldau/broker/config/broker-config.ts';
+import { GROUP_METADATA_TOPIC } from '@moldau/broker/config/internal-topics.ts';
+import { getTopicConfig } from '@moldau/broker/config/topic-config.ts';
+import type { ConfigResource, MetadataChange } from '@moldau/broker/metadata/image/change.ts';
+import type {
+  ConfigOverrides,
+  MetadataImage,
+  PartitionImage,
+  TopicImage,
+} from '@moldau/broker/metadata/image/image.ts';
+import { Partition } from '@moldau/broker/partition/partition.ts';
+import type { Storage } from '@moldau/broker/process/storage.ts';
+import { forEachConcurrent } from '@moldau/broker/storage/concurrency.ts';
+import { LogError, type PartitionId } from '@moldau/broker/storage/partition-log.ts';
+import type { Clock } from '@moldau/runtime';
+import { CommittedGroups } from '../adopt/committed-groups.ts';
+import { computeDigest, copyPartition } from './copy-partition.ts';
+import { MigrateError } from './migrate-error.ts';
+
+// Copies the metadata in two steps around the logs.
+//
+// 1. Topics are created first, with their IDs and epochs but without leaders. Brokers assign leaders at
+//    startup.
+// 2. After the logs are copied and verified, the configs, ACLs, quotas, users and producer IDs follow. The
+//    cluster ID is last.
+//
+// Invariants: topics without a cluster ID indicate an unfinished migration, and no broker starts on such a
+// target.
+
+const NO_LEADER = -1;
+
+/**
+ * Returns changes that create the missing topics, or that update epochs if the source has been used since an
+ * earlier attempt.
+ */
+export function topicChanges(image: MetadataImage, target: MetadataImage): MetadataChange[] {
+  return [...image.topics.values()].flatMap(({ name, id, internal, partitions }): MetadataChange[] => {
+    const states = partitions.map(withoutLeader);
+    const existing = target.topics.get(name);
+    if (existing === undefined)
+      return [{ kind: 'topic-created', name, id, internal, partitions: states, configs: {} }];
+    return states.flatMap((state, partition) =>
+      state.leaderEpoch === existing.partitions[partition]?.leaderEpoch
+        ? []
+        : [{ kind: 'partition-changed', topic: name, partition, state }],
+    );
+  });
+}
+
+/** Keeps the replicas, and so the replication factor. Broker IDs that the target lacks are replaced later. */
+function withoutLeader({ leaderEpoch, replicas }: PartitionImage): PartitionImage {
+  return { leader: NO_LEADER, leaderEpoch, replicas, isr: [] };
+}
+
+/** Returns the changes for everything except topics. */
+export function remainingMetadataChanges(image: MetadataImage, target: MetadataImage): MetadataChange[] {
+  const levels = new Map([
+    ...Array.from(target.features.keys(), (name) => [name, 0] as const),
+    ...image.features,
+  ]);
+  const changes: MetadataChange[] = [
+    ...configChanges('topic', image.topicConfigs),
+    ...configChanges('broker', image.brokerConfigs),
+    ...configChanges('group', image.groupConfigs),
+    ...configChanges('client-metrics', image.clientMetricsConfigs),
+    { kind: 'features-changed', levels: Object.fromEntries(levels) },
+    ...Array.from(image.clientQuotas.values(), ({ entity, values }) => ({
+      kind: 'client-quotas-changed' as const,
+      entity,
+      values: Object.fromEntries(values),
+    })),
+    { kind: 'acls-changed', added: [...image.acls.values()], removed: [] },
+    { kind: 'scram-credentials-changed', added: [...image.scramCredentials.values()], removed: [] },
+    { kind: 'delegation-tokens-changed', added: [...image.delegationTokens.values()], removed: [] },
+  ];
+  if (image.nextProducerId > target.nextProducerId)
+    changes.push({ kind: 'producer-ids-allocated', next: image.nextProducerId });
+  changes.push({ kind: 'cluster-created', clusterId: image.clusterId });
+  return changes;
+}
+
+function configChanges(
+  resource: ConfigResource,
+  all: ReadonlyMap<string, ConfigOverrides>,
+): MetadataChange[] {
+  return Array.from(all, ([name, configs]) => ({
+    kind: 'configs-changed',
+    resource,
+    name,
+    configs: Object.fromEntries(configs),
+  }));
+}
+
+/** Copying a small partition is mostly waiting, so several are copied concurrently. */
+const PARTITION_CONCURRENCY = 8;
+
+export type MigrationEndpoint = Pick<Storage, 'metadata' | 'logs' | 'close'>;
+
+export interface MigrateOptions {
+  /** Opens the source, which must not be in use. */
+  readonly from: () => Promise<MigrationEndpoint>;
+  /** Opens the target. Called twice, so that verification sees the data as a fresh startup would. */
+  readonly to: () => Promise<MigrationEndpoint>;
+  readonly config: BrokerConfig;
+  readonly clock: Clock;
+  /** Called frequently with the progress. */
+  readonly onProgress?: (progress: MigrateProgress) => void;
+}
+
+export interface MigrateProgress {
+  readonly step: 'copied' | 'compared';
+  /** `topic-partition`. */
+  readonly partition: string;
+  readonly bytes: number;
+  readonly totalBytes: number;
+}
+
+export interface MigratedPartition {
+  readonly topic: string;
+  readonly partition: number;
+  readonly startOffset: number;
+  readonly endOffset: number;
+  readonly bytes: number;
+  /** The SHA-256 digest on which both sides agree. */
+  readonly checksum: string;
+}
+
+export interface MigrateReport {
+  readonly clusterId: string;
+  readonly topics: number;
+  readonly partitions: readonly MigratedPartition[];
+  /** The number of groups with committed offsets. */
+  readonly groups: number;
+}
+
+/**
+ * @throws MigrateError, MetadataError, LogError, or an error from opening either side. Running it again
+ *   resumes.
+ */
+export async function migrate(options: MigrateOptions): Promise<MigrateReport> {
+  const from = await options.from();
+  try {
+    return await new Migration(options, from).run();
+  } finally {
+    await from.close();
+  }
+}
+
+class Migration {
+  readonly #options: MigrateOptions;
+  readonly #from: MigrationEndpoint;
+  readonly #image: MetadataImage;
+  readonly #ids: readonly PartitionId[];
+  readonly #sources = new Map<PartitionId, Partition>();
+  #bytes = 0;
+  #totalBytes = 0;
+
+  constructor(options: MigrateOptions, from: MigrationEndpoint) {
+    this.#options = options;
+    this.#from = from;
+    this.#image = from.metadata.image;
+    this.#ids = [...this.#image.topics.values()].flatMap(({ name: topic, id: topicId, partitions }) =>
+      Array.from(partitions, (_, partition) => ({ topic, topicId, partition })),
+    );
+  }
+
+  async run(): Promise<MigrateReport> {
+    if (this.#image.clusterId === '')
+      throw new MigrateError(
+        'SOURCE',
+        'There is nothing to migrate: no broker has ever started on the source.',
+      );
+    await this.#withTarget((to) => this.#copy(to));
+    return this.#withTarget((to) => this.#finish(to));
+  }
+
+  async #withTarget<Result>(work: (to: MigrationEndpoint) => Promise<Result>): Promise<Result> {
+    const to = await this.#options.to();
+    try {
+      return await work(to);
+    } finally {
+      await to.close();
+    }
+  }
+
+  async #copy(to: MigrationEndpoint): Promise<void> {
+    await to.metadata.propose((image) => {
+      checkTarget(image, this.#image);
+      return { changes: topicChanges(this.#image, image), response: undefined };
+    });
+    await forEachConcurrent(this.#ids, PARTITION_CONCURRENCY, async (id) => {
+      this.#sources.set(id, await this.#open(this.#from, id));
+    });
+    this.#totalBytes = this.#sources.values().reduce((sum, { log }) => sum + log.sizeInBytes, 0);
+    await forEachConcurrent(this.#ids, PARTITION_CONCURRENCY, async (id) => {
+      const target = await this.#open(to, id);
+      await copyPartition(this.#sources.get(id)!.log, target, (bytes) => this.#progress('copied', id, bytes));
+    });
+  }
+
+  async #finish(to: MigrationEndpoint): Promise<MigrateReport> {
+    const partitions: MigratedPartition[] = [];
+    const groups = new CommittedGroups();
+    this.#bytes = 0;
+    await forEachConcurrent(this.#ids, PARTITION_CONCURRENCY, async (id) => {
+      const { topic, partition } = id;
+      const source = await computeDigest(this.#sources.get(id)!.log, ({ bytes }) => {
+        this.#progress('compared', id, bytes.length);
+        if (topic === GROUP_METADATA_TOPIC) groups.addBatch(bytes, 0);
+      });
+      const target = await computeDigest((await this.#open(to, id)).log);
+      if (source.checksum !== target.checksum) throw mismatchError(id, source, target);
+      partitions.push({ topic, partition, ...source });
+    });
+    if (this.#from.metadata.image !== this.#image)
+      throw new MigrateError(
+        'SOURCE',
+        'Brokers were started on the source during the migration. Stop them and retry.',
+      );
+    await to.metadata.propose((image) => ({
+      changes: remainingMetadataChanges(this.#image, image),
+      response: undefined,
+    }));
+    partitions.sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1));
+    const { clusterId, topics } = this.#image;
+    return { clusterId, topics: topics.size, partitions, groups: groups.count };
+  }
+
+  async #open({ logs }: MigrationEndpoint, id: PartitionId): Promise<Partition> {
+    const { config: configs, clock } = this.#options;
+    const config = getTopicConfig(this.#image, configs, id.topic);
+    // Disable retention and compaction during the copy and the comparison.
+    const log = { ...config.log, deletes: false, compacts: false };
+    const partition = new Partition(id, { ...config, log }, clock);
+    const { leaderEpoch } = this.#image.topics.get(id.topic)!.partitions[id.partition]!;
+    const open = () => logs.open(id, log, partition.observer, leaderEpoch);
+    // The last statement of an interrupted migration has the same epoch and may arrive only now.
+    const opened = await open().catch((error: unknown) => {
+      if (error instanceof LogError && error.code === 'FENCED') return open();
+      throw error;
+    });
+    partition.observer.attach(opened);
+    return partition;
+  }
+
+  #progress(step: MigrateProgress['step'], { topic, partition }: PartitionId, bytes: number): void {
+    this.#bytes += bytes;
+    const totalBytes = this.#totalBytes;
+    this.#options.onProgress?.({ step, partition: `${topic}-${partition}`, bytes: this.#bytes, totalBytes });
+  }
+}
+
+/**
+ * The target must be empty or hold an unfinished migration of the same source.
+ * @throws MigrateError
+ */
+function checkTarget(target: MetadataImage, source: MetadataImage): void {
+  if (target.clusterId !== '') {
+    const content =
+      target.clusterId === source.clusterId
+        ? 'this cluster, which has already been migrated'
+        : 'another cluster';
+    throw new MigrateError(
+      'TARGET',
+      `The target contains ${content}. Migrate to a target on which no broker has started.`,
+    );
+  }
+  for (const topic of target.topics.values()) {
+    if (isSameTopic(topic, source.topics.get(topic.name))) continue;
+    throw new MigrateError(
+      'TARGET',
+      `The target has an unfinished migration from another source: topic ${topic.name} differs. ` +
+        'Empty the target and start over.',
+    );
+  }
+}
+
+function isSameTopic(topic: TopicImage, other: TopicImage | undefined): boolean {
+  return topic.id === other?.id && topic.partitions.length === other.partitions.length;
+}
+
+interface OffsetBounds {
+  readonly startOffset: number;
+  readonly endOffset: number;
+}
+
+function mismatchError(
+  { topic, partition }: PartitionId,
+  source: OffsetBounds,
+  target: OffsetBounds,
+): MigrateError {
+  const [sourceRange, targetRange] = [source, target].map(
+    ({ startOffset, endOffset }) => `${startOffset} to ${endOffset}`,
+  );
+  return new MigrateError(
+    'DIFFERENT',
+    `${topic}-${partition} differs between the target (offsets ${targetRange}) and the source (${sourceRange}). ` +
+      `If the source has been used since the migration began, empty the target and start over.`,
+  );
+}

@@ -1,0 +1,52 @@
+// Opens the bucket and the metadata of an existing cluster for a recovery command, without joining it.
+import type { Clock, ObjectStore, Random } from '@moldau/runtime';
+import { openBucket, type BucketOptions } from '@moldau/runtime/node/open-bucket.ts';
+import { DatabaseError, type Database } from '@moldau/broker/storage/postgres/database.ts';
+import { readStoreId } from '@moldau/broker/storage/cluster/store-identity.ts';
+import {
+  openPostgresMetadataStore,
+  type PostgresMetadataStore,
+} from '@moldau/broker/metadata/postgres/postgres-metadata-store.ts';
+import { silentLogger } from '@moldau/broker/observability/logger.ts';
+import { CleanupStack } from '@moldau/broker/process/cleanup-stack.ts';
+
+export interface RecoveryOptions extends BucketOptions {
+  /** The caller closes it. */
+  readonly database: Database;
+}
+
+export interface RecoveryContext {
+  readonly database: Database;
+  readonly objects: ObjectStore;
+  readonly metadata: PostgresMetadataStore;
+  /** The id under which the cluster is registered in the bucket. */
+  readonly storeId: string;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** @throws DatabaseError, ObjectStoreError, MetadataError, or the error from `work` */
+export async function withCluster<Result>(
+  options: RecoveryOptions,
+  work: (context: RecoveryContext) => Promise<Result>,
+): Promise<Result> {
+  const { database, clock, random } = options;
+  const logger = silentLogger();
+  const cleanup = new CleanupStack(logger);
+  try {
+    const storeId = await readStoreId(database);
+    if (storeId === undefined)
+      throw new DatabaseError(
+        'REFUSED',
+        `PostgreSQL ${database.name} has no Moldau cluster. Check --cluster, and that the restore has finished.`,
+      );
+    const objects = await openBucket({ ...options, mustExist: true });
+    cleanup.push(async () => objects.close());
+    // A failed metadata store rejects every proposal with the reason, so the callback has nothing to add.
+    const metadata = await openPostgresMetadataStore({ database, clock, random, logger, onFatal: () => {} });
+    cleanup.push(() => metadata.close());
+    return await work({ database, objects, metadata, storeId, clock, random });
+  } finally {
+    await cleanup.run();
+  }
+}

@@ -1,0 +1,333 @@
+// `moldau cluster verify`: checks that the bucket has every object that the database references.
+//
+// Invariants:
+//   - Nothing is written, so it can run against a live cluster, a blocked copy, or read-only credentials.
+//   - A range is reported only if the database still references it after the check failed. A live cluster
+//     merges and deletes rows while they are being checked.
+import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
+import type { Queries, Statement } from '@moldau/broker/storage/postgres/database.ts';
+import { decodeEntries } from '@moldau/broker/storage/cluster/sequencer/journal.ts';
+import { objectKey } from '@moldau/broker/storage/cluster/object-ids.ts';
+import type { RowLocation, Span } from '@moldau/broker/storage/cluster/sequencer/sequencer.ts';
+import { hasMarker } from '@moldau/broker/storage/cluster/store-identity.ts';
+import { verifyRow } from '@moldau/broker/storage/cluster/stored-batches.ts';
+import { LogError } from '@moldau/broker/storage/partition-log.ts';
+import { forEachConcurrent } from '@moldau/broker/storage/concurrency.ts';
+import { MetadataError } from '@moldau/broker/metadata/metadata-store.ts';
+import {
+  decryptionProblems,
+  mapImage,
+  openConfigCipher,
+} from '@moldau/broker/metadata/postgres/config-cipher.ts';
+import type { RecoveryContext } from './open-recovery.ts';
+
+const PAGE_ROWS = 1000;
+/** Kept low because a row can have 32 MB. */
+const CONCURRENT_READS = 4;
+/** One bad response does not make an object corrupt. */
+const READ_ATTEMPTS = 3;
+const SCAN_TIMEOUT_MS = 600_000;
+const LOG_OBJECT = /^log\/([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})$/;
+
+/**
+ * - `missing`: the object does not exist.
+ * - `truncated`: the object is shorter than the database expects.
+ * - `corrupt`: the bytes fail their checksum or hold the wrong batches.
+ * - `no-row`: the database has no row for these offsets.
+ */
+export type RangeProblem = 'missing' | 'truncated' | 'corrupt' | 'no-row';
+
+export interface UnreadableRange {
+  readonly topic: string;
+  readonly partition: number;
+  readonly firstOffset: number;
+  readonly lastOffset: number;
+  readonly problem: RangeProblem;
+  /** Keys of the affected objects. Empty if the bytes are stored inline. */
+  readonly objects: readonly string[];
+}
+
+export interface VerifyReport {
+  readonly partitions: number;
+  readonly referencedObjects: number;
+  readonly referencedBytes: number;
+  /** Objects in the bucket that the database does not reference. Most are within their grace period. */
+  readonly unreferencedObjects: number;
+  readonly unreferencedBytes: number;
+  /** Sorted by topic, partition and offset. Empty if the cluster is intact. */
+  readonly unreadable: readonly UnreadableRange[];
+  /** Findings about the objects that hold no records: the cluster's marker and the config encryption key. */
+  readonly problems: readonly string[];
+}
+
+export interface VerifyOptions {
+  /** Reads every referenced byte and checks the batches. Otherwise only existence and size are checked. */
+  readonly checksums: boolean;
+}
+
+/** Batches of one partition, from a row of `batches` or from the journal. */
+interface Reference extends Span, RowLocation {
+  /** The partition's id in PostgreSQL. */
+  readonly logId: number;
+  /** Set for a journal entry whose bytes are in PostgreSQL. */
+  readonly bytes?: Uint8Array | undefined;
+}
+
+interface Finding {
+  readonly logId: number;
+  readonly baseOffset: number;
+  readonly nextOffset: number;
+  readonly object?: string | undefined;
+  readonly problem: RangeProblem;
+}
+
+const PARTITIONS: Statement = {
+  name: '',
+  limitMs: SCAN_TIMEOUT_MS,
+  text: `
+    select id, topic_id as "topicId", partition, start_offset as "startOffset" from partitions where not deleted`,
+};
+
+const JOURNAL: Statement = {
+  name: '',
+  limitMs: SCAN_TIMEOUT_MS,
+  text: `
+    select array_to_string(objects, ' ') as objects, entries, case when $1::boolean then bytes end as bytes
+    from journal`,
+};
+
+/** $1 and $2: the log ID and base offset of the previous page's last row. */
+const ROWS: Statement = {
+  name: 'verify_rows',
+  text: `
+    select partition_id as number, base_offset as "baseOffset", next_offset as "nextOffset",
+      max_timestamp as "maxTimestamp", length, level, object_id as object, position
+    from batches where (partition_id, base_offset) > ($1::int, $2::bigint)
+    order by partition_id, base_offset limit ${PAGE_ROWS}`,
+};
+
+const INLINE_BYTES: Statement = {
+  name: 'verify_inline_bytes',
+  text: `
+    select bytes from batches
+    where partition_id = $1 and base_offset = $2 and next_offset = $3 and level = $4 and length = $5
+      and bytes is not null`,
+};
+
+const IS_REFERENCED: Statement = {
+  name: 'verify_is_referenced',
+  text: `
+    select from partitions p where id = $1 and not deleted and (
+      exists (select from batches where partition_id = p.id and object_id = $2::uuid)
+      or exists (select from journal where $2::uuid = any (objects)))`,
+};
+
+/** Offsets between a partition's start and end that no row covers. One statement sees one snapshot. */
+const GAPS: Statement = {
+  name: '',
+  limitMs: SCAN_TIMEOUT_MS,
+  text: `
+    select number, "baseOffset", "nextOffset" from (
+      select p.id as number, r.base_offset as "nextOffset", greatest(p.start_offset,
+        lag(r.next_offset) over (partition by p.id order by r.base_offset)) as "baseOffset"
+      from partitions p cross join lateral (
+        select base_offset, next_offset from batches where partition_id = p.id
+        union all select p.next_offset, p.next_offset
+      ) r
+      where not p.deleted
+    ) neighbors where "baseOffset" < "nextOffset"`,
+};
+
+/**
+ * Lists the record objects of the prefix, one page at a time.
+ * @throws ObjectStoreError
+ */
+export async function* listLogObjects(
+  objects: ObjectStore,
+): AsyncGenerator<readonly { readonly id: string; readonly bytes: number }[]> {
+  let page = await objects.list('log/');
+  for (; page.length > 0; page = await objects.list('log/', page.at(-1)!.key)) {
+    yield page.flatMap(({ key, bytes }) => {
+      const id = LOG_OBJECT.exec(key)?.[1];
+      return id === undefined ? [] : [{ id, bytes }];
+    });
+  }
+}
+
+/** @throws DatabaseError, ObjectStoreError (rejects) */
+export async function verifyCluster(context: RecoveryContext, options: VerifyOptions): Promise<VerifyReport> {
+  const { database, objects, metadata } = context;
+  const sizes = new Map<string, number>();
+  for await (const page of listLogObjects(objects)) for (const { id, bytes } of page) sizes.set(id, bytes);
+  const checker = new ReferenceChecker(database, objects, sizes, options);
+  const referenced = new Set<string>();
+  const findings: Finding[] = [];
+  for await (const page of references(database, options)) {
+    await forEachConcurrent(page, CONCURRENT_READS, async (reference) => {
+      if (reference.object !== undefined) referenced.add(reference.object);
+      const problem = await checker.check(reference);
+      if (problem !== undefined) findings.push({ ...reference, problem });
+    });
+  }
+  const gaps = await database.transaction(async (queries) => {
+    await queries.query({ name: '', text: `set local statement_timeout = ${SCAN_TIMEOUT_MS}` });
+    return queries.query<{ number: number; baseOffset: number; nextOffset: number }>(GAPS);
+  });
+  for (const { number: id, ...gap } of gaps) findings.push({ ...gap, logId: id, problem: 'no-row' });
+  const partitions = await database.query<PartitionRow>(PARTITIONS);
+  const totals = { referencedBytes: 0, unreferencedObjects: 0, unreferencedBytes: 0 };
+  for (const [id, bytes] of sizes) {
+    if (referenced.has(id)) totals.referencedBytes += bytes;
+    else {
+      totals.unreferencedObjects += 1;
+      totals.unreferencedBytes += bytes;
+    }
+  }
+  return {
+    partitions: partitions.length,
+    referencedObjects: referenced.size,
+    ...totals,
+    unreadable: toRanges(findings, partitions, metadata.image.topicNamesById),
+    problems: await checkMarkerAndKey(context),
+  };
+}
+
+async function checkMarkerAndKey(context: RecoveryContext): Promise<string[]> {
+  const { objects, metadata, storeId } = context;
+  const problems: string[] = [];
+  if (!(await hasMarker(objects, storeId)))
+    problems.push(
+      `${objects.name} has no object cluster/${storeId}, so brokers cannot start. Check --bucket. If it is ` +
+        'correct, create an object of that name, with any content.',
+    );
+  try {
+    const { decrypt } = await openConfigCipher({ ...context, readOnly: true });
+    problems.push(...decryptionProblems(mapImage(metadata.image, decrypt)));
+  } catch (error) {
+    if (!(error instanceof MetadataError)) throw error;
+    problems.push(error.message);
+  }
+  return problems;
+}
+
+/** Reads the journal first, because commits only move from the journal into rows. */
+async function* references(database: Queries, { checksums }: VerifyOptions): AsyncGenerator<Reference[]> {
+  type JournalRow = { objects: string; entries: Uint8Array; bytes: Uint8Array | null };
+  for (const { objects, entries, bytes } of await database.query<JournalRow>(JOURNAL, [checksums])) {
+    yield decodeEntries(entries, objects.split(' ')).map((entry) => {
+      const { object, position, length } = entry;
+      const inline = object === undefined ? bytes?.subarray(position, position + length) : undefined;
+      return { ...entry, level: 0, bytes: inline };
+    });
+  }
+  for (let after = [-1, -1]; ;) {
+    const page = await database.query<Span & RowLocation & { readonly number: number }>(ROWS, after);
+    const rows = page.map(({ number: id, ...row }): Reference => ({ ...row, logId: id }));
+    const last = rows.at(-1);
+    if (last === undefined) return;
+    yield rows.map((row) => ({ ...row, object: row.object ?? undefined }));
+    after = [last.logId, last.baseOffset];
+  }
+}
+
+class ReferenceChecker {
+  readonly #database: Queries;
+  readonly #objects: ObjectStore;
+  readonly #sizes: ReadonlyMap<string, number>;
+  readonly #checksums: boolean;
+
+  /** @param sizes bytes by object id, from a listing. Objects written since then are looked up. */
+  constructor(
+    database: Queries,
+    objects: ObjectStore,
+    sizes: ReadonlyMap<string, number>,
+    { checksums }: VerifyOptions,
+  ) {
+    this.#database = database;
+    this.#objects = objects;
+    this.#sizes = sizes;
+    this.#checksums = checksums;
+  }
+
+  async check(reference: Reference): Promise<RangeProblem | undefined> {
+    const { logId, object } = reference;
+    if (object === undefined) return this.#checksums ? this.#checkInline(reference) : undefined;
+    let problem = await this.#checkObject(reference, object);
+    for (
+      let attempt = 1;
+      attempt < READ_ATTEMPTS && problem !== undefined && problem !== 'missing';
+      attempt++
+    )
+      problem = await this.#checkObject(reference, object);
+    if (problem === undefined) return undefined;
+    return (await this.#database.query(IS_REFERENCED, [logId, object])).length > 0 ? problem : undefined;
+  }
+
+  async #checkInline(reference: Reference): Promise<RangeProblem | undefined> {
+    const { logId, baseOffset, nextOffset, level, length } = reference;
+    const key = [logId, baseOffset, nextOffset, level, length];
+    const bytes =
+      reference.bytes ?? (await this.#database.query<{ bytes: Uint8Array }>(INLINE_BYTES, key))[0]?.bytes;
+    return bytes === undefined || isIntact(reference, bytes) ? undefined : 'corrupt';
+  }
+
+  async #checkObject(reference: Reference, object: string): Promise<RangeProblem | undefined> {
+    const { position, length } = reference;
+    if (length === 0) return undefined;
+    if (!this.#checksums && (this.#sizes.get(object) ?? 0) >= position + length) return undefined;
+    const range = this.#checksums ? { start: position, length } : { start: position + length - 1, length: 1 };
+    try {
+      const bytes = await this.#objects.get(objectKey(object), range);
+      if (bytes.length < range.length) return 'truncated';
+      return !this.#checksums || isIntact(reference, bytes) ? undefined : 'corrupt';
+    } catch (error) {
+      if (error instanceof ObjectStoreError && error.code === 'NOT_FOUND') return 'missing';
+      throw error;
+    }
+  }
+}
+
+function isIntact(reference: Reference, bytes: Uint8Array): boolean {
+  try {
+    verifyRow(reference.logId, reference, bytes);
+    return true;
+  } catch (error) {
+    if (error instanceof LogError && error.code === 'CORRUPT') return false;
+    throw error;
+  }
+}
+
+interface PartitionRow {
+  readonly id: number;
+  readonly topicId: string;
+  readonly partition: number;
+  readonly startOffset: number;
+}
+
+/** Joins adjacent findings of the same kind and omits deleted offsets. */
+function toRanges(
+  findings: readonly Finding[],
+  partitions: readonly PartitionRow[],
+  topicNames: ReadonlyMap<string, string>,
+): UnreadableRange[] {
+  const byId = new Map(partitions.map((row) => [row.id, row]));
+  const ranges: { -readonly [Key in keyof UnreadableRange]: UnreadableRange[Key] }[] = [];
+  const sorted = findings.toSorted((a, b) => a.logId - b.logId || a.baseOffset - b.baseOffset);
+  for (const { logId, baseOffset, nextOffset, object, problem } of sorted) {
+    const row = byId.get(logId);
+    if (row === undefined || nextOffset <= row.startOffset) continue;
+    const { partition } = row;
+    const topic = topicNames.get(row.topicId) ?? row.topicId;
+    const objects = object === undefined ? [] : [objectKey(object)];
+    const last = ranges.at(-1);
+    const isSameKind = last?.topic === topic && last.partition === partition && last.problem === problem;
+    if (isSameKind && baseOffset <= last.lastOffset + 1) {
+      last.lastOffset = Math.max(last.lastOffset, nextOffset - 1);
+      last.objects = [...new Set([...last.objects, ...objects])];
+    } else {
+      const firstOffset = Math.max(baseOffset, row.startOffset);
+      ranges.push({ topic, partition, firstOffset, lastOffset: nextOffset - 1, problem, objects });
+    }
+  }
+  return ranges.sort((a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition);
+}

@@ -1,0 +1,233 @@
+// Determines which offsets of a partition are intact and which are lost, from its segments and `.kept` files.
+//
+//     start offset                                       end offset in the checkpoint
+//       [ 0.log ........ ] lost [ 0.log .. ][ 2000.log ][ 2500.kept ] lost
+//
+// Invariants:
+// - Nothing is written.
+// - An intact file forms a single part, so that the repair can leave it untouched.
+import { describeBatchFailure, findNextValidBatch, scanBatches } from '@moldau/broker/storage/batch-scan.ts';
+import { LeaderEpochCache } from '@moldau/broker/storage/leader-epoch-cache.ts';
+import type { PartitionCheckpoint } from '@moldau/broker/storage/local/checkpoint-file.ts';
+import {
+  KEPT_SUFFIX,
+  offsetName,
+  parseOffsetName,
+  partitionDirectoryName,
+} from '@moldau/broker/storage/local/partition/partition-files.ts';
+import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@moldau/protocol/records/batch-header.ts';
+import type { Disk } from '@moldau/runtime';
+
+// Finds the runs of consecutive intact batches in a file.
+//
+//     [batch][batch] ...corrupt... [batch][batch]
+//      \____ run ___/               \____ run ___/
+
+export interface IntactRun {
+  readonly path: string;
+  /** The run occupies the file positions [from, to). */
+  readonly from: number;
+  to: number;
+  readonly baseOffset: number;
+  endOffset: number;
+  /** True if the run covers the entire file. */
+  isWholeFile: boolean;
+}
+
+export interface FileToRead {
+  readonly path: string;
+  /** From the file name. */
+  readonly baseOffset: number;
+  /** Bytes from this position on are ignored. */
+  readonly limit: number;
+  /** True if the file is compacted and may have offset gaps. */
+  readonly mayHaveGaps: boolean;
+}
+
+/**
+ * Adds each batch's epoch to `epochs`. Calls `onProblem` for each corrupt region, with the first offset that
+ * may be lost.
+ * @throws DiskError
+ */
+export async function findIntactRuns(
+  disk: Disk,
+  { path, baseOffset: firstOffset, limit, mayHaveGaps }: FileToRead,
+  epochs: LeaderEpochCache,
+  onProblem: (text: string, offset: number) => void,
+): Promise<IntactRun[]> {
+  const runs: IntactRun[] = [];
+  const file = await disk.open(path, { mode: 'read' });
+  try {
+    const size = await file.size();
+    const end = Math.min(size, limit);
+    let run: IntactRun | undefined;
+    let next = firstOffset;
+    const visit = (bytes: Uint8Array, at: number, position: number, length: number): void => {
+      const baseOffset = batchBaseOffset(bytes, at);
+      // Skip rolled-back batches after the log end, which repeat earlier offsets.
+      if (baseOffset < next) return;
+      next = batchLastOffset(bytes, at) + 1;
+      epochs.assign(batchLeaderEpoch(bytes, at), baseOffset);
+      if (run?.to === position && (mayHaveGaps || run.endOffset === baseOffset)) {
+        run.to = position + length;
+        run.endOffset = next;
+        return;
+      }
+      run = { path, from: position, to: position + length, baseOffset, endOffset: next, isWholeFile: false };
+      runs.push(run);
+    };
+    for (let position: number | undefined = 0; position !== undefined && position < end;) {
+      const stopped = await scanBatches(file, visit, position, end);
+      if (stopped.problem === undefined) break;
+      onProblem(
+        `${path} is corrupt at byte ${stopped.position}: ${describeBatchFailure(stopped.problem)}`,
+        next,
+      );
+      position = await findNextValidBatch(file, stopped.position + 1, end, next);
+    }
+    const [first] = runs;
+    if (first !== undefined) first.isWholeFile = first.from === 0 && first.to === size;
+    return runs;
+  } finally {
+    await file.close();
+  }
+}
+
+/** The offsets [from, to). */
+export interface OffsetSpan {
+  readonly from: number;
+  readonly to: number;
+}
+
+/** The offsets of a run that belong in the repaired log. */
+export interface IntactPart extends OffsetSpan {
+  readonly run: IntactRun;
+}
+
+export interface ExaminedPartition {
+  readonly checkpoint: PartitionCheckpoint;
+  readonly directory: string;
+  readonly parts: readonly IntactPart[];
+  readonly lost: readonly OffsetSpan[];
+  /** `lost`, plus missing offsets before the start offset in the first segment. */
+  readonly holes: readonly OffsetSpan[];
+  /** Descriptions of the problems, with file names. */
+  readonly problems: readonly string[];
+  readonly epochs: LeaderEpochCache;
+  /** The base offset of the segment that contains the start offset. */
+  readonly firstOffset: number;
+  readonly endOffset: number;
+}
+
+/** @throws DiskError */
+export async function examinePartition(
+  disk: Disk,
+  logs: string,
+  checkpoint: PartitionCheckpoint,
+): Promise<ExaminedPartition> {
+  const directory = `${logs}/${partitionDirectoryName(checkpoint.id)}`;
+  const names = (await disk.exists(directory)) ? (await disk.list(directory)).map((entry) => entry.name) : [];
+  const problems = checkpoint.damage === undefined ? [] : [checkpoint.damage.replace(/\.$/, '')];
+  const corruptOffsets: number[] = [];
+  const reportProblem = (text: string, offset: number): void => {
+    corruptOffsets.push(offset);
+    if (!problems.includes(text)) problems.push(text);
+  };
+  const epochs = new LeaderEpochCache(checkpoint.epochs);
+  const gapsBelow = checkpoint.compaction?.gapsBelow ?? 0;
+  const { active, damage: corruption, startOffset } = checkpoint;
+  const stored: IntactRun[] = [];
+  const bases = segmentBases(names, checkpoint);
+  for (const base of bases) {
+    // In an online log, bytes after the checkpointed size were never committed.
+    const limit = corruption === undefined && base === active?.baseOffset ? active.progress.size : Infinity;
+    const file = { path: `${directory}/${offsetName(base)}.log`, baseOffset: base, limit };
+    stored.push(
+      ...(await findIntactRuns(disk, { ...file, mayHaveGaps: base < gapsBelow }, epochs, reportProblem)),
+    );
+  }
+  const kept: IntactRun[] = [];
+  for (const name of names.filter((name) => name.endsWith(KEPT_SUFFIX)).sort()) {
+    const file = { path: `${directory}/${name}`, baseOffset: Number.parseInt(name, 10), limit: Infinity };
+    kept.push(...(await findIntactRuns(disk, { ...file, mayHaveGaps: false }, epochs, reportProblem)));
+  }
+  const from = Math.min(startOffset, bases.findLast((base) => base <= startOffset) ?? startOffset);
+  const endOffset = Math.max(
+    checkpoint.endOffset,
+    stored.at(-1)?.endOffset ?? 0,
+    kept.at(-1)?.endOffset ?? 0,
+  );
+  const isLost = (gap: OffsetSpan): boolean =>
+    gap.to > gapsBelow || corruptOffsets.some((offset) => offset >= gap.from && offset <= gap.to);
+  const { parts, gaps } = arrangeRuns(stored, kept, { from, to: endOffset });
+  const holes = gaps.filter(isLost);
+  return {
+    checkpoint,
+    directory,
+    parts,
+    holes,
+    lost: holes
+      .filter(({ to }) => to > startOffset)
+      .map((range) => ({ from: Math.max(range.from, startOffset), to: range.to })),
+    problems,
+    epochs,
+    firstOffset: from,
+    endOffset,
+  };
+}
+
+/**
+ * Returns the base offsets of the log's segments, without those before the start offset and without crash
+ * leftovers.
+ */
+function segmentBases(
+  names: readonly string[],
+  { startOffset, endOffset, damage: corruption }: PartitionCheckpoint,
+): number[] {
+  const bases = names
+    .map(parseOffsetName)
+    .filter((parsed) => parsed?.suffix === 'log')
+    .map((parsed) => parsed!.offset)
+    .filter((base) => corruption !== undefined || base < endOffset)
+    .sort((a, b) => a - b);
+  return bases.slice(
+    Math.max(
+      0,
+      bases.findLastIndex((base) => base <= startOffset),
+    ),
+  );
+}
+
+/**
+ * Orders the runs by offset. A `.kept` file takes precedence over a segment, whose data at the same offsets
+ * may have been rolled back.
+ */
+function arrangeRuns(
+  stored: readonly IntactRun[],
+  kept: readonly IntactRun[],
+  all: OffsetSpan,
+): { parts: IntactPart[]; gaps: OffsetSpan[] } {
+  const parts: IntactPart[] = [];
+  const gaps: OffsetSpan[] = [];
+  let nextStored = 0;
+  let nextKept = 0;
+  for (let at = all.from; at < all.to;) {
+    while ((stored[nextStored]?.endOffset ?? Infinity) <= at) nextStored += 1;
+    while ((kept[nextKept]?.endOffset ?? Infinity) <= at) nextKept += 1;
+    const inSegment = stored[nextStored];
+    const inKeptFile = kept[nextKept];
+    const keptFrom = inKeptFile?.baseOffset ?? Infinity;
+    const run = keptFrom <= at ? inKeptFile : inSegment;
+    const runFrom = run === undefined ? Infinity : run.baseOffset;
+    if (run !== undefined && runFrom <= at) {
+      const to = run === inKeptFile ? run.endOffset : Math.min(run.endOffset, keptFrom);
+      parts.push({ run, from: at, to });
+      at = to;
+    } else {
+      const to = Math.min(runFrom, keptFrom, all.to);
+      gaps.push({ from: at, to });
+      at = to;
+    }
+  }
+  return { parts, gaps };
+}

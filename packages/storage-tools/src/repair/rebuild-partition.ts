@@ -1,0 +1,190 @@
+// Rebuilds a partition's log from its intact data. Lost offsets are filled with empty batches, which
+// consumers skip.
+//
+// 1. Intact files stay as they are. Everything else is written to `<base>.log.cleaned` files and synced.
+// 2. The files to be replaced are hard-linked into `quarantine/`.
+// 3. The `.cleaned` files are renamed to `.log`.
+// 4. Obsolete segments, `.kept` files and indexes are deleted. The broker rebuilds the indexes.
+//
+// Invariants:
+// - After a crash at any point, a second run finds either the same input or the result.
+// - A corrupt file is always kept in `quarantine/`.
+import type { Disk, DiskFile } from '@moldau/runtime';
+import { batchBaseOffset, batchNextOffset } from '@moldau/protocol/records/batch-header.ts';
+import { scanBatches } from '@moldau/broker/storage/batch-scan.ts';
+import { emptyBatches } from '@moldau/broker/storage/batches.ts';
+import type { PartitionCheckpoint } from '@moldau/broker/storage/local/checkpoint-file.ts';
+import {
+  CLEANED_SUFFIX,
+  KEPT_SUFFIX,
+  offsetName,
+  parseOffsetName,
+  partitionDirectoryName,
+} from '@moldau/broker/storage/local/partition/partition-files.ts';
+import type { ExaminedPartition, IntactPart } from './examine-partition.ts';
+
+const COPY_BYTES = 1024 * 1024;
+
+/**
+ * Returns the partition's new checkpoint entry.
+ * @throws DiskError
+ */
+export async function rebuildPartition(
+  disk: Disk,
+  logs: string,
+  examined: ExaminedPartition,
+): Promise<PartitionCheckpoint> {
+  const { directory, checkpoint, parts, holes, epochs, firstOffset, endOffset } = examined;
+  await disk.makeDirectory(directory);
+  const writer = new RepairedSegmentWriter(disk, directory, epochs.latest ?? 0);
+  const untouched = new Set<string>();
+  let at = firstOffset;
+  for (const [i, part] of parts.entries()) {
+    const { run } = part;
+    const isIntactFile = run.isWholeFile && run.path.endsWith('.log') && part.to === run.endOffset;
+    const newFile = run.path !== parts[i - 1]?.run.path;
+    if (newFile) await writer.end();
+    // Other gaps were left by compaction.
+    if (holes.some((hole) => hole.from === at)) await writer.fill(at, part.from, newFile);
+    if (isIntactFile && (i === 0 || part.from === run.baseOffset)) untouched.add(run.path);
+    else await writer.copy(part);
+    at = part.to;
+  }
+  await writer.end();
+  if (at < endOffset) await writer.fill(at, endOffset, true);
+  await disk.syncDirectory(directory);
+  await installSegments(disk, logs, examined, writer.bases, untouched);
+  const { damage: _, aborted: __, ...rest } = checkpoint;
+  return {
+    ...rest,
+    endOffset,
+    sizeInBytes: await totalSegmentBytes(disk, directory),
+    active: undefined,
+    epochs: epochs.entries,
+  };
+}
+
+class RepairedSegmentWriter {
+  readonly bases: number[] = [];
+  readonly #disk: Disk;
+  readonly #directory: string;
+  readonly #epoch: number;
+  #file: DiskFile | undefined;
+  #size = 0;
+
+  constructor(disk: Disk, directory: string, epoch: number) {
+    this.#disk = disk;
+    this.#directory = directory;
+    this.#epoch = epoch;
+  }
+
+  async copy({ run, from, to }: IntactPart): Promise<void> {
+    const source = await this.#disk.open(run.path, { mode: 'read' });
+    try {
+      // Copy only the batches that are entirely within the part.
+      let first = { offset: to, position: run.to };
+      let end = { offset: from, position: run.from };
+      if (from === run.baseOffset && to === run.endOffset) {
+        [first, end] = [
+          { offset: from, position: run.from },
+          { offset: to, position: run.to },
+        ];
+      } else {
+        const visit = (bytes: Uint8Array, at: number, position: number, size: number): void => {
+          const [base, next] = [batchBaseOffset(bytes, at), batchNextOffset(bytes, at)];
+          if (base < from || next > to) return;
+          if (base < first.offset) first = { offset: base, position };
+          end = { offset: next, position: position + size };
+        };
+        await scanBatches(source, visit, run.from, run.to);
+      }
+      await this.fill(from, Math.min(first.offset, to), false);
+      await this.#copyBytes(source, first.offset, first.position, end.position);
+      if (first.offset < to) await this.fill(end.offset, to, false);
+    } finally {
+      await source.close();
+    }
+  }
+
+  async #copyBytes(source: DiskFile, offset: number, from: number, to: number): Promise<void> {
+    if (from >= to) return;
+    const file = this.#file ?? (await this.#begin(offset));
+    const block = new Uint8Array(COPY_BYTES);
+    for (let position = from; position < to;) {
+      const bytesRead = await source.read(block.subarray(0, Math.min(block.length, to - position)), position);
+      await file.write([block.subarray(0, bytesRead)], this.#size);
+      this.#size += bytesRead;
+      position += bytesRead;
+    }
+  }
+
+  /** Writes empty batches for the offsets [from, to). If `ownSegment` is true, each gets its own segment. */
+  async fill(from: number, to: number, ownSegment: boolean): Promise<void> {
+    for (const { bytes, baseOffset } of emptyBatches(from, to, this.#epoch)) {
+      const file = this.#file ?? (await this.#begin(baseOffset));
+      await file.write([bytes], this.#size);
+      this.#size += bytes.length;
+      if (ownSegment) await this.end();
+    }
+  }
+
+  async end(): Promise<void> {
+    const file = this.#file;
+    this.#file = undefined;
+    if (file === undefined) return;
+    await file.sync();
+    await file.close();
+  }
+
+  async #begin(base: number): Promise<DiskFile> {
+    const path = `${this.#directory}/${offsetName(base)}.log${CLEANED_SUFFIX}`;
+    const file = await this.#disk.open(path, { mode: 'create' });
+    await file.truncate(0);
+    this.#file = file;
+    this.#size = 0;
+    this.bases.push(base);
+    return file;
+  }
+}
+
+async function installSegments(
+  disk: Disk,
+  logs: string,
+  { directory, checkpoint }: ExaminedPartition,
+  bases: readonly number[],
+  untouched: ReadonlySet<string>,
+): Promise<void> {
+  const names = (await disk.list(directory)).map((entry) => entry.name);
+  const replaced = names.filter(
+    (name) => parseOffsetName(name)?.suffix === 'log' && !untouched.has(`${directory}/${name}`),
+  );
+  if (replaced.length > 0) {
+    const quarantine = `${logs}/quarantine`;
+    await disk.makeDirectory(quarantine);
+    for (const name of replaced) {
+      const stem = `${quarantine}/${partitionDirectoryName(checkpoint.id)}-${name}`;
+      let target = stem;
+      for (let suffix = 2; await disk.exists(target); suffix++) target = `${stem}.${suffix}`;
+      await disk.link(`${directory}/${name}`, target);
+    }
+    await disk.syncDirectory(quarantine);
+    await disk.syncDirectory(logs);
+  }
+  const created = new Set(bases.map((base) => `${offsetName(base)}.log`));
+  for (const name of created)
+    await disk.rename(`${directory}/${name}${CLEANED_SUFFIX}`, `${directory}/${name}`);
+  await disk.syncDirectory(directory);
+  for (const name of [...replaced, ...created, ...names.filter((name) => name.endsWith(KEPT_SUFFIX))]) {
+    const stem = name.replace(/\.\w+$/, '');
+    if (!created.has(name)) await disk.remove(`${directory}/${name}`);
+    for (const index of ['.index', '.timeindex']) await disk.remove(`${directory}/${stem}${index}`);
+  }
+  await disk.syncDirectory(directory);
+}
+
+async function totalSegmentBytes(disk: Disk, directory: string): Promise<number> {
+  let bytes = 0;
+  for (const { name } of await disk.list(directory))
+    if (parseOffsetName(name)?.suffix === 'log') bytes += await disk.fileSize(`${directory}/${name}`);
+  return bytes;
+}

@@ -1,0 +1,325 @@
+// `moldau cluster repair` finds the unreadable offsets of a partition. On request, it replaces them so that
+// the partition can be opened and consumed again.
+//
+// It can run while brokers are running. A leader that could not open the partition succeeds at its next
+// attempt.
+//
+// Invariants:
+// - An outage is never mistaken for data loss. Only a missing object, or bytes that repeatedly fail
+//   verification, are considered lost.
+// - A row is replaced only if it is unchanged.
+// - No object is written or deleted.
+import type { MetadataStore } from '@moldau/broker/metadata/metadata-store.ts';
+import { openPostgresMetadataStore } from '@moldau/broker/metadata/postgres/postgres-metadata-store.ts';
+import { silentLogger } from '@moldau/broker/observability/logger.ts';
+import type { AbortedTransaction } from '@moldau/broker/storage/aborted-transaction.ts';
+import {
+  emptyBatches,
+  hasValidCrc,
+  plausibleBatchSize,
+  recordsMaxTimestamp,
+} from '@moldau/broker/storage/batches.ts';
+import { maskSeed, toggleMask } from '@moldau/broker/storage/cluster/bound-checksum.ts';
+import { packBySize } from '@moldau/broker/storage/cluster/maintenance/merger.ts';
+import { newObjectId, objectKey } from '@moldau/broker/storage/cluster/object-ids.ts';
+import { FencedSequencer } from '@moldau/broker/storage/cluster/sequencer/fenced-sequencer.ts';
+import { PostgresSequencer } from '@moldau/broker/storage/cluster/sequencer/postgres-sequencer.ts';
+import type {
+  FollowedPartition,
+  RowLocation,
+  Sequencer,
+  Span,
+  StoredRow,
+} from '@moldau/broker/storage/cluster/sequencer/sequencer.ts';
+import { checkStoreIdentity } from '@moldau/broker/storage/cluster/store-identity.ts';
+import { fetchVerifiedRow } from '@moldau/broker/storage/cluster/stored-batches.ts';
+import { LogError } from '@moldau/broker/storage/partition-log.ts';
+import type { Database, Queries, Statement } from '@moldau/broker/storage/postgres/database.ts';
+import {
+  BATCH_BASE_OFFSET_AT,
+  BATCH_LEADER_EPOCH_AT,
+  batchBaseOffset,
+  batchLastOffset,
+  batchLeaderEpoch,
+} from '@moldau/protocol/records/batch-header.ts';
+import { buildEndTransactionBatch } from '@moldau/protocol/records/control-record.ts';
+import { type Clock, type ObjectStore, ObjectStoreError, type Random } from '@moldau/runtime';
+
+// Rebuilds an unreadable cluster row from its intact batches.
+//
+//   stored    [ batch ][ corrupt ....... ][ batch ]
+//   rebuilt   [ batch ][empty][abort][empty][ batch ]
+//
+// Empty batches replace the lost offsets, and consumers skip them. Lost abort markers are recreated, because
+// a read_committed consumer discards a producer's records until it sees the marker.
+//
+// Invariants: the result covers every offset of the row exactly once. Only batches that pass their checksum
+// are kept.
+
+/** Inclusive at both ends. */
+export interface InclusiveOffsetRange {
+  readonly firstOffset: number;
+  readonly lastOffset: number;
+}
+
+export interface UnreadableRow {
+  readonly partition: number;
+  readonly row: Span & Pick<RowLocation, 'object'>;
+  /** As stored. Empty if the object is missing. */
+  readonly bytes: Uint8Array;
+  /** The leader epoch of the last batch before the row. */
+  readonly leaderEpoch: number;
+  /** Aborted transactions whose markers are in the row, in offset order. */
+  readonly aborted: readonly AbortedTransaction[];
+}
+
+export interface SalvagedRow {
+  readonly batches: readonly Uint8Array[];
+  readonly lost: readonly InclusiveOffsetRange[];
+}
+
+export function salvageRow(unreadable: UnreadableRow): SalvagedRow {
+  const { row, aborted } = unreadable;
+  const batches: Uint8Array[] = [];
+  const lost: InclusiveOffsetRange[] = [];
+  let { leaderEpoch } = unreadable;
+  let next = row.baseOffset;
+  const fillWithEmpty = (end: number): void => {
+    for (const { bytes } of emptyBatches(next, end, leaderEpoch)) batches.push(bytes);
+    next = end;
+  };
+  const fill = (end: number, isLost: boolean): void => {
+    if (end === next) return;
+    if (isLost) lost.push({ firstOffset: next, lastOffset: end - 1 });
+    for (const { lastOffset, producerId } of aborted) {
+      if (lastOffset < next || lastOffset >= end) continue;
+      fillWithEmpty(lastOffset);
+      batches.push(abortMarker(lastOffset, producerId, leaderEpoch, Math.max(0, row.maxTimestamp)));
+      next += 1;
+    }
+    fillWithEmpty(end);
+  };
+  let position = 0;
+  for (const { at, batch } of intactBatches(unreadable)) {
+    // A gap between adjacent batches comes from compaction.
+    fill(batchBaseOffset(batch, 0), at > position);
+    batches.push(batch);
+    leaderEpoch = batchLeaderEpoch(batch, 0);
+    next = batchLastOffset(batch, 0) + 1;
+    position = at + batch.length;
+  }
+  fill(row.nextOffset, position === 0 || position < row.length);
+  return { batches, lost };
+}
+
+function* intactBatches({
+  partition,
+  row,
+  bytes,
+}: UnreadableRow): Generator<{ at: number; batch: Uint8Array }> {
+  const seed = maskSeed(row.object, partition);
+  let next = row.baseOffset;
+  for (let at = 0; at < bytes.length;) {
+    const size = plausibleBatchSize(bytes, at, next) ?? Infinity;
+    const fits = at + size <= bytes.length && batchLastOffset(bytes, at) < row.nextOffset;
+    const batch = fits ? Buffer.from(bytes.subarray(at, at + size)) : undefined;
+    if (batch !== undefined && seed !== undefined) toggleMask(batch, 0, seed);
+    // An unbound checksum does not cover the base offset, so only an unbroken prefix can be trusted.
+    const isPlaced = batch !== undefined && (seed !== undefined || batchBaseOffset(batch, 0) === next);
+    if (isPlaced && hasValidCrc(batch, 0)) {
+      yield { at, batch };
+      next = batchLastOffset(batch, 0) + 1;
+      at += size;
+    } else if (seed === undefined) return;
+    else at += 1;
+  }
+}
+
+function abortMarker(offset: number, producerId: number, leaderEpoch: number, timestamp: number): Uint8Array {
+  // Recorded aborts are below the producer snapshot, so no leader replays these epochs.
+  const marker = { type: 'abort', coordinatorEpoch: 0, producerId, producerEpoch: 0, timestamp } as const;
+  const batch = Buffer.from(buildEndTransactionBatch(marker));
+  batch.writeBigInt64BE(BigInt(offset), BATCH_BASE_OFFSET_AT);
+  batch.writeInt32BE(leaderEpoch, BATCH_LEADER_EPOCH_AT);
+  return batch;
+}
+
+const ROW_LIMITS = { maxRows: 1000, maxBytes: 8 * 1024 * 1024 };
+/** Rebuilt rows are stored in PostgreSQL, where a row is always read as a whole. */
+const REBUILT_ROW_BYTES = 256 * 1024;
+
+const statement = (text: string): Statement => ({ name: '', text });
+/** Blocks merges, compaction and retention. */
+const LOCK = statement(
+  'select start_offset as start from partitions where id = $1 and not deleted for update',
+);
+const OVERLAPPING = statement(`
+  select base_offset as "baseOffset", next_offset as "nextOffset", object_id as object, length from batches
+  where partition_id = $1 and base_offset < $3 and next_offset > $2`);
+const DELETE = statement('delete from batches where partition_id = $1 and base_offset = $2');
+const INSERT = statement(`
+  insert into batches (partition_id, base_offset, next_offset, max_timestamp, length, position, bytes, level)
+  values ($1, $2, $3, $4, $5, 0, $6, $7)`);
+const RESIZE = statement('update partitions set bytes = bytes + $2 where id = $1');
+
+export interface ClusterRepairOptions {
+  readonly database: Database;
+  readonly objects: ObjectStore;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly topic: string;
+  readonly partition: number;
+  /** If false, the lost offsets are only reported. */
+  readonly acceptDataLoss: boolean;
+}
+
+export interface LostOffsets extends InclusiveOffsetRange {
+  readonly reason: string;
+}
+
+/**
+ * @returns the lost offsets, or undefined if there is no such partition
+ * @throws DatabaseError, MetadataError, ObjectStoreError (rejects). It is safe to run again.
+ */
+export async function repairClusterPartition(
+  options: ClusterRepairOptions,
+): Promise<LostOffsets[] | undefined> {
+  const { database, random, topic, partition } = options;
+  // In the wrong bucket every object would look lost.
+  await checkStoreIdentity(database, options.objects);
+  const metadata = await openPostgresMetadataStore({ ...options, logger: silentLogger(), onFatal: () => {} });
+  const tables = new PostgresSequencer(database);
+  try {
+    const topicId = metadata.image.topics.get(topic)?.id;
+    const sequencer = new FencedSequencer(tables, newObjectId(random));
+    // This also materializes the journal, so that all offsets are in rows.
+    const [found] = topicId === undefined ? [] : await sequencer.describe([{ topicId, partition }]);
+    if (found === undefined) return undefined;
+    const lost = await repairRows(options, sequencer, found);
+    if (options.acceptDataLoss && lost.length > 0) await reopen(metadata, topic, partition);
+    return lost;
+  } finally {
+    tables.close();
+    await metadata.close();
+  }
+}
+
+async function repairRows(
+  options: ClusterRepairOptions,
+  sequencer: Sequencer,
+  found: FollowedPartition,
+): Promise<LostOffsets[]> {
+  const { database, objects, acceptDataLoss } = options;
+  const { logId, snapshot } = found;
+  const lost: LostOffsets[] = [];
+  let leaderEpoch = 0;
+  for await (const row of listRows(sequencer, found)) {
+    const result = await examine(objects, logId, row);
+    if (result.reason === undefined) {
+      leaderEpoch = result.lastEpoch ?? leaderEpoch;
+      continue;
+    }
+    const { bytes, reason } = result;
+    const known = snapshot?.epochs.findLast(({ startOffset }) => startOffset <= row.baseOffset);
+    leaderEpoch = Math.max(leaderEpoch, known?.epoch ?? 0);
+    const aborted = await sequencer.aborted(logId, row.baseOffset, row.nextOffset, Number.MAX_SAFE_INTEGER);
+    const salvaged = salvageRow({ partition: logId, row, bytes, leaderEpoch, aborted });
+    const isCurrent = await database.transaction(async (queries) => {
+      if (!(await lockIfUnchanged(queries, logId, row))) return false;
+      if (acceptDataLoss) await replaceRow(queries, logId, row, salvaged.batches);
+      return true;
+    });
+    if (isCurrent) lost.push(...salvaged.lost.map((range) => ({ ...range, reason })));
+    leaderEpoch = batchLeaderEpoch(salvaged.batches.at(-1)!, 0);
+  }
+  return lost;
+}
+
+/** All rows in order. Offsets without a row appear as a row that has neither an object nor bytes. */
+async function* listRows(sequencer: Sequencer, found: FollowedPartition): AsyncGenerator<StoredRow> {
+  const none = { object: undefined, bytes: undefined, parts: undefined, position: 0, length: 0 };
+  const gap = (baseOffset: number, nextOffset: number): StoredRow =>
+    ({ ...none, baseOffset, nextOffset, maxTimestamp: -1, level: 0 }) as const;
+  for (let offset = found.startOffset; offset < found.nextOffset;) {
+    const rows = await sequencer.rows(found.logId, offset, ROW_LIMITS);
+    if (rows.length === 0) {
+      yield gap(offset, found.nextOffset);
+      return;
+    }
+    for (const row of rows) {
+      if (row.baseOffset > offset) yield gap(offset, row.baseOffset);
+      yield row;
+      offset = row.nextOffset;
+    }
+  }
+}
+
+type RowCheckResult =
+  | { readonly reason: undefined; readonly lastEpoch: number | undefined }
+  | { readonly reason: string; readonly bytes: Uint8Array };
+
+async function examine(objects: ObjectStore, partition: number, row: StoredRow): Promise<RowCheckResult> {
+  const { object, position: start, length } = row;
+  const noBytes = new Uint8Array();
+  if (object === undefined && row.bytes === undefined)
+    return { reason: 'no row in PostgreSQL', bytes: noBytes };
+  try {
+    const { bytes, starts } = await fetchVerifiedRow({ objects }, partition, row, row.bytes);
+    const last = starts.at(-1);
+    return { reason: undefined, lastEpoch: last === undefined ? undefined : batchLeaderEpoch(bytes, last) };
+  } catch (error) {
+    if (error instanceof ObjectStoreError && error.code === 'NOT_FOUND')
+      return { reason: `object ${objectKey(object!)} is missing`, bytes: noBytes };
+    if (!(error instanceof LogError)) throw error;
+    if (object === undefined) return { reason: 'the row in PostgreSQL is corrupt', bytes: row.bytes! };
+    const bytes = await objects.get(objectKey(object), { start, length });
+    return { reason: `object ${objectKey(object)} is corrupt`, bytes };
+  }
+}
+
+async function lockIfUnchanged(queries: Queries, partition: number, row: StoredRow): Promise<boolean> {
+  const [locked] = await queries.query<{ start: number }>(LOCK, [partition]);
+  if (locked === undefined || locked.start >= row.nextOffset) return false;
+  type Current = Pick<StoredRow, 'baseOffset' | 'nextOffset' | 'length'> & { object: string | null };
+  const [current] = await queries.query<Current>(OVERLAPPING, [partition, row.baseOffset, row.nextOffset]);
+  if (current === undefined) return row.length === 0;
+  const { baseOffset, nextOffset, length, object } = current;
+  const isSameRange = baseOffset === row.baseOffset && nextOffset === row.nextOffset;
+  return isSameRange && length === row.length && (object ?? undefined) === row.object;
+}
+
+async function replaceRow(
+  queries: Queries,
+  partition: number,
+  row: StoredRow,
+  batches: readonly Uint8Array[],
+): Promise<void> {
+  await queries.query(DELETE, [partition, row.baseOffset]);
+  let addedBytes = -row.length;
+  for (const group of packBySize(batches, REBUILT_ROW_BYTES)) {
+    const bytes = Buffer.concat(group);
+    const newest = group.reduce((max, batch) => Math.max(max, recordsMaxTimestamp(batch, 0)), -1);
+    await queries.query(INSERT, [
+      partition,
+      batchBaseOffset(bytes, 0),
+      batchLastOffset(group.at(-1)!, 0) + 1,
+      // A row without a timestamp would block retention.
+      newest >= 0 ? newest : row.maxTimestamp,
+      bytes.length,
+      bytes,
+      row.level,
+    ]);
+    addedBytes += bytes.length;
+  }
+  await queries.query(RESIZE, [partition, addedBytes]);
+}
+
+/** A new epoch makes the leader reload the partition's size, and resume merging and compaction. */
+function reopen(metadata: MetadataStore, topic: string, partition: number): Promise<void> {
+  return metadata.propose((image) => {
+    const before = image.topics.get(topic)?.partitions[partition];
+    if (before === undefined) return { changes: [], response: undefined };
+    const state = { ...before, leaderEpoch: before.leaderEpoch + 1 };
+    return { changes: [{ kind: 'partition-changed', topic, partition, state }], response: undefined };
+  });
+}

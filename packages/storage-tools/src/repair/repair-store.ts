@@ -1,0 +1,86 @@
+// `moldau doctor --data` reads every batch in a stopped broker's data directory and reports the lost offsets.
+// On request, it rebuilds the affected logs without them.
+//
+// It locks the directory, runs startup recovery, examines each partition, rebuilds the selected ones and
+// writes a checkpoint.
+//
+// Invariants: unless a partition is selected for repair, the only changes are those of a normal startup.
+import type { Clock, Disk } from '@moldau/runtime';
+import { DataDirectoryError, openDataDirectory } from '@moldau/broker/process/data-directory.ts';
+import { writeCheckpoint } from '@moldau/broker/storage/local/checkpoint-file.ts';
+import { finishSwaps } from '@moldau/broker/storage/local/compaction/swap-record.ts';
+import { partitionDirectoryName } from '@moldau/broker/storage/local/partition/partition-files.ts';
+import { DEFAULT_LOCAL_LOG_CONFIG } from '@moldau/broker/storage/local/config.ts';
+import { recoverStore } from '@moldau/broker/storage/local/recovery.ts';
+import { examinePartition, type OffsetSpan } from './examine-partition.ts';
+import { rebuildPartition } from './rebuild-partition.ts';
+
+export interface RepairOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  /** The data directory. */
+  readonly data: string;
+  /**
+   * Returns true to repair a partition, such as `orders-0`, and accept the loss of its unreadable offsets.
+   */
+  readonly shouldRepair: (partition: string) => boolean;
+}
+
+export interface CorruptPartition {
+  /** `topic-partition`. */
+  readonly partition: string;
+  readonly startOffset: number;
+  readonly endOffset: number;
+  readonly lost: readonly OffsetSpan[];
+  readonly problems: readonly string[];
+  /** True if the partition was repaired and is online again. */
+  readonly repaired: boolean;
+}
+
+export interface StoreReport {
+  /** The names of all partitions that have data. */
+  readonly partitions: readonly string[];
+  readonly corrupt: readonly CorruptPartition[];
+}
+
+/** @throws DataDirectoryError, DiskError, or LogError `CORRUPT` if the WAL or the checkpoint is corrupt */
+export async function repairStore({ data, ...options }: RepairOptions): Promise<StoreReport> {
+  if (!(await options.disk.exists(`${data}/moldau.json`)))
+    throw new DataDirectoryError('FORMAT', `${data} is not a Moldau data directory.`);
+  const directory = await openDataDirectory(options.disk, data);
+  try {
+    return await repairLogs({ ...options, logs: directory.logs });
+  } finally {
+    await directory.release();
+  }
+}
+
+/** Like `repairStore`, for a log store directory that the caller has locked. */
+export async function repairLogs({
+  disk,
+  clock,
+  logs,
+  shouldRepair,
+}: Omit<RepairOptions, 'data'> & { readonly logs: string }): Promise<StoreReport> {
+  const config = { ...DEFAULT_LOCAL_LOG_CONFIG, maxFlushedAtStartup: Infinity };
+  const recovered = await recoverStore({ disk, clock, directory: logs, config });
+  for (const { file } of recovered.files) await file.close();
+  const { partitions, nextSequence: walSequence, nextEpoch: walEpoch } = recovered;
+  const corrupt: CorruptPartition[] = [];
+  for (const [key, checkpoint] of partitions) {
+    const partition = partitionDirectoryName(checkpoint.id);
+    if (await disk.exists(`${logs}/${partition}`)) await finishSwaps(disk, `${logs}/${partition}`);
+    const examined = await examinePartition(disk, logs, checkpoint);
+    const { lost, problems, endOffset } = examined;
+    if (lost.length === 0 && problems.length === 0) continue;
+    const repaired = shouldRepair(partition);
+    if (repaired) {
+      partitions.set(key, await rebuildPartition(disk, logs, examined));
+      const all = [...partitions.values()];
+      await writeCheckpoint(disk, logs, { walSequence, walEpoch, partitions: all, removed: [] });
+    }
+    corrupt.push({ partition, startOffset: checkpoint.startOffset, endOffset, lost, problems, repaired });
+  }
+  const names = [...partitions.values()].map(({ id }) => partitionDirectoryName(id));
+  return { partitions: names, corrupt };
+}

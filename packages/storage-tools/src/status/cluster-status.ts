@@ -1,0 +1,244 @@
+// `moldau cluster status` reports a cluster's processes, leases, leadership and storage use. It reads
+// PostgreSQL directly, because the brokers may be the problem.
+//
+// Invariants: nothing is written, and no statement waits for a lock.
+import type { MetadataImage } from '@moldau/broker/metadata/image/image.ts';
+import { requestHealth } from '@moldau/broker/metadata/postgres/health-requests.ts';
+import { openPostgresMetadataStore } from '@moldau/broker/metadata/postgres/postgres-metadata-store.ts';
+import { silentLogger } from '@moldau/broker/observability/logger.ts';
+import { explainOwnership } from '@moldau/broker/storage/cluster/ownership/ownership-error.ts';
+import type { BlockReason } from '@moldau/broker/storage/cluster/ownership/ownership-tables.ts';
+import { type Database, DatabaseError, type Statement } from '@moldau/broker/storage/postgres/database.ts';
+import type { Clock, Random } from '@moldau/runtime';
+
+export interface ProcessStatus {
+  readonly host: string;
+  readonly program: string;
+  readonly brokerIds: readonly number[];
+  /** The time until the lease expires. Negative if it has expired. */
+  readonly leaseMs: number;
+  /**
+   * How many metadata versions the process lagged at its last lease renewal. Null if it has not reported yet.
+   */
+  readonly behind: number | null;
+  /**
+   * The partitions that it led but had not opened at that renewal, because a failover was in progress or
+   * failing. Null if it does not report this.
+   */
+  readonly unopened: number | null;
+  /** A sample of those partitions. */
+  readonly unopenedNames: readonly string[];
+}
+
+export interface BrokerStatus {
+  readonly id: number;
+  readonly address: string;
+  readonly rack: string | null;
+  /** The number of partitions that it leads. */
+  readonly leads: number;
+}
+
+export interface ClusterStatus {
+  readonly clusterId: string;
+  /** The number of metadata changes so far. */
+  readonly metadataVersion: number;
+  readonly processes: readonly ProcessStatus[];
+  readonly brokers: readonly BrokerStatus[];
+  readonly topics: number;
+  readonly partitions: number;
+  /** The number of partitions without a leader. */
+  readonly leaderless: number;
+  readonly storage: StorageStatus;
+  /** False if commits wait for no standby, so that a failover can lose acknowledged records. */
+  readonly synchronousStandby: boolean;
+  /** Why brokers refuse to start on this database, and what to do. Null if they start. */
+  readonly blocked: string | null;
+}
+
+export interface StorageStatus {
+  /** Total size of all record batches. */
+  readonly bytes: number;
+  /** The part of `bytes` that is stored in PostgreSQL. */
+  readonly inlineBytes: number;
+  /** The number of batch and journal rows. */
+  readonly rows: number;
+  readonly objects: number;
+  /** Unreferenced objects, which are deleted after the grace period. */
+  readonly endedObjects: number;
+  /** The size of the whole database, including indexes. */
+  readonly databaseBytes: number;
+  /** The approximate number of PUT requests since PostgreSQL's statistics were reset. */
+  readonly objectsWritten: number;
+  /** When the statistics were reset, in ms since the Unix epoch. Null if never. */
+  readonly countedSinceMs: number | null;
+}
+
+const HAS_CLUSTER: Statement = {
+  name: '',
+  text: `select to_regclass('metadata_snapshot') is not null as there`,
+};
+
+const DURABILITY: Statement = {
+  name: '',
+  text: `select current_setting('synchronous_standby_names') <> '' as "synchronousStandby",
+    to_regclass('ownership') is not null as "hasOwnership"`,
+};
+const BLOCKED: Statement = { name: '', text: 'select blocked from ownership' };
+
+const PROCESSES: Statement = {
+  name: '',
+  text: `
+    select host, program, broker_ids as "brokerIds",
+      (extract(epoch from lease_end - clock_timestamp()) * 1000)::bigint as "leaseMs",
+      (select version from metadata) - seen_version as behind,
+      -- The tables may be older than this program, and lack the columns.
+      (to_jsonb(sessions) ->> 'unopened')::integer as unopened,
+      array(select jsonb_array_elements_text(nullif(to_jsonb(sessions) -> 'unopened_names', 'null'))) as "unopenedNames"
+    from sessions order by broker_ids`,
+};
+
+const STORAGE: Statement = {
+  name: '',
+  text: `
+    select (select coalesce(sum(bytes), 0)::bigint from partitions) + j.bytes as bytes, b.rows + j.rows as rows, b."inlineBytes" + j.bytes as "inlineBytes", o.objects, o."endedObjects",
+      pg_database_size(current_database()) as "databaseBytes",
+      -- Ids are noted ahead of their use.
+      greatest(0, coalesce((select n_tup_ins from pg_stat_user_tables where relid = 'objects'::regclass), 0) - o.intents) as "objectsWritten",
+      (select (extract(epoch from stats_reset) * 1000)::bigint from pg_stat_database where datname = current_database()) as "countedSinceMs"
+    from (
+      select count(*) as rows, coalesce(sum(length) filter (where object_id is null), 0)::bigint as "inlineBytes" from batches
+    ) b, (
+      select count(*) as rows, coalesce(sum(octet_length(bytes)), 0)::bigint as bytes from journal
+    ) j, (
+      select count(*) filter (where state = 'used') as objects, count(*) filter (where state in ('doomed', 'removed')) as "endedObjects",
+        count(*) filter (where state = 'intent') as intents
+      from objects
+    ) o`,
+  limitMs: 60_000,
+};
+
+/**
+ * Returns true if the database has a cluster's tables.
+ * @throws DatabaseError
+ */
+export async function hasCluster(database: Database): Promise<boolean> {
+  const [found] = await database.query<{ there: boolean }>(HAS_CLUSTER);
+  return found?.there === true;
+}
+
+/**
+ * Returns undefined if the database has no cluster.
+ * @throws DatabaseError or MetadataError
+ */
+export async function clusterStatus(
+  database: Database,
+  runtime: { readonly clock: Clock; readonly random: Random },
+): Promise<ClusterStatus | undefined> {
+  if (!(await hasCluster(database))) return undefined;
+  const metadata = await openPostgresMetadataStore({
+    database,
+    ...runtime,
+    logger: silentLogger(),
+    onFatal: () => {},
+  });
+  await metadata.close();
+  const processes = await database.query<ProcessStatus>(PROCESSES);
+  const [storage] = await database.query<StorageStatus>(STORAGE);
+  return {
+    ...summarizeImage(metadata.image),
+    processes,
+    storage: storage!,
+    ...(await readDurability(database)),
+  };
+}
+
+type Durability = Pick<ClusterStatus, 'synchronousStandby' | 'blocked'>;
+
+async function readDurability(database: Database): Promise<Durability> {
+  const [server] = await database.query<{ synchronousStandby: boolean; hasOwnership: boolean }>(DURABILITY);
+  // An older schema has no ownership table.
+  const [row] = server!.hasOwnership ? await database.query<{ blocked: BlockReason | null }>(BLOCKED) : [];
+  const reason = row?.blocked ?? null;
+  return {
+    synchronousStandby: server!.synchronousStandby,
+    blocked: reason === null ? null : explainOwnership(reason),
+  };
+}
+
+function summarizeImage(
+  image: MetadataImage,
+): Omit<ClusterStatus, 'processes' | 'storage' | keyof Durability> {
+  const leads = new Map<number, number>();
+  let partitions = 0;
+  for (const topic of image.topics.values())
+    for (const { leader } of topic.partitions) {
+      partitions += 1;
+      leads.set(leader, (leads.get(leader) ?? 0) + 1);
+    }
+  const brokers = Array.from(image.brokers.values(), ({ id, host, port, rack }) => {
+    return { id, address: `${host}:${port}`, rack, leads: leads.get(id) ?? 0 };
+  });
+  return {
+    clusterId: image.clusterId,
+    metadataVersion: image.version,
+    brokers: brokers.toSorted((a, b) => a.id - b.id),
+    topics: image.topics.size,
+    partitions,
+    leaderless: partitions - brokers.reduce((sum, broker) => sum + broker.leads, 0),
+  };
+}
+
+// Decides whether a cluster is healthy. `moldau cluster status` exits non-zero if there is any problem.
+
+const UNDEFINED_COLUMN = '42703';
+
+/** Problems that are visible in PostgreSQL's tables. */
+export function statusProblems({
+  processes,
+  leaderless,
+  blocked,
+}: Pick<ClusterStatus, 'processes' | 'leaderless' | 'blocked'>): string[] {
+  const problems: string[] = [];
+  if (blocked !== null) problems.push(`This database does not own its bucket. ${blocked}`);
+  if (processes.every(({ leaseMs }) => leaseMs < 0)) problems.push('No broker is running.');
+  else if (leaderless > 0) problems.push(`Partitions without a leader: ${leaderless}.`);
+  for (const process of processes) {
+    if (process.leaseMs < 0) problems.push(`${label(process)}: the lease has expired.`);
+    else if ((process.unopened ?? 0) > 0) {
+      problems.push(
+        `${label(process)}: leads partitions that it cannot serve yet (${process.unopenedNames.join(', ')}). If this lasts, see its log and "moldau cluster repair".`,
+      );
+    }
+  }
+  return problems;
+}
+
+/**
+ * Asks every live process to check its write and read paths.
+ *
+ * @throws DatabaseError only for errors that are not a finding about the cluster
+ */
+export async function probeProblems(database: Database, clock: Clock): Promise<string[]> {
+  try {
+    return (await requestHealth(database, clock)).flatMap((result) =>
+      (result.problems ?? ['did not respond to the storage check']).map(
+        (text) => `${label(result)}: ${text}`,
+      ),
+    );
+  } catch (error) {
+    if (!(error instanceof DatabaseError)) throw error;
+    const cause =
+      error.sqlState === UNDEFINED_COLUMN ? 'the brokers run an older version of Moldau' : error.message;
+    return [`The storage check could not run (--no-probe skips it): ${cause}`];
+  }
+}
+
+function label({
+  host,
+  brokerIds,
+}: {
+  readonly host: string;
+  readonly brokerIds: readonly number[];
+}): string {
+  return `Broker ${brokerIds.join(', ')} on ${host}`;
+}

@@ -1,0 +1,80 @@
+// `moldau cluster decommission` permanently removes a stopped broker from the cluster.
+//
+// Brokers hold no data, so there is nothing to drain. Running brokers replace it in replica lists, its
+// dynamic configs are deleted, and its ID becomes free.
+//
+// Invariants: everything changes in one transaction, and only while no process has a session with the id. The
+// replication factor is reduced only on request.
+import { replaceReplicas, unregisterBroker } from '@moldau/broker/metadata/controller/broker-removal.ts';
+import { applyChanges } from '@moldau/broker/metadata/image/apply-change.ts';
+import type { MetadataChange } from '@moldau/broker/metadata/image/change.ts';
+import type { MetadataImage } from '@moldau/broker/metadata/image/image.ts';
+import { openPostgresMetadataStore } from '@moldau/broker/metadata/postgres/postgres-metadata-store.ts';
+import { releaseBrokerId, sessionsWithIds } from '@moldau/broker/metadata/postgres/sessions.ts';
+import { silentLogger } from '@moldau/broker/observability/logger.ts';
+import type { Database, Statement } from '@moldau/broker/storage/postgres/database.ts';
+import type { Clock, Random } from '@moldau/runtime';
+
+const IS_REGISTERED: Statement = { name: '', text: 'select id from broker_ids where id = $1' };
+
+export type DecommissionResult =
+  /** Counts of partitions that got a substitute, and of those that lost a replica instead. */
+  | { readonly outcome: 'done'; readonly replaced: number; readonly reduced: number }
+  | { readonly outcome: 'running' | 'unknown' }
+  /** Nothing was changed. `reduced` partitions have no running broker that could be the substitute. */
+  | { readonly outcome: 'too-few-brokers'; readonly reduced: number };
+
+export interface DecommissionOptions {
+  readonly database: Database;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly brokerId: number;
+  readonly reduceReplicationFactor: boolean;
+}
+
+/** @throws DatabaseError, MetadataError (rejects) */
+export async function decommission(options: DecommissionOptions): Promise<DecommissionResult> {
+  const { database, brokerId, reduceReplicationFactor } = options;
+  const metadata = await openPostgresMetadataStore({ ...options, logger: silentLogger(), onFatal: () => {} });
+  const running = new Error('the broker is running');
+  try {
+    const isRegistered = (await database.query(IS_REGISTERED, [brokerId])).length > 0;
+    const decide = (image: MetadataImage): Decision =>
+      decideDecommission(image, brokerId, isRegistered, reduceReplicationFactor);
+    const { response } = decide(metadata.image);
+    if (response.outcome !== 'done') return response;
+    return await metadata.propose(decide, async (queries) => {
+      await releaseBrokerId(queries, brokerId);
+      // A process that is starting has a session before it appears in the metadata.
+      if ((await sessionsWithIds(queries, [brokerId])).length > 0) throw running;
+    });
+  } catch (error) {
+    if (error === running) return { outcome: 'running' };
+    throw error;
+  } finally {
+    await metadata.close();
+  }
+}
+
+interface Decision {
+  readonly changes: readonly MetadataChange[];
+  readonly response: DecommissionResult;
+}
+
+function decideDecommission(
+  image: MetadataImage,
+  brokerId: number,
+  isRegistered: boolean,
+  mayReduce: boolean,
+): Decision {
+  if (image.brokers.has(brokerId)) return { changes: [], response: { outcome: 'running' } };
+  const { changes } = unregisterBroker(image, brokerId);
+  if (changes.length === 0 && !isRegistered) return { changes, response: { outcome: 'unknown' } };
+  const replacements = replaceReplicas(image, new Set([brokerId]));
+  const reduced = [...applyChanges(image, replacements).topics.values()]
+    .flatMap(({ partitions }) => partitions)
+    .filter(({ replicas }) => replicas.includes(brokerId)).length;
+  if (reduced > 0 && (!mayReduce || image.brokers.size === 0))
+    return { changes: [], response: { outcome: 'too-few-brokers', reduced } };
+  return { changes, response: { outcome: 'done', replaced: replacements.length, reduced } };
+}

@@ -1,0 +1,63 @@
+// Tests that a group treats a deleted and recreated topic as a new topic and reads it from the start.
+
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+import { connect, type Kafka } from '@moldau/client';
+
+import { eventually } from '../admin/eventually.ts';
+import { skipUnlessSupported } from '../skip-unless-supported.ts';
+import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+
+let testCluster: ClusterUnderTest;
+let kafka: Kafka;
+
+before(async () => {
+  testCluster = await clusterUnderTest();
+  kafka = connect({ brokers: testCluster.brokers, clientId: 'recreated-topic-test' });
+});
+
+after(async () => {
+  await kafka.close();
+  await testCluster.close();
+});
+
+test('reads all records of a recreated topic, even below the old position', async (t) => {
+  // Without topic IDs, a recreated topic looks like a truncated one, so its first records may be skipped.
+  if (await skipUnlessSupported(t, testCluster.brokers, { Metadata: 10 })) return;
+  const topic = testCluster.uniqueName('recreated');
+  await kafka.admin.topics.create({ topic, partitions: 1 });
+  const producer = kafka.producer();
+  await producer.sendMany(
+    topic,
+    Array.from({ length: 10 }, (_, i) => ({ value: `old ${i}` })),
+  );
+  await using consumer = kafka.consumer({
+    topics: [topic],
+    group: testCluster.uniqueName('recreated-group'),
+    from: 'earliest',
+    topicRefresh: 300,
+  });
+  const seen: string[] = [];
+  const until = async (value: string): Promise<void> => {
+    const stop = AbortSignal.timeout(20_000);
+    while (!seen.includes(value) && !stop.aborted) await sleep(50);
+  };
+  const running = consumer.run({
+    handler: ({ value }) => void seen.push(new TextDecoder().decode(value ?? undefined)),
+  });
+  await until('old 9');
+  await kafka.admin.topics.delete([topic]);
+  await sleep(300);
+  // With ZooKeeper, Kafka responds before the topic is actually deleted.
+  await eventually(async () => void (await kafka.admin.topics.create({ topic, partitions: 1 })));
+  for (let i = 0; i < 5; i++) await producer.send(topic, { value: `new ${i}` });
+  await until('new 4');
+  await consumer.close();
+  await running;
+  assert.deepEqual(
+    seen.filter((value) => value.startsWith('new')),
+    ['new 0', 'new 1', 'new 2', 'new 3', 'new 4'],
+  );
+});

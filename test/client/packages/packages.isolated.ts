@@ -1,0 +1,235 @@
+// Tests the packages as users receive them. They are built, packed and installed into an empty project, and
+// then type-checked, run on plain Node and bundled. Our packages come only from their tarballs, and
+// dependencies come from npm.
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import {
+  copyFileSync,
+  globSync,
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { isBuiltin, stripTypeScriptTypes } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, describe, test, type TestContext } from 'node:test';
+import { build } from 'esbuild';
+import { buildPackages, packPackages, PUBLISHED } from '../../../tools/build-packages.ts';
+import { runCommand } from '../../harness/run-command.ts';
+
+const TIMEOUT_MS = 120_000;
+const BUNDLER = ['rollup@4.71.1', '@rollup/plugin-node-resolve@16.1.0'];
+const AS_OLD_NODE = `Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '20.1.0' } });`;
+const root = join(import.meta.dirname, '..', '..', '..');
+const directory = mkdtempSync(join(tmpdir(), 'moldau-packages-'));
+const project = join(directory, 'project');
+const npm = process.platform === 'win32' ? 'npm.cmd' : 'npm';
+
+const install = (...packages: readonly string[]): Promise<string> =>
+  runCommand(npm, ['install', '--prefer-offline', '--no-audit', '--no-fund', '--silent', ...packages], {
+    cwd: project,
+    deadlineMs: TIMEOUT_MS,
+  });
+
+before(async () => {
+  const built = join(directory, 'built');
+  const tarballs = packPackages(built, await buildPackages(built));
+  mkdirSync(project);
+  writeFileSync(join(project, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
+  await install(...tarballs);
+  // A later install must not modify the packages.
+  await install(...BUNDLER);
+});
+
+after(() => rmSync(directory, { recursive: true, force: true }));
+
+/** Returns the packages that the code imports or requires. A subpath import counts as its package. */
+async function findImportedPackages(files: readonly string[], directory: string): Promise<string[]> {
+  const { metafile } = await build({
+    absWorkingDir: directory,
+    entryPoints: [...files],
+    outdir: directory,
+    write: false,
+    bundle: true,
+    format: 'esm',
+    platform: 'node',
+    packages: 'external',
+    metafile: true,
+    logLevel: 'error',
+  });
+  return Object.values(metafile.outputs).flatMap(({ imports }) =>
+    imports.map(({ path }) => /^(?:@[^/]+\/)?[^/]+/.exec(path)![0]),
+  );
+}
+
+// Each test runs its own process on the shared installation, so they can run concurrently.
+void describe('the packages', { concurrency: 4 }, () => {
+  void test('a JavaScript program runs', async () => {
+    const program = readFileSync(join(import.meta.dirname, 'installed-program.ts'), 'utf8');
+    writeFileSync(join(project, 'program.js'), stripTypeScriptTypes(program));
+    const output = await runCommand(process.execPath, ['program.js'], { cwd: project });
+    assert.equal(output, 'stored at 0\no-1 TWELVE\n');
+  });
+
+  void test('a CommonJS program runs without ES module support, as in Jest', async () => {
+    const program = `const { Kafka } = require('@moldau/kafkajs');
+    const { startBroker } = require('@moldau/testing');
+    startBroker().then(async (broker) => {
+      const admin = new Kafka({ brokers: broker.brokers, logLevel: 0 }).admin();
+      await admin.createTopics({ topics: [{ topic: 'orders' }] });
+      console.log(await admin.listTopics());
+      await admin.disconnect();
+      await broker.close();
+    });`;
+    writeFileSync(join(project, 'program.cjs'), program);
+    assert.equal(
+      await runCommand(process.execPath, ['--no-require-module', 'program.cjs'], { cwd: project }),
+      "[ 'orders' ]\n",
+    );
+  });
+
+  void test('TypeScript programs compile', async () => {
+    const files = ['installed-program.ts', 'bundled-program.ts'];
+    for (const file of files) copyFileSync(join(import.meta.dirname, file), join(project, file));
+    const config = {
+      compilerOptions: {
+        target: 'esnext',
+        module: 'nodenext',
+        strict: true,
+        noEmit: true,
+        types: ['node'],
+        typeRoots: [join(root, 'node_modules', '@types')],
+      },
+      files,
+    };
+    writeFileSync(join(project, 'tsconfig.json'), JSON.stringify(config));
+    // Omit skipLibCheck, so that the published types are checked too.
+    await runCommand(join(root, 'node_modules', '.bin', 'tsc'), ['-p', project], { deadlineMs: TIMEOUT_MS });
+  });
+
+  void test('the packages are installed as copies, without sources or tests', () => {
+    for (const name of PUBLISHED) {
+      const installed = join(project, 'node_modules', '@moldau', name);
+      assert.ok(!lstatSync(installed).isSymbolicLink(), name);
+      assert.deepEqual(globSync('{**/*.test.*,**/src/**}', { cwd: installed }), []);
+    }
+  });
+
+  void test('each package declares all packages that its code imports', async () => {
+    for (const name of PUBLISHED) {
+      const installed = join(project, 'node_modules', '@moldau', name);
+      const { dependencies, optionalDependencies } = JSON.parse(
+        readFileSync(join(installed, 'package.json'), 'utf8'),
+      ) as Record<string, Readonly<Record<string, string>>>;
+      const imported = await findImportedPackages(globSync('dist/**/*.js', { cwd: installed }), installed);
+      const others = [...new Set(imported)].filter((from) => !isBuiltin(from));
+      assert.deepEqual(
+        others.filter((from) => !(from in dependencies!)),
+        [],
+        name,
+      );
+      if (name !== 'otel') assert.ok('snappy' in optionalDependencies!, name);
+    }
+  });
+
+  void test('each package reports an unsupported Node version', async () => {
+    const libraries = PUBLISHED.filter((name) => name !== 'cli').map((name) => `@moldau/${name}`);
+    const program = `${AS_OLD_NODE}
+    for (const name of ${JSON.stringify(libraries)})
+      try { require(name); } catch (error) { console.log(error.message); }`;
+    const output = await runCommand(process.execPath, ['--eval', program], { cwd: project });
+    assert.deepEqual(
+      output.match(/^.* needs Node.js 24 or newer; this is 20.1.0 /gm),
+      libraries.map((name) => `${name} needs Node.js 24 or newer; this is 20.1.0 `),
+    );
+  });
+
+  void test('a CommonJS bundle from esbuild runs without node_modules', async () => {
+    const esbuild = join(root, 'node_modules', '.bin', 'esbuild');
+    const options = ['--bundle', '--platform=node', '--log-level=warning'];
+    await assertBundleRuns('esbuild.cjs', (program, bundle) =>
+      runCommand(esbuild, [program, ...options, `--outfile=${bundle}`]),
+    );
+  });
+
+  void test('an ES module bundle from rollup runs without node_modules', async () => {
+    const rollup = join(project, 'node_modules', '.bin', 'rollup');
+    const options = ['--plugin', 'node-resolve', '--inlineDynamicImports', '--no-treeshake', '--silent'];
+    await assertBundleRuns('rollup.mjs', (program, bundle) =>
+      runCommand(rollup, [program, ...options, '--file', bundle], { cwd: project, deadlineMs: TIMEOUT_MS }),
+    );
+  });
+
+  void test('the CLI serves, administers, produces, consumes and traces', async (t) => {
+    const moldau = join(project, 'node_modules', '.bin', 'moldau');
+    assert.match(await runCommand(moldau, ['--help'], { cwd: project }), /serve/);
+    const broker = await background(t, moldau, ['serve', '--listen', '127.0.0.1:0', '--data', 'data']);
+    const proxy = await background(t, moldau, [
+      'trace',
+      '--listen',
+      '127.0.0.1:0',
+      '--brokers',
+      broker.address,
+    ]);
+    const run = (args: readonly string[], input?: string): Promise<string> =>
+      runCommand(moldau, [...args, '--brokers', proxy.address], { cwd: project, input });
+    await run(['topics', 'create', 'greetings']);
+    await run(['produce', 'greetings', '-z', 'snappy', '-q'], 'hello\nworld\n');
+    assert.equal(await run(['consume', 'greetings', '--exit']), 'hello\nworld\n');
+    assert.match(proxy.output(), /→ Produce .*greetings-0/);
+    assert.doesNotMatch(proxy.output(), /cannot be decoded/);
+  });
+});
+
+/**
+ * Bundles `bundled-program.ts` and runs it from an empty directory. Also checks the error on an unsupported
+ * Node version.
+ */
+async function assertBundleRuns(
+  name: string,
+  bundle: (program: string, bundled: string) => Promise<string>,
+): Promise<void> {
+  const program = join(project, `to-${name}.js`);
+  const source = readFileSync(join(import.meta.dirname, 'bundled-program.ts'), 'utf8');
+  writeFileSync(program, stripTypeScriptTypes(source));
+  const emptyDirectory = mkdtempSync(join(directory, 'alone-'));
+  const file = join(emptyDirectory, name);
+  await bundle(program, file);
+  assert.equal(
+    await runCommand(process.execPath, [file], { cwd: emptyDirectory }),
+    'none gzip snappy lz4 zstd',
+  );
+  const old = ['--import', `data:text/javascript,${AS_OLD_NODE}`, file];
+  await assert.rejects(
+    runCommand(process.execPath, old, { cwd: emptyDirectory }),
+    /needs Node.js 24 or newer; this is 20.1.0 /,
+  );
+}
+
+interface Background {
+  readonly address: string;
+  readonly output: () => string;
+}
+
+/** Starts a process that runs until the test ends. Resolves once it prints an address. */
+async function background(t: TestContext, command: string, args: readonly string[]): Promise<Background> {
+  const child = spawn(command, args, { cwd: project, stdio: ['ignore', 'pipe', 'pipe'] });
+  t.after(() => child.kill());
+  let output = '';
+  const address = await new Promise<string>((resolve, reject) => {
+    const read = (chunk: Buffer): void => {
+      output += chunk.toString();
+      const found = /127\.0\.0\.1:[1-9]\d*/.exec(output);
+      if (found !== null) resolve(found[0]);
+    };
+    child.stdout.on('data', read);
+    child.stderr.on('data', read);
+    child.once('error', reject);
+    child.once('exit', () => reject(new Error(`the process exited: ${output}`)));
+  });
+  return { address, output: () => output };
+}

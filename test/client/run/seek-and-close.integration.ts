@@ -1,0 +1,131 @@
+// Tests what `run` commits after a seek while handlers are running, and when a handler closes the consumer.
+
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+import { connect, KafkaError, type Kafka } from '@moldau/client';
+
+import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
+import { skipUnlessSupported } from '../skip-unless-supported.ts';
+
+let testCluster: ClusterUnderTest;
+let kafka: Kafka;
+
+before(async () => {
+  testCluster = await clusterUnderTest();
+  kafka = connect({ brokers: testCluster.brokers, clientId: 'moved-and-closed-test' });
+});
+
+after(async () => {
+  await kafka.close();
+  await testCluster.close();
+});
+
+/** Creates a single-partition topic with these values, and a new group name. */
+async function createTopicWith(
+  values: readonly string[],
+): Promise<{ readonly topic: string; readonly group: string }> {
+  const topic = testCluster.uniqueName('moved-topic');
+  await kafka.admin.topics.create({ topic, partitions: 1 });
+  await using producer = kafka.producer();
+  await producer.sendMany(
+    topic,
+    values.map((value) => ({ value })),
+  );
+  return { topic, group: testCluster.uniqueName('moved-group') };
+}
+
+function text(value: Uint8Array | null): string {
+  return new TextDecoder().decode(value ?? undefined);
+}
+
+test('after a backward seek during a handler, replayed records are committed only once processed', async () => {
+  const { topic, group } = await createTopicWith(['a', 'b', 'c', 'd']);
+  const consumer = kafka.consumer({ topics: [topic], group, from: 'earliest', autoCommit: { interval: 50 } });
+  const called: string[] = [];
+  const enteredC = Promise.withResolvers<AbortSignal>();
+  const releaseC = Promise.withResolvers<void>();
+  const enteredReplay = Promise.withResolvers<void>();
+  const releaseReplay = Promise.withResolvers<void>();
+  const running = consumer.run({
+    concurrency: 4,
+    handler: async ({ value }, { signal }) => {
+      called.push(text(value));
+      if (called.length === 3) {
+        enteredC.resolve(signal);
+        await releaseC.promise;
+      } else if (called.length === 4) {
+        enteredReplay.resolve();
+        await releaseReplay.promise;
+      }
+    },
+  });
+  const signal = await enteredC.promise;
+  consumer.seek({ topic, partition: 0 }, 0);
+  assert.ok(signal.reason instanceof KafkaError);
+  assert.equal(signal.reason.code, 'POSITION_MOVED');
+  // The replay is queued until the handler from before the seek finishes.
+  await sleep(300);
+  assert.deepEqual(called, ['a', 'b', 'c']);
+  releaseC.resolve();
+  await enteredReplay.promise;
+  await consumer.commit();
+  const [committed] = await consumer.committed();
+  assert.equal(committed?.offset, 0, 'a crash at this point must replay all records');
+  releaseReplay.resolve();
+  while (called.length < 7) await sleep(20);
+  await consumer.close();
+  await running;
+  assert.deepEqual(called, ['a', 'b', 'c', 'a', 'b', 'c', 'd']);
+});
+
+test('when a handler closes the consumer, its record is committed and later records are not', async () => {
+  const { topic, group } = await createTopicWith(['a', 'b', 'end', 'x']);
+  const began = performance.now();
+  const seen: string[] = [];
+  await using consumer = kafka.consumer({ topics: [topic], group, from: 'earliest' });
+  await consumer.run({
+    handler: async ({ value }) => {
+      seen.push(text(value));
+      if (text(value) === 'end') await consumer.close();
+    },
+  });
+  await consumer.close();
+  assert.deepEqual(seen, ['a', 'b', 'end']);
+  // Regression check: close() once waited 30 s for the handler that called it.
+  assert.ok(performance.now() - began < 25_000);
+  await using next = kafka.consumer({ topics: [topic], group, from: 'earliest' });
+  for await (const { value } of next) {
+    assert.equal(text(value), 'x');
+    break;
+  }
+});
+
+test('a handler of run or exactlyOnce can close the client', async (t) => {
+  if (await skipUnlessSupported(t, testCluster.brokers, { TxnOffsetCommit: 3 })) return;
+  const { topic, group } = await createTopicWith(['a', 'b']);
+  const began = performance.now();
+  for (const value of ['a', 'b']) {
+    const client = connect({ brokers: testCluster.brokers, clientId: 'closed-by-its-handler' });
+    const consumer = client.consumer({ topics: [topic], group, from: 'earliest' });
+    const seen: string[] = [];
+    const handler = async (record: { readonly value: Uint8Array | null }): Promise<void> => {
+      seen.push(text(record.value));
+      if (seen.length === 1) await client.close();
+    };
+    if (value === 'a') await consumer.run({ handler });
+    else
+      await client.exactlyOnce(
+        consumer,
+        { transactionalId: testCluster.uniqueName('closed'), maxRecords: 1 },
+        async ([record]) => handler(record!),
+      );
+    await client.close();
+    assert.deepEqual(seen, [value]);
+  }
+  await using reader = kafka.consumer({ assign: [{ topic, partition: 0 }], group });
+  const [committed] = await reader.committed();
+  assert.equal(committed?.offset, 2);
+  assert.ok(performance.now() - began < 50_000);
+});

@@ -1,0 +1,252 @@
+// Starts the broker that a suite runs against: a Moldau process, a three-process cluster, a broker started by
+// a custom command, or an already running broker (which cannot be killed).
+import { spawn } from 'node:child_process';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { Brokers } from '../cluster/brokers.ts';
+import { Services } from '../cluster/services.ts';
+import { BrokerProcess } from './broker-process.ts';
+import { freePorts } from './free-ports.ts';
+import { root } from './install-cache.ts';
+import { ChangeNotifier, until } from './wait.ts';
+
+// Starts a Moldau process for a test run, on a free port and with a temporary data directory.
+
+export interface MoldauProcess {
+  /** The `host:port[,host:port...]` list from the READY line. */
+  readonly bootstrap: string;
+  readonly pid: number;
+  /** Time from spawn to READY. */
+  readonly readyMs: number;
+  /** Returns the last 8,000 characters of stderr. */
+  log(): string;
+  /** Returns a description of the exit, or undefined while the process is running. */
+  exited(): string | undefined;
+  /** Sends SIGTERM, then SIGKILL after 10 s, and removes the data. Resolves to a description of the exit. */
+  stop(): Promise<string>;
+}
+
+/**
+ * Starts Moldau with additional `serve` flags, such as `['--brokers', '3']`.
+ * @param cluster start three processes on PostgreSQL and an S3 store, each with the flags
+ */
+export async function startMoldau(flags: readonly string[] = [], cluster = false): Promise<MoldauProcess> {
+  if (cluster) return await startClusterAsMoldau(flags);
+  const data = await mkdtemp(join(tmpdir(), 'moldau-test-'));
+  const brokers = flags.includes('--brokers') ? Number(flags[flags.indexOf('--brokers') + 1]) : 1;
+  const listen = `127.0.0.1:${await freePorts(brokers)}`;
+  const started = performance.now();
+  const child = spawn(
+    process.execPath,
+    [
+      join(root, 'tools', 'run.mjs'),
+      'packages/cli/src/main.ts',
+      'serve',
+      '--listen',
+      listen,
+      '--data',
+      data,
+      ...flags,
+    ],
+    { cwd: root, stdio: ['ignore', 'pipe', 'pipe'] },
+  );
+  const changes = new ChangeNotifier();
+  let bootstrap = '';
+  let log = '';
+  let exited: string | undefined;
+  createInterface({ input: child.stdout }).on('line', (line) => {
+    const ready = /^READY (\S+)/.exec(line);
+    if (ready?.[1] === undefined) return;
+    bootstrap = ready[1];
+    changes.notify();
+  });
+  child.stderr.on('data', (bytes: Buffer) => {
+    log = (log + bytes.toString()).slice(-8000);
+  });
+  const ended = new Promise<string>((resolve) => {
+    const end = (exit: string): void => {
+      exited ??= exit;
+      changes.fail(new Error(`moldau ${exit}: ${log}`));
+      resolve(exited);
+    };
+    child.on('error', (error) => end(`failed to start (${error.message})`));
+    child.on('close', (code, signal) =>
+      end(signal === null ? `ended with status ${code}` : `ended by ${signal}`),
+    );
+  });
+  const stop = async (): Promise<string> => {
+    child.kill('SIGTERM');
+    const timer = setTimeout(() => child.kill('SIGKILL'), 10_000);
+    const exit = await ended;
+    clearTimeout(timer);
+    await rm(data, { recursive: true, force: true });
+    return exit;
+  };
+  try {
+    await until([changes], 'moldau to be ready', () => bootstrap !== '');
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+  const readyMs = performance.now() - started;
+  return { bootstrap, pid: child.pid ?? 0, readyMs, log: () => log, exited: () => exited, stop };
+}
+
+/** Allocates one port outside the ephemeral range. */
+export function freePort(): Promise<number> {
+  return freePorts(1);
+}
+
+// Starts a cluster for any suite: three single-broker processes with a private PostgreSQL and S3 store. In
+// embedded mode, one process runs all three brokers.
+
+export const ENGINES = ['cluster', 'embedded'] as const;
+export type Engine = (typeof ENGINES)[number];
+
+const CLEAN_EXIT = 'ended with status 0';
+
+export interface TestClusterOptions {
+  readonly on: Engine;
+  readonly count: number;
+  /** Additional flags for `moldau serve`. */
+  readonly flags: readonly string[];
+  readonly seed: number;
+  /** See BrokersOptions. */
+  readonly command?: string | undefined;
+}
+
+export interface TestCluster {
+  readonly brokers: Brokers;
+  /** Undefined in embedded mode. */
+  readonly services: Services | undefined;
+  /** Contains the data directories and the logs. */
+  readonly directory: string;
+  /** Stops everything and removes the directory, unless the caller asks to keep it. */
+  readonly end: (keepDirectory?: boolean) => Promise<void>;
+}
+
+/** @throws MissingToolError if PostgreSQL or the S3 store cannot be started */
+export async function startCluster(options: TestClusterOptions): Promise<TestCluster> {
+  const services = options.on === 'cluster' ? await Services.start() : undefined;
+  const directory = await mkdtemp(join(tmpdir(), 'moldau-cluster-'));
+  let brokers: Brokers | undefined;
+  const end = async (keepDirectory = false): Promise<void> => {
+    await brokers?.stop();
+    await services?.stop();
+    if (!keepDirectory) await rm(directory, { recursive: true, force: true });
+  };
+  try {
+    brokers = await Brokers.start({ ...options, services, directory });
+  } catch (error) {
+    await end();
+    throw error;
+  }
+  return { brokers, services, directory, end };
+}
+
+/** Starts a cluster for suites that kill and restart one broker. Each kill targets the next process. */
+export async function startClusterAsBroker(flags: readonly string[]): Promise<BrokerUnderTest> {
+  const { brokers, end: stop } = await startCluster({ on: 'cluster', count: 3, flags, seed: 0 });
+  const { processes } = brokers;
+  let index = 0;
+  const next = (): BrokerProcess => processes[index % processes.length] as BrokerProcess;
+  const process = {
+    get log(): string {
+      return brokers.log;
+    },
+    async kill() {
+      await next().kill();
+    },
+    async start() {
+      await next().start();
+      index += 1;
+    },
+  };
+  return { bootstrap: brokers.bootstrap, process, stop };
+}
+
+/** Starts a cluster for suites that need one broker to stay up throughout. */
+export async function startClusterAsMoldau(flags: readonly string[]): Promise<MoldauProcess> {
+  const startedAt = performance.now();
+  const { brokers, end } = await startCluster({ on: 'cluster', count: 3, flags, seed: 0 });
+  const { processes } = brokers;
+  return {
+    bootstrap: brokers.bootstrap,
+    pid: processes[0]?.pid ?? 0,
+    readyMs: performance.now() - startedAt,
+    log: () => brokers.log,
+    exited: () => (processes.every(({ running }) => running) ? undefined : 'lost a process'),
+    async stop() {
+      const exits = await Promise.all(processes.map((process) => process.stop()));
+      await end();
+      return exits.find((exit) => exit !== CLEAN_EXIT) ?? CLEAN_EXIT;
+    },
+  };
+}
+
+/** Make groups rebalance immediately and detect killed members quickly. */
+const FLAGS = [
+  'group.initial.rebalance.delay.ms=0',
+  'group.streams.initial.rebalance.delay.ms=0',
+  'group.streams.min.session.timeout.ms=1000',
+  'group.streams.session.timeout.ms=10000',
+  'group.streams.min.heartbeat.interval.ms=500',
+  'group.streams.heartbeat.interval.ms=500',
+  'group.streams.num.standby.replicas=1',
+].flatMap((config) => ['--set', config]);
+
+export interface BrokerUnderTestOptions {
+  /** `cluster` starts three processes on PostgreSQL and an S3 store. */
+  readonly on?: string | undefined;
+  /** Address of an already running broker. */
+  readonly bootstrap?: string | undefined;
+  /** A command that starts another broker, with `{port}` and `{data}` placeholders. */
+  readonly command?: string | undefined;
+  /** Number of brokers in the Moldau process. */
+  readonly brokers: number;
+  /** Additional broker configs as `name=value`. */
+  readonly configs?: readonly string[];
+}
+
+/** A broker that can be killed and restarted with its data. */
+export interface KillableBroker {
+  /** The tail of the broker's log. */
+  readonly log: string;
+  /** Sends SIGKILL. */
+  kill(): Promise<void>;
+  start(): Promise<void>;
+}
+
+export interface BrokerUnderTest {
+  readonly bootstrap: string;
+  /** Undefined for an already running broker. */
+  readonly process: KillableBroker | undefined;
+  /** Stops the broker and removes its data. Does nothing for an already running broker. */
+  stop(): Promise<void>;
+}
+
+export async function startBrokerUnderTest(options: BrokerUnderTestOptions): Promise<BrokerUnderTest> {
+  if (options.bootstrap !== undefined) {
+    return { bootstrap: options.bootstrap, process: undefined, stop: async () => {} };
+  }
+  const configs = [...FLAGS, ...(options.configs ?? []).flatMap((config) => ['--set', config])];
+  if (options.on === 'cluster') return await startClusterAsBroker(configs);
+  const data = await mkdtemp(join(tmpdir(), 'moldau-exactly-once-'));
+  const flags = ['--brokers', String(options.brokers), ...configs];
+  const broker = new BrokerProcess(data, await freePorts(options.brokers), flags, {
+    command: options.command,
+  });
+  const stop = async (): Promise<void> => {
+    await broker.kill();
+    await rm(data, { recursive: true, force: true });
+  };
+  try {
+    await broker.start();
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+  return { bootstrap: broker.bootstrap, process: broker, stop };
+}

@@ -1,0 +1,100 @@
+// Installs test dependencies (jars, Python environments) into <root>/.cache/interop. The cache is ignored by
+// git and safe to delete.
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { MissingToolError, requireCommand } from './missing-tool.ts';
+import { runCommand } from './run-command.ts';
+
+export const root: string = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
+export const interopDirectory: string = join(root, 'test', 'interop');
+export const cacheDirectory: string = join(root, '.cache', 'interop');
+
+/**
+ * A cache entry name that changes with the pom. Maven does not remove the jars of an earlier version from a
+ * directory, and a class path with two versions of Kafka fails in obscure ways.
+ */
+export const nameForPom = (name: string, pom: string): string =>
+  `${name}-${createHash('sha256').update(readFileSync(pom)).digest('hex').slice(0, 8)}`;
+
+/**
+ * Runs `install` to populate `directory`, unless it has already run for the same `inputs` (a pom, a lock
+ * file, sources).
+ *
+ * The inputs' hash is stored in a stamp file named after `name`. A failed install writes no stamp, so the
+ * next run retries. If several processes call this concurrently, one installs and the others wait.
+ */
+export async function installOnce(
+  name: string,
+  directory: string,
+  inputs: readonly string[],
+  install: () => Promise<unknown>,
+): Promise<void> {
+  const hash = createHash('sha256');
+  for (const path of inputs) hash.update(readFileSync(path));
+  const stamp = join(cacheDirectory, `${name}.installed`);
+  const inputsHash = hash.digest('hex');
+  const installed = (): boolean =>
+    existsSync(directory) && existsSync(stamp) && readFileSync(stamp, 'utf8') === inputsHash;
+  if (installed()) return;
+  mkdirSync(cacheDirectory, { recursive: true });
+  const lock = join(cacheDirectory, `${name}.installing`);
+  while (!tryLock(lock)) await sleep(100);
+  try {
+    if (installed()) return;
+    await install();
+    writeFileSync(stamp, inputsHash);
+  } finally {
+    rmSync(lock);
+  }
+}
+
+/** Tries to acquire the lock file. Removes the file if its holder has exited. */
+function tryLock(lock: string): boolean {
+  try {
+    writeFileSync(lock, String(process.pid), { flag: 'wx' });
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+  }
+  try {
+    const holder = Number(readFileSync(lock, 'utf8'));
+    // 0 means that the file is still being written.
+    if (holder !== 0) process.kill(holder, 0);
+  } catch (error) {
+    // The holder has exited, or the file was just removed. The next attempt can acquire the lock.
+    if ((error as NodeJS.ErrnoException).code === 'ESRCH') rmSync(lock, { force: true });
+  }
+  return false;
+}
+
+// Installs a suite's Python packages into a virtual environment.
+
+/**
+ * Creates the virtual environment `name` if necessary, and returns the path of its interpreter.
+ * @throws MissingToolError if Python is not installed
+ */
+export async function installPythonEnvironment(name: string, requirements: string): Promise<string> {
+  const python = requireCommand(['python3', 'python'], `run ${name}`);
+  const environment = join(cacheDirectory, name);
+  const bin = process.platform === 'win32' ? 'Scripts' : 'bin';
+  const interpreter = join(environment, bin, 'python');
+  await installOnce(name, environment, [requirements], async () => {
+    try {
+      await runCommand(python, ['-m', 'venv', '--clear', environment], { deadlineMs: 120_000 });
+    } catch (cause) {
+      throw new MissingToolError(
+        `${python} cannot create a virtual environment; on Debian, install python3-venv`,
+        {
+          cause,
+        },
+      );
+    }
+    // Use only prebuilt wheels, so that no compiler is needed.
+    const install = ['-m', 'pip', 'install', '--quiet', '--only-binary', ':all:', '-r', requirements];
+    await runCommand(interpreter, install, { deadlineMs: 300_000 });
+  });
+  return interpreter;
+}

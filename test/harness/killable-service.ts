@@ -1,0 +1,102 @@
+// Runs a real service with its script from ../shared/services (or MOLDAU_SHARED). It has private ports and a
+// private directory, so that a test can kill it.
+import { execFile, execFileSync } from 'node:child_process';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { chmod } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import { freeStorePort, serviceScripts } from '../cluster/services.ts';
+import { freePorts, isFree } from './free-ports.ts';
+
+const run = promisify(execFile);
+/** Includes installation time. */
+const SCRIPT_TIMEOUT_MS = 480_000;
+const MAX_ATTEMPTS = 4;
+/** The scripts' default install directory. An existing installation there is reused. */
+const INSTALL_DIRECTORY = '/tmp/services';
+
+const PORTS = {
+  opensearch: ['OPENSEARCH_PORT', 'OPENSEARCH_TRANSPORT_PORT'],
+  hdfs: ['HDFS_HTTP_PORT', 'HDFS_RPC_PORT'],
+  postgres: ['PG_PORT', 'PG_REPLICA_PORT'],
+  s3: ['S3_PORT'],
+} as const;
+export type ServiceName = keyof typeof PORTS;
+
+export class KillableService {
+  readonly port: number;
+  readonly #name: ServiceName;
+  readonly #script: string;
+  readonly #directory: string;
+  readonly #environment: NodeJS.ProcessEnv;
+
+  private constructor(name: ServiceName, directory: string, port: number) {
+    this.#name = name;
+    this.#script = join(serviceScripts(), `${name}.sh`);
+    this.#directory = directory;
+    this.port = port;
+    const ports = PORTS[name].map((variable, at) => [variable, String(port + at)]);
+    this.#environment = { ...process.env, SERVICES_DIR: directory, ...Object.fromEntries(ports) };
+    process.once('exit', () => this.#stopNow());
+  }
+
+  /** @throws MissingToolError if the service scripts are not available */
+  static async start(name: ServiceName): Promise<KillableService> {
+    const directory = mkdtempSync(join(tmpdir(), `moldau-${name}-`));
+    // PostgreSQL runs as a different user.
+    await chmod(directory, 0o755);
+    mkdirSync(join(directory, name));
+    for (const part of ['lib', 'venv'].filter((each) => existsSync(join(INSTALL_DIRECTORY, name, each))))
+      symlinkSync(join(INSTALL_DIRECTORY, name, part), join(directory, name, part));
+    // The pom records which jars are in `lib`. Copy it instead of linking, because the script may overwrite
+    // it.
+    const pom = join(INSTALL_DIRECTORY, name, 'pom.xml');
+    if (existsSync(pom)) cpSync(pom, join(directory, name, 'pom.xml'));
+    const service = new KillableService(
+      name,
+      directory,
+      name === 's3' ? await freeStorePort() : await freePorts(2),
+    );
+    await service.start();
+    return service;
+  }
+
+  async start(): Promise<void> {
+    // On a busy machine the script can time out before the service is up. Calling it again resumes the wait.
+    for (let attempt = 1; ; attempt++)
+      try {
+        return await this.#runScript('start');
+      } catch (error) {
+        if (attempt === MAX_ATTEMPTS) throw error;
+      }
+  }
+
+  /** Kills the service with SIGKILL, as in a machine failure. */
+  async kill(): Promise<void> {
+    if (this.#name === 'postgres') return await this.#runScript('kill-primary');
+    const [pid] = readFileSync(join(this.#directory, this.#name, 'pid'), 'utf8').split(' ');
+    process.kill(Number(pid), 'SIGKILL');
+    // A large process holds its ports for a moment after the signal.
+    const ports = PORTS[this.#name].map((_, at) => this.port + at);
+    while ((await Promise.all(ports.map(isFree))).includes(false)) await delay(50);
+  }
+
+  /** Stops the service and deletes its data. */
+  async stop(): Promise<void> {
+    await this.#runScript('clean');
+    rmSync(this.#directory, { recursive: true, force: true });
+  }
+
+  async #runScript(command: string): Promise<void> {
+    await run('bash', [this.#script, command], { env: this.#environment, timeout: SCRIPT_TIMEOUT_MS });
+  }
+
+  /** Synchronous cleanup on process exit, so that an aborted run leaves no service running. */
+  #stopNow(): void {
+    if (!existsSync(this.#directory)) return;
+    execFileSync('bash', [this.#script, 'clean'], { env: this.#environment, stdio: 'ignore' });
+    rmSync(this.#directory, { recursive: true, force: true });
+  }
+}

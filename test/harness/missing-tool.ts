@@ -1,0 +1,31 @@
+// Handles tools that are not installed (a JDK, Go, Python, a Debian package). Locally, the affected test is
+// skipped with a message. With CI=true it fails, so that a missing tool cannot hide behind a passing build.
+import { spawnSync } from 'node:child_process';
+
+export class MissingToolError extends Error {
+  override readonly name = 'MissingToolError';
+}
+
+/** Returns whether the error is a missing tool and skipping is allowed. */
+export function isSkippable(error: unknown): boolean {
+  return error instanceof MissingToolError && process.env['CI'] !== 'true';
+}
+
+/**
+ * Returns the first of the commands that is on the PATH.
+ * @param purpose completes "it is needed to ..." in the error
+ * @throws MissingToolError if none is found
+ */
+export function requireCommand(commands: readonly string[], purpose: string): string {
+  const found = findCommand(commands);
+  if (found === undefined)
+    throw new MissingToolError(
+      `${commands.join(' or ')} was not found on the PATH; it is needed to ${purpose}`,
+    );
+  return found;
+}
+
+export function findCommand(commands: readonly string[]): string | undefined {
+  const finder = process.platform === 'win32' ? 'where' : 'which';
+  return commands.find((command) => spawnSync(finder, [command], { stdio: 'ignore' }).status === 0);
+}

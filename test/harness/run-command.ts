@@ -1,0 +1,53 @@
+// Runs a command to completion with a timeout.
+import { spawn } from 'node:child_process';
+import { DEFAULT_TIMEOUT_MS } from './wait.ts';
+
+export interface CommandOptions {
+  /** Text to write to stdin. */
+  readonly input?: string | undefined;
+  readonly cwd?: string;
+  readonly env?: Readonly<Record<string, string>>;
+  readonly deadlineMs?: number;
+}
+
+/** Resolves to the command's stdout. Rejects with stderr and stdout if the command fails or times out. */
+export function runCommand(
+  command: string,
+  args: readonly string[],
+  options: CommandOptions = {},
+): Promise<string> {
+  const deadlineMs = options.deadlineMs ?? DEFAULT_TIMEOUT_MS;
+  return new Promise((resolve, reject) => {
+    const child = spawn(command, args, {
+      cwd: options.cwd,
+      env: { ...process.env, ...options.env },
+      stdio: ['pipe', 'pipe', 'pipe'],
+    });
+    const out: Buffer[] = [];
+    const err: Buffer[] = [];
+    let timedOut = false;
+    const timer = setTimeout(() => {
+      timedOut = true;
+      child.kill('SIGKILL');
+    }, deadlineMs);
+    child.stdout.on('data', (bytes: Buffer) => out.push(bytes));
+    child.stderr.on('data', (bytes: Buffer) => err.push(bytes));
+    // Ignore a broken pipe. If the command exits without reading its input, its exit status decides.
+    child.stdin.on('error', () => {});
+    child.stdin.end(options.input ?? '');
+    child.on('error', (cause) => {
+      clearTimeout(timer);
+      reject(new Error(`cannot run ${command}: ${cause.message}`, { cause }));
+    });
+    child.on('close', (code, signal) => {
+      clearTimeout(timer);
+      const text = Buffer.concat(out).toString();
+      if (code === 0) return resolve(text);
+      const exit = timedOut
+        ? `took longer than ${deadlineMs / 1000} s`
+        : `ended with ${signal ?? `status ${code}`}`;
+      const output = `${Buffer.concat(err).toString()}\n${text}`.trim().slice(-2000);
+      reject(new Error(`${[command, ...args].join(' ').slice(0, 300)} ${exit}: ${output}`));
+    });
+  });
+}

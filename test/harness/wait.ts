@@ -1,0 +1,100 @@
+// Waits for conditions instead of fixed delays. State owners notify on every change, and waiters then
+// re-check their condition. A timeout error reports what was awaited and the progress so far.
+
+/** Default timeout for one wait. It is generous because it is reached only on failure. */
+export const DEFAULT_TIMEOUT_MS = 120_000;
+
+export class DeadlineError extends Error {
+  override readonly name = 'DeadlineError';
+}
+
+/** Notifies `until` of changes to some state. */
+export class ChangeNotifier {
+  readonly #watchers = new Set<() => void>();
+  #failure: Error | undefined;
+
+  /** Call after every change. */
+  notify(): void {
+    for (const listener of this.#watchers) listener();
+  }
+
+  /** Signals that no more changes will occur. Waiters whose condition is still false are rejected. */
+  fail(failure: Error): void {
+    this.#failure ??= failure;
+    this.notify();
+  }
+
+  get failure(): Error | undefined {
+    return this.#failure;
+  }
+
+  watch(listener: () => void): void {
+    this.#watchers.add(listener);
+  }
+
+  unwatch(listener: () => void): void {
+    this.#watchers.delete(listener);
+  }
+}
+
+/**
+ * Resolves once `condition` is true, re-checking it whenever one of the `notifiers` changes. Rejects if a
+ * notifier fails or `deadlineMs` elapses. The error includes `description` and the result of `progress`.
+ */
+export function until(
+  notifiers: readonly ChangeNotifier[],
+  description: string,
+  condition: () => boolean,
+  progress: () => string = () => '',
+  deadlineMs: number = DEFAULT_TIMEOUT_MS,
+): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const settle = (error?: Error): void => {
+      clearTimeout(timer);
+      for (const notifier of notifiers) notifier.unwatch(check);
+      if (error === undefined) resolve();
+      else reject(error);
+    };
+    const check = (): void => {
+      if (condition()) return settle();
+      const failure = notifiers.find((notifier) => notifier.failure !== undefined)?.failure;
+      if (failure !== undefined) {
+        settle(new Error(`${description}: ${failure.message} ${progress()}`.trim(), { cause: failure }));
+      }
+    };
+    const timer = setTimeout(() => {
+      settle(
+        new DeadlineError(`${description}: timed out after ${deadlineMs / 1000} s. ${progress()}`.trim()),
+      );
+    }, deadlineMs);
+    for (const notifier of notifiers) notifier.watch(check);
+    check();
+  });
+}
+
+/**
+ * Repeats `query` until `condition` accepts its result. Errors are retried. Use it for state that can only be
+ * polled, such as a new topic's partition count. There is no delay between attempts, because each takes a
+ * round trip.
+ */
+export async function pollUntil<T>(
+  description: string,
+  query: () => Promise<T>,
+  condition: (result: T) => boolean,
+  deadlineMs: number = DEFAULT_TIMEOUT_MS,
+): Promise<T> {
+  const deadline = performance.now() + deadlineMs;
+  for (;;) {
+    let last: string;
+    try {
+      const result = await query();
+      if (condition(result)) return result;
+      last = JSON.stringify(result);
+    } catch (error) {
+      last = error instanceof Error ? error.message : String(error);
+    }
+    if (performance.now() > deadline) {
+      throw new DeadlineError(`${description}: timed out after ${deadlineMs / 1000} s; last result: ${last}`);
+    }
+  }
+}

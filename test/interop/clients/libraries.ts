@@ -1,0 +1,100 @@
+// The client libraries that are driven through an agent process: KafkaJS, @platformatic/kafka,
+// confluent-kafka for Python, and franz-go.
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import {
+  cacheDirectory,
+  installOnce,
+  installPythonEnvironment,
+  interopDirectory,
+} from '../../harness/install-cache.ts';
+import { requireCommand } from '../../harness/missing-tool.ts';
+import { runCommand } from '../../harness/run-command.ts';
+import { startAgentClient } from '../agent/agent-client.ts';
+import { securityArguments } from '../agent/security.ts';
+import { type ClientFactory, FEATURES, type SecureClientFactory } from '../client.ts';
+import { installNodeClients, nodeClientsDirectory } from '../clients-node/install.ts';
+
+export const kafkajs: SecureClientFactory = {
+  name: 'kafkajs',
+  async prepare(bootstrap, security) {
+    await installNodeClients();
+    return startAgentClient({
+      name: 'kafkajs',
+      command: [
+        process.execPath,
+        join(nodeClientsDirectory, 'kafkajs-agent.ts'),
+        bootstrap,
+        ...securityArguments(security),
+      ],
+      codecs: { none: true, gzip: true, snappy: true, lz4: true, zstd: true },
+    });
+  },
+};
+
+// @platformatic/kafka, a newer JavaScript client with its own codecs and protocol implementation.
+
+export const platformatic: ClientFactory = {
+  name: 'platformatic',
+  async prepare(bootstrap) {
+    await installNodeClients();
+    return startAgentClient({
+      name: 'platformatic',
+      command: [process.execPath, join(nodeClientsDirectory, 'platformatic-agent.ts'), bootstrap],
+      codecs: { none: true, gzip: true, snappy: true, lz4: true, zstd: true },
+      unsupported: {
+        [FEATURES.discoversPartitions]: 'its classic groups do not discover new partitions',
+      },
+    });
+  },
+};
+
+// confluent-kafka for Python, which wraps the current librdkafka.
+
+/**
+ * Installs confluent-kafka and kafka-python if necessary, and returns the path of the interpreter.
+ * @throws MissingToolError if Python is not installed
+ */
+export function installConfluentKafka(): Promise<string> {
+  return installPythonEnvironment('python', join(interopDirectory, 'python', 'requirements.txt'));
+}
+
+export const confluentKafkaPython: SecureClientFactory = {
+  name: 'confluent-kafka',
+  async prepare(bootstrap, security) {
+    const python = await installConfluentKafka();
+    return startAgentClient({
+      name: 'confluent-kafka',
+      command: [
+        python,
+        join(interopDirectory, 'python', 'confluent_agent.py'),
+        bootstrap,
+        ...securityArguments(security),
+      ],
+      codecs: { none: true, gzip: true, snappy: true, lz4: true, zstd: true },
+    });
+  },
+};
+
+// franz-go, the Go client. Its agent is built into the cache directory.
+
+const sources = join(interopDirectory, 'franz-go');
+const program = join(cacheDirectory, 'franz-go');
+
+export const franzGo: SecureClientFactory = {
+  name: 'franz-go',
+  async prepare(bootstrap, security) {
+    const go = requireCommand(['go'], 'build the franz-go agent');
+    const inputs = readdirSync(sources)
+      .sort()
+      .map((name) => join(sources, name));
+    await installOnce('franz-go', program, inputs, () => {
+      return runCommand(go, ['build', '-o', program, '.'], { cwd: sources, deadlineMs: 300_000 });
+    });
+    return startAgentClient({
+      name: 'franz-go',
+      command: [program, bootstrap, ...securityArguments(security)],
+      codecs: { none: true, gzip: true, snappy: true, lz4: true, zstd: true },
+    });
+  },
+};

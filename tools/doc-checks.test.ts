@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict';
+import { globSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { findBrokenLinks } from './doc-checks.ts';
+
+const root = dirname(dirname(fileURLToPath(import.meta.url)));
+const IGNORED_DIRECTORIES = ['node_modules', '.cache', 'data'];
+
+test('every relative link in the documentation resolves', () => {
+  const pages = globSync('**/*.md', {
+    cwd: root,
+    exclude: (name) =>
+      IGNORED_DIRECTORIES.includes(name) ||
+      IGNORED_DIRECTORIES.some((directory) => name.endsWith(`/${directory}`)),
+  });
+  assert.ok(pages.includes('README.md') && pages.includes('docs/README.md'), 'the documents were found');
+  assert.deepEqual(findBrokenLinks(root, pages), []);
+});
+
+test('reports missing files, missing headings and links outside the repository, and ignores code and URLs', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-links-'));
+  try {
+    mkdirSync(join(directory, 'docs'));
+    writeFileSync(
+      join(directory, 'docs', 'there.md'),
+      '# One `thing`, twice\n\n```\n# no heading\n```\n\n# 두 번째\n',
+    );
+    const good = [
+      'docs/there.md',
+      'docs/',
+      'docs/there.md#one-thing-twice',
+      'docs/there.md#두-번째',
+      'https://example.org/x',
+    ];
+    const bad = ['docs/gone.md', 'docs/there.md#no-heading', '../outside.md', '/docs/there.md', '#nowhere'];
+    const text = [...good, ...bad].map((link) => `[text](${link})`).join('\n');
+    writeFileSync(
+      join(directory, 'page.md'),
+      `# Page\n\n${text}\n[own](#page)\n\n    \`[code](gone.md)\`\n\n[ref]: gone-too.md\n`,
+    );
+    assert.deepEqual(
+      findBrokenLinks(directory, ['page.md']).map((problem) => problem.split(': ')[1]),
+      [...bad, 'gone-too.md'],
+    );
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});

@@ -1,0 +1,283 @@
+// Renders the generated tables of the documentation from the code. Each `…_SECTIONS` object maps the section
+// names of one page to their renderers.
+import { allApis } from '@moldau/broker/api/all-apis.ts';
+import { buildApiVersionsResponse } from '@moldau/broker/api/api-versions.ts';
+import { parseBrokerConfig } from '@moldau/broker/config/broker-config.ts';
+import type { ConfigDefinition, ConfigDefinitions } from '@moldau/broker/config/config-definition.ts';
+import {
+  BROKER_CONFIG_DEFS,
+  GROUP_CONFIG_DEFS,
+  TOPIC_CONFIG_DEFS,
+} from '@moldau/broker/config/definitions/all-configs.ts';
+import { defaultMemoryLimit, maxResidentBytes } from '@moldau/broker/resources/memory-budget.ts';
+import { DEFAULT_CLUSTER_LOG_CONFIG } from '@moldau/broker/storage/cluster/config.ts';
+import { DEFAULT_LOCAL_LOG_CONFIG } from '@moldau/broker/storage/local/config.ts';
+import { MANY_SEGMENTS } from '@moldau/broker/storage/local/partition/local-partition-log.ts';
+import type { ConfigDef, ConfigKey } from '@moldau/connect/config/config-def.ts';
+import { CONNECTORS } from '@moldau/connect/connector-registry.ts';
+import { CONVERTERS } from '@moldau/connect/converters/built-in-converters.ts';
+import { REGISTRY_CONFIG_DEF } from '@moldau/connect/converters/registry/registry-converters.ts';
+import { SINK_CONFIG_DEF } from '@moldau/connect/sink/sink-config.ts';
+import { SOURCE_CONFIG_DEF } from '@moldau/connect/source/source-config.ts';
+import {
+  COMMON_TRANSFORM_CONFIG_DEF,
+  PREDICATES,
+  TRANSFORMS,
+} from '@moldau/connect/transforms/transform-chain.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { DIFFERENCES } from '../test/conformance/differences.ts';
+import { shortName } from '../test/conformance/outcome.ts';
+import { readTests, SUITES } from '../test/conformance/suites.ts';
+import { INTENDED_DIFFERENCES } from '../test/connect/rest/intended-differences.ts';
+import { markdownTable } from './replace-section.ts';
+
+/** The supported APIs and versions, taken from the broker's ApiVersions response. */
+export const API_SECTIONS: Readonly<Record<string, () => string>> = {
+  apis: () => {
+    const apis = allApis();
+    return markdownTable(
+      ['key', 'API', 'versions'],
+      buildApiVersionsResponse(apis.values(), ErrorCode.NONE).apiKeys.map(
+        ({ apiKey, minVersion, maxVersion }) => [
+          String(apiKey),
+          (apis.get(apiKey)?.request.name ?? '').replace(/Request$/, ''),
+          minVersion === maxVersion ? String(minVersion) : `${minVersion} to ${maxVersion}`,
+        ],
+      ),
+    );
+  },
+};
+
+// The table in docs/reference/compatibility.md of the Apache Kafka tests that Moldau does not pass.
+
+/** Keyed by section name. */
+export const CONFORMANCE_SECTIONS: Readonly<Record<string, () => string>> = {
+  conformance: () => {
+    const different = new Set(DIFFERENCES.map(({ test }) => test));
+    const counts = SUITES.map((suite) => {
+      const tests = readTests(suite);
+      const passing = tests.filter((test) => !different.has(shortName(test)));
+      return [suite, String(tests.length), String(passing.length)];
+    });
+    const rows = DIFFERENCES.map(({ test, reason }) => [
+      `\`${test.replace('(1)', '').replace('#', '` `')}\``,
+      reason,
+    ]);
+    return `${markdownTable(['suite', 'pass on Kafka', 'pass on Moldau'], counts)}\n\n${markdownTable(['test', 'why it fails on Moldau'], rows)}`;
+  },
+};
+
+// The connector config tables and the REST API differences for the Connect documentation.
+
+function configTable(config: ConfigDef): string {
+  return markdownTable(['Config', 'Description', 'Default'], configRows(config));
+}
+
+function configRows(config: ConfigDef): readonly (readonly string[])[] {
+  return Object.entries(config).map(([name, definition]) => [
+    `\`${name}\``,
+    capitalize(definition.doc),
+    formatDefault(definition),
+  ]);
+}
+
+function formatDefault(definition: ConfigKey): string {
+  const { default: value } = definition;
+  if (value === undefined) return definition.optional ? '' : '**required**';
+  const text = Array.isArray(value) ? value.join(',') : `${value as string | number | boolean}`;
+  if (text === '') return '';
+  // The actual default is a path on this machine.
+  return text.endsWith('/moldau-connect')
+    ? 'a temporary directory'
+    : `\`${text.replaceAll('\n', String.raw`\n`)}\``;
+}
+
+const capitalize = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
+
+/** Renders several components with few configs in one table. */
+function combinedTable(
+  all: readonly { readonly name: string; readonly doc: string; readonly configDef: ConfigDef }[],
+): string {
+  const rows = all.flatMap(({ name, doc, configDef }) => [
+    [`**${name}**`, capitalize(doc), ''],
+    ...configRows(configDef),
+  ]);
+  return markdownTable(['Name and configs', 'Description', 'Default'], rows);
+}
+
+export const CONNECTOR_SECTIONS: Readonly<Record<string, () => string>> = {
+  'all-sinks': () => configTable(SINK_CONFIG_DEF),
+  'all-sources': () => configTable(SOURCE_CONFIG_DEF),
+  converters: () => {
+    const names = markdownTable(
+      ['Name', 'Kafka Connect class', 'Data format'],
+      CONVERTERS.map(({ name, classes, doc }) => [`\`${name}\``, `\`${classes.join()}\``, capitalize(doc)]),
+    );
+    const withSpecificConfigs = CONVERTERS.map((converter) => ({
+      ...converter,
+      configDef: Object.fromEntries(
+        Object.entries(converter.configDef).filter(([name]) => !(name in REGISTRY_CONFIG_DEF)),
+      ),
+    })).filter(({ configDef }) => Object.keys(configDef).length > 0);
+    return `${names}\n\n${combinedTable(withSpecificConfigs)}\n\nAll converters that use a schema registry also have these configs:\n\n${configTable(REGISTRY_CONFIG_DEF)}`;
+  },
+  transforms: () =>
+    `${combinedTable(TRANSFORMS)}\n\nEvery transform also has these configs:\n\n${configTable(COMMON_TRANSFORM_CONFIG_DEF)}`,
+  predicates: () => combinedTable(PREDICATES),
+  connectors: () =>
+    CONNECTORS.map(
+      ({ name, kind, doc, config }) =>
+        `## ${capitalize(name)}\n\nA ${kind}, \`connector.class: ${name}\`: ${doc}.\n\n${configTable(config)}`,
+    ).join('\n\n'),
+};
+
+export const REST_SECTIONS: Readonly<Record<string, () => string>> = {
+  'rest-differences': () =>
+    markdownTable(
+      ['Call', 'Difference'],
+      INTENDED_DIFFERENCES.map(({ calls, reason }) => [capitalize(calls.join('; ')), reason]),
+    ),
+};
+
+// The config tables in docs/reference/configuration.md, generated from the broker's own config definitions.
+
+const MOLDAU_PREFIX = 'moldau.';
+const CONFIG_TABLE_HEADERS = ['config', 'type', 'default', 'valid', 'dynamic', 'description'];
+
+const listSupported = (definitions: ConfigDefinitions): ConfigDefinition[] =>
+  [...definitions.values()].filter((definition) => definition.supported && definition.internal !== true);
+
+const formatIgnoredNames = (definitions: ConfigDefinitions): string =>
+  [...definitions.values()]
+    .filter((definition) => !definition.supported)
+    .map(({ name }) => `\`${name}\``)
+    .join(', ');
+
+function formatConfigValue(text: string | null): string {
+  if (text === null) return 'none';
+  return text === '' ? 'empty' : `\`${text}\``;
+}
+
+function definitionTable(definitions: readonly ConfigDefinition[]): string {
+  return markdownTable(
+    CONFIG_TABLE_HEADERS,
+    definitions.map(({ name, type, default: text, valid, dynamic, documentation }) => [
+      `\`${name}\``,
+      type.toLowerCase(),
+      formatConfigValue(text),
+      valid === undefined ? '' : `\`${valid}\``,
+      dynamic === 'read-only' ? 'no' : dynamic,
+      documentation,
+    ]),
+  );
+}
+
+/** Keyed by section name. */
+export const CONFIG_SECTIONS: Readonly<Record<string, () => string>> = {
+  'broker settings': () =>
+    definitionTable(listSupported(BROKER_CONFIG_DEFS).filter(({ name }) => !name.startsWith(MOLDAU_PREFIX))),
+  'own settings': () =>
+    definitionTable(listSupported(BROKER_CONFIG_DEFS).filter(({ name }) => name.startsWith(MOLDAU_PREFIX))),
+  'topic settings': () => definitionTable(listSupported(TOPIC_CONFIG_DEFS)),
+  'settings without effect': () =>
+    [
+      `Broker configs: ${formatIgnoredNames(BROKER_CONFIG_DEFS)}.`,
+      `Topic configs: ${formatIgnoredNames(TOPIC_CONFIG_DEFS)}.`,
+      `Group configs: ${formatIgnoredNames(GROUP_CONFIG_DEFS)}.`,
+    ].join('\n\n'),
+};
+
+// The documentation table of the process's memory use on machines of several sizes.
+
+const MB = 1024 * 1024;
+const MACHINE_SIZES_MB = [512, 1024, 2048, 4096];
+const megabytes = (bytes: number): string => `${Math.ceil(bytes / MB).toLocaleString('en')} MB`;
+
+/** Keyed by section name. */
+export const MEMORY_SECTIONS: Readonly<Record<string, () => string>> = {
+  'memory of the process': () => {
+    const { config } = parseBrokerConfig('', []);
+    return markdownTable(
+      ['machine or container', '`moldau.memory.max.bytes`', 'maximum process memory'],
+      MACHINE_SIZES_MB.map((machine, i) => {
+        // By default, Node.js limits the heap to a quarter of the machine's memory.
+        const memoryMaxBytes = defaultMemoryLimit(machine * MB, (machine * MB) / 4);
+        const suffix = i === MACHINE_SIZES_MB.length - 1 ? ' or more' : '';
+        const sum = maxResidentBytes({ ...config, memoryMaxBytes });
+        return [megabytes(machine * MB) + suffix, megabytes(memoryMaxBytes), megabytes(sum)];
+      }),
+    );
+  },
+};
+
+// The tables of storage limits, with their default values.
+
+const BYTES_PER_MB = 1024 * 1024;
+const formatMegabytes = (bytes: number): string => `${bytes / BYTES_PER_MB} MB`;
+
+/** Keyed by section name. */
+export const STORAGE_SECTIONS: Readonly<Record<string, () => string>> = {
+  'storage limits': () => {
+    const config = DEFAULT_LOCAL_LOG_CONFIG;
+    return markdownTable(
+      ['limit', 'default', 'when it is reached'],
+      [
+        ['write-ahead log', formatMegabytes(config.walMaxBytes), 'commits wait for a checkpoint'],
+        [
+          'records in memory that are not yet in a segment',
+          formatMegabytes(config.pressureBytes),
+          'producer connections are paused until half of the data is written',
+        ],
+        ['the same, hard limit', formatMegabytes(config.unwrittenMaxBytes), 'KAFKA_STORAGE_ERROR'],
+        ['recent records cached in memory', formatMegabytes(config.tailMaxBytes), 'the oldest are evicted'],
+        ['read cache for segment data', formatMegabytes(config.readCacheBytes), 'the oldest are evicted'],
+        [
+          'open segment files',
+          `${config.maxOpenFiles}, or an eighth of the open file limit if that limit is below 8,160`,
+          'the least recently used file is closed',
+        ],
+        [
+          'segments smaller than 64 KB, per partition',
+          String(MANY_SEGMENTS),
+          'further segments hold at least 64 KB, regardless of `segment.ms`, `segment.bytes` and timestamps',
+        ],
+      ],
+    );
+  },
+  'storage limits of a cluster': () => {
+    const config = DEFAULT_CLUSTER_LOG_CONFIG;
+    return markdownTable(
+      ['limit', 'default', 'when it is reached'],
+      [
+        [
+          'records in memory that are not yet committed in PostgreSQL',
+          formatMegabytes(config.pressureBytes),
+          'producer connections are paused until half of the data is committed',
+        ],
+        ['the same, hard limit', formatMegabytes(config.unwrittenMaxBytes), 'KAFKA_STORAGE_ERROR'],
+        ['recent records cached in memory', formatMegabytes(config.tailMaxBytes), 'the oldest are evicted'],
+        [
+          'read cache for object storage',
+          formatMegabytes(config.readCacheBytes + config.objectBlockBytes),
+          'the least recently used are evicted',
+        ],
+        [
+          'records stored inline in PostgreSQL',
+          `${formatMegabytes(config.inlineMaxBytes)} per commit, ${formatMegabytes(config.inlineBytesPerSecond)} per second`,
+          'further records are written to object storage first',
+        ],
+        [
+          'records in the PostgreSQL journal, also held in memory',
+          formatMegabytes(config.materializeBytes),
+          'the journal is materialized; at twice the limit, commits wait for that',
+        ],
+        [
+          'size of an object of new records; of a merged object',
+          `${formatMegabytes(config.objectMaxBytes)}; ${formatMegabytes(config.mergedMaxBytes)}`,
+          'a new object is started',
+        ],
+        ['concurrent uploads', String(config.maxUploads), 'records wait for the next upload'],
+      ],
+    );
+  },
+};

@@ -1,0 +1,71 @@
+// Finds a package's third-party dependencies and their licenses. That includes the dependencies of the
+// @moldau packages it uses, which are bundled instead of installed.
+
+import { globSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+/** Maps package names to versions. */
+export type Versions = Readonly<Record<string, string>>;
+
+export interface ThirdPartyDependencies {
+  /** Direct dependencies. */
+  readonly direct: Versions;
+  /** Dependencies of the @moldau packages that it uses. */
+  readonly inherited: Versions;
+  /** Optional dependencies, both direct and inherited. */
+  readonly optional: Versions;
+}
+
+interface PackageJson {
+  readonly dependencies?: Versions;
+  readonly optionalDependencies?: Versions;
+}
+
+const OWN_SCOPE = '@moldau/';
+
+/** @param name a directory in `packages` */
+export function findThirdPartyDependencies(root: string, name: string): ThirdPartyDependencies {
+  const { dependencies = {}, optionalDependencies = {} } = JSON.parse(
+    readFileSync(join(root, 'packages', name, 'package.json'), 'utf8'),
+  ) as PackageJson;
+  const direct: Record<string, string> = {};
+  const inherited: Record<string, string> = {};
+  const optional: Record<string, string> = { ...optionalDependencies };
+  for (const [dependency, version] of Object.entries(dependencies)) {
+    if (!dependency.startsWith(OWN_SCOPE)) direct[dependency] = version;
+    else {
+      const transitive = findThirdPartyDependencies(root, dependency.slice(OWN_SCOPE.length));
+      Object.assign(inherited, transitive.direct, transitive.inherited);
+      Object.assign(optional, transitive.optional);
+    }
+  }
+  return { direct: sorted(direct), inherited: sorted(inherited), optional: sorted(optional) };
+}
+
+function sorted(versions: Versions): Versions {
+  return Object.fromEntries(Object.entries(versions).toSorted(([a], [b]) => (a < b ? -1 : 1)));
+}
+
+// Collects the licenses of bundled third-party code, which must be distributed with it.
+
+/** Returns '' if no third-party code is bundled. @param inputs the bundled files, relative to `root` */
+export function collectLicenses(root: string, inputs: readonly string[]): string {
+  const packages = new Set(
+    inputs.flatMap((file) => /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? []),
+  );
+  return [...packages]
+    .toSorted()
+    .map((path) => {
+      const { name, version, license } = JSON.parse(
+        readFileSync(join(root, path, 'package.json'), 'utf8'),
+      ) as {
+        readonly name: string;
+        readonly version: string;
+        readonly license: string;
+      };
+      const [file] = globSync('{LICEN[CS]E,licen[cs]e}*', { cwd: join(root, path) });
+      const text = file === undefined ? '' : `\n${readFileSync(join(root, path, file), 'utf8').trim()}\n`;
+      return `${name} ${version} (${license})\n${text}`;
+    })
+    .join('\n----\n\n');
+}
