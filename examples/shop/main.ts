@@ -36,7 +36,9 @@ const MINUTE_MS = 60_000;
 const UPDATE_INTERVAL_MS = 250;
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 const clicks = topic('clicks', { key: string(), value: json<ShopEvent>() });
-/** Anyone can post to the collector, so the reader must accept any key and value, and validate them itself. */
+/**
+ * Anyone can post to the collector, so the reader must accept any key and value, and validate them itself.
+ */
 const rawClicks = topic('clicks', { key: nullable(bytes()), value: nullable(bytes()) });
 
 const localBroker = values.brokers === undefined ? await startBroker(join(values.data, 'broker')) : undefined;

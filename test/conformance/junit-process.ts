@@ -24,7 +24,9 @@ import { shortName, type TestResult } from './outcome.ts';
 import { extraConfigs } from './suites.ts';
 import { TestBrokers, type Target } from './test-brokers.ts';
 
-/** Ports that one JVM's brokers cycle through, so that leaked clients do not reach the next test's brokers. */
+/**
+ * Ports that one JVM's brokers cycle through, so that leaked clients do not reach the next test's brokers.
+ */
 export const PORTS_PER_JVM = 30;
 
 /** Timeout for a test that hangs. The longest timeout in Apache's tests is 150 seconds. */

@@ -27,7 +27,9 @@ export interface Location {
 export interface Destinations extends AsyncDisposable {
   /** A temporary directory that is deleted on disposal. */
   readonly directory: string;
-  /** Returns the configs of a sink that writes to `name`, which must be lower-case letters, digits and `_`. */
+  /**
+   * Returns the configs of a sink that writes to `name`, which must be lower-case letters, digits and `_`.
+   */
   config(sink: Sink, name: string): Readonly<Record<string, unknown>>;
   locate(sink: Sink, name: string): Location;
   /** Counts the stored records with an independent reader. */

@@ -1,4 +1,5 @@
-// Renders the results for the boundary values as the generated sections of docs/reference/connector-fidelity.md.
+// Renders the results for the boundary values as the generated sections of
+// docs/reference/connector-fidelity.md.
 
 import { markdownTable, replaceSection } from '../../tools/replace-section.ts';
 import { type Sink, SINKS } from './destinations.ts';

@@ -38,7 +38,9 @@ export interface MatrixOptions {
 export interface Outcome {
   /** The row of the matrix. */
   readonly type: string;
-  /** Whether the value is a boundary value. Only those are published, because they are the same in every run. */
+  /**
+   * Whether the value is a boundary value. Only those are published, because they are the same in every run.
+   */
   readonly boundary: boolean;
   readonly converter: string;
   readonly sink: Sink;

@@ -1,4 +1,5 @@
-// Behaviour of the search sink that only a real search engine can show: mappings, versions and broken connections.
+// Behaviour of the search sink that only a real search engine can show: mappings, versions and broken
+// connections.
 
 import assert from 'node:assert/strict';
 import { RetriableError, type SinkRecord } from '@moldau/connect';

@@ -1,5 +1,5 @@
-// The control client's process, forked by `test/hostile/control-client.ts`. It sends small requests one at a time,
-// and reports their latency since the previous report whenever the parent asks.
+// The control client's process, forked by `test/hostile/control-client.ts`. It sends small requests one at a
+// time, and reports their latency since the previous report whenever the parent asks.
 //
 // Latency is measured both in wall-clock time and in CPU time of the broker's event loop. The latter does not
 // grow when the machine is busy.

@@ -145,7 +145,9 @@ export interface InteropClient {
   close(): Promise<void>;
 }
 
-/** Creates a client. `prepare` installs its dependencies into the cache directory, or throws MissingToolError. */
+/**
+ * Creates a client. `prepare` installs its dependencies into the cache directory, or throws MissingToolError.
+ */
 export interface ClientFactory {
   readonly name: string;
   prepare(bootstrap: string): Promise<InteropClient>;

@@ -1,5 +1,6 @@
 /**
- * @moldau/client: producer, consumer, share consumer and admin for any Apache Kafka cluster, 2.1 and later, and for Moldau.
+ * @moldau/client: producer, consumer, share consumer and admin for any Apache Kafka cluster, 2.1 and later,
+ *   and for Moldau.
  *
  *     await using kafka = connect({ brokers: ['localhost:9092'] });
  *     const orders = topic('orders', { key: string(), value: json<Order>() });

@@ -1,10 +1,12 @@
 // Bounds the connections of an HTTP server without letting idle or slow clients lock out the others.
 //
-// `server.maxConnections` rejects new connections, so a client that opens that many and sends nothing denies service
-// to everyone. At the limit, this module instead closes the oldest waiting connection of the address that has the
-// most. A connection is waiting unless the server is processing a request that has fully arrived on it.
+// `server.maxConnections` rejects new connections, so a client that opens that many and sends nothing denies
+// service to everyone. At the limit, this module instead closes the oldest waiting connection of the address
+// that has the most. A connection is waiting unless the server is processing a request that has fully arrived
+// on it.
 //
-// Invariants: at most `maxConnections` connections are open; a request that has fully arrived gets its response.
+// Invariants: at most `maxConnections` connections are open; a request that has fully arrived gets its
+// response.
 
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';

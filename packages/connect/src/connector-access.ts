@@ -1,8 +1,8 @@
 // Limits what a connector's config may reach on the machine that runs it: environment variables, files with
 // secrets, and local paths.
 //
-// `connect run` trusts its config file, so it has no allowlists. A worker receives configs over REST, so it allows
-// nothing that its operator has not listed.
+// `connect run` trusts its config file, so it has no allowlists. A worker receives configs over REST, so it
+// allows nothing that its operator has not listed.
 //
 // Invariants:
 // - A sink cannot write over a plugin, with or without allowlists. That would turn records into code.
@@ -25,7 +25,9 @@ import type { ConfigDef, ParsedConfig } from './config/config-def.ts';
 
 /** The resources that the connectors of a worker may use. Each list is empty by default. */
 export interface Allowlists {
-  /** Directories and files that connectors may read or write, for example with `files`, `lines` and `tail`. */
+  /**
+   * Directories and files that connectors may read or write, for example with `files`, `lines` and `tail`.
+   */
   readonly paths?: readonly string[];
   /** Regular expressions for the variables that `${env:NAME}` may read. Each must match the entire name. */
   readonly env?: readonly string[];
@@ -101,7 +103,10 @@ function withFlagHint(flag: string, provider: ConfigProvider): ConfigProvider {
   };
 }
 
-/** Checks the local paths in a parsed config. Default values are exempt, because the config did not choose them. */
+/**
+ * Checks the local paths in a parsed config. Default values are exempt, because the config did not choose
+ * them.
+ */
 export function validatePaths(
   definition: { readonly config: ConfigDef },
   config: ParsedConfig<ConfigDef>,

@@ -186,9 +186,9 @@ export async function planConnectors(
 }
 
 /**
- * Replaces each message that depends on the value of a placeholder. Searching messages for the value is not enough,
- * because a check may quote it split, trimmed or escaped. So the config is planned again with every placeholder
- * masked, and only the messages that both plans produce are kept.
+ * Replaces each message that depends on the value of a placeholder. Searching messages for the value is not
+ * enough, because a check may quote it split, trimmed or escaped. So the config is planned again with every
+ * placeholder masked, and only the messages that both plans produce are kept.
  */
 function withoutResolvedValues(
   errors: readonly string[],

@@ -256,8 +256,8 @@ export function defineSource<const S extends ConfigDef>(
 }
 
 /**
- * The destination is temporarily unavailable. The runtime retries with backoff until errors.retry.timeout expires.
- * No other error is retried. Corresponds to Kafka Connect's RetriableException.
+ * The destination is temporarily unavailable. The runtime retries with backoff until errors.retry.timeout
+ * expires. No other error is retried. Corresponds to Kafka Connect's RetriableException.
  */
 export class RetriableError extends Error {
   override readonly name: string = 'RetriableError';
@@ -271,15 +271,18 @@ export class RecordError extends Error {
   override readonly name: string = 'RecordError';
 }
 
-/** A permanent failure that the operator must fix, such as wrong credentials. The task fails with this message. */
+/**
+ * A permanent failure that the operator must fix, such as wrong credentials. The task fails with this
+ * message.
+ */
 export class ConnectorFailure extends Error {
   override readonly name = 'ConnectorFailure';
 }
 
 /**
- * Thrown by a `PartitionWriter` whose buffered records are no longer usable. The runtime discards the writer, opens
- * a new one, and reads the partition again from the last durable offset. It backs off first if the `cause` is a
- * RetriableError, or if the partition has made no progress since the previous rewind.
+ * Thrown by a `PartitionWriter` whose buffered records are no longer usable. The runtime discards the writer,
+ * opens a new one, and reads the partition again from the last durable offset. It backs off first if the
+ * `cause` is a RetriableError, or if the partition has made no progress since the previous rewind.
  */
 export class RewindError extends Error {
   override readonly name = 'RewindError';

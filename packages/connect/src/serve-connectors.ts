@@ -37,7 +37,9 @@ export interface ServeOptions {
    * Default: false.
    */
   readonly allowAnonymous?: boolean;
-  /** Names accepted in the Host header, besides IP addresses, localhost, the machine's name and `advertised`. */
+  /**
+   * Names accepted in the Host header, besides IP addresses, localhost, the machine's name and `advertised`.
+   */
   readonly allowedHosts?: readonly string[];
   /** The local paths, environment variables and secret files that connectors may use. Default: none. */
   readonly allow?: Allowlists;

@@ -1,12 +1,13 @@
-// Resolves placeholders in config values, as Kafka's config providers do (KIP-297, KIP-421, KIP-887, KIP-993).
+// Resolves placeholders in config values, as Kafka's config providers do (KIP-297, KIP-421, KIP-887,
+// KIP-993).
 //
 //     ${env:SHOP_PASSWORD}                    an environment variable
 //     ${file:/etc/shop.properties:password}   one property of a .properties file
 //     ${directory:/run/secrets:password}      the content of one file in a directory
 //
 // Invariants:
-// - A placeholder is resolved or rejected. Kafka leaves an unresolved placeholder in the value, which can make
-//   its literal text a password.
+// - A placeholder is resolved or rejected. Kafka leaves an unresolved placeholder in the value, which can
+//   make its literal text a password.
 // - No error message contains a resolved value.
 // - A provider checks its allowlist before it reads, so an error does not reveal which other files exist.
 

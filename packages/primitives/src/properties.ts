@@ -1,4 +1,5 @@
-// Parses Java's .properties format (java.util.Properties.load), as used by server.properties and connector files.
+// Parses Java's .properties format (java.util.Properties.load), as used by server.properties and connector
+// files.
 //
 //   # comment        ! comment            key = value     key: value     key value
 //   listeners = PLAINTEXT://:9092,\       a trailing backslash continues the line, without leading whitespace

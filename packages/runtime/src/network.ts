@@ -35,8 +35,8 @@ export interface Connection {
   /**
    * Sends the buffers in order. They must not change until they have been sent.
    *
-   * @param onSent called once when the buffers may be reused, because they were either handed to the operating
-   *   system or discarded
+   * @param onSent called once when the buffers may be reused, because they were either handed to the
+   *   operating system or discarded
    * @returns false if the caller should wait for `drain`. Further writes are still queued, but use more
    *   memory.
    */

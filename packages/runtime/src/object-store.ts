@@ -78,10 +78,15 @@ export class ObjectStoreError extends Error {
 
 const MAX_KEY_BYTES = 900;
 
-/** A control character, a backslash, or a segment that is empty, `.` or `..`. Stores and proxies alter those. */
+/**
+ * A control character, a backslash, or a segment that is empty, `.` or `..`. Stores and proxies alter those.
+ */
 const INVALID_KEY = /[\p{Cc}\p{Cs}\\]|(?:^|\/)\.{0,2}(?:\/|$)/u;
 
-/** Asserts that every store accepts the key. A caller that builds a key from external data must check it first. */
+/**
+ * Asserts that every store accepts the key. A caller that builds a key from external data must check it
+ * first.
+ */
 export function assertObjectKey(key: string): void {
   const valid = Buffer.byteLength(key) <= MAX_KEY_BYTES && !INVALID_KEY.test(key);
   assert(valid, `${JSON.stringify(key)} is not a valid object key`);

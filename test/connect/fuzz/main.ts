@@ -36,7 +36,9 @@ interface Connector extends OpenDestination {
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
-/** Returns the ports of the services by name. `--port NAME=PORT` selects a service that is already running. */
+/**
+ * Returns the ports of the services by name. `--port NAME=PORT` selects a service that is already running.
+ */
 async function startServices(stack: AsyncDisposableStack): Promise<Map<string, number>> {
   const ports = new Map(flags.port.map((text) => [text.split('=')[0]!, Number(text.split('=')[1])]));
   const needed = new Set(flags.sinks.split(',').flatMap((sink) => SINKS[sink]!.service ?? []));

@@ -1,4 +1,5 @@
-// Generates the input of the fuzz suite: valid records of random schemas, mutations of them, and known attacks.
+// Generates the input of the fuzz suite: valid records of random schemas, mutations of them, and known
+// attacks.
 import { trustedAccess } from '@moldau/connect/connector-access.ts';
 import type { Converter } from '@moldau/connect/converters/converter.ts';
 import type { Data, DataSchema } from '@moldau/connect/data/schema.ts';

@@ -1,4 +1,5 @@
-// The sinks of the fuzz suite: how each is configured, and how an independent reader counts what it has stored.
+// The sinks of the fuzz suite: how each is configured, and how an independent reader counts what it has
+// stored.
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';

@@ -224,7 +224,9 @@ const parseCases = fc
     timestamp: 0,
   }));
 
-/** Every boundary value with each JSON format, the string converter, and the transforms that change a type. */
+/**
+ * Every boundary value with each JSON format, the string converter, and the transforms that change a type.
+ */
 function boundaryCases(): Case[] {
   const transform = (name: string, config: Config, data: Data): Case => ({
     className: `${CONNECT}.transforms.${name}$Value`,

@@ -1,6 +1,6 @@
-// Tests the ACL matrix by its effects. `test/oracle/acls/responses.test.ts` compares the responses to requests
-// that change nothing. Here every request would change something, and the broker's whole state is compared
-// before and after it.
+// Tests the ACL matrix by its effects. `test/oracle/acls/responses.test.ts` compares the responses to
+// requests that change nothing. Here every request would change something, and the broker's whole state is
+// compared before and after it.
 //
 // In every round, a request on a permitted resource must have exactly its listed effects if the round grants
 // the

@@ -1,5 +1,5 @@
-// Differences between Kafka and Moldau that the Java clients may see. Any other difference fails the run, and so
-// does an entry that no longer matches.
+// Differences between Kafka and Moldau that the Java clients may see. Any other difference fails the run, and
+// so does an entry that no longer matches.
 
 export interface IntendedDifference {
   /** Matches `label.path<TAB>Kafka's value<TAB>Moldau's value`. */

@@ -1,4 +1,5 @@
-// Inputs on which Moldau must agree with Kafka: JAAS configs, principal mapping rules and certificate subjects.
+// Inputs on which Moldau must agree with Kafka: JAAS configs, principal mapping rules and certificate
+// subjects.
 import { readSubject } from '@moldau/broker/security/tls/distinguished-name.ts';
 import { compilePrincipalMapping } from '@moldau/broker/security/tls/principal-mapping.ts';
 import { parseJaasOptions } from '@moldau/broker/config/sasl-config.ts';

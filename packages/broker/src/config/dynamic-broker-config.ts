@@ -37,8 +37,8 @@ export function validateDynamicBrokerConfig(
     .filter(([, text]) => hasPlaceholder(text))
     .map(([name]) => name);
   if (error === undefined || names.length === 0) return error;
-  // A check may quote a value split or trimmed, so searching the message for it is not enough. A message is safe if
-  // it also occurs when no placeholder is resolved.
+  // A check may quote a value split or trimmed, so searching the message for it is not enough. A message is
+  // safe if it also occurs when no placeholder is resolved.
   const safe = [
     validateBrokerConfig(next, isDefault),
     validateBrokerConfig(withoutPlaceholders(next), isDefault),

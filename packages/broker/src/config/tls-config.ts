@@ -32,7 +32,9 @@ export interface TlsConfig {
 }
 
 const PROTOCOLS: readonly string[] = ['TLSv1.2', 'TLSv1.3'];
-/** Many Kafka configs still list these. Java accepts the names but never negotiates them, and neither do we. */
+/**
+ * Many Kafka configs still list these. Java accepts the names but never negotiates them, and neither do we.
+ */
 const OBSOLETE_PROTOCOLS: readonly string[] = ['SSLv2Hello', 'SSLv3', 'TLSv1', 'TLSv1.1'];
 
 /**

@@ -34,8 +34,8 @@ type ClusterCreated = Extract<MetadataChange, { kind: 'cluster-created' }>;
 
 /**
  * Returns the change that creates the cluster, or nothing if it already exists.
- * @throws MetadataError `STALLED_CONNECTIONS` if there are topics but no cluster id, which means that a migration is
- *   incomplete
+ * @throws MetadataError `STALLED_CONNECTIONS` if there are topics but no cluster id, which means that a
+ *   migration is incomplete
  */
 export function planClusterCreation(image: MetadataImage, random: Random): readonly ClusterCreated[] {
   if (image.clusterId !== '') return [];

@@ -32,8 +32,8 @@ export function growsMetadata(change: MetadataChange): boolean {
 export const DEFAULT_MAX_BYTES = 64 << 20;
 
 /**
- * Extra space for ACLs, credentials and quotas. A client that fills the metadata with topics or group configs must
- * not be able to stop an administrator from locking it out.
+ * Extra space for ACLs, credentials and quotas. A client that fills the metadata with topics or group configs
+ * must not be able to stop an administrator from locking it out.
  */
 export const SECURITY_RESERVE_BYTES = 1 << 20;
 

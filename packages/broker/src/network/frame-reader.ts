@@ -6,8 +6,8 @@
 // later kept as views of that buffer. For a large frame only the start is copied, and the network layer reads
 // the rest directly into `receiveBuffer`.
 //
-// Only Produce requests use pooled buffers (storage/buffer-pool.ts), because only their lifetime is tracked. A
-// large frame's full buffer is allocated after its first megabytes arrive, so a client cannot force an
+// Only Produce requests use pooled buffers (storage/buffer-pool.ts), because only their lifetime is tracked.
+// A large frame's full buffer is allocated after its first megabytes arrive, so a client cannot force an
 // allocation just by announcing a size.
 //
 // Invariants: frames are delivered complete and in order, each in a buffer that nothing else uses.
@@ -140,8 +140,9 @@ export class FrameReader {
     let frame = this.#frame as Buffer;
     const count = Math.min(chunk.length - start, this.#frameSize - this.#filled);
     if (this.#filled + count > frame.length) {
-      // The whole frame is already reserved (connection-memory-pools.ts), and the OS commits pages only on first
-      // write. Growing in steps would copy the data repeatedly, and a 100 MB copy blocks the event loop.
+      // The whole frame is already reserved (connection-memory-pools.ts), and the OS commits pages only on
+      // first write. Growing in steps would copy the data repeatedly, and a 100 MB copy blocks the event
+      // loop.
       const grown = Buffer.allocUnsafeSlow(this.#frameSize);
       frame.copy(grown, 0, 0, this.#filled);
       frame = grown;

@@ -1,7 +1,7 @@
 // Limits how many large requests are processed concurrently.
 //
-// A decoded array element takes up to 1 KB, many times the wire size that connection-memory-pools.ts accounts for. A
-// dozen requests with 100,000 elements each would need 500 MB of heap.
+// A decoded array element takes up to 1 KB, many times the wire size that connection-memory-pools.ts accounts
+// for. A dozen requests with 100,000 elements each would need 500 MB of heap.
 //
 //   up to 5,000 elements    unlimited (`MAX_SYNC_ELEMENTS`)
 //   up to 20,000            three at a time

@@ -47,8 +47,8 @@ import { localStorageEngine } from './local-storage.ts';
 import { StepDown } from './step-down.ts';
 import type { OpenStorage, Storage } from './storage.ts';
 
-// Checks that this process can apply the stored dynamic broker configs. Another process may have accepted them,
-// with different environment variables and files.
+// Checks that this process can apply the stored dynamic broker configs. Another process may have accepted
+// them, with different environment variables and files.
 //
 // Invariants: an unresolved placeholder or an invalid SASL config stops startup. While the broker is running,
 // an unresolved placeholder is logged and the config keeps its weaker (static or default) value.

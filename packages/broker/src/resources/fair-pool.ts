@@ -1,4 +1,5 @@
-// Tracks which clients hold the entries of a shared, bounded pool, and picks the entry to evict when it is full.
+// Tracks which clients hold the entries of a shared, bounded pool, and picks the entry to evict when it is
+// full.
 //
 // A holder is a path such as [principal, host, connection]. Usage is compared level by level, so opening more
 // connections or using more hosts does not increase a principal's share. The caller owns the entries and the
@@ -101,11 +102,11 @@ export class FairPool<Item> {
   }
 
   /**
-   * For pools that can reject a request: the item to evict for `path`, or undefined if that holder already has
-   * its fair share.
+   * For pools that can reject a request: the item to evict for `path`, or undefined if that holder already
+   * has its fair share.
    *
-   * @param exceeds compares two weights. The default leaves a margin, so two holders never evict each other in
-   *   turn.
+   * @param exceeds compares two weights. The default leaves a margin, so two holders never evict each other
+   *   in turn.
    */
   victimFor(path: HolderPath, exceeds = (other: number, own: number) => other > own + 1): Item | undefined {
     let node: Holder<Item> | undefined = this.#root;
@@ -119,8 +120,8 @@ export class FairPool<Item> {
   }
 
   /**
-   * For caches that must admit every new entry: the least recently used item of the dominant holder, or of the
-   * whole pool if no holder dominates. Undefined if the pool is empty.
+   * For caches that must admit every new entry: the least recently used item of the dominant holder, or of
+   * the whole pool if no holder dominates. Undefined if the pool is empty.
    */
   get cacheVictim(): Item | undefined {
     const largest = this.#root.largestChild;

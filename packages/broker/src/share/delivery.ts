@@ -23,7 +23,9 @@ export interface AcquiredRange extends OffsetRange {
 
 /** The offset range of a batch in the log. */
 export interface ReadBatch extends OffsetRange {
-  /** False for a batch of an aborted transaction. As in Kafka, markers are delivered and acknowledged as gaps. */
+  /**
+   * False for a batch of an aborted transaction. As in Kafka, markers are delivered and acknowledged as gaps.
+   */
   readonly deliverable: boolean;
 }
 

@@ -52,8 +52,8 @@ export interface ClusterOptions {
    */
   readonly rebootstrapAfter?: number;
   /**
-   * Whether each new connection verifies that it reached the expected broker of the expected cluster (KIP-1242,
-   * Kafka 4.4). Disable it behind a proxy that rewrites cluster or broker ids. Default true.
+   * Whether each new connection verifies that it reached the expected broker of the expected cluster
+   * (KIP-1242, Kafka 4.4). Disable it behind a proxy that rewrites cluster or broker ids. Default true.
    */
   readonly clusterCheck?: boolean;
   /**

@@ -301,7 +301,8 @@ export class ConsumerCore {
       onTopicRecreated: (partition) => {
         const { fetchOffset } = partition;
         partition.onTopicRecreated();
-        // Whatever is in the new log has come since: all of it is to be read, unless the application wants to decide.
+        // Whatever is in the new log has come since: all of it is to be read, unless the application wants to
+        // decide.
         if (this.config.from === 'error') partition.resetTo(undefined, fetchOffset);
         else partition.resetTo('earliest');
       },

@@ -28,7 +28,8 @@ import {
 // Records with different schemas go to different files. `schema.compatibility` reduces the number of files by
 // writing a record with another version of its schema, but only if that loses no value.
 //
-// Schemaless records are rejected. The first records of a file would not determine the types of the later ones.
+// Schemaless records are rejected. The first records of a file would not determine the types of the later
+// ones.
 
 export type Compatibility = 'NONE' | 'BACKWARD' | 'FORWARD' | 'FULL';
 

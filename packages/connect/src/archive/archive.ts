@@ -1,5 +1,5 @@
-// The destination of a file sink. Each partition has its own writer. The writers share a staging directory and a
-// memory budget.
+// The destination of a file sink. Each partition has its own writer. The writers share a staging directory
+// and a memory budget.
 
 import type { TopicPartition } from '@moldau/client';
 import { type Disk, DiskError, type DiskLock } from '@moldau/runtime';

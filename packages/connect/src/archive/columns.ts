@@ -2,8 +2,8 @@
 //
 //     page, amount:long, price:decimal:12:2, at:timestamp, buyer.country, @offset:long
 //
-// A dot selects a nested field, unless a field has that exact name. `@key`, `@topic`, `@partition`, `@offset` and
-// `@timestamp` select parts of the record itself. A missing field is null.
+// A dot selects a nested field, unless a field has that exact name. `@key`, `@topic`, `@partition`, `@offset`
+// and `@timestamp` select parts of the record itself. A missing field is null.
 //
 // Invariants: a value that its column cannot hold exactly is a DataError.
 

@@ -1,5 +1,6 @@
-// Injects a fault at every step of writing, closing and publishing files: each call of an encoder, the disk and
-// the object store. After every step of the recovery, the committable offset must agree with what readers see.
+// Injects a fault at every step of writing, closing and publishing files: each call of an encoder, the disk
+// and the object store. After every step of the recovery, the committable offset must agree with what readers
+// see.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';

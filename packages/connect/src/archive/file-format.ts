@@ -24,7 +24,8 @@ export interface FileEncoder {
   /**
    * Returns the next bytes of the file.
    *
-   * @param mode `ready` returns only full blocks. `all` also encodes a partial block. `end` completes the file.
+   * @param mode `ready` returns only full blocks. `all` also encodes a partial block. `end` completes the
+   *   file.
    */
   drain(mode: DrainMode): Uint8Array;
 }

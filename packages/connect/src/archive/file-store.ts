@@ -60,7 +60,8 @@ export class IncompleteFile extends RetriableError {
 
 // Stores an archive in a local directory.
 //
-// Invariants: an operation that has resolved survives a power failure, even if an earlier attempt did the work.
+// Invariants: an operation that has resolved survives a power failure, even if an earlier attempt did the
+// work.
 
 const MAX_CACHED_DIRECTORIES = 10_000;
 

@@ -121,7 +121,9 @@ export const recordTimestamp: TimestampExtractor = ({ timestamp }) => {
   return timestamp;
 };
 
-/** Reads a date or timestamp of any unit, a number of ms, or ISO 8601 text. Text without an offset is in UTC. */
+/**
+ * Reads a date or timestamp of any unit, a number of ms, or ISO 8601 text. Text without an offset is in UTC.
+ */
 export function fieldTimestamp(path: string): TimestampExtractor {
   return (record) => {
     const { schema, value } = selectField(record, path);

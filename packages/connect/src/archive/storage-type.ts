@@ -11,8 +11,8 @@
 //     map                              array of { key, value }
 //     struct                           object that has every field
 //
-// Invariants: `convert` returns the exact value or throws a DataError. An encoder can write its result without
-// further checks, so a bad record is rejected when it is added and never fails a whole file.
+// Invariants: `convert` returns the exact value or throws a DataError. An encoder can write its result
+// without further checks, so a bad record is rejected when it is added and never fails a whole file.
 
 import { conform, mapFields, mapItems } from '../data/conform.ts';
 import { DataError, describeValue, mismatch } from '../data/data-error.ts';

@@ -157,7 +157,8 @@ export function optional<T>(key: ConfigKey<T>): ConfigKey<T | undefined> {
 }
 
 /**
- * Marks a config whose value names local files that the connector reads. A worker checks them against its allowlist.
+ * Marks a config whose value names local files that the connector reads. A worker checks them against its
+ * allowlist.
  * @param paths extracts the paths from the value. Default: the value is a path or a list of paths.
  */
 export function readablePath<T>(

@@ -18,11 +18,12 @@ import {
 import { ConnectorFailure, RetriableError } from '../connector.ts';
 import { errorMessage } from '../sink/retry.ts';
 
-// Sends HTTP requests with a truststore, a client certificate or a proxy of one connector. The global fetch() has
-// no public option for these, so this uses `node:http` and `node:https`.
+// Sends HTTP requests with a truststore, a client certificate or a proxy of one connector. The global fetch()
+// has no public option for these, so this uses `node:http` and `node:https`.
 //
-// Invariants: a truststore replaces the system's CAs, as in Java. Host names are always verified. Redirects are
-// not followed. Stores are read on the first request, so a config can be checked on a machine without them.
+// Invariants: a truststore replaces the system's CAs, as in Java. Host names are always verified. Redirects
+// are not followed. Stores are read on the first request, so a config can be checked on a machine without
+// them.
 
 const storeType = optional(
   oneOf('the format of the store. As in Java, the actual format is detected from the content', [

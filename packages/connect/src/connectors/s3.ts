@@ -22,9 +22,11 @@ import {
 import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
 import { asSentence, probeDestination } from '../sink/retry.ts';
 
-// Stores an archive in a bucket. Objects cannot be renamed, so a move copies the object and deletes the original.
+// Stores an archive in a bucket. Objects cannot be renamed, so a move copies the object and deletes the
+// original.
 //
-// Invariants: a conditional write lets only one worker claim a name. A key is never written with different bytes.
+// Invariants: a conditional write lets only one worker claim a name. A key is never written with different
+// bytes.
 
 export class BucketStore implements FileStore {
   readonly #disk: Disk;

@@ -1,5 +1,5 @@
-// A converter translates between the bytes of a key or a value and the data model. Its class names and configs
-// are Kafka Connect's:
+// A converter translates between the bytes of a key or a value and the data model. Its class names and
+// configs are Kafka Connect's:
 //
 //     value.converter: org.apache.kafka.connect.json.JsonConverter        or json
 //     value.converter.schemas.enable: false

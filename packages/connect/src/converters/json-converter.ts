@@ -1,7 +1,9 @@
 // Kafka Connect's JsonConverter: JSON with or without an envelope.
 //
-//     { "schema": { "type": "struct", "fields": [...] }, "payload": { "page": "/books" } }     schemas.enable=true
-//     { "page": "/books" }                                                                     schemas.enable=false
+//     { "schema": { "type": "struct", "fields": [...] }, "payload": { "page": "/books" } }
+//     schemas.enable=true
+//     { "page": "/books" }
+//     schemas.enable=false
 //
 // Invariants: a payload that does not match its schema is rejected. Kafka would coerce it or drop fields.
 

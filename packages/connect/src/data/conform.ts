@@ -1,9 +1,9 @@
-// Checks a value against a schema and returns it in the representation that schema.ts documents. The input can
-// come from a source connector, from schemaless JSON, or from the payload of Connect's JSON envelope.
+// Checks a value against a schema and returns it in the representation that schema.ts documents. The input
+// can come from a source connector, from schemaless JSON, or from the payload of Connect's JSON envelope.
 //
 // Invariants: the result has the same value as the input, or a DataError names the field. Nothing is
-// truncated, wrapped around or dropped. The one exception is a number in a float or double field of a payload,
-// where the writer's schema says that the text denotes the nearest float.
+// truncated, wrapped around or dropped. The one exception is a number in a float or double field of a
+// payload, where the writer's schema says that the text denotes the nearest float.
 
 import { atField, DataError, describeValue, mismatch } from './data-error.ts';
 import {
@@ -79,7 +79,9 @@ export function hasDefault(schema: DataSchema): boolean {
   return schema.default !== undefined && schema.default !== null;
 }
 
-/** Returns the schema's default value, or undefined if it has none. The result is shared: do not modify it. */
+/**
+ * Returns the schema's default value, or undefined if it has none. The result is shared: do not modify it.
+ */
 export function getDefault(schema: DataSchema): unknown {
   return hasDefault(schema) ? decodedDefault(schema).value : undefined;
 }

@@ -23,8 +23,8 @@ export function checkDepth(depth: number): void {
 }
 
 /**
- * Counts the values that one record decodes to. The limit is proportional to the encoded size, so that a batch
- * of many small records is bounded too.
+ * Counts the values that one record decodes to. The limit is proportional to the encoded size, so that a
+ * batch of many small records is bounded too.
  */
 export class ValueBudget {
   readonly #limit: number;

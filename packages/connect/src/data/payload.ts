@@ -31,8 +31,8 @@ export interface PayloadStyle {
   /** Writes decimals as numbers. Default: false. */
   readonly plainDecimals?: boolean;
   /**
-   * With plainDecimals, writes a negative scale as an exponent (`12E+2`). Kafka takes the scale from the text,
-   * and cannot write a decimal whose scale differs from its schema's. Default: false.
+   * With plainDecimals, writes a negative scale as an exponent (`12E+2`). Kafka takes the scale from the
+   * text, and cannot write a decimal whose scale differs from its schema's. Default: false.
    */
   readonly javaScale?: boolean;
   /** Writes dates and times in ISO 8601. Default: false. */

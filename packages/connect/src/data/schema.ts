@@ -1,7 +1,8 @@
 // The data model between converters, transforms and connectors. It is Kafka Connect's, and a schema has the
 // shape of Connect's JSON envelope:
 //
-//     { type: 'struct', fields: [{ field: 'page', type: 'string' }, { field: 'at', type: 'int64', name: TIMESTAMP }] }
+//     { type: 'struct', fields: [{ field: 'page', type: 'string' }, { field: 'at', type: 'int64', name:
+//     TIMESTAMP }] }
 //
 //     schema                            JavaScript value
 //     --------------------------------  ----------------------------------------------------------------------
@@ -14,7 +15,8 @@
 //     array                             array
 //     struct, map with string keys      plain object. Use getField() and setField() for names that are data
 //     map with other keys               Map
-//     json, or no schema                null, boolean, string, array, plain object, or a number. A number is a
+//     json, or no schema                null, boolean, string, array, plain object, or a number. A number is
+//                                       a
 //                                       `number` if that prints as the same text, else an ExactNumber (10.0)
 //     Decimal                           ExactNumber with exactly `scale` fraction digits
 //     Connect's Date, Time, Timestamp   Date in UTC; the integer itself if it is outside the range of Date

@@ -17,13 +17,16 @@ import type { ConnectWorker } from '../worker/worker.ts';
 import { RestError } from './rest-error.ts';
 import type { RestResponse, Route } from './routes.ts';
 
-// Rejects REST requests that a hostile web page makes through the browser of someone who can reach the worker.
+// Rejects REST requests that a hostile web page makes through the browser of someone who can reach the
+// worker.
 //
-//     cross-site request forgery   a POST that needs no CORS preflight, because it does not declare a JSON body
-//     DNS rebinding                the page's own host name resolves to the worker, so the browser allows everything
+//     cross-site request forgery   a POST that needs no CORS preflight, because it does not declare a JSON
+//                                  body
+//     DNS rebinding                the page's own host name resolves to the worker, so the browser allows
+//                                  everything
 //
-// Invariants: the Host header is checked on every listener. A client that sends no Origin header is not a browser,
-// and needs only a valid Host.
+// Invariants: the Host header is checked on every listener. A client that sends no Origin header is not a
+// browser, and needs only a valid Host.
 
 /** Returns the lower-case host of `host:port`, without IPv6 brackets or a trailing dot. */
 function hostName(address: string): string {
@@ -36,8 +39,8 @@ function hostName(address: string): string {
 
 /**
  * Returns the reason to reject the request, or undefined to accept it.
- * @param allowedHosts the worker's names. IP addresses and `localhost` are always accepted, because they cannot
- *   be rebound.
+ * @param allowedHosts the worker's names. IP addresses and `localhost` are always accepted, because they
+ *   cannot be rebound.
  */
 export function checkBrowserRequest(
   method: string,

@@ -112,7 +112,9 @@ export class DeadLetters {
     this.#options.warn(`skipped the record of ${location(first.record)}${others}: ${message}`);
   }
 
-  /** Creates the topic with one partition, as Kafka Connect does, so that it works without automatic creation. */
+  /**
+   * Creates the topic with one partition, as Kafka Connect does, so that it works without automatic creation.
+   */
   async #createTopic(topic: string): Promise<void> {
     const { kafka, config } = this.#options;
     const factor = config['errors.deadletterqueue.topic.replication.factor'];
@@ -188,7 +190,9 @@ export class DeadLetters {
   }
 }
 
-/** Returns the next reduction to try, or undefined if the content of the dead letter did not cause the error. */
+/**
+ * Returns the next reduction to try, or undefined if the content of the dead letter did not cause the error.
+ */
 function reduce(current: Reduction, record: RawRecord, error: unknown): Reduction | undefined {
   if (!(error instanceof KafkaError)) return undefined;
   const { code } = error;

@@ -91,7 +91,8 @@ export class PartitionPipeline {
     const fatal = await this.#withWriter(async () => {
       const writer = (this.#writer ??= await this.#retry(() => this.#options.open(this.#signal)));
       const { records, rejected } = await this.#retry(() => convert(writer.position));
-      // The records before a fatal one are still delivered and committed, so that an operator can skip exactly one.
+      // The records before a fatal one are still delivered and committed, so that an operator can skip
+      // exactly one.
       const first = this.#options.deadLetters.canSkip ? undefined : rejected[0];
       const end = first?.record.offset ?? next;
       if (first === undefined) this.#rejected = this.#rejected.concat(rejected);

@@ -1,7 +1,7 @@
 // Retries an operation with exponential backoff while the destination is unavailable.
 //
-// Invariants: only a RetriableError is retried. Any other error could be a bug, and retrying it would stall the
-// task while its status looks healthy.
+// Invariants: only a RetriableError is retried. Any other error could be a bug, and retrying it would stall
+// the task while its status looks healthy.
 
 import { KafkaError } from '@moldau/client';
 import type { Clock, Random } from '@moldau/runtime';

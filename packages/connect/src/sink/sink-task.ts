@@ -219,7 +219,8 @@ export class SinkTask {
   }
 
   #onError(pipeline: PartitionPipeline, error: unknown): void {
-    // The errors of a revoked partition are irrelevant, because its next owner starts from the committed offset.
+    // The errors of a revoked partition are irrelevant, because its next owner starts from the committed
+    // offset.
     if (pipeline.isClosed) return;
     if (error instanceof RewindError)
       this.#rewind(pipeline, error).catch((fatal: unknown) => this.#fail(fatal));

@@ -1,5 +1,5 @@
-// A transform changes or drops records between a topic and a connector. Names, configs and behaviour are those
-// of Kafka Connect's single message transforms:
+// A transform changes or drops records between a topic and a connector. Names, configs and behaviour are
+// those of Kafka Connect's single message transforms:
 //
 //     transforms: route
 //     transforms.route.type: org.apache.kafka.connect.transforms.RegexRouter        or RegexRouter

@@ -50,7 +50,9 @@ const HEADER_KEY = 7;
 const HEADER_VALUE = 8;
 const RECORD_END = 9;
 
-/** A record with fewer headers than this does not count towards MAX_BATCH_HEADERS, and may take the fast path. */
+/**
+ * A record with fewer headers than this does not count towards MAX_BATCH_HEADERS, and may take the fast path.
+ */
 const MANY_HEADERS = 64;
 /** Maximum total number of headers in the records of one batch that have MANY_HEADERS or more. */
 const MAX_BATCH_HEADERS = 1_048_576;

@@ -104,7 +104,9 @@ export const incrementalAlterConfigsGuard: Guard<
   };
 };
 
-/** Checks the dead-letter topic that results from a config change. A guard cannot: it sees only the request. */
+/**
+ * Checks the dead-letter topic that results from a config change. A guard cannot: it sees only the request.
+ */
 export function createDeadLetterAuthorizer(
   { access, audit, config }: Services,
   context: RequestContext,

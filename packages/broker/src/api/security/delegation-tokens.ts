@@ -225,8 +225,8 @@ export const describeDelegationToken = defineApi<
 });
 
 /**
- * May list and expire every token, unlike in Kafka. The same permission sets passwords and ACLs, so it gains no
- * access by this. Without an authorizer, every client has it.
+ * May list and expire every token, unlike in Kafka. The same permission sets passwords and ACLs, so it gains
+ * no access by this. Without an authorizer, every client has it.
  */
 const isAdministrator = ({ access }: Services, context: RequestContext): boolean =>
   access.isAllowed(context, AclOperation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME);

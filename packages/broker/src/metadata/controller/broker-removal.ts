@@ -64,8 +64,8 @@ export function replaceReplicas(image: MetadataImage, departed: ReadonlySet<numb
 //   broker can replace it, the replication factor shrinks.
 // - A broker that the metadata does not mention gets BROKER_ID_NOT_REGISTERED.
 //
-// A stopped broker leaves the live broker list automatically (`planMembershipChange`). Its replicas and configs
-// remain until it returns or is unregistered.
+// A stopped broker leaves the live broker list automatically (`planMembershipChange`). Its replicas and
+// configs remain until it returns or is unregistered.
 
 /** A proposal for `MetadataStore.propose`. */
 export function unregisterBroker(

@@ -1,7 +1,8 @@
 // Encrypts sensitive dynamic broker configs before they are written to PostgreSQL (AES-256-GCM).
 //
-// The key is an object in the cluster's bucket. A dump, standby or WAL archive of the database therefore reveals
-// no password, and the operator has no extra secret to distribute. The in-memory image holds plain text.
+// The key is an object in the cluster's bucket. A dump, standby or WAL archive of the database therefore
+// reveals no password, and the operator has no extra secret to distribute. The in-memory image holds plain
+// text.
 //
 // Invariants:
 // - A value is bound to its config name, so it cannot be moved to a config that DescribeConfigs shows.

@@ -106,7 +106,8 @@ export async function startServerMonitor(options: ServerMonitorOptions): Promise
 }
 
 /**
- * Warns if the limit suffices now but not when all processes are busy. Call it once this process has a session.
+ * Warns if the limit suffices now but not when all processes are busy. Call it once this process has a
+ * session.
  *
  * @throws DatabaseError (rejects)
  */

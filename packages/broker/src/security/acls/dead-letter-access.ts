@@ -1,11 +1,12 @@
 // Authorizes the dead-letter writes of share groups (KIP-1191).
 //
-// The broker writes dead letters itself, often with no request in progress. It acts for the grantor: the client
-// that last changed the group's `errors.deadletterqueue.*` configs. This works like a SQL view with definer's
-// rights. Group members need no permission on the dead-letter topic.
+// The broker writes dead letters itself, often with no request in progress. It acts for the grantor: the
+// client that last changed the group's `errors.deadletterqueue.*` configs. This works like a SQL view with
+// definer's rights. Group members need no permission on the dead-letter topic.
 //
-// Invariants: a dead letter is written only if the grantor could produce it at that moment. That takes WRITE on
-// the dead-letter topic, CREATE if the broker creates it, and READ on the source topic if records are copied.
+// Invariants: a dead letter is written only if the grantor could produce it at that moment. That takes WRITE
+// on the dead-letter topic, CREATE if the broker creates it, and READ on the source topic if records are
+// copied.
 import { AclOperation, PatternType, PermissionType, ResourceType } from '../../metadata/image/acl-binding.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';
 import { DEAD_LETTER_GRANTOR } from '../../config/group-config.ts';

@@ -1,5 +1,5 @@
-// Per-client quota state (rates, token buckets) for the clients seen recently. Clients choose their own ids, so
-// the memory is bounded and entries expire after an hour without use.
+// Per-client quota state (rates, token buckets) for the clients seen recently. Clients choose their own ids,
+// so the memory is bounded and entries expire after an hour without use.
 //
 // Evicting an entry resets its rate. A principal that cycles through client ids therefore evicts its own
 // entries, not those of other principals.

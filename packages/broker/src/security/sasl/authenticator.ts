@@ -109,7 +109,9 @@ export class SaslAuthenticator {
     return isApiAllowed(this.#state, apiKey, this.#policy.clock.monotonic());
   }
 
-  /** Fails a SASL exchange that is in progress, which closes the connection. Returns whether there was one. */
+  /**
+   * Fails a SASL exchange that is in progress, which closes the connection. Returns whether there was one.
+   */
   abortExchange(): boolean {
     if (this.#state.phase !== 'exchange') return false;
     this.#state = { phase: 'failed' };

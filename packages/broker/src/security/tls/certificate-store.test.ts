@@ -1,5 +1,5 @@
-// Real TLS handshakes against stores as Kafka users have them (the case t01). Unlike Kafka, we do not load legacy
-// PKCS12 keystores.
+// Real TLS handshakes against stores as Kafka users have them (the case t01). Unlike Kafka, we do not load
+// legacy PKCS12 keystores.
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -23,7 +23,9 @@ export interface Certificates {
   readonly validUntilMs: number;
 }
 
-/** Clients prefer AES-256. AES-128 is sufficient and cheaper, which matters for a JVM that has just started. */
+/**
+ * Clients prefer AES-256. AES-128 is sufficient and cheaper, which matters for a JVM that has just started.
+ */
 const DEFAULT_CIPHERS = `TLS_AES_128_GCM_SHA256:${constants.defaultCipherList}`;
 
 const loadJks = () => import('jks-js');

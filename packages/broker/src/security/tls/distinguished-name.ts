@@ -71,7 +71,10 @@ function formatAttribute([type, value]: readonly DerElement[]): string {
   return `${keyword}=${escapeValue((encoding === 'utf16le' ? swapBytes(bytes) : bytes).toString(encoding))}`;
 }
 
-/** Java also escapes `=` and `#` anywhere, and every leading and trailing space. ACLs depend on the exact form. */
+/**
+ * Java also escapes `=` and `#` anywhere, and every leading and trailing space. ACLs depend on the exact
+ * form.
+ */
 const escapeValue = (text: string): string =>
   text.replaceAll(/[,=+<>#;"\\]|(?<=^[ \r]*)[ \r]|[ \r](?=[ \r]*$)/g, '\\$&').replaceAll('\0', '\\00');
 

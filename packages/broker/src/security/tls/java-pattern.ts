@@ -4,8 +4,8 @@
 // does in Kafka. RE2 (used for patterns from clients) has no lookaround. These patterns come
 // from the operator, so a backtracking engine is acceptable.
 //
-// Invariants: a construct is translated exactly or rejected. Backreferences, flags other than `i` and `s`, and
-// Unicode scripts and blocks are rejected. Capturing group N is named `gN` in the result.
+// Invariants: a construct is translated exactly or rejected. Backreferences, flags other than `i` and `s`,
+// and Unicode scripts and blocks are rejected. Capturing group N is named `gN` in the result.
 
 export interface JavaPattern {
   /** Compile it with the `u` flag. */

@@ -49,7 +49,8 @@ export class FetchedRecord<Name extends string = string, K = unknown, V = unknow
 // Invariants:
 // - A RecordCursor has checked the bytes. Decoding fails only if there are more than MAX_RECORD_HEADERS.
 // - After first use, the headers do not keep the fetched batch alive.
-// - Only short lists stay decoded, because a decoded header takes about a hundred times the memory of an empty one.
+// - Only short lists stay decoded, because a decoded header takes about a hundred times the memory of an
+//   empty one.
 
 const MAX_CACHED_HEADERS = 128;
 

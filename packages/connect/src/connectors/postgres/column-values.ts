@@ -1,4 +1,5 @@
-// Maps the data model to PostgreSQL: selects the type of a new column, and encodes a value for an existing one.
+// Maps the data model to PostgreSQL: selects the type of a new column, and encodes a value for an existing
+// one.
 //
 // PostgreSQL silently rounds or truncates in many assignments: numeric(p,s), real, timestamp(p), varchar(n),
 // money, name. Each of them is checked here, before the value is sent.
@@ -46,8 +47,9 @@ import type { Column, ColumnType } from './table-definition.ts';
 
 // Encodes dates, times, timestamps and durations for PostgreSQL's temporal columns.
 //
-// Invariants: the text does not depend on the session's TimeZone or DateStyle. A value with more precision than
-// the column is an error. The unit of a number comes from its schema and is never guessed from its magnitude.
+// Invariants: the text does not depend on the session's TimeZone or DateStyle. A value with more precision
+// than the column is an error. The unit of a number comes from its schema and is never guessed from its
+// magnitude.
 
 /** Returns a time zone's offset from UTC at an instant. Both are in nanoseconds. */
 export type TimeZone = (instant: bigint) => bigint;
@@ -58,7 +60,9 @@ const NANOS_PER_MILLI = 1_000_000n;
 const MAX_DATE_MILLIS = 8.64e15;
 const OFFSET = /^(?:GMT|UTC)?(?:([+-])(\d\d?)(?::?(\d\d))?(?::(\d\d))?)?$/;
 
-/** Accepts an IANA name, or a fixed offset such as `GMT+9` or `+09:00`. Returns undefined for anything else. */
+/**
+ * Accepts an IANA name, or a fixed offset such as `GMT+9` or `+09:00`. Returns undefined for anything else.
+ */
 export function parseTimeZone(name: string): TimeZone | undefined {
   const fixed = name === 'Z' ? 0n : parseOffset(name);
   if (fixed !== undefined) return name === '' ? undefined : () => fixed;
@@ -82,7 +86,9 @@ function parseOffset(text: string): bigint | undefined {
   return sign === '-' ? -total : total;
 }
 
-/** A point on the time line. If it is not `zoned`, it is a wall-clock time that is counted as if it were UTC. */
+/**
+ * A point on the time line. If it is not `zoned`, it is a wall-clock time that is counted as if it were UTC.
+ */
 interface Moment {
   readonly nanos: bigint;
   readonly zoned: boolean;

@@ -1,5 +1,5 @@
-// The `debezium-postgres` sink: the PostgreSQL sink with the configs, defaults and semantics of the Debezium JDBC
-// sink connector (https://debezium.io/documentation/reference/stable/connectors/jdbc.html).
+// The `debezium-postgres` sink: the PostgreSQL sink with the configs, defaults and semantics of the Debezium
+// JDBC sink connector (https://debezium.io/documentation/reference/stable/connectors/jdbc.html).
 //
 // Unlike the `postgres` sink, it reads Debezium's change event envelope without a transform.
 

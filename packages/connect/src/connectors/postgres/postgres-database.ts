@@ -1,7 +1,7 @@
 // The connection pool of a PostgreSQL sink. It selects a server and a TLS mode as the JDBC driver does.
 //
-// Invariants: every error of the driver leaves this module classified (postgres-database.ts), and errors of the
-// caller pass through unchanged. A connection whose work failed is closed, so no transaction stays open.
+// Invariants: every error of the driver leaves this module classified (postgres-database.ts), and errors of
+// the caller pass through unchanged. A connection whose work failed is closed, so no transaction stays open.
 
 import { createPrivateKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -143,8 +143,8 @@ export class PostgresDatabase {
           ssl,
           database: url.database,
           user: url.user ?? options.user,
-          // Without a function, the driver falls back to PGPASSWORD and ~/.pgpass. It would send the worker's own
-          // password to any server that a connector names.
+          // Without a function, the driver falls back to PGPASSWORD and ~/.pgpass. It would send the worker's
+          // own password to any server that a connector names.
           password: () => requirePassword(url.password ?? options.password),
           options: url.options,
           application_name: url.applicationName,

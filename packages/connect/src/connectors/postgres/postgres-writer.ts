@@ -7,7 +7,8 @@
 // Invariants:
 // - Rows and their offset become visible together. If two workers own a partition briefly, one succeeds.
 // - Rows are encoded for the table as the catalog describes it, and it is unchanged at commit.
-// - Every attempt starts from the records. A record is rejected at most once, and is never written afterwards.
+// - Every attempt starts from the records. A record is rejected at most once, and is never written
+//   afterwards.
 
 import { isDeepStrictEqual } from 'node:util';
 import type { TopicPartition } from '@moldau/client';
@@ -147,7 +148,9 @@ export class PostgresWriter implements PartitionWriter {
     return Promise.resolve();
   }
 
-  /** Creates tables and adds columns, outside of a transaction, until the catalog shows that none is missing. */
+  /**
+   * Creates tables and adds columns, outside of a transaction, until the catalog shows that none is missing.
+   */
   async #prepare(query: Query): Promise<Batch> {
     const failed = new Map<Pending, unknown>();
     for (let round = 0; ; round++) {

@@ -1,5 +1,5 @@
-// The `postgres` sink: writes each record as a row, exactly once. Its configs and their semantics are those of
-// the Confluent and Aiven JDBC sink connectors.
+// The `postgres` sink: writes each record as a row, exactly once. Its configs and their semantics are those
+// of the Confluent and Aiven JDBC sink connectors.
 
 import {
   boolean,

@@ -116,7 +116,8 @@ export class TablePlan {
 
 // Builds the SQL statements for a batch of rows. Each column is one parameter: an array of input texts.
 //
-//     insert into "t" ("id", "at") select c0::bigint, c1::date from unnest($1::text[], $2::text[]) as u(c0, c1)
+//     insert into "t" ("id", "at") select c0::bigint, c1::date from unnest($1::text[], $2::text[]) as u(c0,
+//     c1)
 //
 // Invariants: changes of one row take effect in the order of their records. Record data reaches SQL only as a
 // parameter or as a quoted identifier.

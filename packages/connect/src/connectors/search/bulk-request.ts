@@ -5,8 +5,8 @@
 //
 // The offset is the document's version, so a request that arrives late cannot replace a newer document.
 //
-// Invariants: without keys, every record has its own id, even if several topics are routed to one index. If an
-// item can succeed later, the whole request is retried.
+// Invariants: without keys, every record has its own id, even if several topics are routed to one index. If
+// an item can succeed later, the whole request is retried.
 
 import { ConnectorFailure, RecordError, RetriableError, type SinkRecord } from '../../connector.ts';
 import { isNumeric } from '../../data/exact-number.ts';
@@ -174,7 +174,9 @@ interface ItemResponse {
 }
 
 const STORED: ItemResult = { outcome: 'stored' };
-/** Conditions of the cluster or the index that have a 4xx status. `validation_exception` is the shard limit. */
+/**
+ * Conditions of the cluster or the index that have a 4xx status. `validation_exception` is the shard limit.
+ */
 const RETRIABLE_TYPES =
   /^(?:cluster_block|index_not_found|index_closed|index_create_block|validation)_exception$/;
 /** Bugs of the search engine's parser. They have status 500, but the same document always triggers them. */
@@ -196,7 +198,8 @@ export function readResponse(response: unknown, sent: readonly BulkAction[]): re
         'The response to a bulk request does not match its items. Check "connection.url".',
       );
     const { status, error } = item;
-    // 404 without an error: the document to delete does not exist. 409 on create: an earlier attempt stored it.
+    // 404 without an error: the document to delete does not exist. 409 on create: an earlier attempt stored
+    // it.
     if (status < 300 || (status === 404 && error === undefined) || (status === 409 && type === 'create'))
       return STORED;
     const { type: kind = `status ${status}`, reason = '', caused_by: cause } = error ?? {};

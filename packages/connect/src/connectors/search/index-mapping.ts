@@ -1,7 +1,8 @@
 // Encodes record values as documents for an index mapping, and finds the fields that the mapping lacks.
 //
 // The search engine keeps a document's JSON text in `_source` and indexes a converted copy of each field. By
-// default it truncates 0.99 to 0 in an integer field, and maps the first fraction that it sees as a 32-bit float.
+// default it truncates 0.99 to 0 in an integer field, and maps the first fraction that it sees as a 32-bit
+// float.
 //
 // Invariants: `_source` has every digit of the value. A fraction never reaches an integer field. Fields are
 // mapped only where the index leaves that to default dynamic mapping, so templates keep their effect.

@@ -112,7 +112,8 @@ export class SearchWriter implements SinkWriter {
     const encoded = this.#encode(actions, mapping, reject);
     const withNewFields = firstWithEachField(encoded);
     if (withNewFields.length === 0) return encoded;
-    // One document can make the update fail, for example by exceeding the field limit. Its own item then fails.
+    // One document can make the update fail, for example by exceeding the field limit. Its own item then
+    // fails.
     await bisectBatch(
       withNewFields,
       async (part) => {
@@ -150,7 +151,8 @@ export class SearchWriter implements SinkWriter {
     const results = await this.#send(items, signal);
     const failures: (readonly [Rejection, SinkRecord, Error])[] = [];
     // Offsets of different partitions are not comparable, so a higher version does not prove that the stored
-    // document is newer. If this is a replay instead, the newer record follows again and restores the document.
+    // document is newer. If this is a replay instead, the newer record follows again and restores the
+    // document.
     const overwrites = new Map<string | undefined, BulkItem>();
     for (const [position, result] of results.entries()) {
       const item = items[position]!;

@@ -82,8 +82,8 @@ export function nodeLogFiles({ roots, allowedPaths }: LogLocations): LogFiles {
 }
 
 /**
- * Returns the paths that match the patterns, sorted. If several of them lead to one file, as `current.log` and its
- * target do, only one is returned: the file's own path if it matches.
+ * Returns the paths that match the patterns, sorted. If several of them lead to one file, as `current.log`
+ * and its target do, only one is returned: the file's own path if it matches.
  *
  * @param onError receives each directory that cannot be listed
  */

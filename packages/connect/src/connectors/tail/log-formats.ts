@@ -1,10 +1,13 @@
-// Parses one log line. `text` is the line itself, `json` is one JSON value, and `common` and `combined` are the
-// access log formats of web servers:
+// Parses one log line. `text` is the line itself, `json` is one JSON value, and `common` and `combined` are
+// the access log formats of web servers:
 //
-//     shop.example:443 203.0.113.7, 10.0.0.1 - ann [20/Dec/2026:09:00:00 +0900] "GET / HTTP/1.1" 200 512 "-" "curl"
-//     vhost (optional) host, proxies     ident user  time                       request     status size  referrer agent
+//     shop.example:443 203.0.113.7, 10.0.0.1 - ann [20/Dec/2026:09:00:00 +0900] "GET / HTTP/1.1" 200 512 "-"
+//     "curl"
+//     vhost (optional) host, proxies     ident user  time                       request     status size
+//     referrer agent
 //
-// Invariants: clients control the user, request, referrer and agent, so parsing takes linear time for any line.
+// Invariants: clients control the user, request, referrer and agent, so parsing takes linear time for any
+// line.
 
 import { isIP } from 'node:net';
 import type { SourceRecord } from '../../connector.ts';

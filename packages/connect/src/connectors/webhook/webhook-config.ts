@@ -1,5 +1,5 @@
-// The configs of the `webhook` sink. They are the union of Aiven's and Confluent's HTTP sink connectors. The name
-// of the URL config selects the defaults: `http.url` is Aiven's, and `http.api.url` is Confluent's.
+// The configs of the `webhook` sink. They are the union of Aiven's and Confluent's HTTP sink connectors. The
+// name of the URL config selects the defaults: `http.url` is Aiven's, and `http.api.url` is Confluent's.
 
 import {
   boolean,

@@ -30,8 +30,8 @@ import { batchSize, replacements, type WebhookConfig } from './webhook-config.ts
 
 // Converts records to the URLs and bodies of webhook requests.
 //
-// Invariants: a body has every digit and byte of its values. Record data is percent-encoded in a URL, and cannot
-// change the host or leave the configured path.
+// Invariants: a body has every digit and byte of its values. Record data is percent-encoded in a URL, and
+// cannot change the host or leave the configured path.
 
 /** One record's part of a request. */
 export interface Message {

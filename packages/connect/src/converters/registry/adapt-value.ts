@@ -1,5 +1,5 @@
-// Adapts a value to the registered schema that it is written with. That schema can differ from the value's own
-// (`use.latest.version`), for example in the unit of a timestamp.
+// Adapts a value to the registered schema that it is written with. That schema can differ from the value's
+// own (`use.latest.version`), for example in the unit of a timestamp.
 //
 // Invariants: a count is never reinterpreted in another unit. No field of the value is dropped.
 
@@ -90,7 +90,9 @@ export function toEntries(value: unknown): readonly (readonly [unknown, unknown]
   throw mismatch('a map', value);
 }
 
-/** Like adaptScalar(), for a value of any type. Fields that `target` lacks are kept, for the caller to reject. */
+/**
+ * Like adaptScalar(), for a value of any type. Fields that `target` lacks are kept, for the caller to reject.
+ */
 export function adaptValue(
   input: unknown,
   source: DataSchema | undefined,

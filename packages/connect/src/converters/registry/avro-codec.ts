@@ -1,7 +1,8 @@
-// Decodes and encodes Avro data with the writer's schema. avro-type.ts describes the mapping to the data model.
+// Decodes and encodes Avro data with the writer's schema. avro-type.ts describes the mapping to the data
+// model.
 //
-// Invariants: the decoder reserves a block's items in the ValueBudget before it reads them, because an item can
-// take no bytes at all. The encoder rejects a value that the schema cannot hold exactly.
+// Invariants: the decoder reserves a block's items in the ValueBudget before it reads them, because an item
+// can take no bytes at all. The encoder rejects a value that the schema cannot hold exactly.
 
 import { conformInteger, mapItems } from '../../data/conform.ts';
 import { atField, DataError, describeValue, mismatch } from '../../data/data-error.ts';
@@ -46,8 +47,8 @@ import type { SchemaFormat } from './registry-converter.ts';
 
 // The primitives of Avro's binary encoding (Avro specification 1.12, "Binary Encoding").
 //
-// Invariants: the reader checks every length against the remaining input before it allocates. All 64 bits of a
-// long are kept. Malformed input is a DataError.
+// Invariants: the reader checks every length against the remaining input before it allocates. All 64 bits of
+// a long are kept. Malformed input is a DataError.
 
 /** A varint of this many bytes has 49 bits, so it can be accumulated in a `number`. */
 const SAFE_VARINT_BYTES = 7;

@@ -1,5 +1,5 @@
-// Parses an Avro schema into a graph of types, and derives the DataSchema of its values. The mapping is that of
-// Confluent's AvroConverter, including its `connect.*` attributes:
+// Parses an Avro schema into a graph of types, and derives the DataSchema of its values. The mapping is that
+// of Confluent's AvroConverter, including its `connect.*` attributes:
 //
 //     union of null and one type    that type, optional
 //     other union                   a struct with one optional field per branch: { string: 'x', int: null }
@@ -235,7 +235,8 @@ function scalar(kind: keyof typeof PRIMITIVES, attributes: Attributes): AvroScal
   if (type === 'bytes' && logicalType === 'decimal') {
     const digits =
       Number.isSafeInteger(precision) && (precision as number) > 0 ? (precision as number) : undefined;
-    // Confluent's converter writes precision 64 if the Connect schema has none, so its parameters take priority.
+    // Confluent's converter writes precision 64 if the Connect schema has none, so its parameters take
+    // priority.
     const described = declared.name === DECIMAL && declared.parameters?.['scale'] === String(scale);
     const schema = described
       ? declared

@@ -1,5 +1,5 @@
-// Decodes and encodes JSON with a registered JSON Schema. json-schema-codec.ts describes the mapping to the data
-// model.
+// Decodes and encodes JSON with a registered JSON Schema. json-schema-codec.ts describes the mapping to the
+// data model.
 //
 // Invariants: written values are validated. Read values are validated only on request, as in Confluent's
 // converter (`json.fail.invalid.schema`).

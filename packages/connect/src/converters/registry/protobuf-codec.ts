@@ -1,5 +1,5 @@
-// Decodes and encodes Protobuf messages with the writer's schema. protobuf-type.ts describes the mapping to the
-// data model. The message is preceded by its position in the .proto file:
+// Decodes and encodes Protobuf messages with the writer's schema. protobuf-type.ts describes the mapping to
+// the data model. The message is preceded by its position in the .proto file:
 //
 //     2, 1, 0    a count and indexes, as zigzag varints: the first message inside the second message
 //     0          the first message of the file

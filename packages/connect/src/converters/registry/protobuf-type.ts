@@ -5,7 +5,8 @@
 //     uint32, fixed32               int64
 //     uint64, fixed64               Decimal with scale 0
 //     field with presence           optional. Other absent fields have their zero value
-//     oneof                         optional fields, either in the message or in a struct named `<oneof>_<index>`
+//     oneof                         optional fields, either in the message or in a struct named
+//                                   `<oneof>_<index>`
 //
 // Invariants: fields are in the order of the .proto file.
 

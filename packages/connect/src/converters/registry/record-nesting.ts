@@ -1,8 +1,8 @@
 // Decides where a typed Avro or Protobuf value turns into a `json` value. Those formats allow recursive types
 // and types whose expansion is exponential, but a DataSchema is a finite tree.
 //
-// A record is untyped if it is nested in a record of its own type, or if it is deeper than the schema could be
-// expanded within MAX_SCHEMA_FIELDS. Everything below an untyped record is untyped too.
+// A record is untyped if it is nested in a record of its own type, or if it is deeper than the schema could
+// be expanded within MAX_SCHEMA_FIELDS. Everything below an untyped record is untyped too.
 //
 // Invariants: the schema builder and the decoder apply the same rule, so values always match the schema.
 

@@ -2,7 +2,8 @@
 //
 //     magic byte 0 | schema id, int32 | the data in the schema's format
 //
-// Invariants: a record waits for the registry only if its schema is not cached. A failed request is not cached.
+// Invariants: a record waits for the registry only if its schema is not cached. A failed request is not
+// cached.
 
 import { DataError } from '../../data/data-error.ts';
 import { type Data, type DataSchema, memoizeBySchema } from '../../data/schema.ts';
@@ -109,7 +110,9 @@ export class RegistryConverter implements Converter {
     });
   }
 
-  /** For an unusable schema, returns a codec that rejects every record, so that the schema is fetched once. */
+  /**
+   * For an unusable schema, returns a codec that rejects every record, so that the schema is fetched once.
+   */
   async #createCodec(schema: RegisteredSchema): Promise<Codec> {
     const format = await this.#loadFormat();
     try {

@@ -43,8 +43,8 @@ import {
 } from './streams-group.ts';
 import { assignTasks } from './task-assignor.ts';
 
-// Static membership in streams groups (Kafka 4.4): an instance that restarts within its session timeout gets its
-// tasks back without a rebalance.
+// Static membership in streams groups (Kafka 4.4): an instance that restarts within its session timeout gets
+// its tasks back without a rebalance.
 //
 //   heartbeat with epoch -2            the member stays in the group and keeps its tasks
 //   join with the same instance id     a new member id replaces it and inherits its tasks and its target
@@ -109,8 +109,8 @@ export function withAbsentMember(group: StreamsGroup, member: StreamsMember): St
 
 // Moves one member of a streams group a step towards its target assignment.
 //
-// The steps are those of a consumer group (consumer/consumer-member.ts). In addition, as in Kafka 4.4, a task changes
-// its role in place, so that the member does not close and reopen the state store:
+// The steps are those of a consumer group (consumer/consumer-member.ts). In addition, as in Kafka 4.4, a task
+// changes its role in place, so that the member does not close and reopen the state store:
 //
 //   active -> standby    the member gets the standby task while it revokes the active one
 //   standby -> active    the member keeps the standby task until it gets the active one
@@ -171,8 +171,8 @@ export function reconcileTasks(
 }
 
 /**
- * Returns whether the member must wait for a task: the task is active anywhere, or the member's process holds it
- * in any role. The member's own assigned tasks do not block their other roles.
+ * Returns whether the member must wait for a task: the task is active anywhere, or the member's process holds
+ * it in any role. The member's own assigned tasks do not block their other roles.
  */
 function takenTasks(
   { members }: StreamsGroup,

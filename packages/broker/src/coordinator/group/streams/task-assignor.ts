@@ -207,8 +207,8 @@ function recordPreviousOwners(
 }
 
 /**
- * Adds members that report local state of a task to its standby candidates. Current standbys come first. Within
- * each of the two classes, the member with the highest offset comes first.
+ * Adds members that report local state of a task to its standby candidates. Current standbys come first.
+ * Within each of the two classes, the member with the highest offset comes first.
  */
 function rankByLocalState(
   members: readonly AssignableMember[],

@@ -1,7 +1,7 @@
 // Topology descriptions of streams groups (KIP-1331): the processor graph that `Topology.describe()` prints.
 //
-// Kafka hands descriptions to a plugin. Moldau implements the one that Kafka ships, which keeps them in memory.
-// The coordinator requests the description in a heartbeat response, a member uploads it with
+// Kafka hands descriptions to a plugin. Moldau implements the one that Kafka ships, which keeps them in
+// memory. The coordinator requests the description in a heartbeat response, a member uploads it with
 // StreamsGroupTopologyDescriptionUpdate, and StreamsGroupDescribe returns it.
 //
 // Invariants:
@@ -36,7 +36,9 @@ const REQUEST_BACKOFF_MS = 30_000;
 /** Estimated memory overhead of a node and of a string. */
 const NODE_BYTES = 300;
 const STRING_BYTES = 32;
-/** Limit on the nodes and names of one description. It bounds the time that an upload blocks the event loop. */
+/**
+ * Limit on the nodes and names of one description. It bounds the time that an upload blocks the event loop.
+ */
 const MAX_ELEMENTS = 100_000;
 
 /** Whether the response to this member's heartbeat should request the description. */
