@@ -16,7 +16,7 @@
       <artifactId>slf4j-simple</artifactId>
       <version>1.7.36</version>
     </dependency>
-    <!-- Brokers before Kafka 4 need its classes, although slf4j-simple is what logs. -->
+    <!-- Brokers before Kafka 4 need these classes, although slf4j-simple does the logging. -->
     <dependency>
       <groupId>ch.qos.reload4j</groupId>
       <artifactId>reload4j</artifactId>
@@ -24,7 +24,7 @@
     </dependency>
   </dependencies>
   <profiles>
-    <!-- The clients of earlier ZooKeepers do not resolve addresses on Java 14 and later. -->
+    <!-- Older ZooKeeper clients cannot resolve addresses on Java 14 and later. -->
     <profile>
       <id>newer-zookeeper</id>
       <dependencies>

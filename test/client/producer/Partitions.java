@@ -1,5 +1,6 @@
-// The partitions that Kafka's Java client gives to keys: one line of hexadecimal per key in, one line of `hash partition...` out, one
-// partition for each number of partitions in the arguments. Needs kafka-clients on the class path.
+// Prints the partitions that Kafka's Java client assigns to keys. The input is one hex key per line. Each
+// output line is `hash partition...`, with one partition for each partition count in the arguments.
+// Needs kafka-clients on the class path.
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.util.HexFormat;

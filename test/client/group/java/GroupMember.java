@@ -1,9 +1,9 @@
-// A Java consumer as a member of a group: says what it owns after each change, and with `records` also each record's value. Then it commits
-// what it has said, after each poll and before it gives partitions up; without `records` it commits nothing.
+// A Java group member for the mixed-group tests. It runs until standard input is closed.
 //
-//   GroupMember BOOTSTRAP GROUP TOPIC PROTOCOL range|cooperative-sticky|default [records]       stops when standard input ends
-//   OWNS topic-0 topic-1
-//   SAW value
+//   GroupMember BOOTSTRAP GROUP TOPIC PROTOCOL range|cooperative-sticky|default [records]
+//
+// It prints `OWNS topic-0 topic-1` after each assignment change. With `records`, it also prints `SAW value`
+// for each record, and commits after each poll and before a revocation. Otherwise it never commits.
 
 import java.time.Duration;
 import java.util.*;
@@ -55,7 +55,7 @@ public class GroupMember {
       }
       commit(consumer, said);
     }
-    // A rebalance may be in the way of the last commit: it ends by polling.
+    // A rebalance can block the final commit. Polling completes the rebalance.
     for (int tries = 0; !said.isEmpty() && tries < 100; tries++) {
       consumer.pause(consumer.assignment());
       if (!consumer.poll(Duration.ofMillis(100)).isEmpty()) throw new IllegalStateException("records while paused");
@@ -64,7 +64,7 @@ public class GroupMember {
     consumer.close();
   }
 
-  /** What a rebalance is in the way of is committed with the next poll, or when the partitions are given up. */
+  /** If a rebalance blocks the commit, the next poll or the revocation commits the offsets. */
   static void commit(Consumer<byte[], byte[]> consumer, Map<TopicPartition, OffsetAndMetadata> said) {
     if (said.isEmpty()) return;
     try {

@@ -1,9 +1,10 @@
-// Prints what Java's own assignors decide for groups drawn from a fixed seed, one JSON object a line: the golden cases of
-// packages/client/src/consumer/group/assignor/java-assignments.golden.jsonl.
+// Prints the results of Java's assignors for seeded random groups, one JSON object per line. The output is
+// the golden file packages/client/test-support/golden/java-assignments.golden.jsonl.
 //
 //   java -cp 'KAFKA_LIBS/*' JavaAssignments.java > java-assignments.golden.jsonl
 //
-// A case is several rebalances of one group: members come and go, topics grow, and cooperative members join with what they got before.
+// Each case is a series of rebalances of one group. Members join and leave, topics gain partitions, and
+// cooperative members rejoin with their previous assignment.
 
 import java.util.*;
 import java.util.stream.*;
