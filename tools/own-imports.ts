@@ -16,6 +16,7 @@ const SCOPE = '@moldau/';
 export function resolveSourceImport(specifier: string, importer: string | undefined): string | undefined {
   if (!specifier.endsWith('.ts')) return undefined;
   if (specifier.startsWith('.')) return new URL(specifier, importer).href;
+  if (specifier.includes('/test-support/')) return undefined;
   const path = specifier.indexOf('/', SCOPE.length);
   return specifier.startsWith(SCOPE) && path > 0
     ? `${PACKAGES}${specifier.slice(SCOPE.length, path)}/src${specifier.slice(path)}`

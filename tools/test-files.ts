@@ -23,7 +23,7 @@ export interface TestRun {
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
 export async function runTestFiles(run: TestRun): Promise<void> {
-  const isIsolated = (file: string): boolean => file.endsWith('.alone.test.ts');
+  const isIsolated = (file: string): boolean => file.endsWith('.isolated.test.ts');
   const queues = run.files.filter(isIsolated).map((file) => [file]);
   queues.push(run.files.filter((file) => !isIsolated(file)));
   const worker = async (): Promise<void> => {

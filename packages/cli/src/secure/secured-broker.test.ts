@@ -5,7 +5,7 @@ import { connect, type Kafka } from '@moldau/client';
 import { startBroker, type TestConnection } from '@moldau/testing';
 
 const hasCode = (expected: string) => (error: unknown) => {
-  assert.equal((error as { hasCode?: string }).hasCode, expected, (error as Error).message);
+  assert.equal((error as { code?: string }).code, expected, (error as Error).message);
   return true;
 };
 

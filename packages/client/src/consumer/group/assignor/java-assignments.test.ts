@@ -17,7 +17,10 @@ interface GoldenCase {
   readonly members: readonly (readonly [string, 0 | 1, string | null, string, string, number, string])[];
 }
 
-const CASES = readFileSync(new URL('java-assignments.golden.jsonl', import.meta.url), 'utf8')
+const CASES = readFileSync(
+  new URL('../../../../test-support/golden/java-assignments.golden.jsonl', import.meta.url),
+  'utf8',
+)
   .trimEnd()
   .split('\n')
   .map((line) => JSON.parse(line) as GoldenCase);
