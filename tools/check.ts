@@ -3,7 +3,12 @@
 import { spawnSync } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { findLayerViolations } from './layers.ts';
+import {
+  findImportCycles,
+  findLayerViolations,
+  findOversizedDirectories,
+  readImportGraph,
+} from './layers.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const bin = join(root, 'node_modules', '.bin');
@@ -25,6 +30,8 @@ function program(command: string, ...args: string[]): () => string | undefined {
   };
 }
 
+const imports = readImportGraph();
+
 const checks: readonly Check[] = [
   { name: 'format (fix with npm run format)', run: program(join(bin, 'oxfmt'), '--check', '.') },
   {
@@ -45,7 +52,9 @@ const checks: readonly Check[] = [
     name: "types of the example's web pages",
     run: program(join(bin, 'tsc'), '-p', 'examples/shop/page'),
   },
-  { name: 'layers', run: () => findLayerViolations().join('\n') || undefined },
+  { name: 'layers', run: () => findLayerViolations(imports).join('\n') || undefined },
+  { name: 'import cycles', run: () => findImportCycles(imports).join('\n') || undefined },
+  { name: 'directory sizes', run: () => findOversizedDirectories(imports.keys()).join('\n') || undefined },
   {
     name: 'generated code (fix with npm run gen)',
     run: program(process.execPath, 'packages/protocol/gen/main.ts', '--check'),

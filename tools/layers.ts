@@ -1,149 +1,198 @@
-// The layering check. This file lists the packages and, for the broker and the client, their modules
-// (directories) from top to bottom. An import that goes upwards fails `npm run check`.
+// Checks the structure of the source tree for `npm run check`.
+//
+// Invariants:
+// - A package imports only the packages that are listed for it.
+// - In the broker and the client, a module imports only itself and the modules below it.
+// - Product code never imports tests or `test-support/`.
+// - There are no import cycles. Type-only and dynamic imports count.
+// - A directory has at most MAX_FILES_PER_DIRECTORY source files, not counting tests and generated code.
 import { globSync, readFileSync } from 'node:fs';
-import { dirname, join, relative, resolve } from 'node:path';
+import { dirname, join, posix, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
+const MAX_FILES_PER_DIRECTORY = 25;
+
 /** The packages that each package may import. */
 const packages: Record<string, readonly string[]> = {
   protocol: [],
-  runtime: [],
   primitives: [],
+  runtime: ['primitives'],
   broker: ['primitives', 'protocol', 'runtime'],
-  client: ['protocol', 'runtime'],
+  'storage-tools': ['broker', 'primitives', 'protocol', 'runtime'],
+  client: ['primitives', 'protocol', 'runtime'],
   testing: ['broker', 'protocol', 'runtime'],
-  kafkajs: ['client', 'protocol', 'runtime'],
+  kafkajs: ['client', 'primitives', 'protocol', 'runtime'],
   otel: ['client'],
   connect: ['client', 'primitives', 'runtime'],
-  cli: ['broker', 'client', 'connect', 'primitives', 'protocol', 'runtime', 'testing'],
+  cli: ['broker', 'client', 'connect', 'primitives', 'protocol', 'runtime', 'storage-tools', 'testing'],
 };
 
-/** Additional packages that tests may import, for an in-memory broker and a test database. */
-const packagesInTests: Record<string, readonly string[]> = { connect: ['testing', 'broker'] };
+/** Additional packages that tests may import, for a test broker, a test database and Kafka's log files. */
+const packagesInTests: Record<string, readonly string[]> = {
+  broker: ['storage-tools'],
+  connect: ['testing', 'broker'],
+};
 
-/** The broker's modules, top first. A module may import itself and the modules below it. */
-const brokerModules = [
-  'dump', // like `repair`, `migrate` and `adopt`, an offline tool that may use all of the broker
-  'status', // cluster status
-  'recovery', // cluster takeover and verify
-  'repair',
-  'migrate',
-  'adopt',
-  'broker', // broker.ts and the other top-level files, which wire everything together
-  'server',
-  'handlers',
-  'share', // share partitions and sessions
-  'coordinator',
-  'peers', // broker-to-broker requests
-  'partition',
-  'metadata',
-  'security',
-  'settings',
-  'image', // the metadata image, which all higher layers read
-  'log',
-  'database', // PostgreSQL, for the cluster engine
-  'time', // the clocks that deletion relies on
-  'telemetry',
-  'fairness', // cooperative scheduling and memory budgets
-];
+/** Each package's modules, top first. A module is a directory or a file under `src/`. */
+const modules: Record<string, readonly string[]> = {
+  broker: [
+    'index.ts',
+    'process', // startup and shutdown, which wire everything together
+    'network',
+    'api',
+    'share', // share partitions and sessions
+    'coordinator',
+    'peers', // broker-to-broker requests
+    'partition',
+    'metadata', // the controller and the metadata stores
+    'security',
+    'config',
+    'metadata/image', // the metadata image, which all higher layers read
+    'storage',
+    'observability',
+    'resources', // memory budgets and cooperative scheduling
+  ],
+  client: [
+    'index.ts',
+    'kafka.ts',
+    'exactly-once',
+    'share',
+    'admin',
+    'consumer',
+    'producer',
+    'cluster',
+    'connection',
+    'diagnostics',
+    'record.ts',
+    'topic.ts',
+    'serde',
+    'errors',
+  ],
+};
 
-/**
- * The client's modules, top first, with the same rule. `client` stands for the top-level files that are not
- * listed separately.
- */
-const clientModules = [
-  'client',
-  'exactly-once',
-  'share',
-  'admin',
-  'consumer',
-  'producer',
-  'cluster',
-  'connection',
-  'diagnostics',
-  'group-position',
-  'record',
-  'topic',
-  'serde',
-  'errors',
-];
+export interface Import {
+  readonly specifier: string;
+  /** The imported file, relative to the repository root. Undefined for Node.js and third-party modules. */
+  readonly target: string | undefined;
+}
 
-/**
- * Packages that must not import node: modules. The protocol's compression code is exempt, because a browser
- * build replaces it.
- */
-const noNodeImports = ['protocol'];
+/** The imports of each source file, keyed by its path relative to the repository root. */
+export type ImportGraph = ReadonlyMap<string, readonly Import[]>;
 
-function findImports(text: string): string[] {
-  const found = text.matchAll(/^\s*(?:import|export)\s(?:[^'";]*?from\s*)?['"]([^'"]+)['"]/gm);
+/** Reads the imports of all TypeScript files in packages/, test/, bench/ and tools/. */
+export function readImportGraph(): ImportGraph {
+  const files = globSync('{packages,test,bench,tools}/**/*.ts', { cwd: root, exclude: ['**/node_modules'] });
+  return new Map(
+    files
+      .map((file) => file.replaceAll(sep, '/'))
+      .sort()
+      .map((file) => [file, parseImports(file, readFileSync(join(root, file), 'utf8'))]),
+  );
+}
+
+/** Returns the static, type-only and dynamic imports and the re-exports in the text of `file`. */
+export function parseImports(file: string, text: string): Import[] {
+  const statements = text.matchAll(/^(?:import|export)\s(?:[^'";]*?from\s*)?['"]([^'"]+)['"]/gm);
   const dynamic = text.matchAll(/\bimport\(\s*['"]([^'"]+)['"]/g);
-  return [...found, ...dynamic].map((match) => match[1] ?? '');
+  return [...statements, ...dynamic].map(([, specifier = '']) => ({
+    specifier,
+    target: resolveImport(file, specifier),
+  }));
 }
 
-/** The packages with internal layers, and how to map a file to its module. */
-const layered: Record<string, { modules: readonly string[]; getModule: (path: string) => string }> = {
-  broker: {
-    modules: brokerModules,
-    getModule: (path) => topDirectory(path) ?? 'broker',
-  },
-  client: {
-    modules: clientModules,
-    getModule: (path) =>
-      topDirectory(path) ?? (clientModules.includes(path.slice(0, -3)) ? path.slice(0, -3) : 'client'),
-  },
-};
-
-function topDirectory(path: string): string | undefined {
-  const slash = path.indexOf('/');
-  return slash < 0 ? undefined : path.slice(0, slash);
+function resolveImport(file: string, specifier: string): string | undefined {
+  if (specifier.startsWith('.')) return posix.join(posix.dirname(file), specifier);
+  if (!specifier.startsWith('@moldau/')) return undefined;
+  try {
+    return relative(root, fileURLToPath(import.meta.resolve(specifier))).replaceAll(sep, '/');
+  } catch {
+    // The package does not export this path. The type check reports that.
+    return undefined;
+  }
 }
 
-/** Returns every import that violates a rule, as `file: reason`. */
-export function findLayerViolations(): string[] {
+const isTestCode = (file: string): boolean => file.endsWith('.test.ts') || file.includes('/test-support/');
+
+/** Returns every import in a package's `src/` that violates a layering rule, as `file: reason`. */
+export function findLayerViolations(graph: ImportGraph): string[] {
   const violations: string[] = [];
-  for (const file of globSync('packages/*/src/**/*.ts', { cwd: root })) {
-    const [, name = '', , ...rest] = file.split('/');
-    const inPackage = rest.join('/');
-    const isTest = /(?:\.test|-fixture)\.ts$/.test(file) || inPackage.startsWith('testing/');
-    for (const specifier of findImports(readFileSync(join(root, file), 'utf8'))) {
-      const violation = checkImport(name, inPackage, specifier, isTest);
+  for (const [file, imports] of graph) {
+    const name = /^packages\/([^/]+)\/src\//.exec(file)?.[1];
+    if (name === undefined) continue;
+    for (const imported of imports) {
+      const violation = checkImport(name, file, imported);
       if (violation !== undefined) violations.push(`${file}: ${violation}`);
     }
   }
   return violations;
 }
 
-function checkImport(
-  name: string,
-  inPackage: string,
-  specifier: string,
-  isTest: boolean,
-): string | undefined {
+function checkImport(name: string, file: string, { specifier, target }: Import): string | undefined {
+  const isTest = isTestCode(file);
+  if (!isTest && isTestCode(target ?? specifier))
+    return `product code may not import test code: ${specifier}`;
   if (specifier.startsWith('@moldau/')) {
-    const target = specifier.split('/')[1] ?? '';
+    const imported = specifier.split('/')[1] ?? '';
     const allowed = [...(packages[name] ?? []), ...(isTest ? (packagesInTests[name] ?? []) : [])];
-    if (target !== name && !allowed.includes(target))
-      return `package ${name} may not import ${specifier} (allowed: ${allowed.join(', ') || 'nothing'})`;
-    return undefined;
-  }
-  if (specifier.startsWith('node:')) {
-    const allowed = isTest || !noNodeImports.includes(name) || inPackage.startsWith('compression/');
-    return allowed
+    return imported === name || allowed.includes(imported)
       ? undefined
-      : `${specifier}: the protocol package must run in a browser (only compression/ may use node:)`;
+      : `package ${name} may not import ${specifier} (allowed: ${allowed.join(', ') || 'nothing'})`;
   }
-  if (!specifier.startsWith('.')) return undefined;
-  const source = join(root, 'packages', name, 'src');
-  const target = relative(source, resolve(dirname(join(source, inPackage)), specifier));
-  if (target.startsWith('..')) return isTest ? undefined : `${specifier} reaches outside the package`;
-  const layers = layered[name];
-  if (layers === undefined || isTest) return undefined;
-  const { modules, getModule } = layers;
-  const from = modules.indexOf(getModule(inPackage));
-  const to = modules.indexOf(getModule(target));
-  if (from < 0 || to < 0)
-    return `module ${getModule(from < 0 ? inPackage : target)} is not in the list of tools/layers.ts`;
-  return to >= from ? undefined : `module ${getModule(inPackage)} may not import upwards: ${specifier}`;
+  if (isTest) return undefined;
+  const source = `packages/${name}/src/`;
+  // A browser build replaces the compression code, so that directory is exempt.
+  if (name === 'protocol' && specifier.startsWith('node:') && !file.startsWith(`${source}compression/`))
+    return `${specifier}: the protocol package must run in a browser (only compression/ may use node:)`;
+  if (target === undefined) return undefined;
+  if (!target.startsWith(source)) return `${specifier} is outside the package's src/ directory`;
+  const order = modules[name];
+  if (order === undefined) return undefined;
+  const from = findModule(order, file.slice(source.length));
+  const to = findModule(order, target.slice(source.length));
+  if (from === undefined || to === undefined)
+    return `${from === undefined ? file : target} is in no known module; add its module to tools/layers.ts`;
+  return order.indexOf(to) >= order.indexOf(from)
+    ? undefined
+    : `module ${from} may not import the higher module ${to}: ${specifier}`;
+}
+
+/** Returns the most specific module that contains `path`. */
+function findModule(order: readonly string[], path: string): string | undefined {
+  return order
+    .filter((module) => path === module || path.startsWith(`${module}/`))
+    .sort((a, b) => b.length - a.length)[0];
+}
+
+/** Returns import cycles as `a -> b -> a`. The result is empty only if there is no cycle. */
+export function findImportCycles(graph: ImportGraph): string[] {
+  const cycles = new Set<string>();
+  const finished = new Set<string>();
+  const path: string[] = [];
+  const visit = (file: string): void => {
+    if (finished.has(file)) return;
+    const start = path.indexOf(file);
+    if (start >= 0) {
+      cycles.add([...path.slice(start), file].join(' -> '));
+      return;
+    }
+    path.push(file);
+    for (const { target } of graph.get(file) ?? []) if (target !== undefined) visit(target);
+    path.pop();
+    finished.add(file);
+  };
+  for (const file of graph.keys()) visit(file);
+  return [...cycles];
+}
+
+/** Returns a message for each directory that has too many source files. */
+export function findOversizedDirectories(files: Iterable<string>): string[] {
+  const sources = [...files].filter((file) => !file.endsWith('.test.ts') && !file.includes('/generated/'));
+  return [...Map.groupBy(sources, (file) => posix.dirname(file))]
+    .filter(([, { length }]) => length > MAX_FILES_PER_DIRECTORY)
+    .map(
+      ([directory, { length }]) =>
+        `${directory} has ${length} source files (limit ${MAX_FILES_PER_DIRECTORY}); merge or group them`,
+    );
 }
