@@ -1,4 +1,4 @@
-// `npm run test:client` tests the client against Moldau and Apache Kafka. See README.md.
+// `npm run suite -- client` tests the client against Moldau and Apache Kafka. See README.md.
 import { globSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -16,7 +16,7 @@ import { installJavaMembers } from './group/third-party-member.ts';
 import { runFile } from './run-file.ts';
 
 const USAGE =
-  'usage: npm run test:client -- [--only AREA]... [--except AREA]... [--on ' +
+  'usage: npm run suite -- client [--only AREA]... [--except AREA]... [--on ' +
   'moldau|cluster|kafka|isolated]...\n         [--kafka host:port | --kafka-version V] [--limit ' +
   'SECONDS] [--parallel N]\n  --only           run only files whose path contains this text ' +
   '(default: all)\n  --except         skip files whose path contains this text\n  --on           ' +

@@ -1,4 +1,4 @@
-// `npm run test:cluster`: verifies that brokers on PostgreSQL and S3 lose no data and stay available under
+// `npm run suite -- cluster`: verifies that brokers on PostgreSQL and S3 lose no data and stay available under
 // injected faults. See README.md.
 import { parseArgs } from 'node:util';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
@@ -9,7 +9,7 @@ import { ENGINES, startCluster } from '../harness/broker-under-test.ts';
 import { StorageMonitor } from './storage-monitor.ts';
 import { NO_FAULT, FaultRun, type FaultImpact } from './fault-run.ts';
 
-const USAGE = `usage: npm run test:cluster -- [--minutes 10 | --short] [--seed N] [--only FAULT]... [--on cluster|embedded]
+const USAGE = `usage: npm run suite -- cluster [--minutes 10 | --short] [--seed N] [--only FAULT]... [--on cluster|embedded]
                               [--brokers 3] [--rate 60] [--clients ${CLIENTS.join(',')}] [--set KEY=VALUE]... [--keep]
 
   --only      ${FAULTS.map(({ name }) => name).join(', ')}

@@ -1,4 +1,4 @@
-// `npm run test:conformance`: runs Apache Kafka's own integration tests against Moldau. See README.md.
+// `npm run suite -- conformance`: runs Apache Kafka's own integration tests against Moldau. See README.md.
 //
 // Invariants: the exit status is 0 only if every selected test passed or failed as differences.ts describes.
 // A selected test that did not run counts as failed.

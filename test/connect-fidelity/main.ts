@@ -1,4 +1,4 @@
-// `npm run test:fidelity`: every type through every converter into every sink. See README.md.
+// `npm run suite -- fidelity`: every type through every converter into every sink. See README.md.
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// `npm run test:connect`: a Kafka Connect worker in distributed mode, with compacted internal topics, copies
+// `npm run suite -- connect`: a Kafka Connect worker in distributed mode, with compacted internal topics, copies
 // a file through a topic into another file. During the copy, the broker and then the worker are killed with
 // SIGKILL. See README.md.
 import { parseArgs } from 'node:util';

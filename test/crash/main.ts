@@ -1,4 +1,4 @@
-// `npm run test:crash [-- --seed N] [--seeds COUNT] [--worlds COUNT] [--kills COUNT] [--only KIND]`
+// `npm run suite -- crash [--seed N] [--seeds COUNT] [--worlds COUNT] [--kills COUNT] [--only KIND]`
 //
 // Verifies that acknowledged data survives crashes. `--worlds` is the number of seeds for each full-broker
 // simulation; a seed takes one or two seconds. `--only KIND --seed N` replays one seed. The kinds are:

@@ -68,7 +68,7 @@ async function runSeeds(range: SeedRange, report: (report: Report) => void): Pro
     try {
       report({ counts: await runSimulatedCrash(seed) });
     } catch (error) {
-      report({ failed: `${(error as Error).message} (replay: npm run test:crash -- --seed ${seed})` });
+      report({ failed: `${(error as Error).message} (replay: npm run suite -- crash --seed ${seed})` });
     }
   }
 }

@@ -1,5 +1,5 @@
 // Runs a few seeds of the simulated crash test as a quick check, and verifies that the test can detect a bug.
-// `npm run test:crash` runs a thousand seeds.
+// `npm run suite -- crash` runs a thousand seeds.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 

@@ -84,7 +84,7 @@ export async function runSimulationSeeds(
     addTo(faults, result.faults);
     if (result.violations.length === 0) return;
     failed += 1;
-    print(`FAILED ${kind} seed ${result.seed} (npm run test:crash -- --only ${kind} --seed ${result.seed})`);
+    print(`FAILED ${kind} seed ${result.seed} (npm run suite -- crash --only ${kind} --seed ${result.seed})`);
     for (const violation of result.violations.slice(0, MAX_SHOWN)) print(`  VIOLATION ${violation}`);
   };
   await Promise.all(

@@ -1,4 +1,4 @@
-// `npm run test:fuzz`: the wire protocol fuzzer. See README.md.
+// `npm run suite -- fuzz`: the wire protocol fuzzer. See README.md.
 import { parseArgs } from 'node:util';
 import { randomBelow } from '../../packages/protocol/test-support/random-message.ts';
 import { freePort, type MoldauProcess, startMoldau } from '../harness/broker-under-test.ts';

@@ -1,4 +1,4 @@
-// `npm run test:hostile`: attacks a broker with expensive but well-formed requests while normal clients use
+// `npm run suite -- hostile`: attacks a broker with expensive but well-formed requests while normal clients use
 // it. See README.md.
 import { dirname, resolve } from 'node:path';
 import { parseArgs } from 'node:util';

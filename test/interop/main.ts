@@ -1,4 +1,4 @@
-// `npm run test:interop`: runs third-party clients against Moldau. Every scenario must also pass against
+// `npm run suite -- interop`: runs third-party clients against Moldau. Every scenario must also pass against
 // Apache Kafka (`--bootstrap`); otherwise the scenario is wrong. See README.md.
 import { type MoldauProcess, startMoldau } from '../harness/broker-under-test.ts';
 import { isSkippable } from '../harness/missing-tool.ts';
@@ -27,10 +27,6 @@ async function main(): Promise<number> {
   } catch (error) {
     process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n${USAGE}\n`);
     return 2;
-  }
-  if (options.librdkafka) {
-    const { runLibrdkafka } = await import('./librdkafka/run-librdkafka.ts');
-    return await runLibrdkafka(options);
   }
   const results: Result[] = [];
   const started = performance.now();

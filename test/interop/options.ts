@@ -14,22 +14,12 @@ export interface InteropOptions {
   readonly scenarios: readonly string[] | undefined;
   /** Number of clients to run concurrently. Scenarios spend most of their time waiting. */
   readonly parallel: number;
-  /** Run librdkafka's test suite instead of the scenarios. */
-  readonly librdkafka: boolean;
   /** Test every SASL mechanism and TLS version instead of the scenarios. */
   readonly secured: boolean;
-  /** With `librdkafka`: the numbers of the tests to run. */
-  readonly tests: string | undefined;
-  /** With `librdkafka`: the consumers' group protocol. */
-  readonly groupProtocol: GroupProtocol;
 }
 
-/** Kafka's `group.protocol`. `consumer` is KIP-848. */
-export type GroupProtocol = 'classic' | 'consumer';
-
-export const USAGE = `usage: npm run test:interop -- [--bootstrap host:port | --on cluster] [--client NAME]... [--scenario NAME]... [--parallel N]
-       npm run test:interop -- --secured [--client NAME]... [--parallel N]
-       npm run test:interop -- --librdkafka [--bootstrap host:port,...] [--tests 0012,0103] [--group-protocol consumer]`;
+export const USAGE = `usage: npm run suite -- interop [--bootstrap host:port | --on cluster] [--client NAME]... [--scenario NAME]... [--parallel N]
+       npm run suite -- interop --secured [--client NAME]... [--parallel N]`;
 
 export function parseOptions(args: readonly string[]): InteropOptions {
   const { values } = parseArgs({
@@ -40,10 +30,7 @@ export function parseOptions(args: readonly string[]): InteropOptions {
       client: { type: 'string', multiple: true },
       scenario: { type: 'string', multiple: true },
       parallel: { type: 'string', default: '2' },
-      librdkafka: { type: 'boolean', default: false },
       secured: { type: 'boolean', default: false },
-      tests: { type: 'string' },
-      'group-protocol': { type: 'string', default: 'classic' },
     },
   });
   const parallel = Number(values.parallel);
@@ -51,18 +38,12 @@ export function parseOptions(args: readonly string[]): InteropOptions {
     throw new Error(`--parallel ${values.parallel}: expected a positive integer`);
   if (values.on !== 'embedded' && values.on !== 'cluster')
     throw new Error(`--on ${values.on}: expected embedded or cluster`);
-  const groupProtocol = values['group-protocol'];
-  if (groupProtocol !== 'classic' && groupProtocol !== 'consumer')
-    throw new Error(`--group-protocol ${groupProtocol}: expected classic or consumer`);
   return {
-    groupProtocol,
     cluster: values.on === 'cluster',
     bootstrap: values.bootstrap,
     clients: values.client,
     scenarios: values.scenario,
     parallel,
-    librdkafka: values.librdkafka,
     secured: values.secured,
-    tests: values.tests,
   };
 }

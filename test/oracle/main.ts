@@ -1,4 +1,4 @@
-// `node tools/run.mjs test/oracle/main.ts --moldau HOST:PORT --kafka HOST:PORT`
+// `npm run suite -- oracle --moldau HOST:PORT --kafka HOST:PORT`
 //
 // Sends the same requests to a real Kafka and to Moldau, and compares the responses field by field. Kafka's
 // behavior is authoritative where its documentation is silent.
@@ -15,9 +15,7 @@ const { values } = parseArgs({
   options: { moldau: { type: 'string' }, kafka: { type: 'string' }, only: { type: 'string' } },
 });
 if (values.moldau === undefined || values.kafka === undefined) {
-  process.stderr.write(
-    'usage: node tools/run.mjs test/oracle/main.ts --moldau HOST:PORT --kafka HOST:PORT [--only TEXT]\n',
-  );
+  process.stderr.write('usage: npm run suite -- oracle --moldau HOST:PORT --kafka HOST:PORT [--only TEXT]\n');
   process.exit(2);
 }
 const run = String(Date.now() % 10_000_000);

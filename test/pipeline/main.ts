@@ -1,4 +1,4 @@
-// `npm run test:pipeline`: streams clicks into a search engine, HDFS, a bucket and a database, and kills each
+// `npm run suite -- pipeline`: streams clicks into a search engine, HDFS, a bucket and a database, and kills each
 // component once. See README.md.
 import { parseArgs } from 'node:util';
 import { startBrokerUnderTest } from '../harness/broker-under-test.ts';

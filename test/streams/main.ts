@@ -1,4 +1,4 @@
-// `npm run test:streams`: runs Kafka Streams applications with processing.guarantee=exactly_once_v2, once
+// `npm run suite -- streams`: runs Kafka Streams applications with processing.guarantee=exactly_once_v2, once
 // without faults and once while the broker is killed. Both runs must produce exactly the expected output. See
 // README.md.
 import { parseArgs } from 'node:util';
@@ -51,7 +51,7 @@ async function runAll(): Promise<void> {
       const tools = withTools ? await JavaTools.install(broker.bootstrap) : undefined;
       const name =
         `${streamsCase.program} with the ${values.protocol} protocol, ` +
-        `${faults ? 'with faults' : 'without faults'}`;
+        (faults ? 'with faults' : 'without faults');
       try {
         const kills = faults ? Number(values.kills) : 0;
         const { summary, violations } = await runStreams({

@@ -1,4 +1,4 @@
-// `npm run test:client-faults -- [--seconds 600] [--seed N] [--kafka]` runs producers and a consumer group
+// `npm run suite -- client-faults [--seconds 600] [--seed N] [--kafka]` runs producers and a consumer group
 // under continuous faults. See README.md.
 //
 //   writers ==> flaky proxies ==> brokers (killed and restarted) ==> flaky proxies ==> readers (leaving,

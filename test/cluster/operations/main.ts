@@ -1,4 +1,4 @@
-// `npm run test:operations`: routine operations and operator mistakes against a real PostgreSQL and a real
+// `npm run suite -- operations`: routine operations and operator mistakes against a real PostgreSQL and a real
 // object store. See README.md.
 import { inspect, parseArgs } from 'node:util';
 import { isSkippable } from '../../harness/missing-tool.ts';

@@ -1,4 +1,4 @@
-// `npm run test:connect-fuzz`: sends fuzzed records into every sink of one worker with a 256 MB heap.
+// `npm run suite -- connect-fuzz`: sends fuzzed records into every sink of one worker with a 256 MB heap.
 // See ../README.md.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

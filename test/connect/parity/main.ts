@@ -1,4 +1,4 @@
-// `npm run test:connect-parity`: compares our converters and transforms with Kafka Connect's own classes on
+// `npm run suite -- connect-parity`: compares our converters and transforms with Kafka Connect's own classes on
 // generated records. See ../README.md.
 //
 // Invariants: the suite fails on any difference that intended.ts does not explain.

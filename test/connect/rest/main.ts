@@ -1,4 +1,4 @@
-// `npm run test:connect-rest`: sends the same calls to a Kafka Connect worker and a Moldau worker, and
+// `npm run suite -- connect-rest`: sends the same calls to a Kafka Connect worker and a Moldau worker, and
 // compares the responses. Fails on any unintended difference. See ../README.md.
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-// `npm run test:interop -- --secured`: every client authenticates with every mechanism over every TLS
+// `npm run suite -- interop --secured`: every client authenticates with every mechanism over every TLS
 // version, then produces and consumes.
 import { isSkippable } from '../../harness/missing-tool.ts';
 import { installNodeClients } from '../clients-node/install.ts';

@@ -1,4 +1,4 @@
-// `npm run test:java-api`: starts a new Kafka and a new Moldau with the same configs, runs
+// `npm run suite -- java-api`: starts a new Kafka and a new Moldau with the same configs, runs
 // CompareJavaApi.java against both, and fails on any method that was not called or any difference that
 // intended.ts does not list. `--verbose` prints every compared field.
 import { mkdtemp, rm } from 'node:fs/promises';

@@ -1,5 +1,5 @@
 // The API versions of past Kafka releases, recorded from the ApiVersions responses of brokers started with
-// `npm run test:client -- --kafka-version V`.
+// `npm run suite -- client --kafka-version V`.
 
 /** The highest version of each API, by API key. */
 export type Release = Readonly<Record<number, number>>;

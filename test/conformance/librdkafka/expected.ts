@@ -1,6 +1,8 @@
 // The expected results of librdkafka's tests: Apache Kafka's results, minus the tests that need features that
 // Moldau does not support yet.
-import type { GroupProtocol } from '../options.ts';
+
+/** Kafka's `group.protocol`. `consumer` is KIP-848. */
+export type GroupProtocol = 'classic' | 'consumer';
 
 // The tests that need features that Moldau does not support yet. Remove an entry when its feature is
 // implemented.

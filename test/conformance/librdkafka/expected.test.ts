@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { GroupProtocol } from '../options.ts';
 import {
   type DeferredTest,
   type Expectation,
+  type GroupProtocol,
   isMet,
   mustPass,
   parseExpected,

@@ -1,16 +1,14 @@
-// `npm run test:interop -- --librdkafka`: runs librdkafka's test suite against Moldau. The tests, their build
-// and Kafka's results are in ../shared (or MOLDAU_SHARED), not in this repository. A run takes about half an
-// hour with two jobs, so it is not part of the default run.
+// `npm run suite -- librdkafka`: runs librdkafka's test suite against Moldau. See README.md.
 //
 // Many tests have their own timeouts and can fail on a busy machine. Failed tests are retried once, and the
 // report lists them.
 import { spawn } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { cacheDirectory, root } from '../../harness/install-cache.ts';
+import { parseArgs } from 'node:util';
+import { cacheDirectory } from '../../harness/install-cache.ts';
 import { startMoldau } from '../../harness/broker-under-test.ts';
-import type { InteropOptions } from '../options.ts';
 import {
   shouldRun,
   mustPass,
@@ -18,10 +16,11 @@ import {
   parseExpected,
   parseResult,
   type Expectation,
+  type GroupProtocol,
   type TestResult,
 } from './expected.ts';
 
-/** The broker configs that the suite's README requires. */
+/** The broker configs that the tests require. README.md explains them. */
 const BROKER_CONFIGS = [
   'num.partitions=4',
   'group.initial.rebalance.delay.ms=500',
@@ -40,6 +39,36 @@ const SCENARIOS: Readonly<Record<string, string>> = {
 /** Timeout per test. The longest, 0113, takes about ten minutes and mostly waits. */
 const TIMEOUT_SECONDS = '900';
 
+interface Options {
+  /** Address of a running broker. If undefined, the suite starts Moldau. */
+  readonly bootstrap: string | undefined;
+  readonly cluster: boolean;
+  /** Comma-separated test numbers or names. Default: all. */
+  readonly tests: string | undefined;
+  readonly parallel: number;
+  readonly groupProtocol: GroupProtocol;
+}
+
+function parseOptions(): Options {
+  const { values } = parseArgs({
+    options: {
+      bootstrap: { type: 'string' },
+      on: { type: 'string', default: 'embedded' },
+      tests: { type: 'string' },
+      parallel: { type: 'string', default: '2' },
+      'group-protocol': { type: 'string', default: 'classic' },
+    },
+  });
+  const { bootstrap, on, tests, 'group-protocol': groupProtocol } = values;
+  const parallel = Number(values.parallel);
+  if (!Number.isInteger(parallel) || parallel < 1)
+    throw new Error(`--parallel ${values.parallel}: expected a positive integer`);
+  if (on !== 'embedded' && on !== 'cluster') throw new Error(`--on ${on}: expected embedded or cluster`);
+  if (groupProtocol !== 'classic' && groupProtocol !== 'consumer')
+    throw new Error(`--group-protocol ${groupProtocol}: expected classic or consumer`);
+  return { bootstrap, cluster: on === 'cluster', tests, parallel, groupProtocol };
+}
+
 interface Outcome {
   readonly expectation: Expectation;
   readonly result: TestResult;
@@ -47,19 +76,9 @@ interface Outcome {
   readonly retried: boolean;
 }
 
-/**
- * Runs the tests and prints unexpected results. Returns the exit status, which is 1 if a required test
- * failed.
- */
-export async function runLibrdkafka(options: InteropOptions): Promise<number> {
-  const suite = join(process.env['MOLDAU_SHARED'] ?? join(root, '..', 'shared'), 'conformance', 'librdkafka');
-  if (!existsSync(join(suite, 'run'))) {
-    process.stdout.write(
-      `librdkafka: skipped because ${join(suite, 'run')} does not exist.\n0 passed, 0 failed, 1 skipped\n`,
-    );
-    return process.env['CI'] === 'true' ? 1 : 0;
-  }
-  const read = (file: string): string => readFileSync(join(suite, file), 'utf8');
+/** Returns the exit status, which is 1 if a required test failed. */
+async function main(options: Options): Promise<number> {
+  const read = (file: string): string => readFileSync(join(import.meta.dirname, file), 'utf8');
   const expected = parseExpected(read('expected-kafka.txt'), read('tests.txt'), options.groupProtocol);
   const selected = expected.filter((expectation) => isSelected(expectation, options));
   const outcomes: Outcome[] = [];
@@ -67,7 +86,7 @@ export async function runLibrdkafka(options: InteropOptions): Promise<number> {
   for (const scenario of Object.keys(SCENARIOS)) {
     const tests = selected.filter((expectation) => expectation.scenario === scenario);
     if (tests.length > 0)
-      cleanShutdown = (await runScenario(suite, scenario, tests, options, outcomes)) && cleanShutdown;
+      cleanShutdown = (await runScenario(scenario, tests, options, outcomes)) && cleanShutdown;
   }
   return report(expected, selected, outcomes) && cleanShutdown ? 0 : 1;
 }
@@ -76,7 +95,7 @@ export async function runLibrdkafka(options: InteropOptions): Promise<number> {
  * Selects the tests requested by number or name, or else all runnable tests. An external broker supports only
  * the default scenario.
  */
-function isSelected(expectation: Expectation, { tests, bootstrap }: InteropOptions): boolean {
+function isSelected(expectation: Expectation, { tests, bootstrap }: Options): boolean {
   if (bootstrap !== undefined && expectation.scenario !== 'default') return false;
   if (tests === undefined) return shouldRun(expectation);
   return tests
@@ -86,10 +105,9 @@ function isSelected(expectation: Expectation, { tests, bootstrap }: InteropOptio
 
 /** Returns whether Moldau stayed up and shut down cleanly. */
 async function runScenario(
-  suite: string,
   scenario: string,
   tests: readonly Expectation[],
-  options: InteropOptions,
+  options: Options,
   outcomes: Outcome[],
 ): Promise<boolean> {
   const configs = [...BROKER_CONFIGS, SCENARIOS[scenario] as string];
@@ -111,7 +129,7 @@ async function runScenario(
   try {
     const run = (selected: readonly Expectation[], jobs: number, directory: string): Promise<TestResult[]> =>
       runTests(
-        join(suite, 'run'),
+        join(import.meta.dirname, 'run'),
         [bootstrap, ...commonArgs, '--jobs', `${jobs}`, '--out', directory],
         selected,
       );
@@ -192,3 +210,5 @@ function report(
   );
   return passed.length === required.length;
 }
+
+process.exitCode = await main(parseOptions());
