@@ -8,6 +8,7 @@ import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { connect, type Kafka } from '@moldau/client';
+import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
 import { ConnectRestClient, writeWorkerProperties } from '../../test/connect/worker.ts';
 import { JavaPrograms } from '../../test/crash/java-programs.ts';
 import { KillableService } from '../../test/harness/killable-service.ts';
@@ -18,7 +19,7 @@ import { UsageError } from '../options.ts';
 import { cpuSeconds, memory, processTree } from '../process-tree.ts';
 import { withDataDir, withServer } from '../scenarios/scenario.ts';
 import { installedCommand, moldau } from '../systems/moldau.ts';
-import { freePort, LOAD_CORE } from '../systems/system.ts';
+import { LOAD_CORE } from '../systems/system.ts';
 
 // The workers under comparison: how to start each, detect that it is ready, and start its connector.
 

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { startChild } from '../child.ts';
-import { freePort, startServer, type System, type SystemName } from './system.ts';
+import { serverPort, startServer, type System, type SystemName } from './system.ts';
 
 // Locates Apache Kafka: the script that starts a broker, and the jars, which include the load generators.
 //
@@ -49,7 +49,7 @@ export async function findKafka(root: string, scratch: string): Promise<KafkaHom
 /** The script downloads the jars before it starts a broker, so start one and stop it once it is ready. */
 async function install(script: string, dist: string, scratch: string): Promise<void> {
   process.stderr.write(`bench: fetching Kafka ${KAFKA_VERSION}'s jars, once ...\n`);
-  const port = await freePort();
+  const port = await serverPort();
   await new Promise<void>((ready, failed) => {
     const child = startChild([script, '--port', String(port), '--dir', scratch], {
       env: { ...process.env, KAFKA_DIST: dist, KAFKA_VERSION },

@@ -5,7 +5,7 @@
 // - Its data is on the same disk, in a directory that was empty when the scenario started.
 // - Measurements cover all of the server's processes and exclude its start script.
 import { connect } from 'node:net';
-import { isFree } from '../../test/harness/free-ports.ts';
+import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
 import { startChild } from '../child.ts';
 import { processTree } from '../process-tree.ts';
 
@@ -61,23 +61,9 @@ export async function firstResponse(
   return undefined;
 }
 
-// Finds a port for a benchmark server. The range is below the ephemeral ports, so that no outgoing connection
-// takes the port before the server starts. Kafka's controller listens 1,000 ports above its broker, so both
-// must be free.
-
-const MIN_PORT = 21_000;
-const MAX_PORT = 31_000;
-const CONTROLLER_OFFSET = 1_000;
-const MAX_PORT_ATTEMPTS = 50;
-
-export async function freePort(): Promise<number> {
-  for (let attempt = 0; attempt < MAX_PORT_ATTEMPTS; attempt++) {
-    const port = MIN_PORT + Math.floor(Math.random() * (MAX_PORT - MIN_PORT));
-    if ((await isFree(port)) && (await isFree(port + CONTROLLER_OFFSET))) return port;
-  }
-  throw new Error(
-    `no free port between ${MIN_PORT} and ${MAX_PORT} on 127.0.0.1 after ${MAX_PORT_ATTEMPTS} attempts`,
-  );
+/** Allocates the ports of up to three brokers. Kafka's controllers listen 1,000 ports above its brokers. */
+export function serverPort(): Promise<number> {
+  return freePorts(3, 1_000);
 }
 
 /** The cores that the server and the load generator are pinned to. */
@@ -146,7 +132,7 @@ export interface ServerCommand {
 
 /** Starts a server pinned to its core and waits until it responds. */
 export async function startServer(title: string, spec: ServerCommand): Promise<Server> {
-  const port = await freePort();
+  const port = await serverPort();
   const child = startChild(['taskset', '-c', SERVER_CORE, ...spec.command(port)], spec);
   let ended: string | undefined;
   child.exited.then(

@@ -14,7 +14,7 @@ import type { StoredObject } from '@moldau/runtime';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
-import { freePorts, isFree } from '../harness/free-ports.ts';
+import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
 import { cacheDirectory, installOnce, root } from '../harness/install-cache.ts';
 import { findCommand, MissingToolError } from '../harness/missing-tool.ts';
 
@@ -265,9 +265,5 @@ async function installStore(scripts: string, directory: string): Promise<void> {
 
 /** Finds free ports for an S3 store and returns the first. */
 export async function freeStorePort(): Promise<number> {
-  for (;;) {
-    const first = (await freePorts(STORE_PORTS.length)) - STORE_SECOND_RANGE_OFFSET;
-    const free = await Promise.all(STORE_PORTS.map((offset) => isFree(first + offset)));
-    if (free.every(Boolean)) return first;
-  }
+  return (await freePorts(STORE_PORTS.length, -STORE_SECOND_RANGE_OFFSET)) - STORE_SECOND_RANGE_OFFSET;
 }

@@ -9,10 +9,10 @@
 import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
 import type { JavaPrograms } from '../crash/java-programs.ts';
 import { TopicTool } from '../crash/topic-tool.ts';
 import type { BrokerUnderTest } from '../harness/broker-under-test.ts';
-import { freePorts } from '../harness/free-ports.ts';
 import { cacheDirectory } from '../harness/install-cache.ts';
 import type { ProgramProcess } from '../harness/program-process.ts';
 import { ConnectRestClient, startWorker } from './worker.ts';
@@ -47,7 +47,7 @@ export async function runConnect(options: ConnectOptions): Promise<ConnectResult
   const name = `connect-${process.pid}-${Date.now()}`;
   const directory = join(cacheDirectory, name);
   mkdirSync(directory, { recursive: true });
-  const run = new ConnectRun(options, name, directory, await freePorts(1));
+  const run = new ConnectRun(options, name, directory, await freePort());
   try {
     const result = await run.execute();
     if (result.violations.length === 0) rmSync(directory, { recursive: true, force: true });

@@ -1,7 +1,8 @@
 // `npm run suite -- fuzz`: the wire protocol fuzzer. See README.md.
 import { parseArgs } from 'node:util';
+import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
 import { randomBelow } from '../../packages/protocol/test-support/random-message.ts';
-import { freePort, type MoldauProcess, startMoldau } from '../harness/broker-under-test.ts';
+import { type MoldauProcess, startMoldau } from '../harness/broker-under-test.ts';
 import { allAttacks, type Attack, closeHalfOpen, type Target } from './attacks.ts';
 import { ControlClient } from './control-client.ts';
 import { Findings } from './findings.ts';

@@ -5,10 +5,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
 import { Brokers } from '../cluster/brokers.ts';
 import { Services } from '../cluster/services.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { freePorts } from './free-ports.ts';
 import { root } from './install-cache.ts';
 import { ChangeNotifier, until } from './wait.ts';
 
@@ -92,11 +92,6 @@ export async function startMoldau(flags: readonly string[] = [], cluster = false
   }
   const readyMs = performance.now() - started;
   return { bootstrap, pid: child.pid ?? 0, readyMs, log: () => log, exited: () => exited, stop };
-}
-
-/** Allocates one port outside the ephemeral range. */
-export function freePort(): Promise<number> {
-  return freePorts(1);
 }
 
 // Starts a cluster for any suite: three single-broker processes with a private PostgreSQL and S3 store. In

@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { freePorts, isFree } from '@moldau/runtime/test-support/free-ports.ts';
 import { freeStorePort, serviceScripts } from '../cluster/services.ts';
-import { freePorts, isFree } from './free-ports.ts';
 
 const run = promisify(execFile);
 /** Includes installation time. */

@@ -2,9 +2,9 @@
 // it. See README.md.
 import { dirname, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
 import { allApiCodecs, type ApiCodecs } from '../fuzz/random-request.ts';
 import { probe } from '../fuzz/raw-connection.ts';
-import { freePorts } from '../harness/free-ports.ts';
 import { allAttacks } from './attacks/all-attacks.ts';
 import { type BrokerOptions, BrokerUnderAttack, documentedMemoryLimit } from './broker-under-attack.ts';
 import { Findings } from './findings.ts';

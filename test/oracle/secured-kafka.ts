@@ -3,10 +3,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
 import { WireClient } from '../harness/wire-client.ts';
 import { KafkaProcess } from '../interop/adopt/kafka-process.ts';
 import { installKafka } from '../interop/java/tools.ts';
-import { freePort } from '../harness/broker-under-test.ts';
 import { securedConfigs, type SecuredServer } from './secured-server.ts';
 
 /** Time for a metadata change to reach Kafka's broker. */

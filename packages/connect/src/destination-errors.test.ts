@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
+import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
 import { ConnectorFailure } from './connector.ts';
 import { openSink } from '../test-support/open-sink.ts';
 
@@ -34,10 +35,7 @@ void test('fails immediately on rejected credentials, and names the configs that
 });
 
 void test('waits for an unavailable destination, and logs the config that holds its address', async () => {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  server.close();
+  const port = await freePort();
   for (const [name, config] of Object.entries(sinks(`http://127.0.0.1:${port}`))) {
     const sink = await openSink({ 'connector.class': name, ...config });
     const logged = sink.logged.join();

@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { OauthToken } from '@moldau/client/connection/sasl/sasl-options.ts';
-import { freePort } from '../../harness/broker-under-test.ts';
+import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
 import { requireCommand } from '../../harness/missing-tool.ts';
 import { runCommand } from '../../harness/run-command.ts';
 import { KafkaProcess } from '../../interop/adopt/kafka-process.ts';
@@ -132,7 +132,7 @@ export async function startSecuredKafka(): Promise<SecuredKafka> {
     const certificates = await createCertificates(join(directory, 'certificates'));
     const start = (listenerPorts: readonly number[]): Promise<KafkaProcess> =>
       KafkaProcess.start(installation, join(directory, 'kafka'), securedConfigs(listenerPorts, certificates));
-    const ports = await freePorts();
+    const ports = await allocateListenerPorts();
     let kafka = await start(ports);
     const [plain, tls, mutualTls, sasl, saslTls, expiredTls] = ports;
     return {
@@ -147,7 +147,7 @@ export async function startSecuredKafka(): Promise<SecuredKafka> {
       token: unsecuredToken,
       restartOnNewPorts: async () => {
         await kafka.stop('SIGTERM');
-        const newPorts = await freePorts();
+        const newPorts = await allocateListenerPorts();
         kafka = await start(newPorts);
         return { plain: `127.0.0.1:${newPorts[0]}` };
       },
@@ -162,10 +162,9 @@ export async function startSecuredKafka(): Promise<SecuredKafka> {
   }
 }
 
-export async function freePorts(): Promise<number[]> {
-  const ports: number[] = [];
-  for (let count = 0; count < 7; count++) ports.push(await freePort());
-  return ports;
+export async function allocateListenerPorts(): Promise<number[]> {
+  const first = await freePorts(7);
+  return Array.from({ length: 7 }, (_, index) => first + index);
 }
 
 export function securedConfigs(

@@ -5,7 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { BrokerProcess } from '../../harness/broker-process.ts';
-import { createCertificates, freePorts, securedConfigs, type SecuredKafka } from './secured-kafka.ts';
+import {
+  createCertificates,
+  allocateListenerPorts,
+  securedConfigs,
+  type SecuredKafka,
+} from './secured-kafka.ts';
 import { createTokenIssuer } from './token-issuer.ts';
 
 /** @throws MissingToolError if openssl is missing */
@@ -25,7 +30,7 @@ export async function startSecuredMoldau(): Promise<SecuredKafka> {
       await broker.start();
       return broker;
     };
-    const ports = await freePorts();
+    const ports = await allocateListenerPorts();
     let broker = await start(ports);
     const [plain, tls, mutualTls, sasl, saslTls, expiredTls] = ports;
     return {
@@ -40,7 +45,7 @@ export async function startSecuredMoldau(): Promise<SecuredKafka> {
       token,
       restartOnNewPorts: async () => {
         await broker.stop();
-        const newPorts = await freePorts();
+        const newPorts = await allocateListenerPorts();
         broker = await start(newPorts);
         return { plain: `127.0.0.1:${newPorts[0]}` };
       },

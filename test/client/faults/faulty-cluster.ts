@@ -4,8 +4,8 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
 import { BrokerProcess } from '../../harness/broker-process.ts';
-import { freePorts } from '../../harness/free-ports.ts';
 import { KafkaProcess } from '../../interop/adopt/kafka-process.ts';
 import { installKafka } from '../../interop/java/tools.ts';
 import { KAFKA_TEST_CONFIGS, TEST_CONFIGS } from '../test-configs.ts';

@@ -1,7 +1,7 @@
 // Runs a single-node Kafka and its ZooKeeper as two processes on free ports.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePort } from '../../harness/broker-under-test.ts';
+import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
 import { JavaServer, type KafkaInstallation, NODE_CONFIGS } from '../../interop/adopt/kafka-process.ts';
 
 const JVM = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Dorg.slf4j.simpleLogger.defaultLogLevel=error'];

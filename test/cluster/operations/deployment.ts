@@ -15,8 +15,8 @@ import type { ObjectStore } from '@moldau/runtime';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
+import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
 import { BrokerProcess } from '../../harness/broker-process.ts';
-import { freePorts } from '../../harness/free-ports.ts';
 import { root } from '../../harness/install-cache.ts';
 import { BUCKET, Services } from '../services.ts';
 
@@ -113,7 +113,7 @@ export class Deployment {
     const flags = [...this.clusterFlags(options.url, options.endpoint), '--lease', '2s'];
     const broker = new BrokerProcess(
       join(this.directory, name),
-      await freePorts(1),
+      await freePort(),
       [...flags, '--set', 'group.initial.rebalance.delay.ms=0', ...(options.flags ?? [])],
       { env: { ...this.shared.credentials, ...options.env }, logFile: join(this.directory, `${name}.log`) },
     );

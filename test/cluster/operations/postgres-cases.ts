@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { freePorts } from '../../harness/free-ports.ts';
+import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
 import { MissingToolError } from '../../harness/missing-tool.ts';
 import { type Deployment, numberedValues, type OperationsCase, until } from './deployment.ts';
 
@@ -24,7 +24,7 @@ export async function startPgBouncer(
   pools: Readonly<Record<string, string>>,
 ): Promise<PgBouncer> {
   if (!existsSync(PROGRAM)) await install();
-  const port = await freePorts(1);
+  const port = await freePort();
   const target = `host=127.0.0.1 port=${deployment.postgres.primaryPort} user=postgres dbname=${deployment.database}`;
   const config = join(deployment.directory, 'pgbouncer.ini');
   const lines = [

@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process';
 import { pbkdf2Sync } from 'node:crypto';
 import { promisify } from 'node:util';
 import { authenticateWithScram } from '@moldau/broker/test-support/requests/sasl.ts';
-import { freePorts } from '../../harness/free-ports.ts';
+import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
 import { WireClient } from '../../harness/wire-client.ts';
 import { requestByName } from '../../oracle/request-by-name.ts';
 import { until, type Deployment, type OperationsCase } from './deployment.ts';

@@ -5,8 +5,8 @@ import { mkdir, readdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { BOUND_SUFFIX } from '@moldau/broker/storage/cluster/bound-checksum.ts';
+import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
 import { BrokerProcess } from '../../harness/broker-process.ts';
-import { freePorts } from '../../harness/free-ports.ts';
 import { root } from '../../harness/install-cache.ts';
 import { numberedValues, type Deployment, type OperationsCase } from './deployment.ts';
 
@@ -40,7 +40,7 @@ async function checkOutOld(directory: string): Promise<string> {
 async function rollingUpgrade(deployment: Deployment): Promise<void> {
   const cli = await checkOutOld(join(deployment.directory, 'old'));
   const flags = deployment.clusterFlags().join(' ');
-  const old = new BrokerProcess(join(deployment.directory, 'a'), await freePorts(1), [], {
+  const old = new BrokerProcess(join(deployment.directory, 'a'), await freePort(), [], {
     command: `'${process.execPath}' '${cli}' serve --listen 127.0.0.1:{port} --data {data} ${flags}`,
     env: deployment.shared.credentials,
   });

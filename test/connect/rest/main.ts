@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util';
 import { connect } from '@moldau/client';
 import { serveConnectors } from '@moldau/connect';
 import { startBroker, type TestBroker } from '@moldau/testing';
-import { freePorts } from '../../harness/free-ports.ts';
+import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
 import { JavaPrograms } from '../../crash/java-programs.ts';
 import { cacheDirectory } from '../../harness/install-cache.ts';
 import { isSkippable } from '../../harness/missing-tool.ts';
@@ -108,7 +108,7 @@ async function run(): Promise<number> {
   await Promise.all([broker, moldauBroker].map(produceRecord));
   const directory = join(cacheDirectory, `connect-rest-${process.pid}`);
   mkdirSync(directory, { recursive: true });
-  const port = await freePorts(1);
+  const port = await freePort();
   let failure: Error | undefined;
   const java = startWorker({
     programs,

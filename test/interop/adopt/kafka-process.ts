@@ -4,7 +4,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { freePort } from '../../harness/broker-under-test.ts';
+import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
 import { runCommand } from '../../harness/run-command.ts';
 import { ChangeNotifier, until } from '../../harness/wait.ts';
 

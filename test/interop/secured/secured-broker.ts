@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { connect } from '@moldau/client';
 import { createCa, issueCertificate } from '@moldau/broker/security/tls/certificate-authority.ts';
+import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
 import { createTokenIssuer } from '../../client/connection/token-issuer.ts';
-import { freePorts } from '../../harness/free-ports.ts';
 import type { PasswordCredentials, Security } from '../agent/security.ts';
 import { startMoldau } from '../../harness/broker-under-test.ts';
 

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { buffer } from 'node:stream/consumers';
+import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
 import { WebHdfsStore } from './hdfs.ts';
 
 /** Starts a fake WebHDFS server, and returns its files by absolute path. */
@@ -96,10 +97,7 @@ void test('uploads files, renames them idempotently, and lets only one caller cl
 });
 
 void test('names the endpoint that cannot be reached', async () => {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  server.close();
+  const port = await freePort();
   await assert.rejects(
     createStore(`http://127.0.0.1:${port}`).list('x'),
     /^RetriableError: HDFS at http:\/\/127.0.0.1:\d+ \("hdfs.url"\) cannot be reached: .*ECONNREFUSED/,

@@ -10,9 +10,9 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
 import { KafkaProcess, type KafkaInstallation } from '../../../interop/adopt/kafka-process.ts';
 import { installKafka } from '../../../interop/java/tools.ts';
-import { freePort } from '../../../harness/broker-under-test.ts';
 
 interface Ports {
   readonly plain: number;

@@ -24,16 +24,24 @@ let nextBlock = process.pid % BLOCK_COUNT;
 /**
  * Allocates `count` consecutive ports and returns the first. The ports have no listener and are not allocated
  * to any running process.
+ *
+ * @param secondRangeOffset for a server that also listens at this distance from each port. Those ports are
+ *   checked but not reserved.
  */
-export async function freePorts(count: number): Promise<number> {
+export async function freePorts(count: number, secondRangeOffset = 0): Promise<number> {
   assert(count < BLOCK_SIZE, `at most ${BLOCK_SIZE - 1} consecutive ports can be allocated`);
   for (;;) {
     if (remaining.from + count > remaining.to) remaining = await reserveBlock();
     const first = remaining.from;
     remaining.from += count;
-    const free = await Promise.all(Array.from({ length: count }, (_, index) => isFree(first + index)));
-    if (free.every(Boolean)) return first;
+    const ports = Array.from({ length: count }, (_, index) => first + index);
+    const needed = new Set(ports.flatMap((port) => [port, port + secondRangeOffset]));
+    if ((await Promise.all([...needed].map(isFree))).every(Boolean)) return first;
   }
+}
+
+export function freePort(): Promise<number> {
+  return freePorts(1);
 }
 
 export async function isFree(port: number): Promise<boolean> {
