@@ -5,10 +5,10 @@
 // until it has committed the whole topic.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { connect, type Kafka } from '@moldau/client';
 import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { ConnectRestClient, writeWorkerProperties } from '../../test/connect/worker.ts';
 import { JavaPrograms } from '../../test/crash/java-programs.ts';
 import { KillableService } from '../../test/harness/killable-service.ts';
@@ -115,11 +115,11 @@ export async function kafkaConnect({ address, directory, round }: WorkerSetup): 
 }
 
 async function until(done: () => boolean, child: Child): Promise<void> {
-  const deadline = performance.now() + START_TIMEOUT_MS;
-  while (!done()) {
-    if (performance.now() > deadline) throw new Error(`the worker did not start: ${child.tail()}`);
-    await delay(5);
-  }
+  await waitUntil(done, {
+    timeoutMs: START_TIMEOUT_MS,
+    intervalMs: 5,
+    message: () => `the worker did not start: ${child.tail()}`,
+  });
 }
 
 export const CONNECT_USAGE = `npm run bench -- connect [OPTION...]
@@ -171,12 +171,15 @@ function click(n: number): object {
 async function committed(kafka: Kafka, group: string, records: number, worker: Child): Promise<void> {
   const assign = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: 'clicks', partition }));
   await using consumer = kafka.consumer({ group, assign });
-  const deadline = performance.now() + RUN_TIMEOUT_MS;
-  while ((await consumer.committed()).reduce((sum, { offset }) => sum + Math.max(0, offset), 0) < records) {
-    if (performance.now() > deadline)
-      throw new Error(`${group} did not reach the end of the topic: ${worker.tail()}`);
-    await delay(100);
-  }
+  await waitUntil(
+    async () =>
+      (await consumer.committed()).reduce((sum, { offset }) => sum + Math.max(0, offset), 0) >= records,
+    {
+      timeoutMs: RUN_TIMEOUT_MS,
+      intervalMs: 100,
+      message: () => `${group} did not reach the end of the topic: ${worker.tail()}`,
+    },
+  );
 }
 
 async function measure(worker: Worker, kafka: Kafka, records: number): Promise<WorkerMetrics> {

@@ -2,8 +2,8 @@
 //
 // Prints JOINED when all workers have an assignment, and a `JobsDone` as JSON after each job count. Jobs do
 // no work.
-import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from '@moldau/client';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { JOINED, type JobsDone } from './lines.ts';
 
 const [brokers = '', group = '', topic = '', workers = '1', jobs = '1'] = process.argv.slice(2);
@@ -37,5 +37,5 @@ for (const consumer of consumers)
   void (async () => {
     for await (const job of consumer) if (job.deliveryCount === 1) onJob(job.timestamp);
   })();
-while (consumers.some(({ assignment }) => assignment.length === 0)) await pause(50);
+await waitUntil(() => consumers.every(({ assignment }) => assignment.length > 0), { intervalMs: 50 });
 process.stdout.write(`${JOINED}\n`);

@@ -2,6 +2,7 @@
 // core. Every broker gets the same members, so only the coordination differs.
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { startChild, type Child } from '../child.ts';
 import { JOINED, type JobsDone, type MemberLine } from '../groups/lines.ts';
 import { LOAD_CORE } from '../systems/system.ts';
@@ -114,11 +115,11 @@ export class MeasuredGroup {
   async #waitUntilStable(from: number, timeoutMs: number): Promise<RebalanceResult> {
     const before = this.#owners();
     this.#pauses = [];
-    while (!this.#isStable()) {
-      if (Date.now() > from + timeoutMs)
-        throw new Error(`the group was not stable after ${timeoutMs / 1000} s`);
-      await pause(POLL_MS);
-    }
+    await waitUntil(() => this.#isStable(), {
+      timeoutMs: from + timeoutMs - Date.now(),
+      intervalMs: POLL_MS,
+      message: () => `the group was not stable after ${timeoutMs / 1000} s`,
+    });
     const stableMs = Math.max(0, this.#changedAt - from);
     // Wait for delayed records, so that their pauses are reported.
     await pause(2000);

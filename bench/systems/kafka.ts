@@ -4,7 +4,7 @@
 import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
+import { poll } from '@moldau/runtime/test-support/poll.ts';
 import { startChild } from '../child.ts';
 import { serverPort, startServer, type System, type SystemName } from './system.ts';
 
@@ -125,8 +125,7 @@ export function kafkaCluster(home: KafkaHome): System {
     async start(dir) {
       const server = await cluster.start(dir);
       // The first broker responds before the others are up. The script prints READY when all are.
-      for (let waited = 0; !server.tail().includes('READY') && waited < START_TIMEOUT_MS; waited += POLL_MS)
-        await delay(POLL_MS);
+      await poll(() => server.tail().includes('READY'), { timeoutMs: START_TIMEOUT_MS, intervalMs: POLL_MS });
       return server;
     },
   };

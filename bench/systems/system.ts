@@ -6,6 +6,7 @@
 // - Measurements cover all of the server's processes and exclude its start script.
 import { connect } from 'node:net';
 import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
+import { poll } from '@moldau/runtime/test-support/poll.ts';
 import { startChild } from '../child.ts';
 import { processTree } from '../process-tree.ts';
 
@@ -54,11 +55,11 @@ export async function firstResponse(
   deadline: number,
   stopped: () => boolean,
 ): Promise<number | undefined> {
-  while (performance.now() < deadline && !stopped()) {
-    if (await probeOnce(host, port)) return performance.now();
-    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
-  }
-  return undefined;
+  const outcome = await poll(
+    async () => (stopped() ? 'stopped' : (await probeOnce(host, port)) && performance.now()),
+    { timeoutMs: deadline - performance.now(), intervalMs: RETRY_MS },
+  );
+  return outcome === 'stopped' ? undefined : outcome;
 }
 
 /** Allocates the ports of up to three brokers. Kafka's controllers listen 1,000 ports above its brokers. */

@@ -4,6 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Kafka } from '@moldau/client';
 import { listOffsetsOnce } from '@moldau/client/consumer/position/list-offsets.ts';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { poll, waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import type { Brokers } from './brokers.ts';
 import { type Fault, OUTAGE_MS } from './faults.ts';
 import { END, History, LATE } from './history/history.ts';
@@ -169,14 +170,19 @@ export class FaultRun {
       groups: clients,
       history,
     });
-    const startedAt = Date.now();
     const expected = clients.length * 3;
-    while (this.#clients.size < expected) {
-      if (Date.now() - startedAt > RECOVERY_TIMEOUT_MS)
-        throw new Error('some clients made no progress before the first fault');
-      this.#checkClients();
-      await delay(POLL_MS);
-    }
+    await waitUntil(
+      () => {
+        if (this.#clients.size >= expected) return true;
+        this.#checkClients();
+        return false;
+      },
+      {
+        timeoutMs: RECOVERY_TIMEOUT_MS,
+        intervalMs: POLL_MS,
+        message: () => 'some clients made no progress before the first fault',
+      },
+    );
     await this.#measureBaseline();
     await this.#measureBaseline();
   }
@@ -256,8 +262,7 @@ export class FaultRun {
     // A writer that fails to stop is a violation, but the history is still checked.
     await this.#load?.stopWriting().catch((error: Error) => this.violations.push(error.message));
     const lagging = (): ClientName[] => clients.filter((client) => this.history.unseenBy(client) > 0);
-    for (const startedAt = Date.now(); lagging().length > 0 && Date.now() - startedAt < RECOVERY_TIMEOUT_MS;)
-      await delay(POLL_MS * 5);
+    await poll(() => lagging().length === 0, { timeoutMs: RECOVERY_TIMEOUT_MS, intervalMs: POLL_MS * 5 });
     await this.#load?.stop();
     await this.#offsetMonitor?.stop();
     print(
@@ -306,14 +311,16 @@ export class FaultRun {
     const since = Date.now();
     const stuck = (): string[] =>
       [this.#writes, this.#reads, this.#clients].flatMap((pauses) => pauses.idleSince(since));
-    while (stuck().length > 0) {
-      this.#checkClients();
-      if (Date.now() - since > RECOVERY_TIMEOUT_MS) {
-        this.violations.push(`${fault.name}: no progress after one minute: ${stuck().join(', ')}`);
-        return;
-      }
-      await delay(POLL_MS);
-    }
+    const recovered = await poll(
+      () => {
+        if (stuck().length === 0) return true;
+        this.#checkClients();
+        return false;
+      },
+      { timeoutMs: since + RECOVERY_TIMEOUT_MS - Date.now(), intervalMs: POLL_MS },
+    );
+    if (!recovered)
+      this.violations.push(`${fault.name}: no progress after one minute: ${stuck().join(', ')}`);
   }
 
   #checkClients(): void {

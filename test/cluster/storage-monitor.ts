@@ -2,6 +2,7 @@
 // must stay bounded unless the data grows, and unreferenced objects must be deleted.
 import { setTimeout as delay } from 'node:timers/promises';
 import type { StoredObject } from '@moldau/runtime';
+import { poll } from '@moldau/runtime/test-support/poll.ts';
 import type { Services } from './services.ts';
 
 const INTERVAL_MS = 15_000;
@@ -82,15 +83,18 @@ export class StorageMonitor {
   }
 
   async #remainingAfterGc(unreferenced: ReadonlySet<string>): Promise<readonly string[]> {
-    const end = performance.now() + GC_TIMEOUT_MS;
-    for (;;) {
-      await this.#services.query(EXPIRE_GRACE_PERIOD);
-      await delay(GC_POLL_MS);
-      const remaining = (await this.#bucket()).filter(
-        ({ key, isReferenced }) => unreferenced.has(key) && isReferenced !== true,
-      );
-      if (remaining.length === 0 || performance.now() > end) return remaining.map(({ key }) => key);
-    }
+    let remaining: string[] = [];
+    await poll(
+      async () => {
+        await this.#services.query(EXPIRE_GRACE_PERIOD);
+        remaining = (await this.#bucket())
+          .filter(({ key, isReferenced }) => unreferenced.has(key) && isReferenced !== true)
+          .map(({ key }) => key);
+        return remaining.length === 0;
+      },
+      { timeoutMs: GC_TIMEOUT_MS, intervalMs: GC_POLL_MS },
+    );
+    return remaining;
   }
 
   async #bucket(): Promise<readonly BucketObject[]> {

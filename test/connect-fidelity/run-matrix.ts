@@ -9,7 +9,6 @@
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Kafka } from '@moldau/client';
 import { type DataSchema, runConnectors } from '@moldau/connect';
 import { CONVERTERS } from '@moldau/connect/converters/built-in-converters.ts';
@@ -24,6 +23,7 @@ import { startTestRegistry } from '@moldau/connect/test-support/test-registry.ts
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { startBroker } from '@moldau/testing';
 import fc from 'fast-check';
+import { poll } from '@moldau/runtime/test-support/poll.ts';
 import type { Destinations, Sink } from './destinations.ts';
 
 export interface MatrixOptions {
@@ -302,14 +302,17 @@ async function runSink(
     return [`${sink}-${topic}`, config] as const;
   });
   await using running = await runConnectors({ kafka, connectors: Object.fromEntries(connectors) });
-  for (const deadline = performance.now() + TIMEOUT_MS; ; await delay(100)) {
-    const unfinished = running.status.filter(
+  const unfinished = () =>
+    running.status.filter(
       ({ records, skipped, lag }, at) => lag > 0 || records + skipped < topics[at]!.sent.length,
     );
-    if (unfinished.length === 0) break;
-    const stuck = unfinished.find(({ state }) => state === 'failed' || performance.now() > deadline);
-    if (stuck !== undefined) throw new Error(`A connector did not finish: ${JSON.stringify(stuck)}`);
-  }
+  const failed = () => unfinished().find(({ state }) => state === 'failed');
+  await poll(() => unfinished().length === 0 || failed() !== undefined, {
+    timeoutMs: TIMEOUT_MS,
+    intervalMs: 100,
+  });
+  const stuck = failed() ?? unfinished()[0];
+  if (stuck !== undefined) throw new Error(`A connector did not finish: ${JSON.stringify(stuck)}`);
   await running.close();
   const letters = new Map<string, DeadLetter[]>();
   const partition = { topic: deadLetterTopic, partition: 0 };

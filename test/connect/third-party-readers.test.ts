@@ -8,6 +8,7 @@ import { test } from 'node:test';
 import { connect } from '@moldau/client';
 import { runConnectors } from '@moldau/connect';
 import { startBroker } from '@moldau/testing';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { runCommand } from '../harness/run-command.ts';
 import { pythonForTest } from './python-for-test.ts';
 
@@ -68,7 +69,7 @@ for (const format of ['parquet', 'avro'])
       columns: COLUMNS,
     };
     const running = await runConnectors({ kafka: { brokers: broker.brokers }, connectors: { archive } });
-    while (running.status[0]!.records < COUNT) await new Promise((resolve) => setTimeout(resolve, 20));
+    await waitUntil(() => running.status[0]!.records >= COUNT);
     await running.close();
     const files = globSync(`${directory}/clicks/*.${format}`).sort();
     const lines = (await runCommand(reader, [join(HERE, 'read_files.py'), ...files])).trim().split('\n');

@@ -1,7 +1,7 @@
 // Starts a Kafka Connect worker process and calls its REST API.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import type { JavaPrograms } from '../crash/java-programs.ts';
 import { ProgramProcess } from '../harness/program-process.ts';
 
@@ -141,20 +141,23 @@ export class ConnectRestClient {
     timeoutMs: number,
     attempt: () => Promise<{ readonly value: T }>,
   ): Promise<T> {
-    const deadline = performance.now() + timeoutMs;
-    for (;;) {
-      try {
-        return (await attempt()).value;
-      } catch (error) {
-        if (error instanceof ConnectorFailedError) throw error;
-        if (performance.now() > deadline) {
-          const reason = `timed out after ${timeoutMs / 1000} s; last error: ${String(error)}`;
-          throw new Error(`${description}: ${reason}`, { cause: error });
-        }
-      }
-      if (this.#fatalError !== undefined) throw this.#fatalError;
-      await delay(BACKOFF_MS);
-    }
+    let lastError: unknown;
+    const { value } = await waitUntil(
+      () =>
+        attempt().catch((error: unknown) => {
+          if (error instanceof ConnectorFailedError) throw error;
+          if (this.#fatalError !== undefined) throw this.#fatalError;
+          lastError = error;
+          return undefined;
+        }),
+      {
+        timeoutMs,
+        intervalMs: BACKOFF_MS,
+        message: () =>
+          `${description}: timed out after ${timeoutMs / 1000} s; last error: ${String(lastError)}`,
+      },
+    );
+    return value;
   }
 }
 

@@ -7,6 +7,7 @@
 //   before it.
 import { connect } from '@moldau/client';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import type { CopyResult } from './exactly-once-copy.ts';
 import { JavaPrograms } from './java-programs.ts';
 import { killDuringWork, Progress } from './kill-during-work.ts';
@@ -190,13 +191,19 @@ async function injectMemberFaults(
 async function waitForZeroLag(kind: GroupKind, bootstrap: string, group: string): Promise<void> {
   await using kafka = connect({ brokers: bootstrap.split(',') });
   const { admin } = kafka;
-  for (const end = Date.now() + TIMEOUT_MS; ;) {
-    const lags =
-      kind === 'share'
-        ? (await admin.shareGroups.offsets(group)).map(({ lag }) => lag)
-        : (await admin.groups.lag(group)).partitions.map(({ lag }) => lag);
-    if (lags.length === PARTITIONS && lags.every((lag) => lag === 0)) return;
-    if (Date.now() > end) throw new Error(`the group still has lag: ${lags.join(', ')}`);
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-  }
+  let lags: unknown[] = [];
+  await waitUntil(
+    async () => {
+      lags =
+        kind === 'share'
+          ? (await admin.shareGroups.offsets(group)).map(({ lag }) => lag)
+          : (await admin.groups.lag(group)).partitions.map(({ lag }) => lag);
+      return lags.length === PARTITIONS && lags.every((lag) => lag === 0);
+    },
+    {
+      timeoutMs: TIMEOUT_MS,
+      intervalMs: POLL_MS,
+      message: () => `the group still has lag: ${lags.join(', ')}`,
+    },
+  );
 }

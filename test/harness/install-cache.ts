@@ -3,8 +3,8 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { MissingToolError, requireCommand } from './missing-tool.ts';
 import { runCommand } from './run-command.ts';
 
@@ -41,7 +41,7 @@ export async function installOnce(
   if (installed()) return;
   mkdirSync(cacheDirectory, { recursive: true });
   const lock = join(cacheDirectory, `${name}.installing`);
-  while (!tryLock(lock)) await sleep(100);
+  await waitUntil(() => tryLock(lock), { intervalMs: 100 });
   try {
     if (installed()) return;
     await install();

@@ -5,9 +5,9 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symli
 import { chmod } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { freePorts, isFree } from '@moldau/runtime/test-support/free-ports.ts';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { freeStorePort, serviceScripts } from '../cluster/services.ts';
 
 const run = promisify(execFile);
@@ -80,7 +80,7 @@ export class KillableService {
     process.kill(Number(pid), 'SIGKILL');
     // A large process holds its ports for a moment after the signal.
     const ports = PORTS[this.#name].map((_, at) => this.port + at);
-    while ((await Promise.all(ports.map(isFree))).includes(false)) await delay(50);
+    await waitUntil(async () => (await Promise.all(ports.map(isFree))).every(Boolean), { intervalMs: 50 });
   }
 
   /** Stops the service and deletes its data. */

@@ -1,5 +1,6 @@
 // Waits for conditions instead of fixed delays. State owners notify on every change, and waiters then
 // re-check their condition. A timeout error reports what was awaited and the progress so far.
+import { eventually } from '@moldau/runtime/test-support/poll.ts';
 
 /** Default timeout for one wait. It is generous because it is reached only on failure. */
 export const DEFAULT_TIMEOUT_MS = 120_000;
@@ -83,18 +84,13 @@ export async function pollUntil<T>(
   condition: (result: T) => boolean,
   deadlineMs: number = DEFAULT_TIMEOUT_MS,
 ): Promise<T> {
-  const deadline = performance.now() + deadlineMs;
-  for (;;) {
-    let last: string;
-    try {
-      const result = await query();
-      if (condition(result)) return result;
-      last = JSON.stringify(result);
-    } catch (error) {
-      last = error instanceof Error ? error.message : String(error);
-    }
-    if (performance.now() > deadline) {
-      throw new DeadlineError(`${description}: timed out after ${deadlineMs / 1000} s; last result: ${last}`);
-    }
-  }
+  const attempt = async (): Promise<T> => {
+    const result = await query();
+    if (!condition(result)) throw new Error(JSON.stringify(result));
+    return result;
+  };
+  return await eventually(attempt, { timeoutMs: deadlineMs, intervalMs: 0 }).catch((error: unknown) => {
+    const last = error instanceof Error ? error.message : String(error);
+    throw new DeadlineError(`${description}: timed out after ${deadlineMs / 1000} s; last result: ${last}`);
+  });
 }

@@ -1,6 +1,7 @@
 // The normal load's process, forked by normal-load.ts. It runs a producer and a group consumer with Moldau's
 // client, and reports errors and lost records when the parent asks.
 import { connect } from '@moldau/client';
+import { poll } from '@moldau/runtime/test-support/poll.ts';
 import type { Request, Report } from './normal-load.ts';
 
 const TOPIC = 'normal';
@@ -70,8 +71,7 @@ async function countMissing(): Promise<number> {
 }
 
 async function waitForGroup(): Promise<void> {
-  const end = performance.now() + TIMEOUT_MS;
-  while (unread.size > 0 && performance.now() < end) await new Promise((resolve) => setTimeout(resolve, 50));
+  await poll(() => unread.size === 0, { timeoutMs: TIMEOUT_MS, intervalMs: 50 });
 }
 
 await produce();

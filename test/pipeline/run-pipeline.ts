@@ -9,8 +9,8 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { connect, json, type Kafka, string, topic } from '@moldau/client';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import type { BrokerUnderTest } from '../harness/broker-under-test.ts';
 import { installPythonEnvironment, root } from '../harness/install-cache.ts';
 import type { KillableService } from '../harness/killable-service.ts';
@@ -164,23 +164,38 @@ const TOPIC_PARTITIONS = Array.from({ length: PARTITIONS }, (_, partition) => ({
 
 /** Waits until the connectors' total committed offset exceeds `before`, and returns the new total. */
 async function waitForProgress(kafka: Kafka, names: readonly string[], before: number): Promise<number> {
-  return await poll('waiting for progress', async () => {
-    const committed = await Promise.all(names.map((name) => getProgress(kafka, name)));
-    const sum = committed.reduce((total, { done }) => total + done, 0);
-    return { value: sum > before ? sum : undefined, remaining: `still ${before}` };
-  });
+  return await waitUntil(
+    async () => {
+      const committed = await Promise.all(names.map((name) => getProgress(kafka, name)));
+      const sum = committed.reduce((total, { done }) => total + done, 0);
+      return sum > before && sum;
+    },
+    {
+      timeoutMs: DELIVERY_TIMEOUT_MS,
+      intervalMs: 200,
+      message: () => `no progress beyond ${before} after ${DELIVERY_TIMEOUT_MS} ms`,
+    },
+  );
 }
 
 /** Resolves when all connectors have committed every record. */
 async function waitForDelivery(kafka: Kafka, names: readonly string[]): Promise<void> {
-  await poll('waiting for all clicks', async () => {
-    const committed = await Promise.all(names.map((name) => getProgress(kafka, name)));
-    const remaining = names.flatMap((name, at) => {
-      const { all, done } = committed[at]!;
-      return done === all ? [] : `${all - done} of ${name}`;
-    });
-    return { value: remaining.length === 0 ? true : undefined, remaining: remaining.join(', ') };
-  });
+  let remaining: string[] = [];
+  await waitUntil(
+    async () => {
+      const committed = await Promise.all(names.map((name) => getProgress(kafka, name)));
+      remaining = names.flatMap((name, at) => {
+        const { all, done } = committed[at]!;
+        return done === all ? [] : `${all - done} of ${name}`;
+      });
+      return remaining.length === 0;
+    },
+    {
+      timeoutMs: DELIVERY_TIMEOUT_MS,
+      intervalMs: 200,
+      message: () => `clicks not delivered after ${DELIVERY_TIMEOUT_MS} ms: ${remaining.join(', ')}`,
+    },
+  );
 }
 
 async function getProgress(
@@ -192,19 +207,6 @@ async function getProgress(
   const sum = (offsets: readonly { readonly offset: number }[]): number =>
     offsets.reduce((total, { offset }) => total + offset, 0);
   return { done: sum(committed), all: sum(ends) };
-}
-
-async function poll<T>(
-  description: string,
-  check: () => Promise<{ readonly value: T | undefined; readonly remaining: string }>,
-): Promise<T> {
-  for (const deadline = performance.now() + DELIVERY_TIMEOUT_MS; ;) {
-    const { value, remaining } = await check();
-    if (value !== undefined) return value;
-    if (performance.now() > deadline)
-      throw new Error(`${description}: timed out after ${DELIVERY_TIMEOUT_MS} ms; ${remaining}`);
-    await delay(200);
-  }
 }
 
 async function findViolations(

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { defineSink, defineSource, type SinkRecord, type SourceRecord } from './connector.ts';
 import { runConnectors } from './run-connectors.ts';
 
@@ -26,10 +27,6 @@ const TRANSFORMS = {
 };
 const PAID = { user: 'ann', card: '4111', sum: 5 };
 
-async function until(done: () => boolean): Promise<void> {
-  while (!done()) await new Promise((resolve) => setTimeout(resolve, 5));
-}
-
 async function runSink(broker: TestBroker, config: object, count: number): Promise<readonly SinkRecord[]> {
   const records: SinkRecord[] = [];
   const write = (all: readonly SinkRecord[]): Promise<void> => Promise.resolve(void records.push(...all));
@@ -38,7 +35,7 @@ async function runSink(broker: TestBroker, config: object, count: number): Promi
     plugins: [defineSink({ name: 'own', doc: 'for the test', config: {}, open: () => ({ write }) })],
     connectors: { shop: { 'connector.class': 'own', topics: 'web-paid', ...config } },
   });
-  await until(
+  await waitUntil(
     () =>
       running.status[0]!.records + running.status[0]!.skipped >= count ||
       running.status[0]!.state === 'failed',

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect, json, string, topic } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { defineSink, type SinkWriter, RetriableError, type SinkRecord } from './connector.ts';
 import { type ConnectorLogEvent, runConnectors, type RunningConnectors } from './run-connectors.ts';
 
@@ -43,10 +44,6 @@ async function send(broker: TestBroker, ...values: readonly number[]): Promise<v
 
 const numbers = (records: readonly SinkRecord[]): unknown[] => records.map(({ value }) => value);
 
-async function until(done: () => boolean): Promise<void> {
-  while (!done()) await new Promise((resolve) => setTimeout(resolve, 5));
-}
-
 void test('commits only stored records, and a restarted worker resumes after them', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await send(broker, 1, 2, 3);
@@ -54,7 +51,7 @@ void test('commits only stored records, and a restarted worker resumes after the
   const one = await startSink(broker, {
     write: (records) => Promise.resolve(void first.push(...numbers(records))),
   });
-  await until(() => first.length === 3);
+  await waitUntil(() => first.length === 3);
   await one.running.close();
 
   // This run never stores the records, so the next run receives them again.
@@ -66,7 +63,7 @@ void test('commits only stored records, and a restarted worker resumes after the
       return Promise.reject(new RetriableError('the disk is full'));
     },
   });
-  await until(() => attempted && two.running.status[0]!.state === 'retrying');
+  await waitUntil(() => attempted && two.running.status[0]!.state === 'retrying');
   assert.equal(two.running.status[0]!.lastError, 'the disk is full');
   await two.running.close();
   assert.deepEqual(
@@ -78,7 +75,7 @@ void test('commits only stored records, and a restarted worker resumes after the
   const three = await startSink(broker, {
     write: (records) => Promise.resolve(void last.push(...numbers(records))),
   });
-  await until(() => last.length === 2);
+  await waitUntil(() => last.length === 2);
   await three.running.close();
   assert.deepEqual(
     [first, last],
@@ -95,12 +92,12 @@ void test('reports a missing topic, and resumes once it is created', async () =>
   const { running, logEvents } = await startSink(broker, {
     write: (records) => Promise.resolve(void received.push(...numbers(records))),
   });
-  await until(() => running.status[0]!.state === 'retrying');
+  await waitUntil(() => running.status[0]!.state === 'retrying');
   assert.match(running.status[0]!.lastError!, /clicks/);
   assert.match(logEvents[0]!.message, /clicks.* Waiting for it to become available\.$/);
   await broker.createTopic('clicks');
   await send(broker, 1);
-  await until(() => received.length === 1 && running.status[0]!.state === 'running');
+  await waitUntil(() => received.length === 1 && running.status[0]!.state === 'running');
   await running.close();
 });
 
@@ -114,7 +111,7 @@ void test('redelivers the same records in order after a retriable failure', asyn
       return calls.length < 3 ? Promise.reject(new RetriableError('away')) : Promise.resolve();
     },
   });
-  await until(() => running.status[0]!.records === 3);
+  await waitUntil(() => running.status[0]!.records === 3);
   assert.deepEqual(calls, [
     [1, 2, 3],
     [1, 2, 3],
@@ -156,7 +153,7 @@ void test('redelivers the record that failed the connector after a restart', asy
   await send(broker, 4);
   const written: unknown[] = [];
   const second = await startSink(broker, writer(true, written));
-  await until(() => written.includes(4));
+  await waitUntil(() => written.includes(4));
   await second.running.close();
   assert.ok(written.includes(2));
 
@@ -177,7 +174,7 @@ void test('redelivers the record that failed the connector after a restart', asy
   assert.equal(committed?.offset, 4);
   await send(broker, 6);
   const tolerant = await archive({ 'errors.tolerance': 'all', 'flush.size': 1 });
-  await until(() => tolerant.status[0]!.records > 0 && tolerant.status[0]!.lag === 0);
+  await waitUntil(() => tolerant.status[0]!.records > 0 && tolerant.status[0]!.lag === 0);
   assert.equal(tolerant.status[0]!.skipped, 1);
   await tolerant.close();
   rmSync(directory, { recursive: true });
@@ -202,7 +199,7 @@ void test('writes records rejected by the destination or the converter to the de
     },
     { 'errors.tolerance': 'all', 'errors.deadletterqueue.topic.name': 'letters' },
   );
-  await until(() => running.status[0]!.records === 4);
+  await waitUntil(() => running.status[0]!.records === 4);
   await running.close();
   assert.deepEqual(written, [1, 4]);
   const letters = [];
@@ -243,10 +240,10 @@ void test('a slow partition does not block other partitions', async () => {
   const producer = kafka.producer();
   for (const value of [1, 2])
     for (const partition of [0, 1]) await producer.send(clicks, { key: 'k', value, partition });
-  await until(() => written.length === 2);
+  await waitUntil(() => written.length === 2);
   assert.deepEqual(written, ['1:1', '1:2']);
   release();
-  await until(() => written.length === 4);
+  await waitUntil(() => written.length === 4);
   assert.deepEqual(written.slice(2), ['0:1', '0:2']);
   await running.close();
 });
@@ -256,7 +253,7 @@ void test('closes while the destination is unavailable and all in-flight slots a
   await send(broker, 1);
   const unavailable = { write: () => Promise.reject(new RetriableError('away')) };
   const { running } = await startSink(broker, unavailable, { 'max.in.flight.requests': 1 });
-  await until(() => running.status[0]!.state === 'retrying');
+  await waitUntil(() => running.status[0]!.state === 'retrying');
   await running.close();
 });
 
@@ -267,10 +264,10 @@ void test('resumes after the broker is killed', async () => {
     write: (records) => Promise.resolve(records.forEach(({ value }) => written.add(value))),
   });
   await send(broker, 1, 2);
-  await until(() => written.size === 2);
+  await waitUntil(() => written.size === 2);
   await broker.restart('power-cut');
   await send(broker, 3, 4);
-  await until(() => written.size === 4);
+  await waitUntil(() => written.size === 4);
   await running.close();
 });
 
@@ -285,7 +282,7 @@ void test('releases the partitions of a killed process after ten seconds', async
     plugins: [defineSink({ name: 'own', doc: 'for the test', config: {}, open: () => writer })],
     connectors: { shop: { 'connector.class': 'own', topics: 'clicks' } },
   });
-  await until(() => written === 1);
+  await waitUntil(() => written === 1);
   await killedClient.cluster.close();
   await using kafka = connect({ brokers: broker.brokers });
   const members = async (): Promise<number> =>

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect, type ConsumerRecord, type Kafka } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { defineSink, defineSource } from './connector.ts';
 import { type ServedConnectors, serveConnectors } from './serve-connectors.ts';
 import { optional, secret, nonEmptyString } from './config/config-def.ts';
@@ -77,21 +78,13 @@ async function request({ address }: ServedConnectors, call: string, body?: unkno
   return { status: response.status, body: (text === '' ? {} : JSON.parse(text)) as Body };
 }
 
-async function until<T>(check: () => Promise<T | undefined | false> | T | undefined | false): Promise<T> {
-  for (;;) {
-    const found = await check();
-    if (found !== undefined && found !== false) return found;
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
-}
-
 /** Waits until the connector's tasks are in the given states, and returns their statuses. */
 const waitForTaskStates = (
   from: ServedConnectors,
   name: string,
   ...states: readonly string[]
 ): Promise<NonNullable<Body['tasks']>> =>
-  until(async () => {
+  waitUntil(async () => {
     const { tasks } = (await request(from, `GET /connectors/${name}/status`)).body;
     return JSON.stringify(tasks?.map(({ state }) => state)) === JSON.stringify(states) && tasks;
   });
@@ -121,15 +114,15 @@ void test('workers share the tasks, and the tasks of a dead worker are reassigne
   const tasks = await waitForTaskStates(two, 'shop', 'RUNNING', 'RUNNING');
   assert.deepEqual(tasks.map(({ worker_id }) => worker_id).toSorted(), [one.address, two.address].toSorted());
   await send(broker, 1, 2);
-  await until(() => [...written.values()].flat().length === 2);
+  await waitUntil(() => [...written.values()].flat().length === 2);
 
   await killedClient.cluster.close();
-  await until(async () => {
+  await waitUntil(async () => {
     const { body } = await request(two, 'GET /connectors/shop/status');
     return body.tasks!.every(({ worker_id }) => worker_id === two.address);
   });
   await send(broker, 3, 4);
-  await until(() => written.get('two')!.includes(3) && written.get('two')!.includes(4));
+  await waitUntil(() => written.get('two')!.includes(3) && written.get('two')!.includes(4));
   assert.equal((await request(two, 'DELETE /connectors/shop')).status, 204);
   await one.close().catch(() => {});
 });
@@ -177,10 +170,10 @@ void test('pauses, stops, repositions and resumes a connector', async () => {
   await using one = await startWorker(broker, written, 'one');
   await request(one, 'POST /connectors', { name: 'shop', config: { ...SINK_CONFIG, 'tasks.max': 1 } });
   await send(broker, 1);
-  await until(() => written.get('one')!.length === 1);
+  await waitUntil(() => written.get('one')!.length === 1);
   const topics = async (): Promise<readonly string[]> =>
     (await request(one, 'GET /connectors/shop/topics')).body.shop.topics;
-  await until(async () => (await topics())[0] === 'clicks');
+  await waitUntil(async () => (await topics())[0] === 'clicks');
   assert.equal((await request(one, 'PUT /connectors/shop/topics/reset')).status, 202);
   assert.deepEqual(await topics(), []);
 
@@ -192,13 +185,13 @@ void test('pauses, stops, repositions and resumes a connector', async () => {
   const partition = { kafka_topic: 'clicks', kafka_partition: 0 };
   const at = (offset: number): object => ({ offsets: [{ partition, offset: { kafka_offset: offset } }] });
   assert.deepEqual((await request(one, 'GET /connectors/shop/offsets')).body, at(1));
-  await until(async () => (await request(one, 'PATCH /connectors/shop/offsets', at(0))).status === 200);
+  await waitUntil(async () => (await request(one, 'PATCH /connectors/shop/offsets', at(0))).status === 200);
   assert.deepEqual((await request(one, 'GET /connectors/shop/offsets')).body, at(0));
   assert.equal((await request(one, 'DELETE /connectors/shop/offsets')).status, 200);
   // The sink's resetOffsets() was called for one partition, and then for all.
   assert.deepEqual(written.get('one')!.splice(1), [1, 'all']);
   await request(one, 'PUT /connectors/shop/resume');
-  await until(() => written.get('one')!.length === 2);
+  await waitUntil(() => written.get('one')!.length === 2);
   assert.deepEqual(written.get('one'), [1, 1]);
 });
 
@@ -275,9 +268,9 @@ void test('resumes the connectors that Kafka Connect workers stored', async () =
   await send(broker, 1);
   const written: Written = new Map();
   await using one = await startWorker(broker, written, 'one');
-  await until(() => written.get('one')!.length === 1);
+  await waitUntil(() => written.get('one')!.length === 1);
   assert.deepEqual(written.get('one'), ['1'], "converted by the worker's default converter");
-  const unknown = await until(async () => {
+  const unknown = await waitUntil(async () => {
     const { status, body } = await request(one, 'GET /connectors/cassandra/status');
     return status === 200 && body;
   });

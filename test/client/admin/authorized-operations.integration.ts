@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '@moldau/client';
+import { eventually } from '@moldau/runtime/test-support/poll.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { adminUnderTest } from './admin-under-test.ts';
-import { eventually } from './eventually.ts';
 
 const fixture = adminUnderTest();
 const withOperations = { authorizedOperations: true };

@@ -7,7 +7,7 @@ import {
   initProducerIdResponse,
   newInitProducerIdRequest,
 } from '@moldau/protocol/generated/init-producer-id.ts';
-import { eventually } from './eventually.ts';
+import { eventually, waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { adminUnderTest } from './admin-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 
@@ -79,19 +79,19 @@ test('lists and describes transactions and rejects aborting a nonexistent one', 
   await fixture.admin.topics.create({ topic, partitions: 1 });
   const api = { request: initProducerIdRequest, response: initProducerIdResponse };
   const message = newInitProducerIdRequest({ transactionalId, transactionTimeoutMs: 20_000 });
-  let code: number;
-  do {
-    const response = await fixture.cluster.request(
-      { coordinator: 'transaction', key: transactionalId },
-      api,
-      message,
-    );
-    code = response.message.errorCode;
-    if (code !== 0) {
+  await waitUntil(
+    async () => {
+      const response = await fixture.cluster.request(
+        { coordinator: 'transaction', key: transactionalId },
+        api,
+        message,
+      );
+      if (response.message.errorCode === 0) return true;
       fixture.cluster.invalidateCoordinator('transaction', transactionalId);
-      await new Promise((resolve) => setTimeout(resolve, 100));
-    }
-  } while (code !== 0);
+      return false;
+    },
+    { intervalMs: 100 },
+  );
   const listed = await fixture.admin.transactions.list({ states: ['Empty'] });
   assert.ok(listed.some((entry) => entry.transactionalId === transactionalId && entry.state === 'Empty'));
   const described = await fixture.admin.transactions.describe([

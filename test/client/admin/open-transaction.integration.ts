@@ -20,7 +20,7 @@ import {
   produceResponse,
 } from '@moldau/protocol/generated/produce.ts';
 import { buildBatch } from '@moldau/protocol/records/index.ts';
-import { eventually } from './eventually.ts';
+import { eventually } from '@moldau/runtime/test-support/poll.ts';
 import { adminUnderTest } from './admin-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { KafkaError } from '@moldau/client/errors/kafka-error.ts';
-import { eventually } from './eventually.ts';
+import { eventually } from '@moldau/runtime/test-support/poll.ts';
 import { adminUnderTest } from './admin-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 

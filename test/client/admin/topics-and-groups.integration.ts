@@ -7,8 +7,8 @@ import {
   joinGroupResponse,
   newJoinGroupRequest,
 } from '@moldau/protocol/generated/join-group.ts';
+import { eventually } from '@moldau/runtime/test-support/poll.ts';
 import { adminUnderTest } from './admin-under-test.ts';
-import { eventually } from './eventually.ts';
 import { highestVersions, skipUnlessSupported } from '../skip-unless-supported.ts';
 
 const fixture = adminUnderTest();

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 
 import { createConsumer } from '@moldau/client/consumer/consumer.ts';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { RawProducer } from './raw-producer.ts';
@@ -46,12 +47,14 @@ for (const protocol of ['classic', 'auto'] as const) {
     };
     const first = read(one);
     const second = read(two);
-    await until(() => seen.size === 200 && one.assignment.length === 2 && two.assignment.length === 2);
+    await waitUntil(() => seen.size === 200 && one.assignment.length === 2 && two.assignment.length === 2, {
+      timeoutMs: 25_000,
+    });
     await one.close();
     await first;
-    await until(() => two.assignment.length === 4);
+    await waitUntil(() => two.assignment.length === 4, { timeoutMs: 25_000 });
     for (let partition = 0; partition < 4; partition++) await raw.sendNumbers(name, partition, 50, 50);
-    await until(() => seen.size === 400);
+    await waitUntil(() => seen.size === 400, { timeoutMs: 25_000 });
     assert.deepEqual(
       [...seen].filter(([, times]) => times !== 1),
       [],
@@ -104,11 +107,3 @@ test('run() commits the handled records when it stops', async () => {
   );
   await consumer.close();
 });
-
-async function until(condition: () => boolean): Promise<void> {
-  const deadline = Date.now() + 25_000;
-  while (!condition()) {
-    assert(Date.now() < deadline, `timed out waiting for ${condition.toString()}`);
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
-}

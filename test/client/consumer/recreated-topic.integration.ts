@@ -5,8 +5,8 @@ import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { connect, type Kafka } from '@moldau/client';
+import { eventually, poll } from '@moldau/runtime/test-support/poll.ts';
 
-import { eventually } from '../admin/eventually.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 
@@ -40,10 +40,7 @@ test('reads all records of a recreated topic, even below the old position', asyn
     topicRefresh: 300,
   });
   const seen: string[] = [];
-  const until = async (value: string): Promise<void> => {
-    const stop = AbortSignal.timeout(20_000);
-    while (!seen.includes(value) && !stop.aborted) await sleep(50);
-  };
+  const until = (value: string) => poll(() => seen.includes(value), { timeoutMs: 20_000, intervalMs: 50 });
   const running = consumer.run({
     handler: ({ value }) => void seen.push(new TextDecoder().decode(value ?? undefined)),
   });

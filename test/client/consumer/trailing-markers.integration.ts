@@ -3,9 +3,9 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 
 import { connect, type Consumer, type Kafka } from '@moldau/client';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 
@@ -70,17 +70,16 @@ for (const [name, read] of Object.entries(readers)) {
      * aborted transaction.
      */
     const waitForCommit = async (end: number): Promise<void> => {
-      const deadline = performance.now() + 20_000;
-      for (;;) {
-        const [committed] = consumer.assignment.length === 0 ? [] : await consumer.committed();
-        const [lag] = consumer.lag;
-        if (committed?.offset === end && lag?.lag === 0 && lag.position === end) return;
-        assert.ok(
-          performance.now() < deadline,
-          `committed ${committed?.offset}, ${JSON.stringify(lag)}, not ${end}`,
-        );
-        await sleep(50);
-      }
+      let state = '';
+      await waitUntil(
+        async () => {
+          const [committed] = consumer.assignment.length === 0 ? [] : await consumer.committed();
+          const [lag] = consumer.lag;
+          state = `committed ${committed?.offset}, ${JSON.stringify(lag)}, not ${end}`;
+          return committed?.offset === end && lag?.lag === 0 && lag.position === end;
+        },
+        { timeoutMs: 20_000, intervalMs: 50, message: () => state },
+      );
     };
     await waitForCommit(6);
     // Also advance past transactions that are aborted while the consumer is idle.

@@ -12,6 +12,7 @@
 import { inspect, parseArgs } from 'node:util';
 import { connect } from '@moldau/client';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { poll } from '@moldau/runtime/test-support/poll.ts';
 import { FaultyCluster } from './faulty-cluster.ts';
 import { Ledger } from './ledger.ts';
 import { memoryInUse, memoryTrend, mib, type Sample } from './memory-trend.ts';
@@ -131,8 +132,7 @@ async function injectFaults(): Promise<void> {
 }
 
 async function waitForCatchUp(): Promise<void> {
-  const untilMs = nowMs() + CATCH_UP_MS;
-  while (ledger.missing().length > 0 && nowMs() < untilMs) await sleep(POLL_MS);
+  await poll(() => ledger.missing().length === 0, { timeoutMs: CATCH_UP_MS, intervalMs: POLL_MS });
   const missing = ledger.missing();
   if (missing.length > 0)
     violations.push(

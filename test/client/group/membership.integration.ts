@@ -1,11 +1,11 @@
 // Tests one or two members against a real cluster: group protocols, static membership and commits.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
 import { createMembership, createOffsetStore } from '@moldau/client/consumer/group/group-membership.ts';
 import type { GroupOptions, Membership } from '@moldau/client/consumer/membership.ts';
 import { KafkaError } from '@moldau/client/errors/kafka-error.ts';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { createTopic } from './create-topic.ts';
@@ -39,12 +39,10 @@ const options = (groupId: string, more: Partial<GroupOptions> = {}): GroupOption
 });
 
 async function until(description: string, condition: () => boolean, ledger: GroupLedger): Promise<void> {
-  const end = performance.now() + TIMEOUT_MS;
-  while (!condition()) {
-    if (performance.now() > end)
-      assert.fail(`timed out waiting for ${description}\n${ledger.events.join('\n')}`);
-    await sleep(20);
-  }
+  await waitUntil(condition, {
+    timeoutMs: TIMEOUT_MS,
+    message: () => `timed out waiting for ${description}\n${ledger.events.join('\n')}`,
+  });
 }
 
 function start(topic: string, ledger: GroupLedger, name: string, groupOptions: GroupOptions): Membership {

@@ -8,6 +8,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, type ConsumerOptions, type Kafka } from '@moldau/client';
+import { poll } from '@moldau/runtime/test-support/poll.ts';
 import { isSkippable } from '../../harness/missing-tool.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import {
@@ -133,23 +134,26 @@ class RecordGroup {
 
   /** Waits until every third-party member has an assignment. */
   async waitForThirdParty(): Promise<void> {
-    const end = performance.now() + JOIN_TIMEOUT_MS;
     const joined = (): boolean => [...this.#thirdParty.values()].every(({ owned }) => owned.length > 0);
-    while (performance.now() < end && !joined()) await sleep(50);
+    await poll(joined, { timeoutMs: JOIN_TIMEOUT_MS, intervalMs: 50 });
     assert.ok(joined(), `not all members joined; ${this.#thirdPartyOutput()}`);
   }
 
   /** Waits until each named member has consumed a record. */
   async waitForRecordsFrom(...names: readonly string[]): Promise<void> {
-    const end = performance.now() + CATCH_UP_TIMEOUT_MS;
-    while (performance.now() < end && !names.every((name) => this.#readers.has(name))) await sleep(50);
+    await poll(() => names.every((name) => this.#readers.has(name)), {
+      timeoutMs: CATCH_UP_TIMEOUT_MS,
+      intervalMs: 50,
+    });
     for (const name of names)
       assert.ok(this.#readers.has(name), `${name} consumed no records; ${this.#thirdPartyOutput()}`);
   }
 
   async waitForAllRecords(): Promise<void> {
-    const end = performance.now() + CATCH_UP_TIMEOUT_MS;
-    while (performance.now() < end && this.#seen.some((members) => members.length === 0)) await sleep(50);
+    await poll(() => this.#seen.every((members) => members.length > 0), {
+      timeoutMs: CATCH_UP_TIMEOUT_MS,
+      intervalMs: 50,
+    });
   }
 
   verify(): void {

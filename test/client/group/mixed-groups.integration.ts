@@ -2,10 +2,10 @@
 // every join or leave, each partition must have one owner and the assignment must be balanced.
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
 import { createMembership } from '@moldau/client/consumer/group/group-membership.ts';
 import type { Membership } from '@moldau/client/consumer/membership.ts';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { isSkippable } from '../../harness/missing-tool.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { createTopic } from './create-topic.ts';
@@ -67,17 +67,14 @@ class MixedGroup {
 
   /** Waits until each partition has one owner and the assignment sizes differ by at most one. */
   async waitUntilStable(step: string): Promise<void> {
-    const end = performance.now() + TIMEOUT_MS;
-    while (!this.#isStable()) {
-      if (performance.now() > end) {
-        assert.fail(
-          `${step}: the group did not stabilize; ours ${JSON.stringify([...this.ledger.owners])}, theirs ` +
-            `${JSON.stringify(this.thirdParty.map(({ owned }) => owned))}\n` +
-            [...this.ledger.events, ...this.thirdParty.flatMap(({ lines }) => lines.slice(-12))].join('\n'),
-        );
-      }
-      await sleep(50);
-    }
+    await waitUntil(() => this.#isStable(), {
+      timeoutMs: TIMEOUT_MS,
+      intervalMs: 50,
+      message: () =>
+        `${step}: the group did not stabilize; ours ${JSON.stringify([...this.ledger.owners])}, theirs ` +
+        `${JSON.stringify(this.thirdParty.map(({ owned }) => owned))}\n` +
+        [...this.ledger.events, ...this.thirdParty.flatMap(({ lines }) => lines.slice(-12))].join('\n'),
+    });
     assert.deepEqual(this.ledger.violations, []);
   }
 

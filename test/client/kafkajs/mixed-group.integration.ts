@@ -6,9 +6,9 @@
 
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 
 import * as ours from '@moldau/kafkajs';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { realKafkajs, createExampleFixture, type Library, type ExampleFixture } from './example-fixture.ts';
@@ -78,7 +78,7 @@ describe('a group with both KafkaJS members and ours', () => {
         const isBalanced = (): boolean =>
           members.every(({ assigned }) => assigned.length === each) &&
           new Set(members.flatMap(({ assigned }) => assigned)).size === PARTITIONS;
-        while (!isBalanced()) await sleep(50);
+        await waitUntil(isBalanced, { intervalMs: 50 });
       };
       const producer = fixture.kafka.producer();
       await producer.connect();
@@ -89,7 +89,7 @@ describe('a group with both KafkaJS members and ours', () => {
           partition: sent++ % PARTITIONS,
         }));
         await producer.send({ topic, messages });
-        while (read.size < sent) await sleep(20);
+        await waitUntil(() => read.size >= sent);
       };
 
       await join(libraries[first]!);

@@ -9,7 +9,7 @@ import { sendChannel } from '@moldau/client/diagnostics/channels.ts';
 import { partitionForKey } from '@moldau/client/producer/partitioner.ts';
 import { createProducer } from '@moldau/client/producer/producer.ts';
 import { string } from '@moldau/client/serde/primitives.ts';
-import { eventually } from '../admin/eventually.ts';
+import { eventually } from '@moldau/runtime/test-support/poll.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { createTopic, storedRecords } from './stored-records.ts';
 

@@ -12,6 +12,7 @@ import { deadLetter } from '@moldau/client/consumer/run/dead-letter.ts';
 import { createProducer, type Producer } from '@moldau/client/producer/producer.ts';
 import { json } from '@moldau/client/serde/json.ts';
 import { string } from '@moldau/client/serde/primitives.ts';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 
 let testCluster: ClusterUnderTest;
@@ -161,7 +162,7 @@ test('a stuck handler keeps its assignment and membership while other partitions
     },
   });
   const generation = (): number | undefined => consumer.groupMetadata?.generationId;
-  while (handled.length < 5) await sleep(50);
+  await waitUntil(() => handled.length >= 5, { intervalMs: 50 });
   const before = generation();
   // Wait longer than the session timeout.
   await sleep(7_000);

@@ -5,6 +5,7 @@ import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { connect, KafkaError, type Kafka } from '@moldau/client';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
@@ -74,7 +75,7 @@ test('after a backward seek during a handler, replayed records are committed onl
   const [committed] = await consumer.committed();
   assert.equal(committed?.offset, 0, 'a crash at this point must replay all records');
   releaseReplay.resolve();
-  while (called.length < 7) await sleep(20);
+  await waitUntil(() => called.length >= 7, { intervalMs: 20 });
   await consumer.close();
   await running;
   assert.deepEqual(called, ['a', 'b', 'c', 'a', 'b', 'c', 'd']);

@@ -10,7 +10,7 @@ import { nullable } from '@moldau/client/serde/serde.ts';
 import { createShareConsumer } from '@moldau/client/share/share-consumer.ts';
 import type { AcknowledgeResult } from '@moldau/client/share/share-options.ts';
 import { topic, type Topic } from '@moldau/client/topic.ts';
-import { eventually } from '../admin/eventually.ts';
+import { eventually } from '@moldau/runtime/test-support/poll.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 
 let testCluster: ClusterUnderTest;

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
 
 import { connect, type Kafka } from '@moldau/client';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
@@ -109,12 +109,10 @@ test('commits past the markers of trailing aborted transactions', async (t) => {
   );
   /** Waits until the group has committed `end`. */
   const waitForCommit = async (end: number): Promise<void> => {
-    for (const until = performance.now() + 60_000; performance.now() < until;) {
-      const [committed] = consumer.assignment.length === 0 ? [] : await consumer.committed();
-      if (committed?.offset === end) return;
-      await sleep(50);
-    }
-    assert.fail(`offset ${end} was not committed within a minute`);
+    await waitUntil(
+      async () => consumer.assignment.length > 0 && (await consumer.committed())[0]?.offset === end,
+      { timeoutMs: 60_000, intervalMs: 50, message: () => `offset ${end} was not committed within a minute` },
+    );
   };
   await waitForCommit(3);
   await abort();

@@ -13,6 +13,7 @@ import { createTransactionalProducer } from '@moldau/client/producer/transaction
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { DisconnectingNetwork } from './disconnecting-network.ts';
@@ -145,11 +146,11 @@ async function copied(protocol: Names['protocol']): Promise<void> {
 }
 
 async function until(condition: () => Promise<boolean>): Promise<void> {
-  const end = performance.now() + 60_000;
-  while (!(await condition())) {
-    assert(performance.now() < end, 'not everything was copied within 60 s');
-    await new Promise((resolve) => setTimeout(resolve, 200));
-  }
+  await waitUntil(condition, {
+    timeoutMs: 60_000,
+    intervalMs: 200,
+    message: () => 'not everything was copied within 60 s',
+  });
 }
 
 test('classic group: disconnects, handler errors and rebalances cause no loss or duplicates', async (t) => {

@@ -10,7 +10,7 @@ import {
   type Transaction,
   type TransactionalProducer,
 } from '@moldau/client/producer/transaction/transactional-producer.ts';
-import { eventually } from '../admin/eventually.ts';
+import { eventually } from '@moldau/runtime/test-support/poll.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { highestVersions, skipUnlessSupported } from '../skip-unless-supported.ts';
 import { readCommitted } from './read-committed.ts';

@@ -8,7 +8,6 @@ import { execFile } from 'node:child_process';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { connect } from '@moldau/client';
 import type { ObjectStore } from '@moldau/runtime';
@@ -16,6 +15,7 @@ import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
 import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { BrokerProcess } from '../../harness/broker-process.ts';
 import { root } from '../../harness/install-cache.ts';
 import { BUCKET, Services } from '../services.ts';
@@ -209,11 +209,11 @@ export class Deployment {
 
 /** Polls until the condition holds. `what` completes the sentence "timed out waiting until ...". */
 export async function until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + WAIT_TIMEOUT_MS;
-  while (!(await condition())) {
-    if (performance.now() > deadline) throw new Error(`timed out waiting until ${what}`);
-    await delay(POLL_MS);
-  }
+  await waitUntil(condition, {
+    timeoutMs: WAIT_TIMEOUT_MS,
+    intervalMs: POLL_MS,
+    message: () => `timed out waiting until ${what}`,
+  });
 }
 
 /** Returns `count` distinct values numbered from `first`, each padded to `bytes`. */

@@ -3,10 +3,10 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { connect, type Kafka } from '@moldau/client';
 import { startTestRegistry } from '@moldau/connect/test-support/test-registry.ts';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { ProgramProcess } from '../../harness/program-process.ts';
 import { startBrokerUnderTest } from '../../harness/broker-under-test.ts';
 import { isSkippable } from '../../harness/missing-tool.ts';
@@ -83,16 +83,23 @@ async function waitUntilCaughtUp(
   signal: AbortSignal,
 ): Promise<void> {
   let lagging = connectors;
-  for (let progressAt = performance.now(); lagging.length > 0; await delay(200)) {
-    signal.throwIfAborted();
-    const offsets = await Promise.all(
-      lagging.map(({ name }) => kafka.admin.groups.committed(`connect-${name}`)),
+  // The timeout restarts whenever a connector catches up.
+  while (lagging.length > 0) {
+    lagging = await waitUntil(
+      async () => {
+        signal.throwIfAborted();
+        const offsets = await Promise.all(
+          lagging.map(({ name }) => kafka.admin.groups.committed(`connect-${name}`)),
+        );
+        const remaining = lagging.filter(({ input }, at) => offsets[at]![0]?.offset !== sent.get(input));
+        return remaining.length < lagging.length && remaining;
+      },
+      {
+        timeoutMs: STALL_MS,
+        intervalMs: 200,
+        message: () => `stalled for ${STALL_MS} ms: ${lagging.map(({ name }) => name).join(', ')}`,
+      },
     );
-    const remaining = lagging.filter(({ input }, at) => offsets[at]![0]?.offset !== sent.get(input));
-    if (remaining.length < lagging.length) progressAt = performance.now();
-    lagging = remaining;
-    if (performance.now() - progressAt > STALL_MS)
-      throw new Error(`stalled for ${STALL_MS} ms: ${lagging.map(({ name }) => name).join(', ')}`);
   }
 }
 

@@ -2,12 +2,12 @@
 // compares the responses. Fails on any unintended difference. See ../README.md.
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { connect } from '@moldau/client';
 import { serveConnectors } from '@moldau/connect';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
+import { poll, waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { JavaPrograms } from '../../crash/java-programs.ts';
 import { cacheDirectory } from '../../harness/install-cache.ts';
 import { isSkippable } from '../../harness/missing-tool.ts';
@@ -34,24 +34,29 @@ interface Worker {
 async function send({ address, file }: Worker, { call, body, type, until = /(?:)/ }: Call): Promise<object> {
   const [method = '', path = ''] = call.split(' ');
   const text = typeof body === 'string' ? body : JSON.stringify(body)?.replaceAll('{file}', file);
-  const deadline = performance.now() + TIMEOUT_MS;
-  for (;;) {
-    const response = await fetch(`http://${address}${path}`, {
-      method,
-      ...(text === undefined ? {} : { body: text, headers: { 'content-type': type ?? 'application/json' } }),
-    });
-    const responseText = (await response.text())
-      .replaceAll(address, 'WORKER')
-      .replaceAll(file, 'FILE')
-      .replace(/("kafka_cluster_id":)"[^"]+"/, '$1"CLUSTER"');
-    if ((until.test(responseText) && !REBALANCING.test(responseText)) || performance.now() > deadline)
-      return {
-        status: response.status,
-        location: response.headers.get('location')?.replace(/^http:\/\/[^/]+/, ''),
-        body: parseBody(responseText),
-      };
-    await sleep(POLL_MS);
-  }
+  let response!: Response;
+  let responseText = '';
+  await poll(
+    async () => {
+      response = await fetch(`http://${address}${path}`, {
+        method,
+        ...(text === undefined
+          ? {}
+          : { body: text, headers: { 'content-type': type ?? 'application/json' } }),
+      });
+      responseText = (await response.text())
+        .replaceAll(address, 'WORKER')
+        .replaceAll(file, 'FILE')
+        .replace(/("kafka_cluster_id":)"[^"]+"/, '$1"CLUSTER"');
+      return until.test(responseText) && !REBALANCING.test(responseText);
+    },
+    { timeoutMs: TIMEOUT_MS, intervalMs: POLL_MS },
+  );
+  return {
+    status: response.status,
+    location: response.headers.get('location')?.replace(/^http:\/\/[^/]+/, ''),
+    body: parseBody(responseText),
+  };
 }
 
 function parseBody(text: string): unknown {
@@ -135,18 +140,20 @@ async function run(): Promise<number> {
 }
 
 async function waitUntilHealthy({ address }: Worker, failure: () => Error | undefined): Promise<void> {
-  const deadline = performance.now() + TIMEOUT_MS;
-  for (;;) {
-    const healthy = await fetch(`http://${address}/health`).then(
-      ({ ok }) => ok,
-      () => false,
-    );
-    if (healthy) return;
-    const reason = failure();
-    if (reason !== undefined) throw reason;
-    if (performance.now() > deadline) throw new Error('the Kafka Connect worker did not start in time');
-    await sleep(POLL_MS);
-  }
+  await waitUntil(
+    async () => {
+      const response = await fetch(`http://${address}/health`).catch(() => undefined);
+      if (response?.ok) return true;
+      const reason = failure();
+      if (reason !== undefined) throw reason;
+      return false;
+    },
+    {
+      timeoutMs: TIMEOUT_MS,
+      intervalMs: POLL_MS,
+      message: () => 'the Kafka Connect worker did not start in time',
+    },
+  );
 }
 
 const startedAt = performance.now();

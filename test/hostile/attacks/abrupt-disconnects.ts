@@ -1,5 +1,6 @@
 // Resets connections during a request, immediately after it, or while responses are in flight. The broker
 // must release all their resources.
+import { poll } from '@moldau/runtime/test-support/poll.ts';
 import { Connection } from '../connection.ts';
 import type { Attack, AttackHarness } from '../harness.ts';
 import { plausibleRequest } from '../plausible-requests.ts';
@@ -32,10 +33,8 @@ async function disconnectMany(harness: AttackHarness): Promise<void> {
   for (let round = 0; round < ROUNDS; round++) {
     await Promise.all(Array.from({ length: CONCURRENCY }, () => sendAndReset(harness)));
   }
-  const deadline = performance.now() + CLEANUP_TIMEOUT_MS;
   const leaked = (): number => openFiles(pid) - before - OTHER_FILES;
-  while (leaked() > 0 && performance.now() < deadline)
-    await new Promise((resolve) => setTimeout(resolve, 100));
+  await poll(() => leaked() <= 0, { timeoutMs: CLEANUP_TIMEOUT_MS, intervalMs: 100 });
   const label = { api: 'all', where: 'abrupt disconnects' };
   if (leaked() > 0) {
     const detail = `${before} open files before, ${openFiles(pid)} after`;

@@ -8,6 +8,7 @@ import { test, type TestContext } from 'node:test';
 import { connect, json, string, topic } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { parquetReadObjects } from 'hyparquet';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { runConnectors, type RunningConnectors } from '../run-connectors.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<{ n: number }>() });
@@ -34,10 +35,6 @@ function archive(broker: TestBroker, directory: string, overrides: object = {}):
   });
 }
 
-async function until(done: () => boolean): Promise<void> {
-  while (!done()) await new Promise((resolve) => setTimeout(resolve, 10));
-}
-
 /** Returns the names of the published files and the numbers in them, ordered by file name. */
 function read(directory: string): { readonly names: string[]; readonly numbers: number[] } {
   const names = globSync('clicks/**/*.jsonl', { cwd: directory }).sort();
@@ -55,7 +52,7 @@ void test('stores each record once, in partition order, in files named by offset
   const directory = createTempDirectory(t);
   await send(broker, 0, 25);
   const running = await archive(broker, directory, { 'flush.size': 10 });
-  await until(() => running.status[0]!.records === 25);
+  await waitUntil(() => running.status[0]!.records === 25);
   await running.close();
   const { names, numbers } = read(directory);
   assert.deepEqual(
@@ -74,11 +71,11 @@ void test("resumes after the archive's last record even if the group has no comm
   const directory = createTempDirectory(t);
   await send(broker, 0, 100);
   const first = await archive(broker, directory);
-  await until(() => first.status[0]!.records === 100);
+  await waitUntil(() => first.status[0]!.records === 100);
   await first.close();
   await send(broker, 100, 150);
   const second = await archive(broker, directory, { 'group.id': 'another' });
-  await until(() => second.status[0]!.records === 150);
+  await waitUntil(() => second.status[0]!.records === 150);
   await second.close();
   const { numbers } = read(directory);
   assert.deepEqual(
@@ -92,7 +89,7 @@ void test('fails if the topic was deleted and recreated, instead of skipping the
   const directory = createTempDirectory(t);
   await send(broker, 0, 20);
   const first = await archive(broker, directory);
-  await until(() => first.status[0]!.records === 20);
+  await waitUntil(() => first.status[0]!.records === 20);
   await first.close();
   await using another = await startBroker({ topics: { clicks: 1 } });
   await send(another, 0, 5);
@@ -123,7 +120,7 @@ void test('a number that Parquet cannot hold rejects one record, not the whole f
   assert.deepEqual(globSync('clicks/*', { cwd: directory }), []);
 
   const tolerant = await archive(broker, directory, { ...config, 'errors.tolerance': 'all' });
-  await until(() => tolerant.status[0]!.records === 501);
+  await waitUntil(() => tolerant.status[0]!.records === 501);
   await tolerant.close();
   const file = new Uint8Array(readFileSync(join(directory, 'clicks/clicks+0+0000000000+0000000500.parquet')))
     .buffer;

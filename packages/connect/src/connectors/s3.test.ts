@@ -10,6 +10,7 @@ import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
 import { testBucket } from '@moldau/runtime/test-support/test-bucket.ts';
 import { startBroker } from '@moldau/testing';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { runConnectors } from '../run-connectors.ts';
 import { writeAndFlush, openSink, sinkRecord } from '../../test-support/open-sink.ts';
 
@@ -52,8 +53,7 @@ void test(
         },
       });
       const expectedCount = group === 'one' ? 7 : 14;
-      while (running.status[0]!.records < expectedCount)
-        await new Promise((resolve) => setTimeout(resolve, 10));
+      await waitUntil(() => running.status[0]!.records >= expectedCount);
       await running.close();
     }
     const store = await openBucket({

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect, type Kafka } from '@moldau/client';
 import { startBroker } from '@moldau/testing';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import {
   defineSink,
   type BufferingSinkWriter,
@@ -33,10 +34,6 @@ function run(
 async function send(kafka: Kafka, ...values: readonly string[]): Promise<void> {
   const records = values.map((value) => ({ key: null, value: Buffer.from(value) }));
   await kafka.producer().sendMany('clicks', records);
-}
-
-async function until(done: () => boolean): Promise<void> {
-  while (!done()) await new Promise((resolve) => setTimeout(resolve, 5));
 }
 
 async function firstDeadLetter(kafka: Kafka) {
@@ -103,9 +100,9 @@ for (const [failing, error] of [
       if (step === failing && full) throw error;
     });
     await using running = await run(kafka, writer);
-    await until(() => running.status[0]!.lastError === 'disk full');
+    await waitUntil(() => running.status[0]!.lastError === 'disk full');
     full = false;
-    await until(() => running.status[0]!.state === 'running');
+    await waitUntil(() => running.status[0]!.state === 'running');
     await running.close();
     assert.deepEqual([stored, await committed(kafka)], [['a', 'b'], 2]);
   });
@@ -131,7 +128,7 @@ void test('a RecordError from write rejects only the records that cause it', asy
     stored.push(...values);
   };
   await using running = await run(kafka, { write }, TOLERANT);
-  await until(() => running.status[0]!.records === 4);
+  await waitUntil(() => running.status[0]!.records === 4);
   assert.deepEqual(stored, ['a', 'b', 'c']);
   assert.equal((await firstDeadLetter(kafka)).headers.text('__connect.errors.offset'), '2');
 });
@@ -149,7 +146,7 @@ void test('a record is not committed if it is rejected too late for a dead lette
     discard: async () => {},
   };
   await using running = await run(kafka, { openPartition: async () => writer }, TOLERANT);
-  await until(() => running.status[0]!.records === 1);
+  await waitUntil(() => running.status[0]!.records === 1);
   await running.close();
   assert.deepEqual([running.status[0]!.state, await committed(kafka)], ['failed', undefined]);
 });
@@ -166,7 +163,7 @@ for (const [config, change] of [
     await kafka.producer().send('clicks', { key: null, value: Buffer.alloc(100_000, 'x'), timestamp: 1000 });
     const write: SinkWriter['write'] = ([record]) => Promise.reject(new RecordError(String(record!.value)));
     await using running = await run(kafka, { write }, TOLERANT);
-    await until(() => running.status[0]!.skipped === 1 || running.status[0]!.state === 'failed');
+    await waitUntil(() => running.status[0]!.skipped === 1 || running.status[0]!.state === 'failed');
     assert.equal(running.status[0]!.lastError, undefined);
     assert.match((await firstDeadLetter(kafka)).headers.text('__connect.errors.truncated')!, change);
   });
@@ -181,6 +178,6 @@ void test('the dead-letter topic is created although automatic creation is off',
   const write = (): Promise<void> => Promise.reject(new RecordError('bad value'));
   const config = { ...TOLERANT, 'errors.deadletterqueue.topic.replication.factor': 1 };
   await using running = await run(kafka, { write }, config);
-  await until(() => running.status[0]!.skipped === 1 || running.status[0]!.state === 'failed');
+  await waitUntil(() => running.status[0]!.skipped === 1 || running.status[0]!.state === 'failed');
   assert.equal(running.status[0]!.state, 'running');
 });

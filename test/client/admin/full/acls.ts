@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import type { Acl } from '@moldau/client/admin/security/acls.ts';
-import { eventually } from '../eventually.ts';
+import { eventually } from '@moldau/runtime/test-support/poll.ts';
 import type { ClusterEndpoints, AdminSuite } from './admin-suite.ts';
 
 const ALICE = { principal: 'User:alice', permission: 'allow', host: '*', pattern: 'literal' } as const;

@@ -7,7 +7,7 @@ import {
   streamsGroupHeartbeatRequest,
   streamsGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
-import { eventually } from '../eventually.ts';
+import { eventually } from '@moldau/runtime/test-support/poll.ts';
 import type { Running, AdminSuite } from './admin-suite.ts';
 
 const RECORDS = 'records';

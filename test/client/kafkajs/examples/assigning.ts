@@ -1,6 +1,7 @@
 // A custom assigner. Each member reports a weight, and the heaviest member gets all partitions.
 
 import type * as Kafkajs from '@moldau/kafkajs';
+import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 
 import { type Example, type Library } from '../example-fixture.ts';
 
@@ -68,7 +69,7 @@ export const customAssigner: Example = async ({ lib, kafka, topic: newTopic, uni
     value: `${partition}`,
   }));
   await producer.send({ topic, messages });
-  while (read.size < PARTITIONS) await new Promise((resolve) => setTimeout(resolve, 20));
+  await waitUntil(() => read.size >= PARTITIONS);
   await Promise.all([producer, ...consumers].map((client) => client.disconnect()));
   return { protocol: group.protocol, read: [...read].toSorted() };
 };
