@@ -113,7 +113,7 @@ function emitTypes(emitted: string): void {
       typeRoots: [join(root, 'node_modules', '@types')],
     },
     include: [join(packages, '*', 'src')],
-    exclude: ['cli', '*/src/testing', '**/*.test.ts'].map((pattern) => join(packages, pattern)),
+    exclude: ['cli', 'storage-tools', '**/*.test.ts'].map((pattern) => join(packages, pattern)),
   };
   writeFileSync(config, JSON.stringify(tsconfig));
   const tsc = join(root, 'node_modules', '.bin', process.platform === 'win32' ? 'tsc.cmd' : 'tsc');

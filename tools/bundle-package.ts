@@ -72,7 +72,7 @@ const commonJsBuiltinsPlugin: Plugin = {
 /**
  * The broker uses all message codecs, and each command uses a few. Sharing them would create a hundred
  * chunks, which would cost a third of the broker's startup time and a tenth of its memory. The broker
- * therefore gets its own copy, in its own chunk.
+ * and the storage tools therefore get their own copy, in their own chunk.
  */
 const brokerCodecsPlugin: Plugin = {
   name: 'messages-of-broker',
@@ -88,7 +88,7 @@ const brokerCodecsPlugin: Plugin = {
     );
   },
 };
-const BROKER_PATH = /packages[\\/]broker[\\/]src[\\/]/;
+const BROKER_PATH = /packages[\\/](?:broker|storage-tools)[\\/]src[\\/]/;
 
 /** Converts the modules to CommonJS. The output needs no ES module loader, which Jest lacks. */
 export function writeCommonJs(modules: string, directory: string): void {

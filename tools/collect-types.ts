@@ -67,9 +67,8 @@ function sourcePath(path: string): string {
 
 /** Resolves an import to PACKAGE/PATH without extension. Returns undefined for a third-party import. */
 function resolveImport(from: string, specifier: string): string | undefined {
-  const path = specifier.replace(/\.(?:ts|js)$/, '');
-  if (path.startsWith('.')) return posix.join(posix.dirname(from), path);
-  if (!path.startsWith(OWN_SCOPE)) return undefined;
-  const packagePath = path.slice(OWN_SCOPE.length);
-  return packagePath.includes('/') ? packagePath : `${packagePath}/index`;
+  if (specifier.startsWith('.')) return posix.join(posix.dirname(from), specifier.replace(/\.[tj]s$/, ''));
+  if (!specifier.startsWith(OWN_SCOPE)) return undefined;
+  const [, name, path] = /^.*\/([^/]+)\/src\/(.+)\.ts$/.exec(import.meta.resolve(specifier))!;
+  return `${name}/${path}`;
 }

@@ -1,26 +1,52 @@
-// Resolves imports between Moldau's own sources without file system calls. Node.js would look up a
+// Resolves imports between Moldau's own sources with almost no file system calls. Node.js would look up a
 // package.json, a file and a real path for each of thousands of imports, which is half of the broker's
 // startup time.
 //
 //   ./x.ts, in packages/a/src/b/        packages/a/src/b/x.ts
-//   @moldau/a/b/x.ts                    packages/a/src/b/x.ts, matching the package's `exports`
+//   @moldau/a/b                         the file that `exports` in packages/a/package.json names
 //
 // All other imports are left to Node.js. The hook applies to everything that the process loads after this
 // file.
+import { readFileSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 
+type Exports = Readonly<Record<string, string>>;
+
 const PACKAGES = new URL('../packages/', import.meta.url).href;
-const SCOPE = '@moldau/';
+const exportsByPackage = new Map<string, Exports>();
 
 /** Returns the URL of an imported Moldau source file, or undefined for any other import. */
 export function resolveSourceImport(specifier: string, importer: string | undefined): string | undefined {
-  if (!specifier.endsWith('.ts')) return undefined;
-  if (specifier.startsWith('.')) return new URL(specifier, importer).href;
-  if (specifier.includes('/test-support/')) return undefined;
-  const path = specifier.indexOf('/', SCOPE.length);
-  return specifier.startsWith(SCOPE) && path > 0
-    ? `${PACKAGES}${specifier.slice(SCOPE.length, path)}/src${specifier.slice(path)}`
-    : undefined;
+  if (specifier.startsWith('.'))
+    return specifier.endsWith('.ts') ? new URL(specifier, importer).href : undefined;
+  // Code that installed the published packages must get those, not the sources.
+  if (importer?.startsWith(PACKAGES) !== true) return undefined;
+  const [, name, subpath] = /^@moldau\/([^/]+)(.*)$/.exec(specifier) ?? [];
+  if (name === undefined) return undefined;
+  const file = findExport(readExports(name), `.${subpath}`);
+  return file === undefined ? undefined : `${PACKAGES}${name}${file.slice(1)}`;
+}
+
+function readExports(name: string): Exports {
+  let exports = exportsByPackage.get(name);
+  if (exports === undefined) {
+    const manifest = readFileSync(new URL(`${PACKAGES}${name}/package.json`), 'utf8');
+    exports = (JSON.parse(manifest) as { exports?: Exports }).exports ?? {};
+    exportsByPackage.set(name, exports);
+  }
+  return exports;
+}
+
+/** Supports exact keys and keys with one `*`, but not conditions. */
+function findExport(exports: Exports, subpath: string): string | undefined {
+  if (subpath in exports) return exports[subpath];
+  // Like Node.js, prefer the longest key.
+  for (const [key, file] of Object.entries(exports).toSorted(([a], [b]) => b.length - a.length)) {
+    const [prefix, suffix] = key.split('*') as [string, string?];
+    if (suffix !== undefined && subpath.startsWith(prefix) && subpath.endsWith(suffix))
+      return file.replace('*', subpath.slice(prefix.length, subpath.length - suffix.length));
+  }
+  return undefined;
 }
 
 registerHooks({
