@@ -9,12 +9,12 @@ import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { Option, type Command } from 'commander';
+import { collect } from './command/option-values.ts';
 import { formatByteSize } from './output/format.ts';
+import { StatusLine } from './output/progress.ts';
 import { renderTable } from './output/table.ts';
 
 const DEFAULT_DATA = './data';
-/** Minimum interval between progress updates, in ms. */
-const PROGRESS_MS = 100;
 
 interface AdoptCommandOptions {
   readonly from: readonly string[];
@@ -26,8 +26,6 @@ interface AdoptCommandOptions {
   readonly allowMissing?: boolean;
   readonly allowGaps?: boolean;
 }
-
-const collect = (value: string, all: readonly string[] = []): string[] => [...all, value];
 
 export function addAdopt(program: Command): void {
   program
@@ -68,7 +66,7 @@ async function run(options: AdoptCommandOptions): Promise<void> {
   const { adopt } = await import('@moldau/storage-tools/adopt/adopt.ts');
   const { AdoptError } = await import('@moldau/storage-tools/adopt/adopt-error.ts');
   const data = resolve(options.data);
-  const progress = new ProgressLine();
+  const progress = new StatusLine(process.stderr.isTTY);
   try {
     const report = await adopt({
       disk: new NodeDisk(),
@@ -82,7 +80,9 @@ async function run(options: AdoptCommandOptions): Promise<void> {
       withoutGroups: options.withoutGroups === true,
       allowMissing: options.allowMissing === true,
       allowGaps: options.allowGaps === true,
-      onProgress: (now) => progress.show(now),
+      onProgress: (now) => {
+        if (progress.due) progress.draw(formatProgress(now));
+      },
     });
     progress.clear();
     process.stdout.write(reportText(report, data, options.dryRun === true));
@@ -122,24 +122,7 @@ function reportText(report: AdoptReport, data: string, dryRun: boolean): string 
   return `${table}${groups}${notices}${end}`;
 }
 
-/** A progress line that is redrawn in place. Prints nothing unless stderr is a terminal. */
-class ProgressLine {
-  #shownAt = 0;
-  #shown = false;
-
-  show({ partition, bytes, totalBytes }: AdoptProgress): void {
-    if (!process.stderr.isTTY) return;
-    const now = performance.now();
-    if (now - this.#shownAt < PROGRESS_MS) return;
-    this.#shownAt = now;
-    this.#shown = true;
-    const percent = totalBytes === 0 ? 100 : Math.floor((100 * bytes) / totalBytes);
-    process.stderr.write(
-      `\r\u001b[K${percent}% (${formatByteSize(bytes)} of ${formatByteSize(totalBytes)}) ${partition}`,
-    );
-  }
-
-  clear(): void {
-    if (this.#shown) process.stderr.write('\r\u001b[K');
-  }
+function formatProgress({ partition, bytes, totalBytes }: AdoptProgress): string {
+  const percent = totalBytes === 0 ? 100 : Math.floor((100 * bytes) / totalBytes);
+  return `${percent}% (${formatByteSize(bytes)} of ${formatByteSize(totalBytes)}) ${partition}`;
 }

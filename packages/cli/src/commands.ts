@@ -400,6 +400,6 @@ export const COMMANDS: CommandTable = {
   },
   completion: {
     summary: 'print a shell completion script for bash, zsh or fish',
-    add: async (parent) => (await import('./completion/completion.ts')).addCompletion(parent),
+    add: async (parent) => (await import('./completion/completion.ts')).addCompletion(parent, COMMANDS),
   },
 };

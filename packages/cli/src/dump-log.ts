@@ -3,14 +3,12 @@
 // Exit codes: 0 all files are readable, 1 a file is corrupt or unreadable, 2 invalid arguments.
 import { resolve } from 'node:path';
 import { SUPPORTED_FILE_NAMES } from '@moldau/storage-tools/dump/supported-file-names.ts';
-import type { DumpRow } from '@moldau/storage-tools/dump/dump-row.ts';
 import type { RecordDecoder } from '@moldau/storage-tools/dump/record-decoders.ts';
 import { DiskError } from '@moldau/runtime';
 import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
 import { Option, type Command } from 'commander';
-
-/** Output is buffered up to this many characters before it is written. */
-const CHUNK_CHARACTERS = 64 * 1024;
+import { Output } from './output/output.ts';
+import { detectTerminal } from './output/terminal.ts';
 
 interface DumpLogOptions {
   readonly printDataLog?: boolean;
@@ -53,7 +51,9 @@ export function addDumpLog(program: Command): void {
 async function run(files: readonly string[], options: DumpLogOptions): Promise<void> {
   const { dumpFile } = await import('@moldau/storage-tools/dump/dump-file.ts');
   const { rowAsJson, rowAsText } = await import('@moldau/storage-tools/dump/dump-row.ts');
-  const output = new RowWriter(options.json === true ? rowAsJson : rowAsText);
+  const format = options.json === true ? rowAsJson : rowAsText;
+  const { stdout, stderr, stdin, env: environment } = process;
+  const output = new Output(stdout, detectTerminal({ stdout, stderr, stdin, environment }, false), 'table');
   const disk = new NodeDisk();
   const decoder = selectDecoder(options);
   let errorCount = 0;
@@ -63,7 +63,7 @@ async function run(files: readonly string[], options: DumpLogOptions): Promise<v
         disk,
         decoder,
         records: options.printDataLog === true || (decoder !== undefined && decoder !== 'none'),
-        sink: (row) => output.row(row),
+        sink: (row) => output.write(`${format(row)}\n`),
       });
       await output.flush();
       if (found === undefined) {
@@ -92,31 +92,4 @@ function selectDecoder(options: DumpLogOptions): RecordDecoder | undefined {
   if (options.clusterMetadataDecoder === true) return 'metadata';
   if (options.shareGroupStateDecoder === true) return 'share-state';
   return options.plain === true ? 'none' : undefined;
-}
-
-/** Writes rows to stdout with backpressure. */
-class RowWriter {
-  readonly #format: (row: DumpRow) => string;
-  #text = '';
-
-  constructor(format: (row: DumpRow) => string) {
-    this.#format = format;
-    process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-      // The reader (head, less) closed the pipe.
-      if (error.code !== 'EPIPE') throw error;
-      process.exit();
-    });
-  }
-
-  row(row: DumpRow): Promise<void> | void {
-    this.#text += `${this.#format(row)}\n`;
-    if (this.#text.length >= CHUNK_CHARACTERS) return this.flush();
-  }
-
-  async flush(): Promise<void> {
-    const text = this.#text;
-    this.#text = '';
-    if (text === '' || process.stdout.write(text)) return;
-    await new Promise<void>((resume) => process.stdout.once('drain', resume));
-  }
 }

@@ -63,12 +63,18 @@ export function addBucketOptions(command: Command): Command {
     .option('--s3-endpoint <url>', 'the endpoint of an S3-compatible object store');
 }
 
+export function requireBucket({ bucket }: BucketOptions): string {
+  if (bucket === undefined) throw usageFailure('No bucket was specified.', 'Use --bucket or MOLDAU_BUCKET.');
+  return bucket;
+}
+
 /** Connects to the database and the bucket, runs `work`, and disconnects. */
 export async function withClusterAndBucket<Result>(
-  { cluster, bucket, s3Endpoint: endpoint }: BucketOptions,
+  options: BucketOptions,
   work: (context: RecoveryContext) => Promise<Result>,
 ): Promise<Result> {
-  if (bucket === undefined) throw usageFailure('No bucket was specified.', 'Use --bucket or MOLDAU_BUCKET.');
+  const { cluster, s3Endpoint: endpoint } = options;
+  const bucket = requireBucket(options);
   const { withCluster } = await import('@moldau/storage-tools/recovery/open-recovery.ts');
   return withClusterDatabase(cluster, (deps) => withCluster({ ...deps, bucket, endpoint }, work));
 }

@@ -1,25 +1,22 @@
 // `moldau cluster repair`: shows the offsets of a partition that are lost, and on request skips them so that
 // the partition is served again.
 
-import { Option, type Command } from 'commander';
+import type { Command } from 'commander';
 import type { LostOffsets } from '@moldau/storage-tools/repair/repair-cluster-partition.ts';
 import { localCommand, commandAction } from '../command/client-command.ts';
-import { notFound, usageFailure } from '../command/command-failure.ts';
+import { notFound } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
 import { pluralize } from '../output/format.ts';
 import type { View } from '../output/output.ts';
 import { integerInRange } from '../command/option-values.ts';
-import { clusterOption, withClusterDatabase } from './connection.ts';
+import { addBucketOptions, type BucketOptions, requireBucket, withClusterDatabase } from './connection.ts';
 
-interface RepairOptions {
-  readonly cluster?: string;
-  readonly bucket?: string;
-  readonly s3Endpoint?: string;
+interface RepairOptions extends BucketOptions {
   readonly acceptDataLoss?: boolean;
 }
 
 export function addClusterRepair(parent: Command): void {
-  localCommand(parent, 'repair')
+  addBucketOptions(localCommand(parent, 'repair'))
     .description(
       'Read a whole partition and show the offsets whose object is missing or corrupt. With ' +
         '--accept-data-loss, permanently skip those offsets so that the partition is served again. ' +
@@ -27,11 +24,6 @@ export function addClusterRepair(parent: Command): void {
     )
     .argument('<topic>', 'the topic')
     .argument('<partition>', 'the partition number', integerInRange(0))
-    .addOption(clusterOption())
-    .addOption(
-      new Option('--bucket <url>', 'the bucket of the cluster, s3://name/prefix').env('MOLDAU_BUCKET'),
-    )
-    .option('--s3-endpoint <url>', 'the endpoint of an S3-compatible object store')
     .option('--accept-data-loss', 'replace the lost offsets with empty batches; this cannot be undone')
     .action(
       commandAction<RepairOptions>(async ({ output }, options, topic: string, partition: number) => {
@@ -46,11 +38,12 @@ export function addClusterRepair(parent: Command): void {
 }
 
 async function repair(
-  { cluster, bucket, s3Endpoint: endpoint, acceptDataLoss = false }: RepairOptions,
+  options: RepairOptions,
   topic: string,
   partition: number,
 ): Promise<LostOffsets[] | undefined> {
-  if (bucket === undefined) throw usageFailure('No bucket was specified.', 'Use --bucket or MOLDAU_BUCKET.');
+  const { cluster, s3Endpoint: endpoint, acceptDataLoss = false } = options;
+  const bucket = requireBucket(options);
   const { openBucket } = await import('@moldau/runtime/node/open-bucket.ts');
   const { repairClusterPartition } = await import('@moldau/storage-tools/repair/repair-cluster-partition.ts');
   return withClusterDatabase(cluster, async (deps) => {

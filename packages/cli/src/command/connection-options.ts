@@ -12,14 +12,17 @@
 
 import { readFileSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import type { Profile, ProfileFile } from '../profile/profile-store.ts';
+import {
+  type Profile,
+  type ProfileFile,
+  SASL_MECHANISMS,
+  type SaslMechanism,
+} from '../profile/profile-store.ts';
 import { usageFailure } from './command-failure.ts';
 import { hiddenAlias } from './option-alias.ts';
-import { collectList, parseDuration } from './option-values.ts';
+import { collectList, parseDuration, tryParseAddress } from './option-values.ts';
 
 export const DEFAULT_BROKERS = ['localhost:9092'] as const;
-export const SASL_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const;
-export type SaslMechanism = (typeof SASL_MECHANISMS)[number];
 
 const DEFAULT_TIMEOUT = 30_000;
 const HELP_GROUP = 'Connection options:';
@@ -89,8 +92,8 @@ function parseBrokers(text: string, all: readonly string[] = []): string[] {
 /** Returns an error message if the list is empty or an address is invalid. */
 function validateBrokers(brokers: readonly string[]): string | undefined {
   const invalid = brokers.find((broker) => {
-    const [, port] = /^(?:\[[^\]]+\]|[^:\s]+):(\d{1,5})$/.exec(broker) ?? [];
-    return port === undefined || Number(port) < 1 || Number(port) > 65_535;
+    const address = tryParseAddress(broker);
+    return address === undefined || address.port === 0 || /\s/.test(address.host);
   });
   if (invalid !== undefined)
     return `"${invalid}" is not of the form host:port, such as localhost:9092 or [::1]:9092.`;

@@ -103,7 +103,7 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'profile remove': ['moldau profile remove prod'],
   adopt: ['moldau adopt --from /var/lib/kafka/data --data ./data --dry-run'],
   'dump-log': [
-    'moldau dump-log data/topics/orders-0/00000000000000000000.log --print-data-log',
+    'moldau dump-log data/logs/orders-0/00000000000000000000.log --print-data-log',
     'moldau dump-log --offsets-decoder /var/lib/kafka/data/__consumer_offsets-7/00000000000000000000.log',
   ],
   completion: [

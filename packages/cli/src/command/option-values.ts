@@ -52,15 +52,19 @@ export function collectPairs(
   return { ...previous, [text.slice(0, at).trim()]: text.slice(at + 1) };
 }
 
-/** Parses `host:port` or `[::1]:port`. @throws InvalidArgumentError */
-export function parseAddress(text: string): Address {
+/** Parses `host:port` or `[::1]:port`. Returns undefined if the text is invalid. */
+export function tryParseAddress(text: string): Address | undefined {
   const match = /^(?:\[([^\]]+)\]|([^:]+)):(\d+)$/.exec(text);
   const port = Number(match?.[3]);
-  const host = match?.[1] ?? match?.[2];
-  if (host === undefined || !Number.isInteger(port) || port > 65_535) {
+  return match === null || port > 65_535 ? undefined : { host: match[1] ?? match[2]!, port };
+}
+
+/** Like tryParseAddress, for options. @throws InvalidArgumentError */
+export function parseAddress(text: string): Address {
+  const address = tryParseAddress(text);
+  if (address === undefined)
     throw new InvalidArgumentError('Expected host:port, such as 127.0.0.1:9092 or [::1]:9092.');
-  }
-  return { host, port };
+  return address;
 }
 
 const UNIT_MS: Readonly<Record<string, number>> = {

@@ -187,9 +187,14 @@ function applyStyle(command: Command): Command {
     .configureHelp({
       helpWidth: Math.min(process.stdout.columns ?? 100, 100),
       styleTitle: (text) => styleTitle(text),
-      // Omit aliases from the command list to keep it readable.
+      // Aliases are hidden, both in the command list and in the usage line.
       subcommandTerm: (sub) => sub.name(),
+      commandUsage: (each) => `${commandPath(each)} ${each.usage()}`,
     });
+}
+
+function commandPath(command: Command): string {
+  return command.parent === null ? command.name() : `${commandPath(command.parent)} ${command.name()}`;
 }
 
 /** commander strips the escape codes if there is no terminal or NO_COLOR is set. */

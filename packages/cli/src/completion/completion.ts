@@ -5,6 +5,7 @@
 
 import { Option, type Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';
+import type { CommandTable } from '../command/program.ts';
 
 const SCRIPTS: Readonly<Record<string, string>> = {
   bash: `# bash completion of moldau: add this to ~/.bashrc:  source <(moldau completion bash)
@@ -37,7 +38,7 @@ complete -c moldau -f -a '(__moldau_complete)'
 `,
 };
 
-export function addCompletion(parent: Command): void {
+export function addCompletion(parent: Command, table: CommandTable): void {
   parent
     .command('completion')
     .description(
@@ -49,7 +50,7 @@ export function addCompletion(parent: Command): void {
     .action(async (words: string[], options: { words?: boolean }) => {
       if (options.words === true) {
         const { getCompletions } = await import('./completions.ts');
-        for (const { word, summary } of await getCompletions(words))
+        for (const { word, summary } of await getCompletions(table, words))
           process.stdout.write(`${word}\t${summary}\n`);
         return;
       }

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { COMMANDS } from '../commands.ts';
 import { getCompletions } from './completions.ts';
 
 const words = async (...typed: string[]): Promise<string[]> =>
-  (await getCompletions(typed)).map(({ word }) => word);
+  (await getCompletions(COMMANDS, typed)).map(({ word }) => word);
 
 test('completes commands, options and option values', async () => {
   assert.deepEqual(await words('to'), ['topics', 'tokens']);

@@ -6,13 +6,12 @@
 // - Completion never prints an error. If a lookup fails, there are no candidates.
 
 import type { Command, Option } from 'commander';
-import { COMMANDS } from '../commands.ts';
 import {
   resolveConnectionConfig,
   createProcessSource,
   type ConnectionOptions,
 } from '../command/connection-options.ts';
-import { createProgram } from '../command/program.ts';
+import { type CommandTable, createProgram } from '../command/program.ts';
 import { readProfiles } from '../profile/profile-store.ts';
 
 /** Timeout for fetching topic or group names, in ms. */
@@ -24,11 +23,14 @@ export interface Completion {
 }
 
 /** @param words the words after `moldau`. The last one is being typed and may be empty. */
-export async function getCompletions(words: readonly string[]): Promise<readonly Completion[]> {
+export async function getCompletions(
+  table: CommandTable,
+  words: readonly string[],
+): Promise<readonly Completion[]> {
   const current = words.at(-1) ?? '';
   const typed = current === '=' ? '' : current;
   const before = withoutHelp(words.slice(0, -1));
-  const program = await createProgram(COMMANDS, before, '');
+  const program = await createProgram(table, before, '');
   const { command, operands, options, pendingOption } = parseWords(program, before);
   const found = await findCandidates(command, operands, options, pendingOption, typed);
   return found.filter(({ word }) => word.startsWith(typed));

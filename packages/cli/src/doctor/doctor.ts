@@ -5,12 +5,13 @@
 //     ──> advertised addresses ──same steps──> partitions, storage, reads, clocks
 
 import type { BrokerInfo, TopicInfo } from '@moldau/client/cluster/cluster.ts';
+import type { Address } from '@moldau/runtime';
 import { type Command, Option } from 'commander';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
 import { explainError, usageFailure } from '../command/command-failure.ts';
 import type { SaslConfig } from '../command/connection-options.ts';
 import { EXIT } from '../command/exit-code.ts';
-import { collect } from '../command/option-values.ts';
+import { collect, parseAddress } from '../command/option-values.ts';
 import { pluralize } from '../output/format.ts';
 import type { View } from '../output/output.ts';
 import type { Terminal, TextStyle } from '../output/terminal.ts';
@@ -80,7 +81,7 @@ async function runChecks(context: CommandContext): Promise<readonly Finding[]> {
   const stepTimeoutMs = Math.min(timeout, STEP_TIMEOUT_MS);
   const security = `${tls === undefined ? 'no TLS' : 'TLS'}, ${sasl === undefined ? 'no SASL' : describeSasl(sasl)}`;
   const findings: Finding[] = [ok('config', `${brokers.join(', ')} from ${source}; ${security}`)];
-  const bootstrap = brokers.map(splitAddress);
+  const bootstrap = brokers.map(parseAddress);
   const probes = await Promise.all(
     bootstrap.map(({ host, port }) => probeAddress(host, port, tls, stepTimeoutMs)),
   );
@@ -192,16 +193,6 @@ async function checkVersions(context: CommandContext): Promise<readonly Finding[
   } catch (error) {
     return [skipped('versions', explainError(error).message)];
   }
-}
-
-interface Address {
-  readonly host: string;
-  readonly port: number;
-}
-
-function splitAddress(address: string): Address {
-  const at = address.lastIndexOf(':');
-  return { host: address.slice(0, at).replace(/^\[|\]$/g, ''), port: Number(address.slice(at + 1)) };
 }
 
 const MARKS: Readonly<Record<CheckStatus, readonly [string, TextStyle]>> = {

@@ -45,36 +45,54 @@ function formatBar(fraction: number): string {
   return `[${'█'.repeat(full)}${'░'.repeat(BAR_WIDTH - full)}] ${percent}`;
 }
 
-export class Progress {
-  readonly #label: string;
-  readonly #total: number | undefined;
-  readonly #started = performance.now();
+/** A line on stderr that is redrawn in place. */
+export class StatusLine {
   readonly #enabled: boolean;
   #drawnAt = performance.now();
   #drawn = false;
 
-  constructor(terminal: Terminal, label: string, total?: number) {
-    this.#label = label;
-    this.#total = total;
-    this.#enabled = terminal.errorInteractive;
+  constructor(enabled: boolean) {
+    this.#enabled = enabled;
   }
 
-  /** Cheap enough to call for every record, because `detail` is evaluated only on redraw. */
-  update(done: number, detail?: () => ProgressDetail): void {
-    if (!this.#enabled) return;
-    const now = performance.now();
-    if (now - this.#drawnAt < REDRAW_MS) return;
-    this.#drawnAt = now;
+  /** True if it is time to redraw the line. */
+  get due(): boolean {
+    return this.#enabled && performance.now() - this.#drawnAt >= REDRAW_MS;
+  }
+
+  draw(text: string): void {
+    this.#drawnAt = performance.now();
     this.#drawn = true;
-    const state = { label: this.#label, done, total: this.#total, elapsed: now - this.#started };
-    process.stderr.write(
-      `\r\u001b[2K${formatProgressLine(detail === undefined ? state : { ...state, detail: detail() })}`,
-    );
+    process.stderr.write(`\r\u001b[2K${text}`);
   }
 
   /** Erases the line. */
   clear(): void {
     if (this.#drawn) process.stderr.write('\r\u001b[2K');
     this.#drawn = false;
+  }
+}
+
+export class Progress extends StatusLine {
+  readonly #label: string;
+  readonly #total: number | undefined;
+  readonly #started = performance.now();
+
+  constructor(terminal: Terminal, label: string, total?: number) {
+    super(terminal.errorInteractive);
+    this.#label = label;
+    this.#total = total;
+  }
+
+  /** Cheap enough to call for every record, because `detail` is evaluated only on redraw. */
+  update(done: number, detail?: () => ProgressDetail): void {
+    if (!this.due) return;
+    const state = {
+      label: this.#label,
+      done,
+      total: this.#total,
+      elapsed: performance.now() - this.#started,
+    };
+    this.draw(formatProgressLine(detail === undefined ? state : { ...state, detail: detail() }));
   }
 }

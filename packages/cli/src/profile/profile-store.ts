@@ -15,8 +15,10 @@ import { mkdirSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { usageFailure } from '../command/command-failure.ts';
-import type { SaslMechanism } from '../command/connection-options.ts';
 import { writePrivateFile } from '../command/private-file.ts';
+
+export const SASL_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const;
+export type SaslMechanism = (typeof SASL_MECHANISMS)[number];
 
 export interface Profile {
   readonly brokers: readonly string[];

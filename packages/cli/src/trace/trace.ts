@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import type { Command } from 'commander';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';
-import { collectList } from '../command/option-values.ts';
+import { collectList, tryParseAddress } from '../command/option-values.ts';
 import { formatByteSize } from '../output/format.ts';
 import { escapeControlChars } from '../output/table.ts';
 import type { DecodedMessage } from './decode.ts';
@@ -59,10 +59,9 @@ export function addTrace(parent: Command): void {
 }
 
 function parseEndpoint(text: string): Endpoint {
-  const match = /^(?:\[([^\]]+)\]|([^:]+)):(\d+)$/.exec(text);
-  const port = Number(match?.[3]);
-  if (match === null || port > 65_535) throw usageFailure(`"${text}" is not of the form host:port.`);
-  return { host: match[1] ?? match[2]!, port };
+  const address = tryParseAddress(text);
+  if (address === undefined) throw usageFailure(`"${text}" is not of the form host:port.`);
+  return address;
 }
 
 class TracePrinter implements TraceEvents {
