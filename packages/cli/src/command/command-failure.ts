@@ -73,6 +73,10 @@ export function notFound(message: string, hint?: string): CommandFailure {
   return new CommandFailure(EXIT.notFound, message, hint);
 }
 
+export function noSuchGroup(...groups: readonly string[]): CommandFailure {
+  return notFound(`There is no group ${groups.join(', ')}.`, '"moldau groups list" lists the groups.');
+}
+
 /**
  * The fields of KafkaError used here. A structural check avoids loading the client in commands that never
  * connect.

@@ -2,9 +2,9 @@
 
 import type { Command } from 'commander';
 import { clientCommand, addYesOption, commandAction } from '../command/client-command.ts';
+import { noSuchGroup } from '../command/command-failure.ts';
 import { collectResults } from '../command/batch-results.ts';
 import { formatNames } from '../output/format.ts';
-import { noSuchGroup } from './helpers.ts';
 
 export function addGroupsDelete(parent: Command): void {
   addYesOption(clientCommand(parent, 'delete <groups...>'))

@@ -3,8 +3,8 @@
 import type { Command } from 'commander';
 import type { TopicPartition } from '@moldau/client';
 import { clientCommand, commandAction } from '../command/client-command.ts';
+import { noSuchGroup } from '../command/command-failure.ts';
 import { collectResults } from '../command/batch-results.ts';
-import { noSuchGroup } from './helpers.ts';
 
 export function addGroupsDescribe(parent: Command): void {
   clientCommand(parent, 'describe <groups...>').action(

@@ -4,7 +4,7 @@
 import type { Command } from 'commander';
 import { notFound } from '../command/command-failure.ts';
 import { clientCommand, commandAction } from '../command/client-command.ts';
-import { formatOffsets } from './helpers.ts';
+import { formatOffsets } from './offsets-file.ts';
 
 export function addGroupsExport(parent: Command): void {
   clientCommand(parent, 'export <group>')

@@ -4,9 +4,9 @@ import { readFileSync } from 'node:fs';
 import type { SeekTarget } from '@moldau/client/admin/groups/seek-group.ts';
 import type { Command } from 'commander';
 import { addYesOption, clientCommand, commandAction } from '../command/client-command.ts';
-import { usageFailure } from '../command/command-failure.ts';
+import { noSuchGroup, usageFailure } from '../command/command-failure.ts';
 import { collectList, TIME_FORMATS, tryParseTime } from '../command/option-values.ts';
-import { noSuchGroup, parseOffsets } from './helpers.ts';
+import { parseOffsets } from './offsets-file.ts';
 
 interface SeekOptions {
   readonly to: string;

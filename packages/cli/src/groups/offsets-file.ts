@@ -1,13 +1,7 @@
-// Helpers shared by the `moldau groups` commands: the error for unknown groups and the offsets file format.
-
-import { type CommandFailure, notFound, usageFailure } from '../command/command-failure.ts';
-
-export function noSuchGroup(...groups: readonly string[]): CommandFailure {
-  return notFound(`There is no group ${groups.join(', ')}.`, '"moldau groups list" lists the groups.');
-}
-
 // An offsets file has `topic,partition,offset` lines and no header, like the output of `kafka-consumer-groups
 // --export`. Topic names cannot contain commas.
+
+import { usageFailure } from '../command/command-failure.ts';
 
 export interface FileOffset {
   readonly topic: string;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { formatOffsets, parseOffsets } from './helpers.ts';
+import { formatOffsets, parseOffsets } from './offsets-file.ts';
 
 test('round-trips exported offsets and accepts comments and quotes', () => {
   const offsets = [
