@@ -3,15 +3,10 @@
 // cluster.
 import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { poll } from '@moldau/runtime/test-support/poll.ts';
 import { startChild } from '../child.ts';
 import { serverPort, startServer, type System, type SystemName } from './system.ts';
-
-// Locates Apache Kafka: the script that starts a broker, and the jars, which include the load generators.
-//
-// The script is in `shared/services` beside this repository (or under MOLDAU_SHARED). Its first run downloads
-// the jars into KAFKA_DIST.
 
 export const KAFKA_VERSION = '4.4.0';
 /** The first start downloads about 120 jars with Maven. */
@@ -31,16 +26,8 @@ export class NotFound extends Error {
 
 /** Locates Kafka, downloading its jars if necessary. */
 export async function findKafka(root: string, scratch: string): Promise<KafkaHome> {
-  const shared = resolve(root, process.env['MOLDAU_SHARED'] ?? join('..', 'shared'));
-  const services = join(shared, 'services');
+  const services = join(root, 'test', 'services');
   const script = join(services, 'kafka-foreground');
-  if (!existsSync(script)) {
-    throw new NotFound(
-      `cannot find the script that starts Apache Kafka at ${script}. The benchmark needs Kafka for ` +
-        'the comparison and for its load generators. Put the shared directory beside the repository, ' +
-        'or set MOLDAU_SHARED.',
-    );
-  }
   const dist = process.env['KAFKA_DIST'] ?? join(tmpdir(), `kafka-dist-${KAFKA_VERSION}`);
   if (!existsSync(join(dist, 'ok'))) await install(script, dist, scratch);
   return { services, dist };

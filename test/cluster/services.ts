@@ -1,5 +1,5 @@
 // Runs a real PostgreSQL with a synchronous standby and a real S3 store, on private ports and in a private
-// directory. Tests can kill either. Uses the scripts in ../shared/services (or MOLDAU_SHARED).
+// directory. Tests can kill either. Uses the scripts in test/services.
 //
 //   primary == every commit waits for ==> standby
 //   kill primary, promote standby         at most once per instance: the old primary must not restart
@@ -7,7 +7,7 @@ import { execFile, execFileSync } from 'node:child_process';
 import { existsSync, rmSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, readFile, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { StoredObject } from '@moldau/runtime';
@@ -36,17 +36,15 @@ const STORE_SECOND_RANGE_OFFSET = 10_000;
 
 /**
  * Returns the directory of the service scripts.
- * @throws MissingToolError if the scripts are missing or cannot run on this machine
+ * @throws MissingToolError if the scripts cannot run on this machine
  */
 export function serviceScripts(): string {
-  const scripts = join(process.env['MOLDAU_SHARED'] ?? resolve(root, '..', 'shared'), 'services');
-  if (!existsSync(join(scripts, 'postgres.sh')))
+  const canInstall = process.getuid?.() === 0 && findCommand(['apt-get']) !== undefined;
+  if (!canInstall && !existsSync('/usr/lib/postgresql'))
     throw new MissingToolError(
-      `the scripts that start PostgreSQL and the S3 store were not found in ${scripts}; set MOLDAU_SHARED`,
+      "the test services require Debian's postgresql package, or root to install it",
     );
-  if (process.getuid?.() !== 0 || findCommand(['runuser']) === undefined)
-    throw new MissingToolError('starting PostgreSQL and the S3 store requires root on Debian');
-  return scripts;
+  return join(root, 'test', 'services');
 }
 
 export class Services {

@@ -1,5 +1,5 @@
-// Runs a real service with its script from ../shared/services (or MOLDAU_SHARED). It has private ports and a
-// private directory, so that a test can kill it.
+// Runs a real service with its script from test/services. It has private ports and a private directory, so
+// that a test can kill it.
 import { execFile, execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { chmod } from 'node:fs/promises';

@@ -1,19 +1,15 @@
-// Creates a separate database for a test file, in the PostgreSQL server that `services/postgres.sh` starts.
-// That script is in the `shared` directory next to the repository (or in MOLDAU_SHARED). If it is missing,
-// the tests are skipped, or fail with CI=true.
+// Creates a separate database for a test file, in the PostgreSQL server of `test/services/postgres.sh`. If that
+// server is not running, the tests are skipped. With CI=true, the server is started and must come up.
 //
 //     const database = await testDatabase('feed');
-//     describe('the feed', { skip: database.missing }, () => { ... openPostgres({ url: database.url, ... })
-//     });
+//     describe('the feed', { skip: database.missing }, () => { ... });
 //     after(() => database.drop());
 import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Client } from 'pg';
 
-const root = join(dirname(fileURLToPath(import.meta.url)), '../src', '../src', '../src', '../src');
+const script = join(import.meta.dirname, '../../../test/services/postgres.sh');
 const host = '127.0.0.1';
 const port = Number(process.env['PG_PORT'] ?? 55432);
 
@@ -29,15 +25,17 @@ export interface TestDatabase {
 
 /** @param name letters, digits and `_`. The process ID is appended to make it unique. */
 export async function testDatabase(name: string): Promise<TestDatabase> {
-  const script = join(process.env['MOLDAU_SHARED'] ?? join(root, '..', 'shared'), 'services', 'postgres.sh');
   const database = `test_${name}_${process.pid}`;
   const url = `postgres://postgres@${host}:${port}/${database}`;
-  if (!existsSync(script)) {
-    const missing = `PostgreSQL is not available for tests: ${script} is missing`;
-    if (process.env['CI'] === 'true') throw new Error(missing);
-    return { missing, url, host, port, drop: async () => undefined };
+  if (process.env['CI'] === 'true') await promisify(execFile)(script, ['start']);
+  else {
+    try {
+      await runAdminSql('select 1');
+    } catch {
+      const missing = `PostgreSQL is not running on port ${port}; run test/services/postgres.sh start`;
+      return { missing, url, host, port, drop: async () => undefined };
+    }
   }
-  await promisify(execFile)(script, ['start']);
   await runAdminSql(`create database ${database}`);
   const drop = (): Promise<void> => runAdminSql(`drop database if exists ${database} with (force)`);
   return { missing: false, url, host, port, drop };

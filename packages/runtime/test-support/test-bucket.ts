@@ -1,14 +1,11 @@
-// Gives a test file its own prefix in a bucket on the S3 server that `services/s3.sh` starts. That script is
-// in the `shared` directory next to this repository, or in MOLDAU_SHARED. If it is missing, the tests are
-// skipped, or fail if CI=true.
+// Gives a test file its own prefix in a bucket on the S3 server of `test/services/s3.sh`. If that server is not
+// running, the tests are skipped. With CI=true, the server is started and must come up.
+//
 //     const bucket = await testBucket('merges');
-//     describe('merging', { skip: bucket.missing }, () => { ... openBucket({ ...bucket.options, clock, random
-//     }) });
+//     describe('merging', { skip: bucket.missing }, () => { ... });
 //     after(() => bucket.drop());
 import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { buffer } from 'node:stream/consumers';
 import { NodeClock } from '../src/node/node-clock.ts';
@@ -16,7 +13,7 @@ import { NodeRandom } from '../src/node/node-random.ts';
 import { openBucket, type BucketOptions } from '../src/node/open-bucket.ts';
 import { S3Client } from '../src/node/s3-client.ts';
 
-const root = join(dirname(fileURLToPath(import.meta.url)), '../src', '../src', '../src');
+const script = join(import.meta.dirname, '../../../test/services/s3.sh');
 
 const CREDENTIALS = { accessKeyId: 'access', secretAccessKey: 'secretsecret' };
 
@@ -34,19 +31,20 @@ export interface TestBucket {
  *   only to test bucket creation.
  */
 export async function testBucket(name: string, isNew = false): Promise<TestBucket> {
-  const script = join(process.env['MOLDAU_SHARED'] ?? join(root, '..', 'shared'), 'services', 's3.sh');
   const unique = `test-${name}-${process.pid}`;
   const options = {
     bucket: isNew ? `s3://${unique}` : `s3://test/${unique}`,
     endpoint: `http://127.0.0.1:${process.env['S3_PORT'] ?? 9000}`,
     credentials: CREDENTIALS,
   };
-  if (!existsSync(script)) {
-    const missing = `no S3 server is available for tests: ${script} is missing`;
-    if (process.env['CI'] === 'true') throw new Error(missing);
+  const isRequired = process.env['CI'] === 'true';
+  try {
+    await promisify(execFile)(script, [isRequired ? 'start' : 'status']);
+  } catch (error) {
+    if (isRequired) throw error;
+    const missing = `no S3 server is running at ${options.endpoint}; run test/services/s3.sh start`;
     return { missing, options, drop: async () => undefined };
   }
-  await promisify(execFile)(script, ['start']);
   const drop = async (): Promise<void> => {
     const bucketOptions = { ...options, clock: new NodeClock(), random: new NodeRandom() };
     const store = await openBucket(bucketOptions);

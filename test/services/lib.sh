@@ -1,0 +1,95 @@
+# Functions shared by the service scripts. Sets `name`, `here`, `dir` (the data directory), `log` and `pidfile`.
+set -euo pipefail
+name=$(basename "$0" .sh)
+here=$(cd "$(dirname "$0")" && pwd)
+dir=${SERVICES_DIR:-/tmp/services}/$name
+log=$dir/log
+pidfile=$dir/pid
+mkdir -p "$dir"
+
+say() { echo "$name: $*"; }
+die() { echo "$name: $*" >&2; exit 1; }
+
+# Only one command per service runs at a time. Child processes must close fd 9, or they would hold the lock.
+exec 9>"$dir/lock"
+flock -w 300 9 || die "timed out waiting for another $name.sh"
+
+# install WHAT COMMAND...: runs an installation step and prints its output only if it fails.
+install() {
+  local what=$1; shift
+  say "installing $what"
+  "$@" >"$dir/install.log" 2>&1 9>&- && return
+  tail -20 "$dir/install.log" >&2
+  die "could not install $what; see $dir/install.log"
+}
+
+# Downloads the dependencies of $name/pom.xml to $dir/lib, unless that file is unchanged.
+maven_jars() {
+  local pom=$here/$name/pom.xml
+  if cmp -s "$pom" "$dir/pom.xml"; then return; fi
+  rm -rf "$dir/lib"
+  install "jars" mvn -q -B -f "$pom" dependency:copy-dependencies -DoutputDirectory="$dir/lib"
+  cp "$pom" "$dir/pom.xml"
+}
+
+require_free_ports() {
+  local port
+  for port; do
+    if (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null; then die "port $port is already in use"; fi
+  done
+}
+
+# Prints the start time of a process in clock ticks, or nothing if it has exited. Unlike `kill -0`, this treats
+# a zombie as exited. Some containers never reap zombies.
+start_time() { sed -n 's/.*) //; /^[ZX]/!p' "/proc/$1/stat" 2>/dev/null | cut -d' ' -f20; }
+
+# Prints the PID of the service, or fails if it is not running. The start time guards against PID reuse.
+service_pid() {
+  local pid started
+  { read -r pid started <"$pidfile"; } 2>/dev/null || return 1
+  [ -n "$pid" ] && [ "$(start_time "$pid")" = "$started" ] && echo "$pid"
+}
+is_running() { service_pid >/dev/null; }
+
+# spawn COMMAND...: runs the service detached, with its output in $log.
+spawn() {
+  setsid "$@" >"$log" 2>&1 </dev/null 9>&- &
+  echo "$! $(start_time $!)" >"$pidfile"
+}
+
+# wait_for SECONDS COMMAND...: polls until COMMAND succeeds. Fails immediately if the service exits.
+wait_for() {
+  local deadline=$((SECONDS + $1)); shift
+  until "$@" >/dev/null 2>&1; do
+    if ! is_running; then tail -20 "$log" >&2; die "exited during startup; see $log"; fi
+    if [ $SECONDS -ge $deadline ]; then tail -20 "$log" >&2; die "startup timed out; see $log"; fi
+    sleep 0.2
+  done
+}
+
+http() { curl -fsS -o /dev/null --max-time 5 "$@"; }
+
+# Default commands. A script defines cmd_start, `is_ready` and `url`, and may override the others.
+
+# Sends SIGTERM, then SIGKILL after `stop_seconds`.
+cmd_stop() {
+  local pid i
+  if pid=$(service_pid); then
+    kill "$pid"
+    for i in $(seq $((${stop_seconds:-10} * 10))); do is_running || break; sleep 0.1; done
+    if is_running; then kill -9 "$pid"; sleep 0.3; fi
+    say "stopped"
+  else say "not running"; fi
+  rm -f "$pidfile"
+}
+cmd_clean() { cmd_stop; rm -rf "$dir/data"; }
+cmd_status() { if is_ready 2>/dev/null; then say "ready at $url"; else say "not ready"; return 1; fi; }
+
+# main COMMAND: calls the function cmd_COMMAND.
+main() {
+  if ! declare -F "cmd_${1:-}" >/dev/null; then
+    echo "usage: $name.sh $(declare -F | sed -n 's/^declare -f cmd_//p' | paste -sd'|')" >&2
+    exit 2
+  fi
+  "cmd_$1"
+}

@@ -1,0 +1,19 @@
+#!/usr/bin/env bash
+# A single OpenSearch node, built from the published jars.
+source "$(dirname "$0")/lib.sh"
+OPENSEARCH_PORT=${OPENSEARCH_PORT:-9200}
+OPENSEARCH_TRANSPORT_PORT=${OPENSEARCH_TRANSPORT_PORT:-9300}
+url=http://127.0.0.1:$OPENSEARCH_PORT
+
+is_ready() { http "$url/_cluster/health?wait_for_status=yellow&timeout=4s"; }
+cmd_start() {
+  if ! is_running; then
+    maven_jars
+    require_free_ports "$OPENSEARCH_PORT" "$OPENSEARCH_TRANSPORT_PORT"
+    spawn java -Xms512m -Xmx512m -Dorg.apache.logging.log4j.level=INFO -cp "$dir/lib/*" \
+      "$here/opensearch/OpenSearchMain.java" "$dir" "$OPENSEARCH_PORT" "$OPENSEARCH_TRANSPORT_PORT"
+  fi
+  wait_for 180 is_ready
+  say "ready at $url"
+}
+main "$@"
