@@ -8,8 +8,8 @@ import { CONFIG_SECTIONS } from './doc-tables.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
-test('the operations documentation describes every Moldau-specific limit', () => {
-  const page = readFileSync(join(root, 'docs', 'operations.md'), 'utf8');
+test('the limits page describes every Moldau-specific limit', () => {
+  const page = readFileSync(join(root, 'docs/reference/limits.md'), 'utf8');
   const limits = [...BROKER_CONFIG_DEFS.keys()].filter((name) => /^moldau\.(.*\.)?max\./.test(name));
   assert.ok(limits.length > 5, 'the limits were found');
   assert.deepEqual(

@@ -20,7 +20,8 @@ const PAGES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = 
   'docs/reference/compatibility.md': { ...API_SECTIONS, ...CONFORMANCE_SECTIONS },
   'docs/guides/connect/migrating-from-kafka-connect.md': REST_SECTIONS,
   'docs/reference/connector-configs.md': CONNECTOR_SECTIONS,
-  'docs/operations/README.md': { ...MEMORY_SECTIONS, ...STORAGE_SECTIONS },
+  'docs/operations/sizing.md': MEMORY_SECTIONS,
+  'docs/reference/limits.md': STORAGE_SECTIONS,
 };
 
 const onlyCheck = process.argv.includes('--check');

@@ -10,7 +10,7 @@
 //   rates      1/32  quota rates                                    security/quotas/tracked-clients.ts
 //   metrics    1/32  pushed client metrics                          observability/client-metrics/
 //
-// `maxResidentBytes` is the limit on the resident set size that docs/operations/README.md documents and that
+// `maxResidentBytes` is the limit on the resident set size that docs/operations/sizing.md documents and that
 // tests verify.
 import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
