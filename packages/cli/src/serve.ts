@@ -278,7 +278,7 @@ function readConfig(
     [...(options.set ?? []), ...toDeploymentConfigs(options)],
     process.env,
   );
-  for (const warning of warnings) logger.warn(warning);
+  for (const reason of warnings) logger.warn({ event: 'config.ignored', reason }, 'config ignored');
   for (const problem of errors) process.stderr.write(`moldau: ${problem}\n`);
   return errors.length > 0 ? undefined : config;
 }

@@ -30,6 +30,7 @@ test('logs a repeated denial once a minute, with its count', () => {
   audit.denied(BOB, 'write', 'topic orders');
   assert.deepEqual(lines[2], {
     level: 30,
+    event: 'audit.entry',
     audit: 'denied',
     user: 'bob',
     from: '10.0.0.9',

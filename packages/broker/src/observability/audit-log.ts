@@ -115,7 +115,10 @@ export class AuditLog {
   }
 
   #write({ principal, clientHost }: Actor, audit: string, fields: Readonly<Record<string, unknown>>): void {
-    this.#logger.info({ audit, user: principal, from: clientHost.replace(/^\//, ''), ...fields }, 'audit');
+    this.#logger.info(
+      { event: 'audit.entry', audit, user: principal, from: clientHost.replace(/^\//, ''), ...fields },
+      'audit',
+    );
   }
 }
 

@@ -79,8 +79,8 @@ function formatValue(value: unknown): string {
 }
 
 /**
- * Use a constant message and put variables into fields: `logger.warn({ event: 'area.what_failed', topic, err
- * }, 'what failed')`.
+ * Use a constant message and put variables into fields. tools/log-lines.test.ts enforces this form:
+ * `logger.warn({ event: 'area.what_failed', topic, err }, 'what failed')`.
  */
 export type Logger = PinoLogger;
 

@@ -47,7 +47,7 @@ export async function admitToBucket(options: AdmissionOptions): Promise<BucketOw
   if (!isNew) await probe();
   if (!(await tables.read()).server.synchronous)
     logger.warn(
-      { event: 'cluster.no_synchronous_standby', postgres: database.name },
+      { event: 'postgres.no_synchronous_standby', postgres: database.name },
       'PostgreSQL has no synchronous standby, a failover can lose acknowledged records',
     );
   return ownership;

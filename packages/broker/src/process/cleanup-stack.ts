@@ -20,7 +20,7 @@ export class CleanupStack {
     } catch (error) {
       await this.run().catch((cleanupError: unknown) =>
         this.#logger.error(
-          { event: 'process.cleanup_failed', err: cleanupError },
+          { event: 'broker.cleanup_failed', err: cleanupError },
           'cleanup after a failed startup also failed',
         ),
       );

@@ -30,26 +30,12 @@ interface Coordinator {
 interface CoordinatorType {
   readonly topic: string;
   getCoordinator(broker: Broker): Coordinator;
-  /** Logged when a partition cannot be loaded. */
-  readonly loadFailureMessage: string;
 }
 
 const COORDINATOR_TYPES: readonly CoordinatorType[] = [
-  {
-    topic: GROUP_METADATA_TOPIC,
-    getCoordinator: (broker) => broker.groups,
-    loadFailureMessage: 'failed to load group state from __consumer_offsets',
-  },
-  {
-    topic: TRANSACTION_STATE_TOPIC,
-    getCoordinator: (broker) => broker.transactions,
-    loadFailureMessage: 'failed to load transaction state from __transaction_state',
-  },
-  {
-    topic: SHARE_STATE_TOPIC,
-    getCoordinator: (broker) => broker.shares.coordinator,
-    loadFailureMessage: 'failed to load share group state from __share_group_state',
-  },
+  { topic: GROUP_METADATA_TOPIC, getCoordinator: (broker) => broker.groups },
+  { topic: TRANSACTION_STATE_TOPIC, getCoordinator: (broker) => broker.transactions },
+  { topic: SHARE_STATE_TOPIC, getCoordinator: (broker) => broker.shares.coordinator },
 ];
 
 /** The leadership of one coordinator partition. */
@@ -148,8 +134,8 @@ export class CoordinatorPlacement {
       )
       .catch((error: unknown) =>
         this.#logger.error(
-          { event: 'coordinator.load_failed', partition: index, err: error },
-          type.loadFailureMessage,
+          { event: 'coordinator.load_failed', topic: type.topic, partition: index, err: error },
+          'failed to load coordinator state',
         ),
       );
   }

@@ -24,7 +24,7 @@ export async function waitForService<Result>(
         throw error;
       if (!logged)
         logger.warn(
-          { event: 'process.waiting_for_service', err: error },
+          { event: 'broker.waiting_for_service', err: error },
           'startup is waiting for an unavailable service',
         );
     }

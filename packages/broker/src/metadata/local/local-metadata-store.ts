@@ -277,7 +277,7 @@ class LocalMetadataStore implements MetadataStore {
       if (!renaming && error instanceof DiskError && error.code === 'NO_SPACE') {
         logger?.warn(
           { event: 'metadata.snapshot_failed', err: error, directory },
-          'no disk space for a metadata snapshot, will retry',
+          'storing a metadata snapshot failed, will retry',
         );
         this.#snapshotAt = this.#end + this.#snapshotAfterBytes;
         return;

@@ -8,10 +8,7 @@ import type { Clock } from '@moldau/runtime';
 import type { StorageLogger } from '../partition-log.ts';
 import type { ClusterLogConfig } from './config.ts';
 
-const MESSAGES = {
-  postgres: { began: 'PostgreSQL is unavailable', ended: 'PostgreSQL is available again' },
-  object_store: { began: 'object storage is unavailable', ended: 'object storage is available again' },
-};
+type Service = 'postgres' | 'object_store';
 
 export interface OutageTrackerDeps {
   readonly clock: Clock;
@@ -20,13 +17,13 @@ export interface OutageTrackerDeps {
 }
 
 export class OutageTracker {
-  readonly #service: keyof typeof MESSAGES;
+  readonly #service: Service;
   readonly #deps: OutageTrackerDeps;
   /** Monotonic time of the first failure. */
   #since: number | undefined;
   #logged = false;
 
-  constructor(service: keyof typeof MESSAGES, deps: OutageTrackerDeps) {
+  constructor(service: Service, deps: OutageTrackerDeps) {
     this.#service = service;
     this.#deps = deps;
   }
@@ -46,14 +43,20 @@ export class OutageTracker {
     this.#since ??= this.#deps.clock.monotonic();
     if (this.#logged) return;
     this.#logged = true;
-    this.#deps.logger?.error?.({ event: `${this.#service}.unavailable`, err }, MESSAGES[this.#service].began);
+    const { logger } = this.#deps;
+    if (this.#service === 'postgres')
+      logger?.error?.({ event: 'postgres.unavailable', err }, 'PostgreSQL is unavailable');
+    else logger?.error?.({ event: 'object_store.unavailable', err }, 'object storage is unavailable');
   }
 
   recordSuccess(): void {
     if (this.#since === undefined) return;
     if (this.#logged) {
       const ms = Math.round(this.#deps.clock.monotonic() - this.#since);
-      this.#deps.logger?.info?.({ event: `${this.#service}.available`, ms }, MESSAGES[this.#service].ended);
+      const { logger } = this.#deps;
+      if (this.#service === 'postgres')
+        logger?.info?.({ event: 'postgres.available', ms }, 'PostgreSQL is available again');
+      else logger?.info?.({ event: 'object_store.available', ms }, 'object storage is available again');
     }
     this.#since = undefined;
     this.#logged = false;

@@ -473,12 +473,10 @@ export class LocalLogStore implements LogStore {
     for (const log of this.#open.values()) {
       if (this.#closing !== undefined) return;
       await log.checkFiles().catch((error: unknown) => {
-        const details = {
-          event: 'storage.partition_check_failed',
-          partition: log.state.directory,
-          err: error,
-        };
-        this.#options.logger?.warn(details, 'partition file check failed');
+        this.#options.logger?.warn(
+          { event: 'storage.partition_check_failed', partition: log.state.directory, err: error },
+          'partition file check failed',
+        );
       });
     }
   }

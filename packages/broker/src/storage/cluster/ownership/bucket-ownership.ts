@@ -184,8 +184,10 @@ export class BucketOwnership {
       } catch (error) {
         if (attempt < BLOCK_ATTEMPTS) await this.#sleep();
         else {
-          const details = { event: 'ownership.loss_not_recorded', err: error };
-          return logger?.error?.(details, 'data loss could not be recorded in the database');
+          return logger?.error?.(
+            { event: 'ownership.loss_not_recorded', err: error },
+            'data loss could not be recorded in the database',
+          );
         }
       }
     }
