@@ -3,6 +3,7 @@
 // Invariant: the n-th backoff (from 0) is initialRetryTime * multiplier^n, with jitter of ±`factor`, capped
 // at maxRetryTime.
 
+import { backoff } from '@moldau/primitives';
 import { KafkaJSNonRetriableError } from './errors.ts';
 
 export interface RetryOptions {
@@ -49,9 +50,12 @@ function nonNegative(name: string, value: number): number {
 
 /** Returns the backoff in ms after `failures` consecutive failures (at least 1). */
 export function retryBackoffMs(policy: RetryPolicy, failures: number, random: () => number): number {
-  const { initialRetryTime, multiplier, factor, maxRetryTime } = policy;
-  const base = initialRetryTime * multiplier ** (failures - 1);
-  return Math.min(Math.ceil(base * (1 - factor + 2 * factor * random())), maxRetryTime);
+  const { initialRetryTime: initial, multiplier: factor, factor: jitter, maxRetryTime } = policy;
+  const delay = backoff({ initial, factor, jitter }, failures, {
+    integer: (bound) => Math.floor(random() * bound),
+  });
+  // KafkaJS applies its limit after the jitter.
+  return Math.min(Math.ceil(delay), maxRetryTime);
 }
 
 /** Returns the total time in ms for a call with all its retries, if each attempt takes `timeout`. */

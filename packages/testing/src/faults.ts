@@ -12,6 +12,7 @@ import {
   InvalidRequestError,
   type RequestInterceptor,
 } from '@moldau/broker/network/dispatcher.ts';
+import { sleep } from '@moldau/primitives';
 import { ApiKey, type ApiName, uuidEquals, ZERO_UUID } from '@moldau/protocol';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock } from '@moldau/runtime';
@@ -238,7 +239,7 @@ export class Faults {
   }
 
   async #delayResponse(pending: unknown, ms: number): Promise<unknown> {
-    const delayElapsed = new Promise<void>((resolve) => void this.#broker.clock.setTimer(ms, resolve));
+    const delayElapsed = sleep(this.#broker.clock, ms);
     const response = await pending;
     await delayElapsed;
     return response;

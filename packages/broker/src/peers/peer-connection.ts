@@ -8,6 +8,7 @@
 // Invariants:
 // - Every request gets exactly one response or PeerError, within `requestTimeoutMs`.
 // - Requests are never retried here, because only the caller knows whether that is safe.
+import { backoff } from '@moldau/primitives';
 import { type Codec, Reader, responseHeaderVersion } from '@moldau/protocol';
 import {
   newSaslAuthenticateRequest,
@@ -250,9 +251,8 @@ export class PeerConnection {
 
   #onConnectFailure(error: Error): void {
     const { clock, random, reconnectBackoffMs, reconnectBackoffMaxMs } = this.#options;
-    const delayMs = Math.min(reconnectBackoffMaxMs, reconnectBackoffMs * 2 ** Math.min(this.#failures, 16));
-    this.#failures++;
-    this.#notBeforeMs = clock.monotonic() + Math.round(delayMs * (0.8 + random.integer(401) / 1_000));
+    const policy = { initial: reconnectBackoffMs, max: reconnectBackoffMaxMs };
+    this.#notBeforeMs = clock.monotonic() + Math.round(backoff(policy, ++this.#failures, random));
     this.#disconnect('UNREACHABLE', error.message);
   }
 

@@ -1,6 +1,7 @@
 // Notifies the coordinators when they gain or lose a partition. The leader of a partition of
 // `__consumer_offsets`, `__transaction_state` or `__share_group_state` is the coordinator for the keys that
 // hash to it.
+import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import {
   GROUP_METADATA_TOPIC,
@@ -151,7 +152,7 @@ export class CoordinatorPlacement {
       const partition = this.#partitions.get(reported.topicId, index);
       if (partition !== undefined)
         return new PartitionCoordinatorLog(partition, reported.leaderEpoch, this.#clock);
-      await new Promise<void>((resolve) => this.#clock.setTimer(RETRY_MS, resolve));
+      await sleep(this.#clock, RETRY_MS);
     }
   }
 }

@@ -42,7 +42,7 @@ import { RemoteShareStateStore } from '../share/share-state-store.ts';
 // Connects the dead-letter writer to the broker. Validates the dead-letter topic (KIP-1191) and produces to
 // its leaders.
 
-export interface DeadLetterDeps extends Pick<DeadLetterWriterOptions, 'onLost'> {
+export interface DeadLetterDeps extends Pick<DeadLetterWriterOptions, 'onLost' | 'random'> {
   readonly clock: Clock;
   readonly decompression: Decompressor;
   readonly metadata: MetadataStore;
@@ -146,6 +146,7 @@ export function createShareServices(options: SharesOptions): ShareGroupServices 
   const getGroupConfig: ShareGroupServices['getConfig'] = (groupId) => configs.get(groupId);
   const store = new RemoteShareStateStore({
     clock,
+    random,
     peers,
     findCoordinator: async (key) => {
       if ((await options.ensureTopic(SHARE_STATE_TOPIC)) !== ErrorCode.NONE) return undefined;

@@ -1,5 +1,6 @@
 // Waits for PostgreSQL or object storage during startup. After a power failure, brokers often start before
 // the database does. Exiting instead could make a service manager stop restarting the broker.
+import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import type { Logger } from '../observability/logger.ts';
 
@@ -28,6 +29,6 @@ export async function waitForService<Result>(
           'startup is waiting for an unavailable service',
         );
     }
-    await new Promise<void>((resolve) => clock.setTimer(RETRY_INTERVAL_MS, resolve));
+    await sleep(clock, RETRY_INTERVAL_MS);
   }
 }

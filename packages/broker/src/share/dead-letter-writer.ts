@@ -7,6 +7,7 @@
 // - A record is stored as archived only after its dead letter has been written. A crash in between causes a
 //   duplicate, never a loss.
 // - Retries are limited. If they all fail, the loss is reported and the record is archived anyway.
+import { backoff, sleep } from '@moldau/primitives';
 import { CompressionError } from '@moldau/protocol/compression/codec.ts';
 import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
 import {
@@ -20,7 +21,7 @@ import { RecordError } from '@moldau/protocol/records/record-error.ts';
 import { MAX_RECORD_HEADERS } from '@moldau/protocol/records/record-headers.ts';
 import { RecordCursor } from '@moldau/protocol/records/record-reader.ts';
 import { BatchBuilder, type RecordHeader } from '@moldau/protocol/records/record-writer.ts';
-import type { Clock } from '@moldau/runtime';
+import type { Clock, Random } from '@moldau/runtime';
 import type { SharePartitionId } from '../coordinator/share/share-records.ts';
 import type { Decompressor } from '../resources/decompressor.ts';
 import { LogError } from '../storage/partition-log.ts';
@@ -36,6 +37,7 @@ export interface DeadLetterTopic {
 
 export interface DeadLetterWriterOptions {
   readonly clock: Clock;
+  readonly random: Random;
   readonly decompression: Decompressor;
   /**
    * Returns the group's dead-letter topic, undefined if it has none, or a string that explains why the topic
@@ -49,7 +51,7 @@ export interface DeadLetterWriterOptions {
 /** Approximate size of a produced batch and of one log read. */
 const BATCH_BYTES = 512 * 1024;
 const MAX_ATTEMPTS = 5;
-const INITIAL_BACKOFF_MS = 100;
+const BACKOFF = { initial: 100 };
 
 /** These texts match Kafka's. */
 const REASONS = {
@@ -161,9 +163,7 @@ export class DeadLetterWriter {
     if (records === undefined) return ErrorCode.NONE;
     let error = await this.#options.produce(topic, partition, records);
     for (let attempt = 1; attempt < MAX_ATTEMPTS && error !== ErrorCode.NONE; attempt++) {
-      await new Promise<void>((resolve) =>
-        this.#options.clock.setTimer(INITIAL_BACKOFF_MS * 2 ** (attempt - 1), resolve),
-      );
+      await sleep(this.#options.clock, backoff(BACKOFF, attempt, this.#options.random));
       error = await this.#options.produce(topic, partition, batch.build() as Uint8Array);
     }
     return error;

@@ -3,6 +3,7 @@
 //
 // Invariant: a write with an unknown outcome is retried. This is safe because writes carry absolute state and
 // are idempotent.
+import { backoff, sleep } from '@moldau/primitives';
 import {
   deleteShareGroupStateRequest,
   deleteShareGroupStateResponse,
@@ -25,7 +26,7 @@ import {
   writeShareGroupStateResponse,
 } from '@moldau/protocol/generated/write-share-group-state.ts';
 import { uuidFromString } from '@moldau/protocol/uuid.ts';
-import type { Clock } from '@moldau/runtime';
+import type { Clock, Random } from '@moldau/runtime';
 import type {
   InitializeStateRequest,
   Persister,
@@ -59,6 +60,7 @@ export interface ShareStateStore {
 
 export interface RemoteShareStateStoreOptions {
   readonly clock: Clock;
+  readonly random: Random;
   /** Returns the ID of the broker that coordinates the key, or undefined if there currently is none. */
   findCoordinator(key: string): Promise<number | undefined>;
   readonly peers: Pick<Peers, 'send'>;
@@ -81,7 +83,7 @@ const READ_SUMMARY = {
 
 /** Retry policy while the coordinator is moving or loading. The backoff doubles with each attempt. */
 const MAX_ATTEMPTS = 7;
-const INITIAL_BACKOFF_MS = 50;
+const BACKOFF = { initial: 50 };
 
 const RETRIABLE_ERRORS: ReadonlySet<number> = new Set([
   ErrorCode.NOT_COORDINATOR,
@@ -143,7 +145,7 @@ export class RemoteShareStateStore implements ShareStateStore, Omit<Persister, '
     const topics = [{ topicId: uuidFromString(topicId), partitions: [{ partition, ...fields }] }];
     let result: (Result & { readonly errorCode: ErrorCode }) | undefined;
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-      if (attempt > 0) await this.#sleep(INITIAL_BACKOFF_MS * 2 ** (attempt - 1));
+      if (attempt > 0) await sleep(this.#options.clock, backoff(BACKOFF, attempt, this.#options.random));
       const brokerId = await this.#options.findCoordinator(shareKey(id));
       if (brokerId === undefined) continue;
       try {
@@ -157,9 +159,5 @@ export class RemoteShareStateStore implements ShareStateStore, Omit<Persister, '
       if (result !== undefined && !RETRIABLE_ERRORS.has(result.errorCode)) break;
     }
     return result;
-  }
-
-  #sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => this.#options.clock.setTimer(ms, resolve));
   }
 }

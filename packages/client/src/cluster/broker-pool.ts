@@ -8,8 +8,8 @@
 // - Every request is submitted, queued until its link is ready, or returned with an error.
 // - At most one connection is in use per broker and connection key.
 
+import { backoff, type BackoffPolicy } from '@moldau/primitives';
 import type { Clock, Random, Timer } from '@moldau/runtime';
-import { backoff, type BackoffLimits } from '../connection/backoff.ts';
 import { withDetails } from '../connection/connection-errors.ts';
 import type { KafkaConnection, PendingRequest } from '../connection/kafka-connection.ts';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
@@ -33,7 +33,7 @@ export type LinkState = 'idle' | 'connecting' | 'connected' | 'backing off';
 export interface LinkOptions {
   readonly clock: Clock;
   readonly random: Random;
-  readonly reconnectBackoff: BackoffLimits;
+  readonly reconnectBackoff: BackoffPolicy;
   /** Opens a connection and completes the handshake. Rejects with a KafkaError. */
   connect(): Promise<KafkaConnection>;
   /** Called when the connection is ready. */

@@ -16,6 +16,7 @@
 // - A refresh is retried until the client closes, unless the error is permanent (such as failed
 //   authentication).
 
+import { backoff } from '@moldau/primitives';
 import { ErrorCode, isRetriable } from '@moldau/protocol';
 import {
   metadataRequest,
@@ -25,7 +26,6 @@ import {
   newMetadataRequestTopic,
 } from '@moldau/protocol/generated/metadata.ts';
 import type { Timer } from '@moldau/runtime';
-import { backoff } from '../connection/backoff.ts';
 import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import { mergeMetadata, mergeTopic, updateLeader } from './cluster-image.ts';
 import type { BrokerInfo, Cluster, ClusterImage, TopicInfo } from './cluster.ts';

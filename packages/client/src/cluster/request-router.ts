@@ -9,6 +9,7 @@
 //
 // Invariants: only unwritten requests are rerouted.
 
+import { backoff } from '@moldau/primitives';
 import { isRetriable } from '@moldau/protocol';
 import {
   findCoordinatorRequest,
@@ -17,7 +18,6 @@ import {
   type FindCoordinatorResponse,
   newFindCoordinatorRequest,
 } from '@moldau/protocol/generated/find-coordinator.ts';
-import { backoff } from '../connection/backoff.ts';
 import type { PendingRequest } from '../connection/kafka-connection.ts';
 import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { BrokerPool, ConnectionKey, KnownBroker } from './broker-pool.ts';

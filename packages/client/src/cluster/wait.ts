@@ -3,6 +3,7 @@
 //
 // Invariants: no timer or signal listener remains after a wait has settled.
 
+import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import { abortedError, clientError, type KafkaError } from '../errors/kafka-error.ts';
 
@@ -68,25 +69,13 @@ export function unreachableError(ms: number, lastError: KafkaError | undefined, 
  *
  * @throws KafkaError ABORTED if `signal` is aborted, or CLOSED if `context.closed` is
  */
-export function cancellableSleep(
+export async function cancellableSleep(
   context: { readonly clock: Clock; readonly closed?: AbortSignal },
   delay: number,
   signal: AbortSignal | undefined,
   operation: string,
 ): Promise<void> {
-  const { clock, closed } = context;
-  return new Promise((resolve, reject) => {
-    const stop = (): void => {
-      timer.cancel();
-      signal?.removeEventListener('abort', stop);
-      closed?.removeEventListener('abort', stop);
-      if (signal?.aborted === true) reject(abortedError(signal, operation));
-      else if (closed?.aborted === true) reject(closedError());
-      else resolve();
-    };
-    const timer = clock.setTimer(delay, stop);
-    signal?.addEventListener('abort', stop);
-    closed?.addEventListener('abort', stop);
-    if (signal?.aborted === true || closed?.aborted === true) stop();
-  });
+  await sleep(context.clock, delay, signal, context.closed);
+  if (signal?.aborted === true) throw abortedError(signal, operation);
+  if (context.closed?.aborted === true) throw closedError();
 }

@@ -10,6 +10,7 @@
 // Invariants: the sender calls `ready()` before it sequences a batch. The batch keeps that id and epoch for
 // all retries, unless `renew()` allows resequencing.
 
+import { backoff } from '@moldau/primitives';
 import { isRetriable } from '@moldau/protocol';
 import {
   initProducerIdRequest,
@@ -18,7 +19,6 @@ import {
 } from '@moldau/protocol/generated/init-producer-id.ts';
 import { NO_PRODUCER_EPOCH, NO_PRODUCER_ID } from '@moldau/protocol/records/index.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import { retryDelay } from '../connection/backoff.ts';
 import { brokerError, KafkaError } from '../errors/kafka-error.ts';
 
 export interface IdAndEpoch {
@@ -161,7 +161,7 @@ export class IdempotentIdentity implements ProducerIdentity {
       throw initError(message.errorCode);
     } catch (error) {
       if (error instanceof KafkaError && error.retriable && !this.#cluster.closed.aborted) {
-        const delay = retryDelay(failures, this.#cluster.retryBackoff, this.#cluster.random);
+        const delay = backoff(this.#cluster.retryBackoff, failures + 1, this.#cluster.random);
         this.#cluster.clock.setTimer(delay, () => void this.#initProducerId(failures + 1));
         return;
       }
@@ -182,7 +182,7 @@ export class IdempotentIdentity implements ProducerIdentity {
     }
     const { clock, random, retryBackoff } = this.#cluster;
     this.#failure = error;
-    this.#retryAt = clock.monotonic() + retryDelay(this.#failures++, retryBackoff, random);
+    this.#retryAt = clock.monotonic() + backoff(retryBackoff, ++this.#failures, random);
   }
 }
 

@@ -5,12 +5,12 @@
 // - A failing broker or partition backs off without delaying the others.
 // - At most `maxRecords` records are held, except that a broker may round up to whole batches.
 
+import { backoff } from '@moldau/primitives';
 import { ErrorCode, uuidToString } from '@moldau/protocol';
 import { concatRecords } from '@moldau/protocol/records/record-buffers.ts';
 import type { Timer } from '@moldau/runtime';
 import type { Cluster } from '../cluster/cluster.ts';
 import { acquireConnectionKey, type ConnectionKeyLease } from '../cluster/connection-keys.ts';
-import { backoff } from '../connection/backoff.ts';
 import { fetchChannel } from '../diagnostics/channels.ts';
 import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { AcknowledgeType } from './acknowledgements.ts';

@@ -6,6 +6,7 @@
 //
 // Invariants: heartbeats continue until `leave()`. A permanent error is reported once, through `failed`.
 
+import { backoff } from '@moldau/primitives';
 import { ErrorCode, isRetriable, uuidToString } from '@moldau/protocol';
 import {
   newShareGroupHeartbeatRequest,
@@ -15,7 +16,6 @@ import {
 } from '@moldau/protocol/generated/share-group-heartbeat.ts';
 import type { Timer } from '@moldau/runtime';
 import type { Cluster } from '../cluster/cluster.ts';
-import { backoff } from '../connection/backoff.ts';
 import { HeartbeatSchedule } from '../consumer/group/heartbeat-schedule.ts';
 import { KafkaError, brokerError, clientError } from '../errors/kafka-error.ts';
 import type { SharePartition } from './share-session.ts';

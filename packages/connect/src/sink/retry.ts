@@ -4,6 +4,7 @@
 // the task while its status looks healthy.
 
 import { KafkaError } from '@moldau/client';
+import { backoff, sleep } from '@moldau/primitives';
 import type { Clock, Random } from '@moldau/runtime';
 import { ConnectorFailure, RetriableError, type RetryPolicy } from '../connector.ts';
 
@@ -46,9 +47,8 @@ export class Backoff {
         `${asSentence(errorMessage(error))} The configured limit of ${maxRetries} retries was reached.`,
         { cause: error },
       );
-    const jitter = 0.8 + random.integer(401) / 1000;
-    const doubled = initialBackoffMs * 2 ** Math.min(this.#failures++, 30);
-    const ms = Math.max(this.#policy.initialBackoffMs ?? 0, Math.min(maxBackoffMs, doubled)) * jitter;
+    const max = Math.max(this.#policy.initialBackoffMs ?? 0, maxBackoffMs);
+    const ms = backoff({ initial: initialBackoffMs, max }, ++this.#failures, random);
     if (timeoutMs >= 0 && clock.monotonic() - this.#start + ms > timeoutMs)
       throw new ConnectorFailure(
         `${asSentence(errorMessage(error))} Retrying timed out after ${timeoutMs} ms (errors.retry.timeout).`,
@@ -70,7 +70,7 @@ export async function retry<T>(
   signal: AbortSignal,
   attempt: () => Promise<T>,
 ): Promise<T> {
-  const backoff = new Backoff(options);
+  const retries = new Backoff(options);
   for (let retried = false; ; retried = true) {
     signal.throwIfAborted();
     try {
@@ -80,7 +80,7 @@ export async function retry<T>(
     } catch (error) {
       if (!(error instanceof RetriableError)) throw error;
       signal.throwIfAborted();
-      await backoff.wait(error, signal);
+      await retries.wait(error, signal);
     }
   }
 }
@@ -90,20 +90,6 @@ const UNAVAILABLE: ReadonlySet<string> = new Set(['TIMED_OUT', 'CONNECTION_FAILE
 /** True if a call of the Kafka client failed because the cluster is unavailable. */
 export function isRetriableKafkaError(error: unknown): boolean {
   return error instanceof KafkaError && (error.retriable || UNAVAILABLE.has(error.code));
-}
-
-/** Resolves after `ms`, or when the signal is aborted. */
-export function sleep(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      timer.cancel();
-      signal.removeEventListener('abort', end);
-      resolve();
-    };
-    const timer = clock.setTimer(ms, end);
-    if (signal.aborted) return end();
-    signal.addEventListener('abort', end, { once: true });
-  });
 }
 
 /** Returns the error's message, followed by that of its root cause unless it already contains it. */

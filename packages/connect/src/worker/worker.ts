@@ -9,6 +9,7 @@
 // difference. No behaviour depends on receiving one particular message.
 
 import type { Kafka, Producer } from '@moldau/client';
+import { sleep } from '@moldau/primitives';
 import type { Timer } from '@moldau/runtime';
 import { type RawConfig, SECRET_MASK } from '../config/parse-config.ts';
 import type { ConnectorAccess } from '../connector-access.ts';
@@ -17,7 +18,7 @@ import { findRegisteredConnector } from '../connector-registry.ts';
 import type { ConnectorDefinition } from '../connector.ts';
 import { type LogFunction, openConnector, type RunningConnector } from '../running-connector.ts';
 import { changedDestination, maskConnectorConfig } from '../secrets.ts';
-import { errorMessage, sleep } from '../sink/retry.ts';
+import { errorMessage } from '../sink/retry.ts';
 import { SourceOffsetStore } from '../source/source-offsets.ts';
 import { CompactedTopic, OFFSETS_TOPIC, type RecordHandler, type TopicEntry } from './compacted-topic.ts';
 import { type StoredConnector, StoredConnectors } from './config-store.ts';

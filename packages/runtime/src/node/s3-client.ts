@@ -15,6 +15,7 @@ import { defaultProvider } from '@aws-sdk/credential-provider-node';
 import { Sha256 } from '@smithy/core/checksum';
 import { loadConfig } from '@smithy/core/config';
 import { SignatureV4 } from '@smithy/signature-v4';
+import { backoff, sleep } from '@moldau/primitives';
 import type { Clock } from '../clock.ts';
 import { ObjectStoreError } from '../object-store.ts';
 import type { Random } from '../random.ts';
@@ -29,7 +30,7 @@ import { S3Error } from './s3-error.ts';
 //
 // The backoff has full jitter, so that requests that failed together do not retry together.
 
-const INITIAL_BACKOFF_MS = 100;
+const BACKOFF = { initial: 50, jitter: 1 };
 
 export interface RetryOptions {
   readonly clock: Clock;
@@ -61,9 +62,7 @@ export async function withRetries<T>(
         error instanceof ObjectStoreError && error.code === 'UNAVAILABLE' && attemptNumber < maxAttempts;
       if (!shouldRetry) throw error;
     }
-    await new Promise<void>((resolve) => {
-      clock.setTimer(random.integer(INITIAL_BACKOFF_MS * 2 ** (attemptNumber - 1) + 1), resolve);
-    });
+    await sleep(clock, backoff(BACKOFF, attemptNumber, random));
   }
 }
 

@@ -5,6 +5,7 @@
 // Invariants:
 //   - Nothing changes unless the takeover is lossless or the caller accepts the loss.
 //   - The database stays blocked until the last step, so an interrupted takeover can only be repeated.
+import { sleep } from '@moldau/primitives';
 import type { ObjectStore } from '@moldau/runtime';
 import type { Database, Statement } from '@moldau/broker/storage/postgres/database.ts';
 import { migrate } from '@moldau/broker/storage/postgres/migrate.ts';
@@ -89,8 +90,7 @@ export async function takeOver(context: RecoveryContext, acceptDataLoss: boolean
   await endSessions(metadata, inherited);
   await metadata.propose((image) => ({ changes: skipAhead(image, known, generation), response: undefined }));
   // Safety does not depend on this wait. It lets the old brokers exit before their objects are listed.
-  if (head?.idle === false)
-    await new Promise<void>((resolve) => clock.setTimer(FENCING_INTERVALS * head.intervalMs, resolve));
+  if (head?.idle === false) await sleep(clock, FENCING_INTERVALS * head.intervalMs);
   const isShared = (await otherClusters(objects, storeId)).length > 0;
   const orphanedObjects = isShared ? 0 : await adoptOrphans(database, objects);
   await tables.finishTakeover(generation, token);

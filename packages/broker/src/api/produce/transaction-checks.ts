@@ -1,5 +1,6 @@
 // The transactional checks of Produce. Validates transactional requests, and verifies a transaction with its
 // coordinator before a partition accepts its first batch (KIP-890).
+import { backoff, sleep } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { ProduceRequest } from '@moldau/protocol/generated/produce.ts';
 import {
@@ -46,11 +47,11 @@ export function validateTransactionalRequest(request: ProduceRequest): ErrorCode
 }
 
 /**
- * Backoff while the previous transaction completes, 127 ms in total, before the producer gets an error. Kafka
- * waits 100 ms (`add.partitions.to.txn.retry.backoff.max.ms`).
+ * Backoff while the previous transaction completes, about 127 ms in total, before the producer gets an error.
+ * Kafka waits 100 ms (`add.partitions.to.txn.retry.backoff.max.ms`).
  */
-const INITIAL_BACKOFF_MS = 1;
-const MAX_BACKOFF_MS = 64;
+const BACKOFF = { initial: 1 };
+const MAX_RETRIES = 7;
 
 /** Returns undefined if the batch needs no verification. */
 export function createTransactionGate(
@@ -66,17 +67,13 @@ export function createTransactionGate(
   // otherwise it would never get a marker.
   if (!services.config.transactionPartitionVerification && !bumpsEpochs) return undefined;
   const { topic, index, image } = partition;
-  let backoffMs = INITIAL_BACKOFF_MS;
+  let failures = 0;
   return {
     bumpsEpochs,
-    backoff: () => {
-      if (backoffMs > MAX_BACKOFF_MS) return undefined;
-      const delayMs = backoffMs;
-      backoffMs *= 2;
-      return new Promise((resolve) => {
-        services.clock.setTimer(delayMs, resolve);
-      });
-    },
+    backoff: () =>
+      ++failures > MAX_RETRIES
+        ? undefined
+        : sleep(services.clock, backoff(BACKOFF, failures, services.random)),
     isLeader: () => {
       const current = findLeaderPartition(services, topic, index);
       return current.partition !== undefined && current.image.leaderEpoch === image.leaderEpoch;

@@ -1,6 +1,7 @@
 // Implements CoordinatorLog on a partition of an internal topic. Records are appended as one ordinary batch,
 // and a transaction marker as a control batch.
 import assert from 'node:assert/strict';
+import { sleep } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   batchIsControl,
@@ -97,7 +98,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
       } catch (error) {
         if (!isOutage(error)) throw error;
       }
-      await new Promise<void>((resolve) => this.#clock.setTimer(OUTAGE_BACKOFF_MS, resolve));
+      await sleep(this.#clock, OUTAGE_BACKOFF_MS);
     }
   }
 

@@ -17,6 +17,7 @@
 //   broker.
 // - A request has at most one entry per producer ID, because responses are matched by producer ID.
 import assert from 'node:assert/strict';
+import { backoff } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
 import type {
   WritableTxnMarker,
@@ -30,10 +31,7 @@ import type { TransactionMetadata } from './transaction-metadata.ts';
 
 /** Further transactions wait for the next request. */
 const MAX_PARTITIONS_PER_REQUEST = 10_000;
-/** Exponential backoff between attempts, with ±20% jitter. */
-const RETRY_BACKOFF_MS = 20;
-const RETRY_BACKOFF_MAX_MS = 1_000;
-const RETRY_JITTER = 0.2;
+const RETRY_BACKOFF = { initial: 20, max: 1_000 };
 /** `onDelay` is called each time a marker has failed this many more attempts. */
 const ATTEMPTS_PER_WARNING = 30;
 
@@ -246,9 +244,8 @@ export class MarkerSender {
     const attempts = before + 1;
     const { transactionalId } = job.transaction;
     if (attempts % ATTEMPTS_PER_WARNING === 0) onDelay({ transactionalId, ...first, attempts, reason });
-    const delayMs = Math.min(RETRY_BACKOFF_MAX_MS, RETRY_BACKOFF_MS * 2 ** Math.min(before, 10));
-    const jitter = 1 - RETRY_JITTER + (2 * RETRY_JITTER * random.integer(1_000)) / 1_000;
-    this.#retries.set({ job, partitions, attempts }, clock.monotonic() + Math.round(delayMs * jitter));
+    const delayMs = backoff(RETRY_BACKOFF, attempts, random);
+    this.#retries.set({ job, partitions, attempts }, clock.monotonic() + Math.round(delayMs));
     this.#scheduleTimer();
   }
 

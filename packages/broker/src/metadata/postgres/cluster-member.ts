@@ -14,6 +14,7 @@
 // Invariants:
 // - A broker is in the metadata only while its process has a session.
 // - Renewal never waits for a shared connection or for other cluster work, which runs in the background.
+import { sleep } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 import { DatabaseError, type OrderedQueries } from '../../storage/postgres/database.ts';
 import { MIGRATIONS } from '../../storage/postgres/schema.ts';
@@ -239,7 +240,7 @@ export class ClusterMember implements Cluster {
           response: deferred.size > 0,
         };
       });
-      if (remaining) await new Promise<void>((resolve) => clock.setTimer(REBALANCE_STEP_MS, resolve));
+      if (remaining) await sleep(clock, REBALANCE_STEP_MS);
     }
     this.#needsRebalance = false;
   }
@@ -414,9 +415,7 @@ export class ClusterMember implements Cluster {
       }
       if (undecided.length === 0) continue;
       // Wait until each remaining session either expires or is renewed.
-      await new Promise<void>((resolve) => {
-        clock.setTimer(leaseMs / RENEWALS_PER_LEASE, resolve);
-      });
+      await sleep(clock, leaseMs / RENEWALS_PER_LEASE);
     }
   }
 

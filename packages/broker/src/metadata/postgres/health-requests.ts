@@ -7,6 +7,7 @@
 // needs only PostgreSQL.
 //
 // Invariants: a stored result comes from a check that finished after the request was made.
+import { sleep } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 import { DatabaseError, type Database, type Statement } from '../../storage/postgres/database.ts';
 import { HEALTH_VERSION } from '../../storage/postgres/schema.ts';
@@ -58,7 +59,7 @@ export async function requestHealth(database: Database, clock: Clock): Promise<r
   for (;;) {
     const results = await database.query<HealthResult>(RESULTS, values);
     if (results.every(({ problems }) => problems !== null) || clock.monotonic() >= deadlineMs) return results;
-    await new Promise<void>((resolve) => clock.setTimer(RESULT_POLL_MS, resolve));
+    await sleep(clock, RESULT_POLL_MS);
   }
 }
 

@@ -1,5 +1,6 @@
 // Removes the brokers that a copy of the database inherited from its original. They are still running, at the
 // addresses in the metadata, so clients and brokers of the copy would otherwise be sent to the original.
+import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import type { Queries, Statement } from '../../storage/postgres/database.ts';
 import { planMembershipChange } from '../controller/membership.ts';
@@ -31,7 +32,7 @@ export async function classifySessions(database: Queries, clock: Clock): Promise
   const before = new Map(sessions.map(({ id, renewals }) => [id, renewals]));
   const isLive = ({ id, renewals }: SessionRow): boolean => renewals > (before.get(id) ?? -1);
   while (sessions.some((session) => !session.ended && !isLive(session)) && clock.monotonic() < deadline) {
-    await new Promise<void>((resolve) => clock.setTimer(POLL_MS, resolve));
+    await sleep(clock, POLL_MS);
     sessions = await database.query<SessionRow>(SESSIONS);
   }
   return { live: sessions.filter(isLive), inherited: sessions.filter((session) => !isLive(session)) };

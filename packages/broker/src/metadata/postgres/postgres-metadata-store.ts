@@ -20,6 +20,7 @@
 // - A change reported to its proposer is permanently in the chain.
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
+import { sleep } from '@moldau/primitives';
 import type { Clock, Random } from '@moldau/runtime';
 import type { Logger } from '../../observability/logger.ts';
 import { type Database, DatabaseError, type Queries } from '../../storage/postgres/database.ts';
@@ -397,9 +398,7 @@ export class PostgresMetadataStore implements MetadataStore {
         this.#unreachableSince ??= startedAt;
         if (this.#closed || clock.monotonic() - this.#unreachableSince >= retryTimeoutMs) throw error;
       }
-      await new Promise<void>((resolve) => {
-        clock.setTimer(RETRY_MS, resolve);
-      });
+      await sleep(clock, RETRY_MS);
     }
   }
 

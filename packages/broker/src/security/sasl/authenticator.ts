@@ -2,6 +2,7 @@
 //
 // Invariants: the response to a failed attempt is delayed, which slows password guessing and masks timing
 // differences.
+import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import { emptyImage } from '../../metadata/image/apply-change.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';
@@ -146,8 +147,7 @@ export class SaslAuthenticator {
     this.#state = state;
     if (state.phase === 'exchange') return response;
     this.#exchange = undefined;
-    if (state.phase === 'failed')
-      await new Promise<void>((resolve) => clock.setTimer(failureDelayMs(), resolve));
+    if (state.phase === 'failed') await sleep(clock, failureDelayMs());
     return response;
   }
 }

@@ -207,8 +207,8 @@ export class ClusterLogStore implements SharedLogStore {
     this.#config = config;
     this.#tables = tables;
     this.#memory = new TailMemory(config);
-    const database = new OutageTracker('postgres', { clock, logger, config });
-    const store = new OutageTracker('object_store', { clock, logger, config });
+    const database = new OutageTracker('postgres', { clock, random, logger, config });
+    const store = new OutageTracker('object_store', { clock, random, logger, config });
     const ids = new ObjectIdAllocator({ sequencer, clock, random, config, mayBind: tables.mayBind });
     const outages = { database, store };
     this.#health =

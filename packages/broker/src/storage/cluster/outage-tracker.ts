@@ -3,7 +3,8 @@
 //
 // Invariants: each outage is logged once. No caller gives up because of an outage. Pending work is bounded
 // elsewhere.
-import type { Clock } from '@moldau/runtime';
+import { backoff, sleep } from '@moldau/primitives';
+import type { Clock, Random } from '@moldau/runtime';
 
 import type { StorageLogger } from '../partition-log.ts';
 import type { ClusterLogConfig } from './config.ts';
@@ -12,6 +13,7 @@ type Service = 'postgres' | 'object_store';
 
 export interface OutageTrackerDeps {
   readonly clock: Clock;
+  readonly random: Random;
   readonly logger: StorageLogger | undefined;
   readonly config: Pick<ClusterLogConfig, 'retryMs' | 'maxRetryMs'>;
 }
@@ -30,12 +32,11 @@ export class OutageTracker {
 
   /** Records a failure and resolves when the caller should retry. `attempt` counts from 1. */
   async backOff(attempt: number, error: unknown): Promise<void> {
-    const { clock, config } = this.#deps;
+    const { clock, random, config } = this.#deps;
     this.#since ??= clock.monotonic();
     // One failure is not an outage: a connection may have been closed, or the server may be busy.
     if (attempt > 1) this.recordFailure(error);
-    const ms = Math.min(config.maxRetryMs, config.retryMs * 2 ** Math.min(attempt - 1, 16));
-    await new Promise<void>((resolve) => clock.setTimer(ms, resolve));
+    await sleep(clock, backoff({ initial: config.retryMs, max: config.maxRetryMs }, attempt, random));
   }
 
   /** Records a failure that persisted despite retries. */

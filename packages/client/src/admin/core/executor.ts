@@ -11,6 +11,7 @@
 // - A failure that affects all items (client closed, call aborted, API unsupported) ends the call
 //   immediately.
 
+import { backoff } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import {
   findCoordinatorRequest,
@@ -24,7 +25,6 @@ import {
 } from '@moldau/protocol/generated/metadata.ts';
 import type { CoordinatorType, RequestOptions, Target, TopicInfo } from '../../cluster/cluster.ts';
 import { cancellableSleep } from '../../cluster/wait.ts';
-import { backoff } from '../../connection/backoff.ts';
 import { brokerError, clientError, KafkaError, type KafkaErrorDetails } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
 import type { AdminContext } from './admin-context.ts';

@@ -5,6 +5,7 @@
 // - A chunk that is a small fraction of its response is copied, so a slow partition does not keep other
 //   partitions' records in memory.
 
+import { backoff, fixedJitter, type JitterSource } from '@moldau/primitives';
 import { ErrorCode, uuidToString } from '@moldau/protocol';
 import type { FetchResponse, PartitionData } from '@moldau/protocol/generated/fetch.ts';
 import { batchSizeInBytes, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records/index.ts';
@@ -91,6 +92,8 @@ const PREFERRED_REPLICA_TTL_MS = 300_000;
 
 export class FetchResponseHandler {
   readonly #cluster: Cluster;
+  /** Shared by all partitions, so that those that failed together are retried in one request. */
+  readonly #jitter: JitterSource;
   readonly #options: FetchResponseOptions;
   readonly #partitions: ReadonlyMap<string, AssignedPartition>;
   readonly #budget: ByteBudget;
@@ -105,6 +108,7 @@ export class FetchResponseHandler {
     events: FetchEvents,
   ) {
     this.#cluster = cluster;
+    this.#jitter = fixedJitter(cluster.random);
     this.#options = options;
     this.#partitions = partitions;
     this.#budget = budget;
@@ -295,8 +299,7 @@ export class FetchResponseHandler {
   }
 
   #backOff(partition: AssignedPartition, error: KafkaError): void {
-    const { initial, max } = this.#cluster.retryBackoff;
-    const wait = Math.min(max, initial * 2 ** Math.min(partition.failures, 20));
+    const wait = backoff(this.#cluster.retryBackoff, partition.failures + 1, this.#jitter);
     partition.backOff(this.#cluster.clock.monotonic() + wait, error);
   }
 

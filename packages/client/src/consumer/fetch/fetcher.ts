@@ -16,6 +16,7 @@
 // - No fetch waits for a slow, paused or held partition, or for its memory.
 // - After `close()`, only the requests that close the sessions are sent.
 
+import { backoff } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol';
 import {
   fetchRequest,
@@ -329,8 +330,7 @@ export class Fetcher {
   }
 
   #backoff(failures: number): number {
-    const { initial, max } = this.#cluster.retryBackoff;
-    return Math.min(max, initial * 2 ** Math.min(failures - 1, 20));
+    return backoff(this.#cluster.retryBackoff, failures, this.#cluster.random);
   }
 
   #refreshLeaders(partitions: readonly AssignedPartition[], now: number): number {

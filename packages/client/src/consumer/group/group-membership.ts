@@ -5,6 +5,7 @@
 // - The handler is not called after `leave()`.
 // - A commit is sent only for partitions that the member has owned continuously since the commit began.
 
+import { backoff } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import {
   describeGroupsRequest,
@@ -13,7 +14,6 @@ import {
 } from '@moldau/protocol/generated/describe-groups.ts';
 import type { Timer } from '@moldau/runtime';
 import type { Cluster } from '../../cluster/cluster.ts';
-import { backoff } from '../../connection/backoff.ts';
 import { rebalanceChannel } from '../../diagnostics/channels.ts';
 import { clientError, type KafkaError } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';

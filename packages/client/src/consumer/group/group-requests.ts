@@ -1,10 +1,10 @@
 // Sends requests to a group's coordinator, for all group protocols.
 
+import { backoff } from '@moldau/primitives';
 import { ErrorCode, isRetriable } from '@moldau/protocol';
 import type { ApiCodecs, Cluster, RequestOptions } from '../../cluster/cluster.ts';
 import { acquireConnectionKey } from '../../cluster/connection-keys.ts';
 import { cancellableSleep } from '../../cluster/wait.ts';
-import { backoff } from '../../connection/backoff.ts';
 import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { GroupOptions } from '../membership.ts';
 

@@ -9,6 +9,7 @@
 // - Commits are serialized, so a retry cannot overwrite a later commit.
 // - A commit resolves only if the coordinator acknowledged every partition.
 
+import { backoff, sleep } from '@moldau/primitives';
 import { ErrorCode, isZeroUuid, uuidEquals, uuidToString } from '@moldau/protocol';
 import {
   newOffsetCommitRequest,
@@ -30,7 +31,6 @@ import {
   offsetFetchResponse,
 } from '@moldau/protocol/generated/offset-fetch.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
-import { backoff } from '../../connection/backoff.ts';
 import { commitChannel } from '../../diagnostics/channels.ts';
 import { abortedError, brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';
@@ -480,20 +480,10 @@ export class GroupOffsets implements OffsetStore {
     return brokerError(errorCode, { group: this.#groupId, topic, partition });
   }
 
-  #sleepBackoff(failures: number, signal: AbortSignal | undefined): Promise<void> {
+  async #sleepBackoff(failures: number, signal: AbortSignal | undefined): Promise<void> {
     const { clock, closed, retryBackoff, random } = this.#cluster;
-    return new Promise((resolve, reject) => {
-      const signals = [closed, ...(signal === undefined ? [] : [signal])];
-      const settle = (): void => {
-        timer.cancel();
-        for (const source of signals) source.removeEventListener('abort', settle);
-        if (closed.aborted) reject(clientError('CLOSED', 'the client has been closed'));
-        else resolve();
-      };
-      const timer = clock.setTimer(backoff(retryBackoff, failures, random), settle);
-      for (const source of signals) source.addEventListener('abort', settle);
-      if (signals.some((source) => source.aborted)) settle();
-    });
+    await sleep(clock, backoff(retryBackoff, failures, random), closed, signal);
+    if (closed.aborted) throw clientError('CLOSED', 'the client has been closed');
   }
 }
 

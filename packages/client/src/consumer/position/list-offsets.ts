@@ -1,5 +1,6 @@
 // Looks up the earliest offset, the latest offset or the offset for a timestamp with ListOffsets.
 
+import { backoff } from '@moldau/primitives';
 import { ErrorCode, isRetriable, refreshesMetadata } from '@moldau/protocol';
 import {
   listOffsetsRequest,
@@ -74,7 +75,7 @@ export async function listOffsets(
     const [firstError] = errors.values();
     if (remainingMs <= 0)
       throw firstError ?? clientError('TIMED_OUT', 'ListOffsets timed out', { retriable: true });
-    const wait = Math.min(cluster.retryBackoff.max, cluster.retryBackoff.initial * 2 ** attempt, remainingMs);
+    const wait = Math.min(backoff(cluster.retryBackoff, attempt + 1, cluster.random), remainingMs);
     await cancellableSleep(cluster, wait, options.signal, 'ListOffsets');
   }
 }

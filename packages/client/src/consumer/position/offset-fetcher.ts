@@ -7,6 +7,7 @@
 //
 // Invariants: a response is ignored if the partition's position changed after the request.
 
+import { backoff, fixedJitter, type JitterSource } from '@moldau/primitives';
 import {
   newOffsetForLeaderEpochRequest,
   newOffsetForLeaderPartition,
@@ -153,6 +154,8 @@ interface ResetQuery extends OffsetQuery {
 
 export class OffsetFetcher {
   readonly #cluster: Cluster;
+  /** Shared by all partitions, so that those that failed together are retried in one request. */
+  readonly #jitter: JitterSource;
   readonly #options: OffsetFetcherOptions;
   readonly #partitions: ReadonlyMap<string, AssignedPartition>;
   readonly #events: PositionEvents;
@@ -169,6 +172,7 @@ export class OffsetFetcher {
     events: PositionEvents,
   ) {
     this.#cluster = cluster;
+    this.#jitter = fixedJitter(cluster.random);
     this.#options = options;
     this.#partitions = partitions;
     this.#events = events;
@@ -236,11 +240,11 @@ export class OffsetFetcher {
       this.#events.onFatalError(error);
       return;
     }
-    const { initial, max } = this.#cluster.retryBackoff;
+    const { retryBackoff } = this.#cluster;
     const now = this.#cluster.clock.monotonic();
     for (const partition of partitions) {
       if (partition.state.phase === 'ready') continue;
-      partition.backOff(now + Math.min(max, initial * 2 ** Math.min(partition.failures, 20)), error);
+      partition.backOff(now + backoff(retryBackoff, partition.failures + 1, this.#jitter), error);
     }
   }
 

@@ -1,6 +1,7 @@
 // Applies the `onFailure` policy to a record that has exhausted its attempts: dead-letter it, skip it or stop
 // the run.
 
+import { sleep } from '@moldau/primitives';
 import { processingChannel, type ProcessingMessage } from '../../diagnostics/channels.ts';
 import { clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { ConsumerRecord } from '../../record.ts';
@@ -102,7 +103,7 @@ export class FailureHandler<R extends ConsumerRecord> {
           task,
           `a dead letter for ${describeRecord(raw)} cannot be sent to ${topic}: ${cause.message}`,
         );
-        await this.#sleep(this.#policy.backoffMs(failures));
+        await sleep(this.#context.clock, this.#policy.backoffMs(failures));
         if (isObsolete(task)) return false;
       }
     }
@@ -116,12 +117,6 @@ export class FailureHandler<R extends ConsumerRecord> {
         'this consumer has no producer for dead letters; pass `producer` to deadLetter()',
       );
     return this.#producer;
-  }
-
-  #sleep(delay: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.#context.clock.setTimer(delay, resolve);
-    });
   }
 }
 

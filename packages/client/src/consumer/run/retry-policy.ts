@@ -1,5 +1,6 @@
 // The retry policy for failed handler calls.
 
+import { backoff, type BackoffPolicy } from '@moldau/primitives';
 import type { Random } from '@moldau/runtime';
 
 import { clientError } from '../../errors/kafka-error.ts';
@@ -27,24 +28,21 @@ export interface RetryOptions {
   readonly retryIf?: (error: unknown, attempt: number) => boolean;
 }
 
-const RANDOM_STEPS = 1 << 20;
-
 export class RetryPolicy {
   readonly #attempts: number;
-  readonly #initial: number;
-  readonly #max: number;
-  readonly #factor: number;
-  readonly #jitter: number;
+  readonly #backoff: BackoffPolicy;
   readonly #retryIf: (error: unknown, attempt: number) => boolean;
   readonly #random: Random;
 
   /** @throws KafkaError INVALID_ARGUMENT if an option is out of range */
   constructor(options: RetryOptions, random: Random) {
     this.#attempts = checkMinimum(options.attempts ?? 3, 1, 'retry.attempts');
-    this.#initial = checkMinimum(options.backoff?.initial ?? 200, 0, 'retry.backoff.initial');
-    this.#max = checkMinimum(options.backoff?.max ?? 30_000, 0, 'retry.backoff.max');
-    this.#factor = checkMinimum(options.backoff?.factor ?? 2, 1, 'retry.backoff.factor');
-    this.#jitter = checkMinimum(options.backoff?.jitter ?? 0.2, 0, 'retry.backoff.jitter');
+    this.#backoff = {
+      initial: checkMinimum(options.backoff?.initial ?? 200, 0, 'retry.backoff.initial'),
+      max: checkMinimum(options.backoff?.max ?? 30_000, 0, 'retry.backoff.max'),
+      factor: checkMinimum(options.backoff?.factor ?? 2, 1, 'retry.backoff.factor'),
+      jitter: checkMinimum(options.backoff?.jitter ?? 0.2, 0, 'retry.backoff.jitter'),
+    };
     this.#retryIf = options.retryIf ?? (() => true);
     this.#random = random;
   }
@@ -57,9 +55,7 @@ export class RetryPolicy {
 
   /** Returns the backoff in ms after `failures` failures, ignoring the attempt limit. */
   backoffMs(failures: number): number {
-    const full = Math.min(this.#max, this.#initial * this.#factor ** (failures - 1));
-    const spread = (this.#random.integer(RANDOM_STEPS) / RANDOM_STEPS) * 2 - 1;
-    return Math.max(0, full * (1 + this.#jitter * spread));
+    return backoff(this.#backoff, failures, this.#random);
   }
 }
 

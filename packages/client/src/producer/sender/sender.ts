@@ -17,8 +17,8 @@
 // - Every non-empty queue belongs to its leader's node, or to the NO_LEADER node.
 // - At most one wake-up timer and one deadline timer are active.
 
+import { backoff } from '@moldau/primitives';
 import type { Clock, Random, Timer } from '@moldau/runtime';
-import { retryDelay } from '../../connection/backoff.ts';
 import { clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { BufferPool } from '../batch/buffer-pool.ts';
 import { type ProducerBatch, splitBatch } from '../batch/producer-batch.ts';
@@ -184,7 +184,7 @@ export class BatchOutcomeHandler {
       return;
     }
     counters.retries++;
-    queue.retry(now + retryDelay(queue.failures, config.retryBackoff, random));
+    queue.retry(now + backoff(config.retryBackoff, queue.failures + 1, random));
   }
 
   /**

@@ -10,11 +10,11 @@
 // Invariants: if the response to a commit or abort is lost, the request is resent. The outcome is never
 // guessed.
 
+import { backoff } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import type { Timer } from '@moldau/runtime';
 
 import type { Cluster } from '../../cluster/cluster.ts';
-import { backoff } from '../../connection/backoff.ts';
 import type { GroupMetadata, OffsetToCommit } from '../../record.ts';
 import { clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { IdAndEpoch, ProducerIdentity } from '../producer-identity.ts';

@@ -1,10 +1,10 @@
 // The public transactional producer, which wraps the batching producer.
 
+import { backoff, type BackoffPolicy } from '@moldau/primitives';
 import type { Clock, Random } from '@moldau/runtime';
 import { type CloseOptions, waitAtMost } from '../../cluster/close-options.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { cancellableSleep } from '../../cluster/wait.ts';
-import { backoff, type BackoffLimits } from '../../connection/backoff.ts';
 import { abortedError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { GroupMetadata, OffsetToCommit, RecordFor, RecordToSend, StoredRecord } from '../../record.ts';
 import type { AnyTopic } from '../../topic.ts';
@@ -84,7 +84,7 @@ export interface TransactionDeps {
   /** Aborted when the client closes. */
   readonly closed: AbortSignal;
   readonly random: Random;
-  readonly retryBackoff: BackoffLimits;
+  readonly retryBackoff: BackoffPolicy;
   /** The connection error if no broker is reachable. */
   readonly unreachable: KafkaError | undefined;
 }

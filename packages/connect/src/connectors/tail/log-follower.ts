@@ -8,9 +8,10 @@
 // - A file that cannot be read is logged once and retried. It does not hold up the other files.
 
 import { createHash } from 'node:crypto';
+import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import { ConnectorFailure } from '../../connector.ts';
-import { asSentence, errorMessage, sleep } from '../../sink/retry.ts';
+import { asSentence, errorMessage } from '../../sink/retry.ts';
 import type { SourceOffsets } from '../../source/source-offsets.ts';
 import { findFiles, type LogFile, type LogFiles } from './log-files.ts';
 

@@ -15,6 +15,7 @@
 //   PROBATION_INTERVALS, or if the head records that no broker was running.
 // - The bucket is read before the database, so a race cannot make the database appear older than the head.
 // - The reason for stopping is stored in the database before the process exits.
+import { sleep } from '@moldau/primitives';
 import type { Clock, Random, Timer } from '@moldau/runtime';
 import type { StorageLogger } from '../../partition-log.ts';
 import { isWrittenBy, type Generation, type Generations } from './generations.ts';
@@ -409,7 +410,7 @@ export class BucketOwnership {
 
   #sleep(): Promise<void> {
     const { clock, intervalMs } = this.#options;
-    return new Promise((resolve) => clock.setTimer(intervalMs / POLLS_PER_INTERVAL, resolve));
+    return sleep(clock, intervalMs / POLLS_PER_INTERVAL);
   }
 }
 

@@ -1,6 +1,7 @@
 // Runs the ClassicMember state machine against a cluster: sends its requests, looks up topics and calls the
 // consumer.
 
+import { backoff } from '@moldau/primitives';
 import { heartbeatRequest, heartbeatResponse } from '@moldau/protocol/generated/heartbeat.ts';
 import { joinGroupRequest, joinGroupResponse } from '@moldau/protocol/generated/join-group.ts';
 import {
@@ -13,7 +14,6 @@ import { syncGroupRequest, syncGroupResponse } from '@moldau/protocol/generated/
 import type { Timer } from '@moldau/runtime';
 import type { Cluster, RequestOptions, TopicInfo } from '../../../cluster/cluster.ts';
 import { acquireConnectionKey, type ConnectionKeyLease } from '../../../cluster/connection-keys.ts';
-import { backoff } from '../../../connection/backoff.ts';
 import type { GroupMetadata, GroupOptions, MembershipHandler, MembershipState } from '../../membership.ts';
 import type { GroupTopics } from '../assignor/assignor.ts';
 import { asKafkaError, GroupRequests, heartbeatRequestOptions } from '../group-requests.ts';

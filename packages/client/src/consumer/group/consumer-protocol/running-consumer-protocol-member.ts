@@ -1,6 +1,7 @@
 // Runs the KIP-848 state machine against a cluster: sends its heartbeats, resolves topic ids and calls the
 // consumer.
 
+import { backoff } from '@moldau/primitives';
 import { uuidToString } from '@moldau/protocol';
 import {
   consumerGroupHeartbeatRequest,
@@ -8,7 +9,6 @@ import {
   consumerGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
 import type { Cluster } from '../../../cluster/cluster.ts';
-import { backoff } from '../../../connection/backoff.ts';
 import type { KafkaError } from '../../../errors/kafka-error.ts';
 import type { GroupMetadata, GroupOptions, MembershipHandler, MembershipState } from '../../membership.ts';
 import { GroupRequests, heartbeatRequestOptions } from '../group-requests.ts';

@@ -1,0 +1,3 @@
+// General-purpose mechanisms that the other packages share.
+export { backoff, type BackoffPolicy, fixedJitter, type JitterSource } from './backoff.ts';
+export { sleep } from './sleep.ts';
