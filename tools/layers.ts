@@ -22,7 +22,7 @@ const packages: Record<string, readonly string[]> = {
   broker: ['primitives', 'protocol', 'runtime'],
   'storage-tools': ['broker', 'primitives', 'protocol', 'runtime'],
   client: ['primitives', 'protocol', 'runtime'],
-  testing: ['broker', 'protocol', 'runtime'],
+  testing: ['broker', 'primitives', 'protocol', 'runtime'],
   kafkajs: ['client', 'primitives', 'protocol', 'runtime'],
   otel: ['client'],
   connect: ['client', 'primitives', 'runtime'],

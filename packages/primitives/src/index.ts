@@ -1,3 +1,4 @@
 // General-purpose mechanisms that the other packages share.
 export { backoff, type BackoffPolicy, fixedJitter, type JitterSource } from './backoff.ts';
 export { sleep } from './sleep.ts';
+export { forEachConcurrent, KeyedMutex, Mutex } from './concurrency.ts';

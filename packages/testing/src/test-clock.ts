@@ -12,6 +12,7 @@
 // Invariants:
 // - `monotonic` never decreases.
 // - Timers of a killed process never fire.
+import { Mutex } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 
 /** A clock that a test can advance. */
@@ -48,7 +49,7 @@ export class TestClock implements ControllableClock {
   readonly #timers = new Set<PendingTimer>();
   #realTimer: NodeJS.Timeout | undefined;
   #realTimerAtMs = Infinity;
-  #advancing: Promise<void> = Promise.resolve();
+  readonly #advancing = new Mutex();
 
   constructor(mode: ClockMode) {
     this.#mode = mode;
@@ -64,9 +65,7 @@ export class TestClock implements ControllableClock {
 
   advance(ms: number): Promise<void> {
     if (!(ms >= 0)) throw new RangeError(`time cannot be advanced by ${ms} ms`);
-    const advancing = this.#advancing.then(() => this.#advance(ms));
-    this.#advancing = advancing.catch(() => {});
-    return advancing;
+    return this.#advancing.run(() => this.#advance(ms));
   }
 
   /** Returns a view of the clock for one run of the broker. Killing it cancels that run's timers. */

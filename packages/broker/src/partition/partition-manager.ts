@@ -10,6 +10,7 @@
 // - A partition is visible only after its log is open and recovered.
 // - A deleted topic's disk space is freed.
 // - A partition never has more than one open log.
+import { KeyedMutex } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 import { type BrokerConfig, withDynamicConfigs } from '../config/broker-config.ts';
 import { createTopicConfigLookup, getTopicConfig, type TopicConfig } from '../config/topic-config.ts';
@@ -174,8 +175,8 @@ export class PartitionManager {
   readonly #options: PartitionManagerOptions;
   readonly #byId = new Map<string, Topic>();
   readonly #byName = new Map<string, Topic>();
-  /** The tail of each topic's serialized work queue, by topic name. */
-  readonly #work = new Map<string, Promise<void>>();
+  /** Serializes the work on each topic, by topic name. */
+  readonly #work = new KeyedMutex<string>();
   readonly #followers: FollowerPartitions | undefined;
   #unsubscribe: () => void = () => {};
   #expiry: Timer | undefined;
@@ -208,10 +209,12 @@ export class PartitionManager {
       this.#onMetadataChange(next, previous, topics),
     );
     const reconcile = (name: string): Promise<void> =>
-      this.#enqueue(name, () => this.#reconcile(name)).catch((error: unknown) => {
-        if (shared === undefined || !isUnreadable(error)) throw error;
-        this.#onFailure(name, error);
-      });
+      this.#work
+        .run(name, () => this.#reconcile(name))
+        .catch((error: unknown) => {
+          if (shared === undefined || !isUnreadable(error)) throw error;
+          this.#onFailure(name, error);
+        });
     await Promise.all([...image.topics.keys()].map(reconcile));
     this.#scheduleExpiry();
   }
@@ -252,8 +255,8 @@ export class PartitionManager {
   }
 
   /** Resolves when the queued work for one topic, or for all topics, has succeeded or failed. */
-  async whenIdle(topic?: string): Promise<void> {
-    await (topic === undefined ? Promise.all(this.#work.values()) : this.#work.get(topic));
+  whenIdle(topic?: string): Promise<void> {
+    return this.#work.idle(topic);
   }
 
   /** Closes all partitions and wakes their waiters. The log store closes the logs. */
@@ -307,7 +310,7 @@ export class PartitionManager {
   }
 
   #scheduleReconcile(name: string): void {
-    this.#enqueue(name, () => this.#reconcile(name)).catch((error: unknown) => this.#onFailure(name, error));
+    this.#work.run(name, () => this.#reconcile(name)).catch((error: unknown) => this.#onFailure(name, error));
   }
 
   #onFailure(name: string, error: unknown): void {
@@ -322,18 +325,6 @@ export class PartitionManager {
       this.#scheduleReconcile(name);
     };
     this.#retries.set(name, clock.setTimer(RETRY_MS, retry));
-  }
-
-  /** Runs `work` after the topic's earlier work has succeeded or failed. */
-  #enqueue(name: string, work: () => Promise<void>): Promise<void> {
-    const done = (this.#work.get(name) ?? Promise.resolve()).then(work);
-    const tail = done
-      .catch(() => {})
-      .then(() => {
-        if (this.#work.get(name) === tail) this.#work.delete(name);
-      });
-    this.#work.set(name, tail);
-    return done;
   }
 
   /** Opens, closes and removes the topic's partitions to match the current image. */

@@ -13,12 +13,17 @@ export class FairSemaphore {
   }
 
   /** Returns undefined if a permit was acquired immediately, else a promise that resolves once it is. */
-  acquire(owner: object): Promise<void> | undefined {
+  acquire(owner: object | string): Promise<void> | undefined {
     if (this.#available > 0) {
       this.#available -= 1;
       return undefined;
     }
     return new Promise((resolve) => this.#waiters.add(owner, resolve));
+  }
+
+  /** Returns the number of pending acquire() calls of the owner. */
+  waitingCount(owner: object | string): number {
+    return this.#waiters.countFor(owner);
   }
 
   release(): void {

@@ -6,6 +6,7 @@
 // - Failed offsets are included in the next commit.
 // - An auto-commit failure appears in `status`. An explicit commit rejects its promise.
 
+import { Mutex } from '@moldau/primitives';
 import { uuidEquals } from '@moldau/protocol';
 import type { Timer } from '@moldau/runtime';
 
@@ -28,7 +29,7 @@ export interface CommitterOptions {
 export class Committer {
   readonly #options: CommitterOptions;
   #timer: Timer | undefined;
-  #last: Promise<void> = Promise.resolve();
+  readonly #commits = new Mutex();
   /** Number of callers that have suspended auto-commit. */
   #suspended = 0;
   /** Resolved when auto-commit resumes. Undefined while it is not suspended. */
@@ -69,7 +70,7 @@ export class Committer {
   async suspend(): Promise<() => void> {
     this.#suspended++;
     this.#resumed ??= Promise.withResolvers<void>();
-    await this.#last;
+    await this.#commits.idle();
     let released = false;
     return () => {
       if (!released) this.#suspended--;
@@ -91,7 +92,7 @@ export class Committer {
    * @throws KafkaError
    */
   commitProcessed(only: readonly AssignedPartition[] | undefined, signal?: AbortSignal): Promise<void> {
-    return this.#serialize(async () => {
+    return this.#commits.run(async () => {
       this.#options.reportProgress();
       const offsets: OffsetToCommit[] = [];
       const included: AssignedPartition[] = [];
@@ -113,7 +114,7 @@ export class Committer {
    * @throws KafkaError
    */
   commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal): Promise<void> {
-    return this.#serialize(() => this.#send(offsets, signal));
+    return this.#commits.run(() => this.#send(offsets, signal));
   }
 
   async #send(offsets: readonly OffsetToCommit[], signal: AbortSignal | undefined): Promise<void> {
@@ -133,11 +134,5 @@ export class Committer {
     if (topicId === undefined) return true;
     const known = this.#options.cluster.image.topics.get(topic);
     return known !== undefined && uuidEquals(known.id, topicId);
-  }
-
-  #serialize(work: () => Promise<void>): Promise<void> {
-    const result = this.#last.then(work);
-    this.#last = result.catch(() => {});
-    return result;
   }
 }

@@ -3,6 +3,7 @@
 // Invariants: lines are synced before their offsets are committed. A failed append leaves no partial line.
 
 import { open } from 'node:fs/promises';
+import { Mutex } from '@moldau/primitives';
 import { textLine } from '../archive/line-format.ts';
 import { DataError } from '../data/data-error.ts';
 import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
@@ -14,7 +15,7 @@ export const lines = defineSink({
   aliases: ['org.apache.kafka.connect.file.FileStreamSinkConnector'],
   config: { file: writablePath(nonEmptyString('the file, which is created if it is missing')) },
   open({ config }) {
-    let queue = Promise.resolve();
+    const appends = new Mutex();
     return {
       async write(records, { reject }) {
         let text = '';
@@ -25,9 +26,8 @@ export const lines = defineSink({
             if (!(error instanceof DataError)) throw error;
             reject(record, error);
           }
-        const append = () => appendLines(config.file, Buffer.from(text));
         // Partitions write concurrently, and a failed append must not truncate another partition's lines.
-        await (queue = queue.then(append, append));
+        await appends.run(() => appendLines(config.file, Buffer.from(text)));
       },
     };
   },

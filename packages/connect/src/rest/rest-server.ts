@@ -11,6 +11,7 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { isIP } from 'node:net';
+import { Mutex } from '@moldau/primitives';
 import { basicAuthHeader } from '../connectors/http-client.ts';
 import { errorMessage } from '../sink/retry.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
@@ -107,7 +108,7 @@ export class RestServer {
   readonly #worker: ConnectWorker;
   readonly #routes: readonly Route[];
   readonly #options: RestServerOptions;
-  #lastChange: Promise<unknown> = Promise.resolve();
+  readonly #changes = new Mutex();
 
   constructor(worker: ConnectWorker, routes: readonly Route[], options: RestServerOptions) {
     this.#options = options;
@@ -136,10 +137,7 @@ export class RestServer {
       return this.#forward(route.method, url, text);
     const respond = (): RestResponse | Promise<RestResponse> =>
       route.handle({ path, query: url.searchParams, body: text === '' ? undefined : parseBody(text) });
-    if (route.leader !== true) return respond();
-    const lastChange = this.#lastChange.then(respond);
-    this.#lastChange = lastChange.catch(() => {});
-    return lastChange;
+    return route.leader === true ? this.#changes.run(respond) : respond();
   }
 
   #find(method: string, pathname: string): RouteMatch {

@@ -10,6 +10,7 @@
 //   consumed, so flushing it could publish incomplete data.
 
 import type { OwnedPartition } from '@moldau/client';
+import { Mutex } from '@moldau/primitives';
 import {
   type PartitionWriter,
   RewindError,
@@ -44,7 +45,7 @@ export class PartitionPipeline {
   readonly #abortController = new AbortController();
   readonly #signal: AbortSignal;
   #writer: PartitionWriter | undefined;
-  #queue: Promise<unknown> = Promise.resolve();
+  readonly #operations = new Mutex();
   /** Number of operations that are running or queued. */
   #pending = 0;
   #retrying = false;
@@ -180,9 +181,7 @@ export class PartitionPipeline {
 
   #enqueue<T>(operation: () => Promise<T>): Promise<T> {
     this.#pending++;
-    const result = this.#queue.then(operation).finally(() => this.#pending--);
-    this.#queue = result.catch(() => {});
-    return result;
+    return this.#operations.run(operation).finally(() => this.#pending--);
   }
 }
 

@@ -19,8 +19,8 @@ import type {
 } from '@moldau/broker/metadata/image/image.ts';
 import { Partition } from '@moldau/broker/partition/partition.ts';
 import type { Storage } from '@moldau/broker/process/storage.ts';
-import { forEachConcurrent } from '@moldau/broker/storage/concurrency.ts';
 import { LogError, type PartitionId } from '@moldau/broker/storage/partition-log.ts';
+import { forEachConcurrent } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import { CommittedGroups } from '../adopt/committed-groups.ts';
 import { computeDigest, copyPartition } from './copy-partition.ts';

@@ -4,6 +4,7 @@
 //   - Nothing is written, so it can run against a live cluster, a blocked copy, or read-only credentials.
 //   - A range is reported only if the database still references it after the check failed. A live cluster
 //     merges and deletes rows while they are being checked.
+import { forEachConcurrent } from '@moldau/primitives';
 import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
 import type { Queries, Statement } from '@moldau/broker/storage/postgres/database.ts';
 import { decodeEntries } from '@moldau/broker/storage/cluster/sequencer/journal.ts';
@@ -12,7 +13,6 @@ import type { RowLocation, Span } from '@moldau/broker/storage/cluster/sequencer
 import { hasMarker } from '@moldau/broker/storage/cluster/store-identity.ts';
 import { verifyRow } from '@moldau/broker/storage/cluster/stored-batches.ts';
 import { LogError } from '@moldau/broker/storage/partition-log.ts';
-import { forEachConcurrent } from '@moldau/broker/storage/concurrency.ts';
 import { MetadataError } from '@moldau/broker/metadata/metadata-store.ts';
 import {
   decryptionProblems,

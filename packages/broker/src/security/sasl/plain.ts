@@ -5,7 +5,7 @@ import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import type { Random } from '@moldau/runtime';
 import { type ScramCredential, scramKey, ScramMechanism } from '../../metadata/image/credentials.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';
-import { FairQueue } from '../../resources/fair-queue.ts';
+import { FairSemaphore } from '../../resources/fair-semaphore.ts';
 import type { StoredCredential } from '../revocation.ts';
 import { type Salting, toSalting, toScramCredential } from '../scram-credentials.ts';
 import { rejected, type SaslExchange } from './exchange.ts';
@@ -82,8 +82,7 @@ export class StoredPasswordVerifier {
   /** HMACs of verified passwords, keyed by credential. A password change replaces the credential object. */
   readonly #verified = new WeakMap<ScramCredential, Buffer>();
   readonly #key: Uint8Array;
-  readonly #waiting = new FairQueue<() => void>();
-  #busy = false;
+  readonly #hashing = new FairSemaphore(1);
 
   constructor(image: () => MetadataImage, salt: SaltPassword, random: Random) {
     this.#image = image;
@@ -95,16 +94,14 @@ export class StoredPasswordVerifier {
   async check(user: string, password: string, address: string): Promise<boolean> {
     const mac = createHmac('sha256', this.#key).update(password).digest();
     if (this.#isCached(this.find(user), mac)) return true;
-    if (this.#waiting.countFor(address) >= MAX_WAITING) return false;
-    if (this.#busy) await new Promise<void>((resolve) => this.#waiting.add(address, resolve));
-    this.#busy = true;
+    if (this.#hashing.waitingCount(address) >= MAX_WAITING) return false;
+    const acquired = this.#hashing.acquire(address);
+    if (acquired !== undefined) await acquired;
     try {
       const credential = this.find(user);
       return this.#isCached(credential, mac) || (await this.#verify(password, credential, mac));
     } finally {
-      const next = this.#waiting.next();
-      if (next === undefined) this.#busy = false;
-      else next();
+      this.#hashing.release();
     }
   }
 

@@ -9,9 +9,9 @@
 // Invariants:
 // - A process has at most one open log per partition.
 // - Every append ends in `durable` or `discarded`, whatever happens to the partition.
+import { forEachConcurrent } from '@moldau/primitives';
 import { type Clock, expiryNow, type ObjectStore, type Random, type Timer } from '@moldau/runtime';
 import { type CleanerConfig, Compactor, DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
-import { forEachConcurrent } from '../concurrency.ts';
 import {
   type LogConfig,
   LogError,

@@ -8,13 +8,13 @@
 // Invariants:
 // - Only `committed` advances `durableEndOffset`.
 // - Once fenced, the log rejects appends and discards all uncommitted batches.
+import { Mutex } from '@moldau/primitives';
 import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
 import { ObjectStoreError } from '@moldau/runtime';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
 import { recordsMaxTimestamp } from '../batches.ts';
 import { EMPTY_SLICE } from '../chunk.ts';
 import type { CompactableLog, Dirtiness } from '../compaction/compactor.ts';
-import { Mutex } from '../concurrency.ts';
 import { LeaderEpochCache } from '../leader-epoch-cache.ts';
 import {
   type AppendedBatch,

@@ -7,6 +7,7 @@
 // Invariants:
 // - A checkpoint's `walSequence` is never above the first frame that any partition still needs.
 // - The checkpoint file is durable before a WAL file is reused.
+import { forEachConcurrent } from '@moldau/primitives';
 import type { Disk } from '@moldau/runtime';
 
 import type { LogError } from '../partition-log.ts';
@@ -194,7 +195,7 @@ export class Checkpointer {
       }
       const due = everything || waitersByLog.size > 0 || logs.size > 0 || this.changed || wal.sealedBytes > 0;
       const synced = [...logs];
-      await this.#syncLogs([...synced]);
+      await this.#syncLogs(synced);
       this.#throwIfFailed();
       if (due) {
         if (everything) wal.seal();
@@ -236,13 +237,9 @@ export class Checkpointer {
     if (failure !== undefined) throw failure;
   }
 
-  async #syncLogs(logs: CheckpointMember[]): Promise<void> {
-    const shouldContinue = (): boolean => this.#inTime() && this.#deps.failure() === undefined;
-    const worker = async (): Promise<void> => {
-      for (let log = logs.pop(); log !== undefined && shouldContinue(); log = logs.pop()) {
-        await log.sync(true);
-      }
-    };
-    await Promise.all(Array.from({ length: SYNC_CONCURRENCY }, worker));
+  async #syncLogs(logs: readonly CheckpointMember[]): Promise<void> {
+    await forEachConcurrent(logs.toReversed(), SYNC_CONCURRENCY, async (log) => {
+      if (this.#inTime() && this.#deps.failure() === undefined) await log.sync(true);
+    });
   }
 }

@@ -10,11 +10,11 @@
 // - The WAL is unchanged until a checkpoint covers the recovered data, so recovery can be repeated after a
 //   crash.
 // - Frames of a removed partition are never applied to a recreated partition with the same name.
+import { forEachConcurrent } from '@moldau/primitives';
 import { batchMaxTimestamp } from '@moldau/protocol/records/batch-header.ts';
 import type { Clock, Disk } from '@moldau/runtime';
 import { makeDurableDirectory } from '@moldau/runtime/small-files.ts';
 import { DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
-import { forEachConcurrent } from '../concurrency.ts';
 import {
   type AppendedBatch,
   type LogConfig,

@@ -9,7 +9,7 @@
 // - Commits are serialized, so a retry cannot overwrite a later commit.
 // - A commit resolves only if the coordinator acknowledged every partition.
 
-import { backoff, sleep } from '@moldau/primitives';
+import { backoff, Mutex, sleep } from '@moldau/primitives';
 import { ErrorCode, isZeroUuid, uuidEquals, uuidToString } from '@moldau/protocol';
 import {
   newOffsetCommitRequest,
@@ -286,7 +286,7 @@ export class GroupOffsets implements OffsetStore {
   readonly #cluster: Cluster;
   readonly #groupId: string;
   readonly #owner: OffsetOwner;
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #commits = new Mutex();
 
   constructor(cluster: Cluster, groupId: string, owner: OffsetOwner) {
     this.#cluster = cluster;
@@ -302,7 +302,7 @@ export class GroupOffsets implements OffsetStore {
   ): Promise<void> {
     if (offsets.length === 0) return Promise.resolve();
     const run = (): Promise<void> => this.#commit(offsets, signal, check);
-    const result = this.#last.then(() => {
+    return this.#commits.run(() => {
       if (!commitChannel.hasSubscribers) return run();
       return commitChannel.tracePromise(run, {
         clientId: this.#cluster.clientId,
@@ -310,8 +310,6 @@ export class GroupOffsets implements OffsetStore {
         offsets,
       });
     });
-    this.#last = result.catch(() => {});
-    return result;
   }
 
   async #commit(

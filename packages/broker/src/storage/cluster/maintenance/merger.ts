@@ -12,10 +12,10 @@
 // Invariants:
 // - Memory use is limited to one merge: `mergedMaxBytes` plus the gaps read between rows.
 // - Every batch is verified before its source row is deleted.
+import { forEachConcurrent } from '@moldau/primitives';
 import { batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
 import { type Clock, type ObjectStore, ObjectStoreError, type Timer } from '@moldau/runtime';
 import { TimeSlicer } from '../../compaction/time-slicer.ts';
-import { forEachConcurrent } from '../../concurrency.ts';
 import { LogError, type StorageLogger } from '../../partition-log.ts';
 import type { PartitionBatches } from '../bound-checksum.ts';
 import { type ObjectIdAllocator, objectKey, writeObject } from '../object-ids.ts';

@@ -9,8 +9,8 @@
 // - No reader waits for that upload. A reader that needs the rows materializes them inline, and the object
 //   becomes garbage.
 // - Entries are dropped from memory only after they have left the journal.
+import { Mutex } from '@moldau/primitives';
 import { ObjectStoreError } from '@moldau/runtime';
-import { Mutex } from '../../concurrency.ts';
 import { LogError } from '../../partition-log.ts';
 import type { PartitionBatches } from '../bound-checksum.ts';
 import type { ClusterLogConfig } from '../config.ts';

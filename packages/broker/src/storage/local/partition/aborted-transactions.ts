@@ -11,6 +11,7 @@
 // Invariants:
 // - Every abort marker that is visible to consumers has an entry.
 // - Memory holds the unsynced entries, plus at most RECENT_ENTRIES older ones.
+import type { Mutex } from '@moldau/primitives';
 import {
   batchBaseOffset,
   batchIsControl,
@@ -19,7 +20,6 @@ import {
 } from '@moldau/protocol/records/batch-header.ts';
 import { type AbortedTransaction, AbortedTransactionSearch } from '../../aborted-transaction.ts';
 import { readMarker } from '../../batches.ts';
-import type { Mutex } from '../../concurrency.ts';
 import { LogError, type StorageLogger } from '../../partition-log.ts';
 import type { AbortedMark, PartitionCheckpoint } from '../checkpoint-file.ts';
 import { scanSegment } from '../segment/segment-scan.ts';

@@ -10,9 +10,9 @@
 // - File operations are serialized by the `io` mutex.
 // - An offline log is also closed.
 import assert from 'node:assert/strict';
+import { Mutex } from '@moldau/primitives';
 import type { Disk } from '@moldau/runtime';
 import { readFileIfExists, replaceFileAtomically } from '@moldau/runtime/small-files.ts';
-import { Mutex } from '../../concurrency.ts';
 import { LeaderEpochCache } from '../../leader-epoch-cache.ts';
 import {
   type AppendedBatch,
@@ -38,7 +38,7 @@ import { SegmentList } from './segment-list.ts';
 export class CompactionProgress {
   #cleanedTo: number;
   #gapsBelow: number;
-  #running: Promise<unknown> = Promise.resolve();
+  readonly #running = new Mutex();
 
   constructor(mark: CompactionMark | undefined) {
     this.#cleanedTo = mark?.cleanedTo ?? 0;
@@ -66,9 +66,7 @@ export class CompactionProgress {
 
   /** Runs `compaction` after any earlier ones. */
   run<Result>(compaction: () => Promise<Result>): Promise<Result> {
-    const result = this.#running.then(compaction, compaction);
-    this.#running = result.catch(() => {});
-    return result;
+    return this.#running.run(compaction);
   }
 }
 

@@ -2,12 +2,12 @@
 // checkpoint. Older segments are listed on demand, so startup time does not depend on the amount of data.
 //
 // Invariants: base offsets increase. The last segment is the active one.
+import { forEachConcurrent } from '@moldau/primitives';
 import type { PartitionCheckpoint } from '../checkpoint-file.ts';
 import { finishSwaps } from '../compaction/swap-record.ts';
 import type { FilePool } from '../segment/file-pool.ts';
 import { parseOffsetName } from './partition-files.ts';
 import { Segment } from '../segment/segment.ts';
-import { forEachConcurrent } from '../../concurrency.ts';
 import { SegmentProgress } from '../segment/segment-progress.ts';
 import type { Tail } from '../../tail.ts';
 

@@ -1,0 +1,72 @@
+// Limits how many async tasks run at a time.
+//
+// Invariants: tasks start in FIFO order. A failed task releases its mutex.
+
+/** Runs async tasks one at a time. It is not reentrant: a task must not wait for a later task. */
+export class Mutex {
+  #last: Promise<unknown> = Promise.resolve();
+
+  run<T>(work: () => T | Promise<T>): Promise<T> {
+    const result = this.#last.then(() => work());
+    this.#last = result.catch(() => {});
+    return result;
+  }
+
+  /** Resolves when the tasks queued so far have succeeded or failed. */
+  idle(): Promise<unknown> {
+    return this.#last;
+  }
+
+  /** Waits for the lock. Resolves to a function that releases it. */
+  acquire(): Promise<() => void> {
+    return new Promise((resolve) => {
+      void this.run(
+        () =>
+          new Promise<void>((release) => {
+            resolve(release);
+          }),
+      );
+    });
+  }
+}
+
+/** One mutex per key. A key uses memory only while it has tasks. */
+export class KeyedMutex<Key> {
+  readonly #busy = new Map<Key, Mutex>();
+
+  run<T>(key: Key, work: () => T | Promise<T>): Promise<T> {
+    const mutex = this.#busy.get(key) ?? new Mutex();
+    this.#busy.set(key, mutex);
+    const result = mutex.run(work);
+    const idle = mutex.idle();
+    void idle.then(() => mutex.idle() === idle && this.#busy.delete(key));
+    return result;
+  }
+
+  /** The keys that have a running or queued task. */
+  keys(): Iterable<Key> {
+    return this.#busy.keys();
+  }
+
+  /** Resolves when the tasks queued so far for `key`, or for all keys, have succeeded or failed. */
+  async idle(key?: Key): Promise<void> {
+    if (key !== undefined) await this.#busy.get(key)?.idle();
+    else await Promise.all([...this.#busy.values()].map((mutex) => mutex.idle()));
+  }
+}
+
+/**
+ * Runs `work` for each item, in order, with at most `concurrency` calls in progress. Rejects with the first
+ * error.
+ */
+export async function forEachConcurrent<Item>(
+  items: Iterable<Item>,
+  concurrency: number,
+  work: (item: Item) => Promise<void>,
+): Promise<void> {
+  const remaining = items[Symbol.iterator]();
+  const worker = async (): Promise<void> => {
+    for (let next = remaining.next(); next.done !== true; next = remaining.next()) await work(next.value);
+  };
+  await Promise.all(Array.from({ length: concurrency }, worker));
+}
