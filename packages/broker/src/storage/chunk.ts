@@ -1,5 +1,7 @@
-// A chunk is a run of verified batches in one buffer. Read caches store chunks and return slices of them to
-// readers.
+// The read cache of both storage engines. A chunk is a run of verified batches in one buffer. `ChunkCache`
+// stores chunks, `sliceChunk` returns parts of them to readers, and `ReadAhead` prefetches the next ones.
+//
+// Invariants: an engine verifies a chunk before it inserts the chunk into the cache.
 import { batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
 import type { PoolAllocation } from './buffer-pool.ts';
 import type { LogSlice, ReadLimits } from './partition-log.ts';
@@ -53,6 +55,76 @@ export function sliceChunk(
     slice: { buffers: [chunk.bytes.subarray(from, end)], byteLength: end - from, memory },
     complete: next === starts.length,
   };
+}
+
+const NO_CHUNKS: readonly never[] = [];
+
+/**
+ * An LRU cache of chunks, grouped by source (a log or a segment). The chunks total at most `maxBytes`, apart
+ * from the one inserted last. The cache holds one buffer reference for each chunk.
+ */
+export class ChunkCache<Source, Chunk extends BatchChunk> {
+  readonly #maxBytes: number;
+  readonly #minChunkBytes: number;
+  /** Least recently used first. */
+  readonly #sources = new Map<Chunk, Source>();
+  readonly #bySource = new Map<Source, Chunk[]>();
+  #bytes = 0;
+
+  /** @param minChunkBytes the minimum size charged for a chunk */
+  constructor(maxBytes: number, minChunkBytes = 0) {
+    this.#maxBytes = maxBytes;
+    this.#minChunkBytes = minChunkBytes;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Returns the cached chunks of the source, in insertion order. */
+  chunks(source: Source): readonly Chunk[] {
+    return this.#bySource.get(source) ?? NO_CHUNKS;
+  }
+
+  /** Marks a cached chunk as the most recently used, and returns it. */
+  touch(source: Source, chunk: Chunk): Chunk {
+    this.#sources.delete(chunk);
+    this.#sources.set(chunk, source);
+    return chunk;
+  }
+
+  /** Adds a chunk and returns it. The caller keeps its own buffer reference and must release it. */
+  insert(source: Source, chunk: Chunk): Chunk {
+    chunk.memory?.retain();
+    this.#sources.set(chunk, source);
+    const chunks = this.#bySource.get(source);
+    if (chunks === undefined) this.#bySource.set(source, [chunk]);
+    else chunks.push(chunk);
+    this.#bytes += this.#weight(chunk);
+    for (const [oldest, oldestSource] of this.#sources) {
+      if (this.#bytes <= this.#maxBytes || oldest === chunk) break;
+      this.#evict(oldestSource, oldest);
+    }
+    return chunk;
+  }
+
+  invalidate(source: Source): void {
+    // Iterate over a copy, because `#evict` modifies the list.
+    for (const chunk of this.chunks(source).slice()) this.#evict(source, chunk);
+  }
+
+  #weight(chunk: Chunk): number {
+    return Math.max(chunk.bytes.length, this.#minChunkBytes);
+  }
+
+  #evict(source: Source, chunk: Chunk): void {
+    this.#sources.delete(chunk);
+    chunk.memory?.release();
+    this.#bytes -= this.#weight(chunk);
+    const chunks = this.#bySource.get(source)!;
+    if (chunks.length === 1) this.#bySource.delete(source);
+    else chunks.splice(chunks.indexOf(chunk), 1);
+  }
 }
 
 // Read-ahead: prefetches at most one chunk per log or segment.

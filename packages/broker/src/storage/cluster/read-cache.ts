@@ -1,10 +1,10 @@
-// An LRU cache of chunks read from PostgreSQL and object storage. When a consumer reaches the end of a chunk,
+// Loads chunks from PostgreSQL and object storage into a ChunkCache. When a consumer reaches the end of one,
 // the next chunk is prefetched. Reads at the tail of the log bypass the cache.
 //
 // Invariants: cached chunks total at most `readCacheBytes`, apart from the chunk just read. Read-ahead uses
 // at most half as much.
 import { batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
-import { EMPTY_SLICE, ReadAhead, sliceChunk } from '../chunk.ts';
+import { ChunkCache, EMPTY_SLICE, ReadAhead, sliceChunk } from '../chunk.ts';
 import { LogError, type LogSlice, type ReadLimits } from '../partition-log.ts';
 import type { ClusterLogConfig } from './config.ts';
 import type { StoredBatches, StoredChunk } from './stored-batches.ts';
@@ -15,8 +15,6 @@ const MIN_CHUNK_WEIGHT = 4 * 1024;
 /** The maximum number of concurrent `prefetch` reads. */
 export const MAX_PREFETCHES = 16;
 
-const chunkWeight = ({ bytes }: StoredChunk): number => Math.max(bytes.length, MIN_CHUNK_WEIGHT);
-
 /** The log that a chunk belongs to. */
 export interface ChunkOwner {
   readonly logId: number;
@@ -24,36 +22,28 @@ export interface ChunkOwner {
 
 export class ReadCache {
   readonly #stored: Pick<StoredBatches, 'read'>;
-  readonly #maxBytes: number;
-  /** Least recently used first. */
-  readonly #chunks = new Map<StoredChunk, ChunkOwner>();
-  readonly #byOwner = new Map<ChunkOwner, StoredChunk[]>();
+  readonly #cache: ChunkCache<ChunkOwner, StoredChunk>;
   readonly #ahead: ReadAhead<ChunkOwner, StoredChunk>;
   /** Counts the invalidations per log. A read that overlaps an invalidation is stale and must be repeated. */
   readonly #invalidations = new WeakMap<ChunkOwner, number>();
   readonly #prefetches = new Map<ChunkOwner, { readonly offset: number; readonly loaded: Promise<void> }>();
-  #bytes = 0;
 
   constructor(
     stored: Pick<StoredBatches, 'read'>,
     config: Pick<ClusterLogConfig, 'readCacheBytes' | 'readAheadBytes'>,
   ) {
     this.#stored = stored;
-    this.#maxBytes = config.readCacheBytes;
+    this.#cache = new ChunkCache(config.readCacheBytes, MIN_CHUNK_WEIGHT);
     this.#ahead = new ReadAhead(config);
   }
 
   /** Returns the cached chunk that contains `offset`, if any. */
   find(owner: ChunkOwner, offset: number): StoredChunk | undefined {
-    const chunk = this.#byOwner
-      .get(owner)
+    const chunk = this.#cache
+      .chunks(owner)
       // Most consumers read near the end.
-      ?.findLast(({ fromOffset, toOffset }) => offset >= fromOffset && offset < toOffset);
-    if (chunk !== undefined) {
-      this.#chunks.delete(chunk);
-      this.#chunks.set(chunk, owner);
-    }
-    return chunk;
+      .findLast(({ fromOffset, toOffset }) => offset >= fromOffset && offset < toOffset);
+    return chunk && this.#cache.touch(owner, chunk);
   }
 
   /**
@@ -86,15 +76,14 @@ export class ReadCache {
     for (;;) {
       const invalidations = this.#invalidations.get(owner);
       const chunk = await this.#read(owner, offset);
-      if (invalidations === this.#invalidations.get(owner))
-        return chunk && this.#insertAndRetain(owner, chunk);
+      if (invalidations === this.#invalidations.get(owner)) return chunk && this.#cache.insert(owner, chunk);
       chunk?.memory?.release();
     }
   }
 
   async #read(owner: ChunkOwner, offset: number): Promise<StoredChunk | undefined> {
     const ahead = await this.#ahead.take(owner, offset);
-    const previous = this.#byOwner.get(owner)?.findLast(({ toOffset }) => toOffset === offset);
+    const previous = this.#cache.chunks(owner).findLast(({ toOffset }) => toOffset === offset);
     return ahead ?? this.#stored.read(owner.logId, offset, previous);
   }
 
@@ -107,34 +96,8 @@ export class ReadCache {
 
   invalidate(owner: ChunkOwner): void {
     this.#invalidations.set(owner, (this.#invalidations.get(owner) ?? 0) + 1);
-    // Iterate over a copy, because `#drop` modifies the list.
-    for (const chunk of this.#byOwner.get(owner)?.slice() ?? []) this.#drop(chunk);
+    this.#cache.invalidate(owner);
     this.#ahead.drop(owner);
-  }
-
-  #insertAndRetain(owner: ChunkOwner, chunk: StoredChunk): StoredChunk {
-    chunk.memory?.retain();
-    this.#chunks.set(chunk, owner);
-    const chunks = this.#byOwner.get(owner);
-    if (chunks === undefined) this.#byOwner.set(owner, [chunk]);
-    else chunks.push(chunk);
-    this.#bytes += chunkWeight(chunk);
-    for (const [oldest] of this.#chunks) {
-      if (this.#bytes <= this.#maxBytes || oldest === chunk) break;
-      this.#drop(oldest);
-    }
-    return chunk;
-  }
-
-  #drop(chunk: StoredChunk): void {
-    const owner = this.#chunks.get(chunk);
-    if (owner === undefined) return;
-    this.#chunks.delete(chunk);
-    chunk.memory?.release();
-    this.#bytes -= chunkWeight(chunk);
-    const chunks = this.#byOwner.get(owner)!;
-    if (chunks.length === 1) this.#byOwner.delete(owner);
-    else chunks.splice(chunks.indexOf(chunk), 1);
   }
 }
 

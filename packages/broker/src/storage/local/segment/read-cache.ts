@@ -1,4 +1,4 @@
-// An LRU cache of chunks read from segments. A sequential consumer finds its next batches here without a
+// Loads chunks from segments into a ChunkCache. A sequential consumer finds its next batches there without a
 // system call, and the following chunk is prefetched.
 //
 // Invariants:
@@ -12,7 +12,7 @@ import {
 } from '@moldau/protocol/records/batch-header.ts';
 import { hasValidCrc, plausibleBatchSize } from '../../batches.ts';
 import { BufferPool, type PoolAllocation } from '../../buffer-pool.ts';
-import { type BatchChunk, ReadAhead } from '../../chunk.ts';
+import { type BatchChunk, ChunkCache, ReadAhead } from '../../chunk.ts';
 import { LogError } from '../../partition-log.ts';
 import type { LocalLogConfig } from '../config.ts';
 import { corruptFileError, type ScanPosition } from './segment-scan.ts';
@@ -162,35 +162,27 @@ const MAX_INDEXED_SEGMENTS = 8;
 export class ReadCache {
   readonly #config: LocalLogConfig;
   readonly #memory: BufferPool;
-  /** Least recently used first. */
-  readonly #chunks = new Set<SegmentChunk>();
-  readonly #bySegment = new Map<Segment, SegmentChunk[]>();
+  readonly #cache: ChunkCache<Segment, SegmentChunk>;
   readonly #ahead: ReadAhead<Segment, SegmentChunk>;
   /** Segments whose indexes were loaded for reads, least recently used first. */
   readonly #indexed = new Set<Segment>();
-  #bytes = 0;
 
   constructor(config: LocalLogConfig) {
     this.#config = config;
     this.#memory = new BufferPool(config.readCacheBytes / 4);
+    this.#cache = new ChunkCache(config.readCacheBytes);
     this.#ahead = new ReadAhead(config);
   }
 
   get bytes(): number {
-    return this.#bytes;
+    return this.#cache.bytes;
   }
 
   /** Returns the cached chunk that contains `offset`, if any. */
   find(segment: Segment, offset: number): SegmentChunk | undefined {
-    const chunks = this.#bySegment.get(segment);
-    if (chunks === undefined) return undefined;
-    for (const chunk of chunks) {
-      if (offset >= chunk.baseOffsets[0]! && offset <= chunk.lastOffset) {
-        this.#chunks.delete(chunk);
-        this.#chunks.add(chunk);
-        return chunk;
-      }
-    }
+    for (const chunk of this.#cache.chunks(segment))
+      if (offset >= chunk.baseOffsets[0]! && offset <= chunk.lastOffset)
+        return this.#cache.touch(segment, chunk);
     return undefined;
   }
 
@@ -199,19 +191,18 @@ export class ReadCache {
    * the segment ends first. The caller must release the chunk's buffer after use.
    */
   async load(segment: Segment, offset: number): Promise<SegmentChunk | undefined> {
-    const chunks = this.#bySegment.get(segment);
-    const previous = chunks?.find((chunk) => chunk.lastOffset + 1 === offset);
+    const previous = this.#cache.chunks(segment).find((chunk) => chunk.lastOffset + 1 === offset);
     const ahead = previous && this.#ahead.take(segment, previous.filePosition);
     if (ahead !== undefined) {
       const chunk = await ahead;
-      if (chunk !== undefined && chunk.lastOffset >= offset) return this.#insertAndRetain(chunk);
+      if (chunk !== undefined && chunk.lastOffset >= offset) return this.#cache.insert(segment, chunk);
       chunk?.memory?.release();
     }
     const chunk =
       previous === undefined
         ? await this.#search(segment, offset)
         : await this.#read(segment, positionAfter(previous), offset);
-    return chunk === undefined ? undefined : this.#insertAndRetain(chunk);
+    return chunk === undefined ? undefined : this.#cache.insert(segment, chunk);
   }
 
   /** Prefetches the chunk after `chunk`. */
@@ -224,8 +215,7 @@ export class ReadCache {
   }
 
   invalidate(segment: Segment): void {
-    // Iterate over a copy, because `#drop` modifies the list.
-    for (const chunk of this.#bySegment.get(segment)?.slice() ?? []) this.#drop(chunk);
+    this.#cache.invalidate(segment);
     this.#ahead.drop(segment);
     this.#indexed.delete(segment);
   }
@@ -252,20 +242,6 @@ export class ReadCache {
     return readChunk(segment, from, offset, this.#config, this.#memory);
   }
 
-  #insertAndRetain(chunk: SegmentChunk): SegmentChunk {
-    chunk.memory?.retain();
-    this.#chunks.add(chunk);
-    const chunks = this.#bySegment.get(chunk.segment);
-    if (chunks === undefined) this.#bySegment.set(chunk.segment, [chunk]);
-    else chunks.push(chunk);
-    this.#bytes += chunk.bytes.length;
-    for (const oldest of this.#chunks) {
-      if (this.#bytes <= this.#config.readCacheBytes || oldest === chunk) break;
-      this.#drop(oldest);
-    }
-    return chunk;
-  }
-
   #touchIndexes(segment: Segment): void {
     this.#indexed.delete(segment);
     this.#indexed.add(segment);
@@ -274,15 +250,6 @@ export class ReadCache {
       this.#indexed.delete(oldest);
       oldest.dropIndexes();
     }
-  }
-
-  #drop(chunk: SegmentChunk): void {
-    if (!this.#chunks.delete(chunk)) return;
-    chunk.memory?.release();
-    this.#bytes -= chunk.bytes.length;
-    const chunks = this.#bySegment.get(chunk.segment)!;
-    if (chunks.length === 1) this.#bySegment.delete(chunk.segment);
-    else chunks.splice(chunks.indexOf(chunk), 1);
   }
 }
 
