@@ -18,7 +18,7 @@ import type { AbortedTransaction } from '../aborted-transaction.ts';
 import { readMarker } from '../batches.ts';
 import { filterBatch, type FilterResult, type FilterRules, loadRecords, openCursor } from './batch-filter.ts';
 import type { KeyMap } from './key-map.ts';
-import type { TimeSlicer } from './time-slicer.ts';
+import type { Throttler } from './throttler.ts';
 
 // Tracks transactions while a log is read in order, like Kafka's CleanedTransactionMetadata. Reports whether
 // a batch was aborted and whether a marker still has data.
@@ -96,7 +96,7 @@ export class TransactionOutcomes {
 }
 
 export interface BatchCleanerDeps {
-  readonly slicer: TimeSlicer;
+  readonly throttler: Throttler;
   /** Throws if the compaction must stop. */
   readonly throwIfAborted: () => void;
   /** Called for the first unreadable batch. */
@@ -149,7 +149,7 @@ export class BatchCleaner {
       ? outcomes.onControl(bytes, at)
       : { removable: outcomes.onData(bytes, at), aborted: undefined };
     const filtered = await this.#unlessUnreadable(() =>
-      filterBatch(bytes, at, removable, rules, this.#deps.slicer),
+      filterBatch(bytes, at, removable, rules, this.#deps.throttler),
     );
     return { filtered: filtered ?? 'keep', aborted };
   }
@@ -160,13 +160,13 @@ export class BatchCleaner {
     at: number,
     from: number,
   ): Promise<number | undefined> {
-    const { slicer } = this.#deps;
+    const { throttler } = this.#deps;
     const records = await loadRecords(bytes, at);
     // Parse all records before mapping any key. An unreadable batch must not supersede older records.
     for (const cursor = openCursor(bytes, at, records); cursor.next();)
-      if (slicer.shouldYield) await slicer.yield();
+      if (throttler.countRecord()) await throttler.yieldIfNeeded();
     for (const cursor = openCursor(bytes, at, records); cursor.next();) {
-      if (slicer.shouldYield) await slicer.yield();
+      if (throttler.countRecord()) await throttler.yieldIfNeeded();
       const { key } = cursor;
       if (key !== null && cursor.offset >= from && !keys.put(key, cursor.offset)) return cursor.offset;
     }
@@ -186,10 +186,10 @@ export class BatchCleaner {
   }
 
   async #throttle(bytes: number): Promise<void> {
-    const { slicer, throwIfAborted } = this.#deps;
+    const { throttler, throwIfAborted } = this.#deps;
     throwIfAborted();
-    await slicer.throttle(bytes);
-    if (slicer.expired) await slicer.yield();
+    await throttler.throttle(bytes);
+    await throttler.yieldIfNeeded();
     throwIfAborted();
   }
 }

@@ -28,7 +28,7 @@ import {
   ScratchBuffer,
 } from './batch-filter.ts';
 import { KeyMap } from './key-map.ts';
-import { TimeSlicer } from './time-slicer.ts';
+import { Throttler } from './throttler.ts';
 
 const NOW = 1_000_000;
 const RETENTION = 5000;
@@ -50,7 +50,7 @@ function rules(newest: Record<string, number>, overrides: Partial<FilterRules> =
 }
 
 function filter(bytes: Uint8Array, filterRules: FilterRules, removable = false): Promise<FilterResult> {
-  return filterBatch(bytes, 0, removable, filterRules, new TimeSlicer(new SimulatedClock(), () => Infinity));
+  return filterBatch(bytes, 0, removable, filterRules, new Throttler(new SimulatedClock(), () => Infinity));
 }
 
 function record(key: string | null, value: string | null, timestamp = 500): NewRecord {

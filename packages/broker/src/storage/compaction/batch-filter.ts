@@ -44,7 +44,7 @@ import { varintSize, varlongSize, writeVarint, writeVarlong } from '@moldau/prot
 import { decompressSmall } from '../../resources/decompressor.ts';
 import type { ProducerLastRecord } from '../partition-log.ts';
 import type { KeyMap } from './key-map.ts';
-import type { TimeSlicer } from './time-slicer.ts';
+import type { Throttler } from './throttler.ts';
 
 // Decompresses the records of a batch once, so that they can be iterated several times. Small batches are
 // decompressed synchronously, which is faster than using the thread pool.
@@ -115,7 +115,7 @@ export async function filterBatch(
   at: number,
   removable: boolean,
   rules: FilterRules,
-  slicer: TimeSlicer,
+  throttler: Throttler,
 ): Promise<FilterResult> {
   const control = batchIsControl(bytes, at);
   const horizon = batchDeleteHorizon(bytes, at);
@@ -128,7 +128,7 @@ export async function filterBatch(
   let tombstones = false;
   let index = 0;
   for (const cursor = openCursor(bytes, at, records); cursor.next(); index++) {
-    if (slicer.shouldYield) await slicer.yield();
+    if (throttler.countRecord()) await throttler.yieldIfNeeded();
     if (!control && !isKept(cursor, horizon, rules)) continue;
     flags[index] = 1;
     kept += 1;

@@ -19,7 +19,7 @@ import { BatchCleaner, TransactionOutcomes } from '../../compaction/batch-cleane
 import { type FilterRules, ScratchBuffer } from '../../compaction/batch-filter.ts';
 import type { CleanerConfig, Dirtiness } from '../../compaction/compactor.ts';
 import { KeyMap } from '../../compaction/key-map.ts';
-import { TimeSlicer } from '../../compaction/time-slicer.ts';
+import { Throttler } from '../../compaction/throttler.ts';
 import {
   type CompactionResult,
   type LogConfig,
@@ -226,7 +226,7 @@ class RowCompaction {
     this.#log = log;
     this.#nowMs = nowMs;
     this.#cleaner = new BatchCleaner({
-      slicer: new TimeSlicer(deps.clock, () => deps.cleaner().ioBytesPerSecond),
+      throttler: new Throttler(deps.clock, () => deps.cleaner().ioBytesPerSecond),
       throwIfAborted: () => this.#throwIfAborted(),
       onUnreadable: ({ message }) =>
         deps.logger?.warn(

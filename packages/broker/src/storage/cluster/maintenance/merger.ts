@@ -15,7 +15,7 @@
 import { forEachConcurrent } from '@moldau/primitives';
 import { batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
 import { type Clock, type ObjectStore, ObjectStoreError, type Timer } from '@moldau/runtime';
-import { TimeSlicer } from '../../compaction/time-slicer.ts';
+import { Throttler } from '../../compaction/throttler.ts';
 import { LogError, type StorageLogger } from '../../partition-log.ts';
 import type { PartitionBatches } from '../bound-checksum.ts';
 import { type ObjectIdAllocator, objectKey, writeObject } from '../object-ids.ts';
@@ -362,7 +362,7 @@ export class Merger {
     const id = runs.some(isBulk) ? await ids.allocate() : undefined;
     const object = id?.id;
     const replacing: ReplacingRow[] = [];
-    const slicer = new TimeSlicer(this.#deps.clock, () => Infinity);
+    const throttler = new Throttler(this.#deps.clock, () => Infinity);
     for (const run of runs) {
       const partition = run.member.logId;
       const [target, end] = isBulk(run) ? [[], bodyEnd] : [inline, inlineEnd];
@@ -370,7 +370,7 @@ export class Merger {
       const rowParts = new RowPartsBuilder();
       for (const row of run.rows) {
         // Verifying checksums is CPU-heavy, so yield to produce and fetch requests.
-        if (slicer.expired) await slicer.yield();
+        await throttler.yieldIfNeeded();
         const { bytes, starts } = await fetchVerifiedRow(this.#deps, partition, row, sources.get(row));
         for (const at of starts) rowParts.add(bytes, at, batchSizeInBytes(bytes, at));
         target.push(bytes);

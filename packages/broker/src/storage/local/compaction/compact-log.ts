@@ -20,7 +20,7 @@ import { recordsMaxTimestamp } from '../../batches.ts';
 import { BatchCleaner, TransactionOutcomes } from '../../compaction/batch-cleaner.ts';
 import { type FilterRules, ScratchBuffer } from '../../compaction/batch-filter.ts';
 import { KeyMap } from '../../compaction/key-map.ts';
-import { TimeSlicer } from '../../compaction/time-slicer.ts';
+import { Throttler } from '../../compaction/throttler.ts';
 import { type AppendedBatch, type CompactionResult, type LogConfig, LogError } from '../../partition-log.ts';
 import type { LogState } from '../partition/log-state.ts';
 import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/index-files.ts';
@@ -294,7 +294,7 @@ class LogCompaction {
     this.#nowMs = nowMs;
     const { context } = log;
     this.#cleaner = new BatchCleaner({
-      slicer: new TimeSlicer(context.clock, () => context.cleaner().ioBytesPerSecond),
+      throttler: new Throttler(context.clock, () => context.cleaner().ioBytesPerSecond),
       throwIfAborted: () => this.#throwIfAborted(),
       onUnreadable: ({ message }) =>
         context.logger?.warn(
