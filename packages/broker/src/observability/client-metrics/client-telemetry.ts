@@ -11,7 +11,7 @@ import type { Decompressor } from '../../resources/decompressor.ts';
 import { FairPool } from '../../resources/fair-pool.ts';
 import type { Logger } from '../logger.ts';
 import { RecentClientMetrics } from './client-metrics.ts';
-import { type DecodedMetrics, decodeMetrics, ProtobufError } from './otlp-metrics.ts';
+import type { DecodedMetrics, ProtobufError } from './otlp-metrics.ts';
 import {
   type ClientIdentity,
   type ClientMetricsSubscription,
@@ -217,13 +217,14 @@ export class ClientTelemetry {
     bytes: Uint8Array,
     codec: number,
   ): Promise<DecodedMetrics | CompressionError | ProtobufError> {
+    const otlp = await import('./otlp-metrics.ts');
     const compressed = { codec, bytes, maxSize: MAX_DECOMPRESSED_PUSH_BYTES };
     try {
       return await this.#options.decompression.withDecompressed(compressed, owner, (decompressed) =>
-        decodeMetrics(decompressed, MAX_POINTS_PER_PUSH),
+        otlp.decodeMetrics(decompressed, MAX_POINTS_PER_PUSH),
       );
     } catch (error) {
-      if (error instanceof CompressionError || error instanceof ProtobufError) return error;
+      if (error instanceof CompressionError || error instanceof otlp.ProtobufError) return error;
       throw error;
     }
   }

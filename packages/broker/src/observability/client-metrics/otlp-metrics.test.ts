@@ -70,6 +70,14 @@ describe('decodeMetrics', () => {
     assert.deepEqual([decoded.points.length, decoded.skipped], [2, 1]);
   });
 
+  it('rejects a group, whose fields would bypass the limit, and a wrong wire type', () => {
+    for (const bytes of [
+      [0x1b, 0x08, 0x00, 0x1c],
+      [0x08, 0x00],
+    ])
+      assert.throws(() => decodeMetrics(Uint8Array.from(bytes), 10), ProtobufError);
+  });
+
   it('rejects a truncated message', () => {
     const bytes = metricsData({ name: 'a', kind: 'gauge', value: 1, attributes: { k: 'v' } });
     assert.throws(() => decodeMetrics(bytes.subarray(0, bytes.length - 1), 10), ProtobufError);
