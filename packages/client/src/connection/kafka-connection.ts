@@ -15,13 +15,13 @@
 // - No callback runs after `closed`.
 
 import assert from 'node:assert/strict';
+import { Fifo } from '@moldau/primitives';
 import { type Codec, EncodeError, Reader, responseHeaderVersion } from '@moldau/protocol';
 import type { Clock, Connection, ConnectionHandler, Timer } from '@moldau/runtime';
 import { connectionChannel, requestChannel, type RequestContext } from '../diagnostics/channels.ts';
 import { abortedError, clientError, type KafkaError } from '../errors/kafka-error.ts';
 import type { BrokerVersions } from './broker-versions.ts';
 import { decodeFailure, describeDisconnect, encodeFailure } from './connection-errors.ts';
-import { Fifo } from './fifo.ts';
 import { encodeRequestFrame, FrameReader } from './framing.ts';
 
 // The state of one request, from creation to completion.

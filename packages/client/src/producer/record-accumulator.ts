@@ -5,6 +5,7 @@
 //
 // Invariants: a record is appended completely or not at all. A partition's batches are filled in order.
 
+import { Fifo } from '@moldau/primitives';
 import { uuidEquals } from '@moldau/protocol';
 import { RECORD_BATCH_OVERHEAD, type RecordHeader } from '@moldau/protocol/records/index.ts';
 import type { Clock, Random, Timer } from '@moldau/runtime';
@@ -42,9 +43,6 @@ export interface WaitingRecord {
   removeAbortListener?: () => void;
 }
 
-/** The array is compacted after this many entries have been consumed. */
-const COMPACT_AFTER = 1024;
-
 export class WaitQueue {
   readonly #clock: Clock;
   /**
@@ -52,8 +50,7 @@ export class WaitQueue {
    * record.
    */
   readonly #append: (topic: ProducerTopic, record: SerializedRecord) => ProducerBatch | undefined;
-  #entries: WaitingRecord[] = [];
-  #head = 0;
+  readonly #entries = new Fifo<WaitingRecord>();
   #timer: Timer | undefined;
 
   constructor(
@@ -65,11 +62,11 @@ export class WaitQueue {
   }
 
   get length(): number {
-    return this.#entries.length - this.#head;
+    return this.#entries.length;
   }
 
   [Symbol.iterator](): Iterator<WaitingRecord> {
-    return this.#entries.slice(this.#head).values();
+    return this.#entries.toArray().values();
   }
 
   add(entry: WaitingRecord): void {
@@ -79,8 +76,8 @@ export class WaitQueue {
 
   /** Appends queued records while memory is available. */
   advance(): void {
-    while (this.#head < this.#entries.length) {
-      const entry = this.#entries[this.#head]!;
+    while (this.#entries.length > 0) {
+      const entry = this.#entries.first()!;
       if (!entry.finished) {
         let batch: ProducerBatch | undefined;
         try {
@@ -91,45 +88,29 @@ export class WaitQueue {
         if (batch === undefined && !entry.finished) break;
         if (batch !== undefined) markAppended(entry, batch);
       }
-      this.#head++;
+      this.#entries.shift();
     }
-    this.#compact();
   }
 
   /** Rejects all queued records. */
   clear(error: KafkaError): void {
-    const remaining = this.#entries.slice(this.#head);
-    this.#entries = [];
-    this.#head = 0;
+    const remaining = this.#entries.drain();
     this.#timer?.cancel();
     this.#timer = undefined;
     for (const entry of remaining) rejectRecord(entry, error);
   }
 
-  #compact(): void {
-    if (this.#head === this.#entries.length) {
-      this.#entries = [];
-      this.#head = 0;
-    } else if (this.#head >= COMPACT_AFTER && this.#head * 2 > this.#entries.length) {
-      this.#entries = this.#entries.slice(this.#head);
-      this.#head = 0;
-    }
-  }
-
   /** Deadlines increase along the queue, so one timer for the head is enough. */
   #arm(): void {
-    const first = this.#entries[this.#head];
+    const first = this.#entries.first();
     if (this.#timer !== undefined || first === undefined) return;
     this.#timer = this.#clock.setTimer(first.deadline - this.#clock.monotonic(), () => {
       this.#timer = undefined;
       const now = this.#clock.monotonic();
-      while (this.#head < this.#entries.length && this.#entries[this.#head]!.deadline <= now) {
-        rejectRecord(
-          this.#entries[this.#head++]!,
-          bufferFullError(this.#entries[this.#head - 1]!.topic.name),
-        );
+      while ((this.#entries.first()?.deadline ?? Infinity) <= now) {
+        const entry = this.#entries.shift()!;
+        rejectRecord(entry, bufferFullError(entry.topic.name));
       }
-      this.#compact();
       this.#arm();
     });
   }

@@ -16,6 +16,7 @@
 
 import assert from 'node:assert/strict';
 
+import { MinHeap } from '@moldau/primitives';
 import type { Clock, Timer } from '../clock.ts';
 
 /** 2026-01-01T00:00:00Z, an arbitrary fixed start time. */
@@ -29,7 +30,7 @@ export interface SimulatedClockOptions {
 }
 
 export class SimulatedClock implements Clock {
-  readonly #timers = new TimerHeap();
+  readonly #timers = new MinHeap<SimulatedTimer>((left, right) => left.before(right));
   #deferred: (() => void)[] = [];
   /** Microseconds since the start. */
   #elapsed = 0;
@@ -81,7 +82,7 @@ export class SimulatedClock implements Clock {
 
   /** Runs the first callback that is due now. Returns false if there is none. */
   runOne(): boolean {
-    const timer = this.#timers.first();
+    const timer = this.#nextTimer();
     if (timer !== undefined && timer.due <= this.#elapsed) {
       this.#timers.pop();
       timer.run();
@@ -99,19 +100,19 @@ export class SimulatedClock implements Clock {
   advanceToNextTimer(endMs: number): boolean {
     const end = Math.round(endMs * MICROS_PER_MS);
     assert(end >= this.#elapsed, `time cannot go back to ${endMs} ms`);
-    const due = this.#timers.first()?.due ?? Infinity;
+    const due = this.#nextTimer()?.due ?? Infinity;
     this.#elapsed = Math.max(this.#elapsed, Math.min(due, end));
     return due <= end;
   }
 
   /** The number of pending timers and deferred callbacks. */
   get pending(): number {
-    return this.#deferred.length + this.#timers.countActive();
+    return this.#deferred.length + this.#timers.items.filter((timer) => !timer.cancelled).length;
   }
 
   /** The monotonic time of the next timer, or undefined if no timer is pending. */
   get nextDue(): number | undefined {
-    const due = this.#timers.first()?.due;
+    const due = this.#nextTimer()?.due;
     return due === undefined ? undefined : due / MICROS_PER_MS;
   }
 
@@ -121,6 +122,12 @@ export class SimulatedClock implements Clock {
    */
   forProcess(): SimulatedProcessClock {
     return new SimulatedProcessClock(this);
+  }
+
+  /** Cancelled timers stay in the heap until they reach the top. */
+  #nextTimer(): SimulatedTimer | undefined {
+    while (this.#timers.items[0]?.cancelled === true) this.#timers.pop();
+    return this.#timers.items[0];
   }
 }
 
@@ -187,59 +194,5 @@ class SimulatedTimer implements Timer {
 
   before(other: SimulatedTimer): boolean {
     return this.due < other.due || (this.due === other.due && this.created < other.created);
-  }
-}
-
-/** A min-heap of timers by due time. Cancelled timers are removed when they reach the top. */
-class TimerHeap {
-  readonly #heap: SimulatedTimer[] = [];
-
-  first(): SimulatedTimer | undefined {
-    while (this.#heap[0]?.cancelled === true) {
-      this.pop();
-    }
-    return this.#heap[0];
-  }
-
-  countActive(): number {
-    return this.#heap.filter((timer) => !timer.cancelled).length;
-  }
-
-  push(timer: SimulatedTimer): void {
-    const heap = this.#heap;
-    let at = heap.push(timer) - 1;
-    while (at > 0) {
-      const parent = (at - 1) >> 1;
-      if (!timer.before(heap[parent]!)) {
-        break;
-      }
-      heap[at] = heap[parent]!;
-      at = parent;
-    }
-    heap[at] = timer;
-  }
-
-  pop(): void {
-    const heap = this.#heap;
-    const last = heap.pop();
-    if (last === undefined || heap.length === 0) {
-      return;
-    }
-    let at = 0;
-    for (;;) {
-      let child = 2 * at + 1;
-      if (child >= heap.length) {
-        break;
-      }
-      if (child + 1 < heap.length && heap[child + 1]!.before(heap[child]!)) {
-        child += 1;
-      }
-      if (!heap[child]!.before(last)) {
-        break;
-      }
-      heap[at] = heap[child]!;
-      at = child;
-    }
-    heap[at] = last;
   }
 }

@@ -10,7 +10,8 @@
 //
 // A group's entry in the queue is a lower bound. Heartbeats only move deadlines later, so the entry is
 // recomputed when it becomes due.
-import { DeadlineQueue } from '../runtime/deadline-queue.ts';
+
+import { PriorityQueue } from '@moldau/primitives';
 
 export type TimerKind = 'session' | 'revocation' | 'join' | 'sync' | 'delay';
 
@@ -26,12 +27,13 @@ export interface TimerStart {
 export class MemberTimers {
   /** Deadlines in monotonic milliseconds, by group ID and then by timer kind and member ID. */
   readonly #deadlines = new Map<string, Map<string, number>>();
-  readonly #queue = new DeadlineQueue<string>();
+  readonly #queue = new PriorityQueue<string>();
   /** The keys that `expired` returned last. */
   #lastExpired: ReadonlySet<string> = new Set();
 
   earliest(): { readonly key: string; readonly atMs: number } | undefined {
-    return this.#queue.earliest();
+    const next = this.#queue.peek();
+    return next && { key: next.key, atMs: next.priority };
   }
 
   start(groupId: string, timers: readonly TimerStart[], nowMs: number): void {

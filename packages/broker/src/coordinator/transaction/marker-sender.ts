@@ -17,7 +17,7 @@
 //   broker.
 // - A request has at most one entry per producer ID, because responses are matched by producer ID.
 import assert from 'node:assert/strict';
-import { backoff } from '@moldau/primitives';
+import { backoff, PriorityQueue } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
 import type {
   WritableTxnMarker,
@@ -25,7 +25,6 @@ import type {
   WriteTxnMarkersResponse,
 } from '@moldau/protocol/generated/write-txn-markers.ts';
 import type { Clock, Random } from '@moldau/runtime';
-import { DeadlineQueue } from '../runtime/deadline-queue.ts';
 import { EarliestTimer } from '../runtime/earliest-timer.ts';
 import type { TransactionMetadata } from './transaction-metadata.ts';
 
@@ -99,7 +98,7 @@ export class MarkerSender {
   readonly #options: MarkerSenderOptions;
   readonly #jobs = new Map<object, Set<Job>>();
   readonly #queues = new Map<number, BrokerQueue>();
-  readonly #retries = new DeadlineQueue<MarkerBatch>();
+  readonly #retries = new PriorityQueue<MarkerBatch>();
   readonly #timer: EarliestTimer;
   #closed = false;
 
@@ -250,14 +249,14 @@ export class MarkerSender {
   }
 
   #scheduleTimer(): void {
-    this.#timer.setTo(this.#retries.earliest()?.atMs ?? Infinity);
+    this.#timer.setTo(this.#retries.peek()?.priority ?? Infinity);
   }
 
   #retry(): void {
     const now = this.#options.clock.monotonic();
     for (;;) {
-      const earliest = this.#retries.earliest();
-      if (earliest === undefined || earliest.atMs > now) break;
+      const earliest = this.#retries.peek();
+      if (earliest === undefined || earliest.priority > now) break;
       this.#retries.delete(earliest.key);
       if (!earliest.key.job.cancelled) this.#route(earliest.key);
     }

@@ -7,10 +7,10 @@
 // - PrepareCommit and PrepareAbort are followed only by the matching Complete state.
 // - Once a Prepare record is durable, its markers are requested exactly once, by an effect of that decision
 //   or of loading.
+import { PriorityQueue } from '@moldau/primitives';
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
 import type { CoordinatorState, Decision, DecisionContext } from '../runtime/coordinator-runtime.ts';
-import { DeadlineQueue } from '../runtime/deadline-queue.ts';
 import { type UndoLog, UndoMap } from '../runtime/undo-log.ts';
 import type { TransactionCoordinatorConfig } from './transaction-coordinator-config.ts';
 import {
@@ -336,7 +336,7 @@ export class TransactionStateManager implements CoordinatorState<TransactionChan
   readonly environment: TransactionEnvironment;
   readonly #transactions: UndoMap<string, TransactionMetadata>;
   /** The monotonic deadline of each open transaction. */
-  #deadlines = new DeadlineQueue<string>();
+  #deadlines = new PriorityQueue<string>();
   #nextTimeoutCheckMs = -Infinity;
   #nextIdCheckMs = Infinity;
   #storedBytes = 0;
@@ -447,13 +447,13 @@ export class TransactionStateManager implements CoordinatorState<TransactionChan
   }
 
   onRollback(): void {
-    this.#deadlines = new DeadlineQueue();
+    this.#deadlines = new PriorityQueue();
     for (const { transactionalId, deadlineMs } of this.#transactions.values())
       if (deadlineMs !== undefined) this.#deadlines.set(transactionalId, deadlineMs);
   }
 
   nextDeadline(): number | undefined {
-    const timeoutMs = this.#deadlines.earliest()?.atMs ?? Infinity;
+    const timeoutMs = this.#deadlines.peek()?.priority ?? Infinity;
     const next = Math.min(Math.max(timeoutMs, this.#nextTimeoutCheckMs), this.#nextIdCheckMs);
     return next === Infinity ? undefined : next;
   }

@@ -6,6 +6,7 @@
 // - No reader keeps waiting while the queue is not empty.
 // - After `fail()` every poll throws that error. After `close()` every poll returns undefined.
 
+import { Fifo } from '@moldau/primitives';
 import { abortedError, clientError, type KafkaError } from '../../errors/kafka-error.ts';
 import type { ConsumerRecord } from '../../record.ts';
 import { type AssignedPartition, OwnedPosition } from '../assigned-partition.ts';
@@ -50,8 +51,7 @@ export interface PolledSlice extends FetchedRecords {
 export class BufferedSource implements RecordSource {
   readonly #partitions: ReadonlyMap<string, AssignedPartition>;
   readonly #hooks: SourceHooks;
-  readonly #queue: AssignedPartition[] = [];
-  #head = 0;
+  readonly #queue = new Fifo<AssignedPartition>();
   readonly #waiters = new Set<Waiter>();
   readonly #revokeListeners = new Set<RevokeListener>();
   #failure: unknown;
@@ -104,19 +104,13 @@ export class BufferedSource implements RecordSource {
   tryPoll(maxRecords: number): PolledSlice | undefined {
     if (this.#failure !== undefined) throw this.#failure;
     if (this.#closed) return undefined;
-    while (this.#head < this.#queue.length) {
-      const partition = this.#queue[this.#head++]!;
-      if (this.#head > 64 && this.#head * 2 > this.#queue.length) {
-        this.#queue.splice(0, this.#head);
-        this.#head = 0;
-      }
+    while (this.#queue.length > 0) {
+      const partition = this.#queue.shift()!;
       partition.queued = false;
       if (!partition.pollable) continue;
       const slice = this.#readSlice(partition, maxRecords);
       if (slice !== undefined) return slice;
     }
-    this.#queue.length = 0;
-    this.#head = 0;
     return undefined;
   }
 

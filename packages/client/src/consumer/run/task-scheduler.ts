@@ -20,6 +20,7 @@
 // - Every polled record starts unless its partition is revoked.
 
 import assert from 'node:assert/strict';
+import { Fifo } from '@moldau/primitives';
 import type { FetchedRecords, OwnedPartition } from '../record-source.ts';
 
 // Computes a partition's committable offset when records finish out of order. It is the first unfinished
@@ -39,9 +40,8 @@ export interface PendingOffset {
 }
 
 export class CompletedPrefix<E extends PendingOffset> {
-  /** Entries in offset order. Those before `#head` have been removed. */
-  #entries: (E | undefined)[] = [];
-  #head = 0;
+  /** Entries in offset order. */
+  readonly #entries = new Fifo<E>();
   #next: number | undefined;
 
   /** The committable offset, or undefined if nothing has finished yet. */
@@ -51,7 +51,7 @@ export class CompletedPrefix<E extends PendingOffset> {
 
   /** Number of records after the prefix: running, queued or finished out of order. */
   get size(): number {
-    return this.#entries.length - this.#head;
+    return this.#entries.length;
   }
 
   add(entry: E): void {
@@ -63,8 +63,8 @@ export class CompletedPrefix<E extends PendingOffset> {
    * advanced.
    */
   skipTo(nextOffset: number): boolean {
-    const last = this.#entries.at(-1);
-    if (this.size > 0 && last !== undefined) {
+    const last = this.#entries.last();
+    if (last !== undefined) {
       last.next = Math.max(last.next, nextOffset);
       return false;
     }
@@ -79,24 +79,14 @@ export class CompletedPrefix<E extends PendingOffset> {
    */
   finish(entry: E, onPassed: (entry: E) => void): boolean {
     entry.finished = true;
-    const before = this.#head;
-    for (;;) {
-      const first = this.#entries[this.#head];
-      if (first === undefined || !first.finished) break;
+    let advanced = false;
+    for (let first = this.#entries.first(); first?.finished === true; first = this.#entries.first()) {
       this.#next = first.next;
-      this.#entries[this.#head++] = undefined;
+      this.#entries.shift();
       onPassed(first);
+      advanced = true;
     }
-    if (this.#head === before) return false;
-    this.#compact();
-    return true;
-  }
-
-  /** Drops removed slots once they are the majority, for amortized constant time. */
-  #compact(): void {
-    if (this.#head < 64 || this.#head * 2 < this.#entries.length) return;
-    this.#entries = this.#entries.slice(this.#head);
-    this.#head = 0;
+    return advanced;
   }
 }
 
@@ -142,8 +132,7 @@ export class OrderedQueue<R> {
   busy = false;
   /** Whether the queue is in the scheduler's ready set. */
   ready = false;
-  #entries: TaskEntry<R>[] = [];
-  #head = 0;
+  readonly #entries = new Fifo<TaskEntry<R>>();
 
   constructor(partition: PartitionTasks<R>, id: string) {
     this.partition = partition;
@@ -151,7 +140,7 @@ export class OrderedQueue<R> {
   }
 
   get size(): number {
-    return this.#entries.length - this.#head;
+    return this.#entries.length;
   }
 
   push(entry: TaskEntry<R>): void {
@@ -160,21 +149,11 @@ export class OrderedQueue<R> {
 
   /** Removes and returns up to `max` records. */
   shift(max: number): TaskEntry<R>[] {
-    const removed = this.#entries.slice(this.#head, this.#head + max);
-    this.#head += removed.length;
-    if (this.#head === this.#entries.length) {
-      this.#entries = [];
-      this.#head = 0;
-    } else if (this.#head >= 64 && this.#head * 2 >= this.#entries.length) {
-      this.#entries = this.#entries.slice(this.#head);
-      this.#head = 0;
-    }
-    return removed;
+    return this.#entries.drain(max);
   }
 
   clear(): void {
-    this.#entries = [];
-    this.#head = 0;
+    this.#entries.drain();
   }
 }
 

@@ -5,7 +5,7 @@
 //
 // A group's entry in the queue is a lower bound. Heartbeats only move session deadlines later, so the entry
 // is recomputed when it becomes due and not on every heartbeat.
-import { DeadlineQueue } from '../../runtime/deadline-queue.ts';
+import { PriorityQueue } from '@moldau/primitives';
 import type { ClassicGroup } from './classic-group.ts';
 import { POSTPONE_MS } from '../member-timers.ts';
 import type { SessionStart } from './classic-group-transition.ts';
@@ -13,10 +13,11 @@ import type { SessionStart } from './classic-group-transition.ts';
 export class ClassicGroupDeadlines {
   /** Session deadlines in monotonic milliseconds, by group ID and then by member ID (joined or pending). */
   readonly #sessions = new Map<string, Map<string, number>>();
-  readonly #queue = new DeadlineQueue<string>();
+  readonly #queue = new PriorityQueue<string>();
 
   earliest(): { readonly key: string; readonly atMs: number } | undefined {
-    return this.#queue.earliest();
+    const next = this.#queue.peek();
+    return next && { key: next.key, atMs: next.priority };
   }
 
   startSessions(groupId: string, sessions: readonly SessionStart[], nowMs: number): void {

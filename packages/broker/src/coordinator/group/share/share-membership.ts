@@ -1,5 +1,5 @@
 // Pure functions that compute a share group's next state after a heartbeat, a leave or a session expiry.
-import { DeadlineQueue } from '../../runtime/deadline-queue.ts';
+import { PriorityQueue } from '@moldau/primitives';
 import { sameTopics } from '../consumer/consumer-member.ts';
 import { fencedEpochError, groupError, type GroupError, unknownMemberError } from '../group-error.ts';
 import { eachPartition, hasPartition, samePartitions, type TargetPartitions } from '../member-partitions.ts';
@@ -36,7 +36,7 @@ export function assignShares(
   const partitionsPerMember = Math.ceil((loads.length * membersPerPartition) / Math.max(1, members.length));
   const assigned = new Map(members.map(({ memberId }) => [memberId, new Map<string, Set<number>>()]));
   /** A min-heap of members by their number of partitions. */
-  const sizes = new DeadlineQueue<ShareSubscriber>();
+  const sizes = new PriorityQueue<ShareSubscriber>();
   for (const member of members) sizes.set(member, 0);
   const assignedCount = (member: ShareSubscriber): number => sizes.get(member) ?? 0;
   const assign = (member: ShareSubscriber, load: PartitionLoad): void => {
@@ -58,11 +58,11 @@ export function assignShares(
     }
   const assignToLeastLoaded = (load: PartitionLoad): boolean => {
     const skipped = new Map<ShareSubscriber, number>();
-    let leastLoaded = sizes.earliest()?.key;
+    let leastLoaded = sizes.peek()?.key;
     while (leastLoaded !== undefined && !canAssign(leastLoaded, load)) {
       skipped.set(leastLoaded, assignedCount(leastLoaded));
       sizes.delete(leastLoaded);
-      leastLoaded = sizes.earliest()?.key;
+      leastLoaded = sizes.peek()?.key;
     }
     for (const [member, size] of skipped) sizes.set(member, size);
     if (leastLoaded !== undefined) assign(leastLoaded, load);

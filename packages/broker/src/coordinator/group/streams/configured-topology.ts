@@ -1,6 +1,6 @@
 // Resolves a Kafka Streams topology against the existing topics. Determines the number of tasks per
 // subtopology and the internal topics that must be created.
-import { DeadlineQueue } from '../../runtime/deadline-queue.ts';
+import { PriorityQueue } from '@moldau/primitives';
 import { groupError, type GroupError } from '../group-error.ts';
 import type { TopicCatalog } from '../topic-catalog.ts';
 import { groupHash } from '../topic-hash.ts';
@@ -93,7 +93,7 @@ function resolveSinks(
   resolved: Map<string, number>,
 ): void {
   const readers = new Map<string, number[]>();
-  const queue = new DeadlineQueue<number>();
+  const queue = new PriorityQueue<number>();
   for (const [index, { sourceTopics, repartitionSourceTopics }] of subtopologies.entries()) {
     const exists = (topic: string): boolean => existing(topic) !== undefined;
     if (sourceTopics.some(exists) || repartitionSourceTopics.some(({ name }) => resolved.has(name)))
@@ -105,8 +105,8 @@ function resolveSinks(
     }
   }
   const visited = new Set<number>();
-  for (let next = queue.earliest(); next !== undefined; next = queue.earliest()) {
-    const { key: index, atMs: order } = next;
+  for (let next = queue.peek(); next !== undefined; next = queue.peek()) {
+    const { key: index, priority: order } = next;
     queue.delete(index);
     visited.add(index);
     const { sourceTopics, repartitionSourceTopics, repartitionSinkTopics } = subtopologies[index]!;

@@ -7,7 +7,7 @@
 //
 // Invariants: every active task has exactly one member, and no process has the same task twice.
 import assert from 'node:assert/strict';
-import { DeadlineQueue } from '../../runtime/deadline-queue.ts';
+import { PriorityQueue } from '@moldau/primitives';
 import type { TargetPartitions } from '../member-partitions.ts';
 import type { Subtopology } from './configured-topology.ts';
 import { readTaskKey, taskKey, type TaskOffset, type TaskRole } from './streams-group.ts';
@@ -33,7 +33,7 @@ export interface Task {
 export type AssignedRole = Exclude<TaskRole, 'warmup'>;
 
 interface Process {
-  readonly workers: DeadlineQueue<Worker>;
+  readonly workers: PriorityQueue<Worker>;
   size: number;
   tasks: number;
   /** Average number of tasks per member. */
@@ -48,14 +48,14 @@ export interface Worker {
 
 export class Workers {
   readonly #workers = new Map<string, Worker>();
-  readonly #processes = new DeadlineQueue<Process>();
+  readonly #processes = new PriorityQueue<Process>();
 
   constructor(members: readonly { readonly memberId: string; readonly processId: string }[]) {
     const processes = new Map<string, Process>();
     for (const { memberId, processId } of members) {
       let process = processes.get(processId);
       if (process === undefined) {
-        process = { workers: new DeadlineQueue(), size: 0, tasks: 0, load: 0 };
+        process = { workers: new PriorityQueue(), size: 0, tasks: 0, load: 0 };
         processes.set(processId, process);
         this.#processes.set(process, 0);
       }
@@ -93,14 +93,14 @@ export class Workers {
    */
   assignToLeastLoaded(task: Task, role: AssignedRole): number | undefined {
     const skipped: Process[] = [];
-    let leastLoadedProcess = this.#processes.earliest()?.key;
+    let leastLoadedProcess = this.#processes.peek()?.key;
     while (leastLoadedProcess !== undefined && task.processes.includes(leastLoadedProcess)) {
       skipped.push(leastLoadedProcess);
       this.#processes.delete(leastLoadedProcess);
-      leastLoadedProcess = this.#processes.earliest()?.key;
+      leastLoadedProcess = this.#processes.peek()?.key;
     }
     for (const process of skipped) this.#processes.set(process, process.load);
-    const worker = leastLoadedProcess?.workers.earliest()?.key;
+    const worker = leastLoadedProcess?.workers.peek()?.key;
     return worker === undefined ? undefined : this.assign(worker, task, role);
   }
 
