@@ -11,7 +11,7 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const patterns = process.argv.slice(2);
 const all = globSync(
   [
-    'packages/*/{src,gen}/**/*.test.ts',
+    'packages/*/{src,gen,test-support}/**/*.test.ts',
     'tools/**/*.test.ts',
     'bench/**/*.test.ts',
     'test/**/*.test.ts',
