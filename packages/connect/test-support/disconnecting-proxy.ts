@@ -1,7 +1,6 @@
 // A TCP proxy that breaks the connection at a chosen request, for fault injection against a real server.
 
-import { once } from 'node:events';
-import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { TcpProxy } from '@moldau/runtime/test-support/tcp-proxy.ts';
 
 export interface DisconnectingProxy {
   readonly port: number;
@@ -19,41 +18,29 @@ export interface DisconnectingProxy {
 /** Starts the proxy. All bytes that the client sends before the server responds count as one request. */
 export async function startDisconnectingProxy(targetPort: number): Promise<DisconnectingProxy> {
   let fault: { remaining: number; loses: 'request' | 'response' } | undefined;
-  const sockets = new Set<Socket>();
-  const server = createServer({ noDelay: true }, (client) => {
-    const upstream = connect({ port: targetPort, host: '127.0.0.1', noDelay: true });
+  const proxy = await TcpProxy.start({ host: '127.0.0.1', port: targetPort });
+  proxy.onConnection = (link) => {
     let inRequest = false;
-    let losesResponse = false;
-    client.on('data', (chunk) => {
-      if (!inRequest && fault !== undefined && fault.remaining-- === 0) {
-        losesResponse = fault.loses === 'response';
-        fault = undefined;
-        if (!losesResponse) client.destroy();
-      }
+    link.onRequest = (bytes) => {
+      const startsRequest = !inRequest;
       inRequest = true;
-      if (!client.destroyed) upstream.write(chunk);
-    });
-    upstream.on('data', (chunk) => {
+      if (!startsRequest || fault === undefined || fault.remaining-- !== 0) return bytes;
+      if (fault.loses === 'request') link.disconnect();
+      else
+        link.onResponse = () => {
+          link.disconnect();
+          return undefined;
+        };
+      fault = undefined;
+      return bytes;
+    };
+    link.onResponse = (bytes) => {
       inRequest = false;
-      if (losesResponse) client.destroy();
-      else client.write(chunk);
-    });
-    for (const [socket, other] of [
-      [client, upstream],
-      [upstream, client],
-    ] as const) {
-      sockets.add(socket);
-      socket
-        .on('error', () => {})
-        .on('close', () => {
-          sockets.delete(socket);
-          other.destroy();
-        });
-    }
-  }).listen(0, '127.0.0.1');
-  await once(server, 'listening');
+      return bytes;
+    };
+  };
   return {
-    port: (server.address() as AddressInfo).port,
+    port: proxy.port,
     async atEveryStep(scenario) {
       for (let step = 0; ; step++) {
         for (const loses of ['request', 'response'] as const) {
@@ -64,9 +51,6 @@ export async function startDisconnectingProxy(targetPort: number): Promise<Disco
         }
       }
     },
-    close() {
-      server.close();
-      for (const socket of sockets) socket.destroy();
-    },
+    close: () => void proxy.close(),
   };
 }

@@ -18,8 +18,8 @@ import {
   findCoordinatorResponse,
   newFindCoordinatorRequest,
 } from '@moldau/protocol/generated/find-coordinator.ts';
+import { TcpProxy } from '@moldau/runtime/test-support/tcp-proxy.ts';
 import { isSkippable } from '../../harness/missing-tool.ts';
-import { Relay } from './relay.ts';
 import { selectedBroker } from './secured-broker.ts';
 import { SESSION_MS, type SecuredKafka } from './secured-kafka.ts';
 
@@ -312,12 +312,14 @@ describe('SASL', () => {
 describe('re-bootstrap (KIP-1102)', () => {
   // This must be the last test, because it changes the broker addresses.
   secured('reconnects through the bootstrap address after all brokers have moved', async (kafka) => {
-    await using relay = await Relay.open(kafka.plain);
-    await using client = connect({ brokers: [relay.address] });
+    const target = (address: string) => ({ host: '127.0.0.1', port: Number(address.split(':')[1]) });
+    // The proxy keeps its address when the brokers move, like a DNS name or a load balancer.
+    await using proxy = await TcpProxy.start(target(kafka.plain));
+    await using client = connect({ brokers: [`127.0.0.1:${proxy.port}`] });
     const producer = client.producer();
     await producer.send('moving', { key: 'before', value: 'x' });
     const { plain } = await kafka.restartOnNewPorts();
-    relay.setTarget(plain);
+    proxy.target = target(plain);
     await producer.send('moving', { key: 'after', value: 'x' });
     const [broker] = client.status.brokers;
     assert.equal(`${broker?.host}:${broker?.port}`, plain);

@@ -94,7 +94,7 @@ export class FaultyCluster {
     await new Promise((resolve) => setTimeout(resolve, downMs));
     await this.#process.start();
     for (const [i, port] of this.#process.ports.entries())
-      (this.#proxies[i] as FlakyProxy).target = { host: '127.0.0.1', port };
+      (this.#proxies[i] as FlakyProxy).setTarget({ host: '127.0.0.1', port });
   }
 
   async close(): Promise<void> {

@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { connect, createServer, type AddressInfo } from 'node:net';
+import { connect } from 'node:net';
 import { test } from 'node:test';
 import { connect as connectSecurely, createSecureContext, type ConnectionOptions } from 'node:tls';
 import type { Address, Connection, ListenerTls } from '../network.ts';
 import { createTestCa } from '../../test-support/test-certificates.ts';
 import { NodeNetwork } from './node-network.ts';
 import { NodeTlsNetwork, type NodeTlsOptions } from './node-tls-network.ts';
+import { TcpProxy } from '../../test-support/tcp-proxy.ts';
 
 const ca = createTestCa();
 const options = { skip: ca === undefined && 'needs openssl' };
@@ -94,18 +95,14 @@ async function sendThroughProxy(
   tamper = (bytes: Buffer) => bytes,
 ): Promise<{ readonly captured: Buffer; readonly response: string }> {
   const captured: Buffer[] = [];
-  const proxy = createServer((clientSide) => {
-    const serverSide = connect(server);
-    clientSide.on('data', (bytes: Buffer) => {
+  await using proxy = await TcpProxy.start(server);
+  proxy.onConnection = (link) => {
+    link.onRequest = (bytes) => {
       captured.push(bytes);
-      serverSide.write(tamper(bytes));
-    });
-    serverSide.pipe(clientSide);
-    serverSide.on('error', () => clientSide.destroy());
-    clientSide.on('error', () => {}).on('close', () => serverSide.destroy());
-  }).listen(0, '127.0.0.1');
-  await once(proxy, 'listening');
-  const socket = connectSecurely({ ...client, ...(proxy.address() as AddressInfo), host: '127.0.0.1' });
+      return tamper(bytes);
+    };
+  };
+  const socket = connectSecurely({ ...client, port: proxy.port, host: '127.0.0.1' });
   const response = new Promise<string>((resolve) => {
     socket.on('data', (bytes: Buffer) => resolve(bytes.toString()));
     socket.on('error', () => resolve('closed'));
@@ -114,7 +111,6 @@ async function sendThroughProxy(
   socket.write('hello');
   const result = await response;
   socket.destroy();
-  proxy.close();
   return { captured: Buffer.concat(captured), response: result };
 }
 

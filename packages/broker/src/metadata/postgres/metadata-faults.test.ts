@@ -5,11 +5,11 @@ import { after, it } from 'node:test';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { TcpProxy } from '@moldau/runtime/test-support/tcp-proxy.ts';
 import { migrate } from '../../storage/postgres/migrate.ts';
 import { openPostgres } from '../../storage/postgres/postgres-database.ts';
 import { silentLogger } from '../../observability/logger.ts';
 import { createTopicOnce } from '../../../test-support/metadata-store-contract.ts';
-import { TcpProxy } from '../../../test-support/tcp-proxy.ts';
 import { testDatabase } from '../../../test-support/test-database.ts';
 import { MetadataError } from '../metadata-store.ts';
 import { openPostgresMetadataStore, type PostgresMetadataStore } from './postgres-metadata-store.ts';
@@ -31,7 +31,7 @@ interface Member {
 
 async function createMember(): Promise<Member> {
   const clock = new NodeClock();
-  const proxy = await TcpProxy.start(postgres.host, postgres.port);
+  const proxy = await TcpProxy.start(postgres);
   const url = postgres.url.replace(String(postgres.port), String(proxy.port));
   const database = await openPostgres({ url, clock, statementMs: 1000 });
   await migrate(database);

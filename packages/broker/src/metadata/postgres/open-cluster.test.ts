@@ -5,13 +5,13 @@ import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { readFileIfExists, replaceFileAtomically } from '@moldau/runtime/small-files.ts';
 import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
+import { TcpProxy } from '@moldau/runtime/test-support/tcp-proxy.ts';
 import type { Database } from '../../storage/postgres/database.ts';
 import { migrate } from '../../storage/postgres/migrate.ts';
 import { openPostgres } from '../../storage/postgres/postgres-database.ts';
 import type { MetadataImage, PartitionImage } from '../image/image.ts';
 import { parseBrokerConfig } from '../../config/broker-config.ts';
 import { silentLogger } from '../../observability/logger.ts';
-import { TcpProxy } from '../../../test-support/tcp-proxy.ts';
 import { testDatabase } from '../../../test-support/test-database.ts';
 import type { MetadataStore } from '../metadata-store.ts';
 import type { Cluster, ClusterOptions } from './cluster.ts';
@@ -206,7 +206,7 @@ describe('cluster processes', { skip: postgres.missing }, () => {
   it('detect that they were evicted and rejoin', async () => {
     const schema = newSchema();
     const leaseMs = SHORT_LEASE_MS;
-    const proxy = await TcpProxy.start(postgres.host, postgres.port);
+    const proxy = await TcpProxy.start(postgres);
     opened.push(proxy);
     const a = await start(await openDatabase(schema), 'a4', { leaseMs });
     const b = await start(await openDatabase(schema, proxy.port), 'b4', { leaseMs });
@@ -239,7 +239,7 @@ describe('cluster processes', { skip: postgres.missing }, () => {
 
   it('join and leave exactly once even if the commit response is lost', async () => {
     const schema = newSchema();
-    const proxy = await TcpProxy.start(postgres.host, postgres.port);
+    const proxy = await TcpProxy.start(postgres);
     opened.push(proxy);
     const a = await start(await openDatabase(schema), 'a6');
     const b = await open(await openDatabase(schema, proxy.port), 'b6');
@@ -280,7 +280,7 @@ describe('cluster processes', { skip: postgres.missing }, () => {
 
   it('evict no process after a PostgreSQL outage longer than a lease', async () => {
     const schema = newSchema();
-    const proxy = await TcpProxy.start(postgres.host, postgres.port);
+    const proxy = await TcpProxy.start(postgres);
     opened.push(proxy);
     const members = [];
     const logLines: string[] = [];

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
+import { TcpProxy } from '@moldau/runtime/test-support/tcp-proxy.ts';
 import type { Database } from '../../storage/postgres/database.ts';
 import { migrate } from '../../storage/postgres/migrate.ts';
 import { openPostgres } from '../../storage/postgres/postgres-database.ts';
@@ -16,7 +17,6 @@ import {
   topicCreated,
   topicNames,
 } from '../../../test-support/metadata-store-contract.ts';
-import { TcpProxy } from '../../../test-support/tcp-proxy.ts';
 import { testDatabase } from '../../../test-support/test-database.ts';
 import {
   openPostgresMetadataStore,
@@ -195,7 +195,7 @@ describe('metadata over a faulty connection', { skip: postgres.missing }, () => 
     schema: string,
     options?: Partial<PostgresMetadataStoreOptions>,
   ): Promise<PostgresMetadataStore> => {
-    proxy = await TcpProxy.start(postgres.host, postgres.port);
+    proxy = await TcpProxy.start(postgres);
     opened.push(proxy);
     const url = postgres.url.replace(String(postgres.port), String(proxy.port));
     const database = await openPostgres({ url, clock, schema });

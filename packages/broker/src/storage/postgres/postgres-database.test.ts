@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, describe, it } from 'node:test';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { TcpProxy } from '../../../test-support/tcp-proxy.ts';
+import { TcpProxy } from '@moldau/runtime/test-support/tcp-proxy.ts';
 import { testDatabase } from '../../../test-support/test-database.ts';
 import type { Database, DatabaseErrorCode } from './database.ts';
 import { openPostgres, type PostgresOptions } from './postgres-database.ts';
@@ -130,7 +130,7 @@ describe('PostgresDatabase', { skip: real.missing }, () => {
   });
 
   it('reports UNKNOWN if a statement may have been executed', async () => {
-    proxy = await TcpProxy.start(real.host, real.port);
+    proxy = await TcpProxy.start(real);
     const database = await throughProxy();
     proxy.disconnectAfter = (bytes) => bytes.includes('insert into t');
     const insert = one('insert into t (id) values (100)');
@@ -147,7 +147,7 @@ describe('PostgresDatabase', { skip: real.missing }, () => {
   });
 
   it('reports UNKNOWN on a timeout and continues on a new connection', async () => {
-    proxy = await TcpProxy.start(real.host, real.port);
+    proxy = await TcpProxy.start(real);
     const database = await throughProxy();
     const queries = database.ordered();
     await queries.query(one('select 1'));
@@ -162,7 +162,7 @@ describe('PostgresDatabase', { skip: real.missing }, () => {
   });
 
   it('reports UNAVAILABLE if the server is unreachable, without revealing the password', async () => {
-    proxy = await TcpProxy.start(real.host, real.port);
+    proxy = await TcpProxy.start(real);
     const database = await throughProxy();
     proxy.block();
     await assert.rejects(database.query(one('select 1')), /is unreachable|got no response/);
@@ -182,7 +182,7 @@ describe('PostgresDatabase', { skip: real.missing }, () => {
   });
 
   it('calls the listener on a notification and after each connect', async () => {
-    proxy = await TcpProxy.start(real.host, real.port);
+    proxy = await TcpProxy.start(real);
     const database = await throughProxy();
     let notified: () => void = () => undefined;
     const nextNotification = (): Promise<void> =>
