@@ -4,8 +4,8 @@
 // Invariants:
 // - No child outlives the benchmark. `killAll` is synchronous and runs on every exit path, including Ctrl-C.
 // - Every wait has a timeout.
-import { spawn } from 'node:child_process';
 import { basename } from 'node:path';
+import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
 
 /** A process's exit code, or the signal that terminated it. */
 export interface Exit {
@@ -39,69 +39,49 @@ export interface SpawnOptions {
 
 const TAIL_BYTES = 4_000;
 const STOP_GRACE_MS = 15_000;
-const groups = new Set<number>();
-
-function killGroup(pid: number, signal: NodeJS.Signals): void {
-  try {
-    process.kill(-pid, signal);
-  } catch (error) {
-    // ESRCH means that the whole group has already exited.
-    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
-  }
-}
+const groups = new Set<ProgramProcess>();
 
 /** Kills all remaining process groups. It is synchronous, so an exit handler can call it. */
 export function killAll(): void {
-  for (const pid of groups) killGroup(pid, 'SIGKILL');
+  for (const program of groups) program.signal('SIGKILL');
   groups.clear();
 }
 
 /** Starts a process. If the spawn fails, `exited` rejects. */
 export function startChild(command: readonly string[], options: SpawnOptions = {}): Child {
-  const [file, ...args] = command;
+  const [file] = command;
   if (file === undefined) throw new CommandFailed('an empty command cannot be started');
   const spawnedAt = performance.now();
-  const child = spawn(file, args, {
-    detached: true,
-    stdio: ['ignore', 'pipe', 'pipe'],
-    ...(options.cwd === undefined ? {} : { cwd: options.cwd }),
-    ...(options.env === undefined ? {} : { env: options.env }),
-  });
   let tail = '';
-  const appendTail = (text: string) => {
-    tail = (tail + text).slice(-TAIL_BYTES);
-  };
-  child.stdout.setEncoding('utf8').on('data', (text: string) => {
-    appendTail(text);
-    options.onStdout?.(text);
+  const program = new ProgramProcess({
+    name: file,
+    command,
+    cwd: options.cwd,
+    env: options.env,
+    group: true,
+    onOutput(text, stream) {
+      tail = (tail + text).slice(-TAIL_BYTES);
+      if (stream === 'stdout') options.onStdout?.(text);
+    },
   });
-  child.stderr.setEncoding('utf8').on('data', appendTail);
-  const exited = new Promise<Exit>((resolve, reject) => {
-    child.once('error', (cause) =>
-      reject(new CommandFailed(`cannot start ${file}: ${cause.message}`, { cause })),
-    );
-    // Use 'close' instead of 'exit', so that all output has been read.
-    child.once('close', (code, signal) => resolve({ code, signal }));
+  const { child } = program;
+  child.stdin.end();
+  groups.add(program);
+  const exited = program.exited.then((exit) => {
+    if (child.pid === undefined) throw new CommandFailed(`${file} ${exit}`);
+    return { code: child.exitCode, signal: child.signalCode };
   });
   exited.catch(() => {});
-  const pid = child.pid ?? -1;
-  if (pid > 0) groups.add(pid);
-  const hasExited = new Promise<void>((resolve) => child.once('exit', () => resolve()));
   return {
-    pid,
+    pid: child.pid ?? -1,
     spawnedAt,
     exited,
     tail: () => tail.trim(),
     async stop(graceMs = STOP_GRACE_MS) {
-      if (pid < 0) return;
-      if (child.exitCode === null && child.signalCode === null) {
-        killGroup(pid, 'SIGTERM');
-        const killTimer = setTimeout(() => killGroup(pid, 'SIGKILL'), graceMs);
-        await hasExited;
-        clearTimeout(killTimer);
-      }
-      killGroup(pid, 'SIGKILL');
-      groups.delete(pid);
+      await program.terminate(graceMs);
+      // A descendant may have outlived the program.
+      program.signal('SIGKILL');
+      groups.delete(program);
     },
   };
 }
@@ -125,7 +105,7 @@ export async function run(
   let timedOut = false;
   const timer = setTimeout(() => {
     timedOut = true;
-    killGroup(child.pid, 'SIGKILL');
+    void child.stop(0);
   }, options.timeoutMs);
   try {
     const { code, signal } = await child.exited;

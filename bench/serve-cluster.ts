@@ -2,13 +2,13 @@
 //
 // Runs three Moldau processes on ports P to P + 2, with a private PostgreSQL (including a synchronous
 // standby) and S3 store, until SIGTERM.
-import { spawn, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support/program-process.ts';
 import { BUCKET, Services } from '../test/cluster/services.ts';
 import { STORAGE_FILE, type ClusterStorage } from './systems/moldau.ts';
+import { serveCommand } from '../test/harness/serve-command.ts';
 
 const BROKERS = 3;
 
@@ -30,7 +30,7 @@ const storage: ClusterStorage = {
   credentials: { accessKeyId: AWS_ACCESS_KEY_ID!, secretAccessKey: AWS_SECRET_ACCESS_KEY! },
 };
 writeFileSync(join(values.dir!, STORAGE_FILE), JSON.stringify(storage));
-const processes: ChildProcess[] = [];
+const processes: ProgramProcess[] = [];
 for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => void stop());
 // The benchmark waits for the first port, so start that broker last.
 for (let index = BROKERS - 1; index >= 0; index--) await startBroker(index);
@@ -46,18 +46,20 @@ async function startBroker(index: number): Promise<void> {
     ['--data', join(values.dir!, `broker-${index}`)],
     ['--set', `default.replication.factor=${BROKERS}`],
   ];
-  const program = [join(root, 'tools', 'run.mjs'), 'packages/cli/src/main.ts', 'serve', ...flags.flat()];
-  const broker = spawn(process.execPath, program, {
+  const broker = new ProgramProcess({
+    name: `broker ${index}`,
+    command: [...serveCommand(root), ...flags.flat()],
     cwd: root,
-    stdio: ['ignore', 'pipe', 'inherit'],
     env: { ...process.env, ...credentials },
+    readyPattern: READY_LINE,
+    onOutput: (text) => process.stderr.write(text),
   });
   processes.push(broker);
-  await once(broker.stdout, 'data');
+  await broker.ready();
 }
 
 async function stop(): Promise<void> {
-  for (const each of processes) each.kill('SIGKILL');
+  for (const each of processes) each.signal('SIGKILL');
   await services.stop();
   process.exit(0);
 }

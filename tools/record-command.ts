@@ -5,13 +5,14 @@
 // It requires `script` from util-linux. Ids and times differ between runs, so command-lines.test.ts checks
 // only that the page has these recordings and that their command lines are valid.
 
-import { execFileSync, spawn } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { RECORDINGS } from './recordings.ts';
 import { replaceSection } from './replace-section.ts';
+import { BrokerProcess } from '../test/harness/broker-process.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const MAIN = join(root, 'packages/cli/bin/moldau.mjs');
@@ -27,19 +28,9 @@ const OVERWRITTEN_LINE = new RegExp(String.raw`[^\n]*\r${ESCAPE}\[2K`, 'g');
 const CONTROL = new RegExp(String.raw`${ESCAPE}\[[0-9;?]*[A-Za-z]`, 'g');
 
 const directory = mkdtempSync(join(tmpdir(), 'moldau-record-'));
-const server = spawn(
-  process.execPath,
-  [MAIN, 'serve', '--listen', '127.0.0.1:0', '--data', join(directory, 'data'), '--log-level', 'error'],
-  {
-    stdio: ['ignore', 'pipe', 'inherit'],
-  },
-);
-const brokers = await new Promise<string>((resolve) => {
-  server.stdout.on('data', (chunk: Buffer) => {
-    const ready = /READY (\S+)/.exec(chunk.toString());
-    if (ready !== null) resolve(ready[1]!);
-  });
-});
+const server = new BrokerProcess(join(directory, 'data'), 0, ['--log-level', 'error']);
+await server.start();
+const brokers = server.bootstrap;
 writeFileSync(
   join(directory, 'topics.yaml'),
   'topics:\n  orders: { partitions: 3, configs: { retention.ms: 604800000 } }\n  customers: { partitions: 3, configs: { cleanup.policy: compact } }\n',
@@ -81,7 +72,7 @@ try {
   }
   writeFileSync(PAGE, page);
 } finally {
-  server.kill('SIGTERM');
+  await server.stop();
   rmSync(directory, { recursive: true, force: true });
 }
 

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { poll } from '@moldau/runtime/test-support/poll.ts';
 import { startChild } from '../child.ts';
 import { serverPort, startServer, type System, type SystemName } from './system.ts';
+import { configFlags } from '../../test/harness/serve-command.ts';
 
 export const KAFKA_VERSION = '4.4.0';
 /** The first start downloads about 120 jars with Maven. */
@@ -77,7 +78,7 @@ function createKafkaSystem(
           dir,
           '--brokers',
           String(brokers),
-          ...[...configs, ...extraConfigs(port)].flatMap((config) => ['--set', config]),
+          ...configFlags([...configs, ...extraConfigs(port)]),
         ],
         env: { ...process.env, KAFKA_DIST: home.dist, KAFKA_VERSION },
         timeoutMs: START_TIMEOUT_MS,

@@ -10,6 +10,7 @@ import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import type { BucketOptions } from '@moldau/runtime/node/open-bucket.ts';
 import { buildPackages } from '../../tools/build-packages.ts';
 import { startServer, type StorageUsage, type System } from './system.ts';
+import { configFlags, serveCommand } from '../../test/harness/serve-command.ts';
 
 /** A file in a cluster's data directory that contains its ClusterStorage as JSON. */
 export const STORAGE_FILE = 'storage.json';
@@ -29,18 +30,15 @@ function flags(port: number, dir: string): string[] {
 
 /** Runs the same command as `npm start` but without npm, so that only the server is measured. */
 export function moldau(root: string, nodeFlags: readonly string[] = []): System {
-  const program = [join(root, 'tools', 'run.mjs'), 'packages/cli/src/main.ts', 'serve'];
   return {
     name: 'moldau',
     title: 'Moldau (fsync before every acknowledgement)',
     start: (dir, configs = () => []) =>
       startServer('Moldau', {
         command: (port) => [
-          process.execPath,
-          ...nodeFlags,
-          ...program,
+          ...serveCommand(root, nodeFlags),
           ...flags(port, dir),
-          ...configs(port).flatMap((config) => ['--set', config]),
+          ...configFlags(configs(port)),
         ],
         cwd: root,
         timeoutMs: START_TIMEOUT_MS,

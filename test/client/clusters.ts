@@ -3,14 +3,13 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
-import { BrokerProcess } from '../harness/broker-process.ts';
-import { startCluster } from '../harness/broker-under-test.ts';
+import { startCluster, startMoldau as startMoldauProcess } from '../harness/broker-under-test.ts';
 import { KafkaProcess } from '../interop/adopt/kafka-process.ts';
 import { installKafka } from '../interop/java/tools.ts';
 import { installRelease, type KafkaRelease } from './kafka-versions/release.ts';
 import { ZookeeperKafka } from './kafka-versions/zookeeper-kafka.ts';
 import { KAFKA_TEST_CONFIGS, TEST_CONFIGS } from './test-configs.ts';
+import { configFlags } from '../harness/serve-command.ts';
 
 export interface StartedCluster {
   readonly kind: 'moldau' | 'kafka';
@@ -24,22 +23,16 @@ export interface StartedCluster {
 
 const MOLDAU_BROKERS = 3;
 
+const MOLDAU_FLAGS = ['--log-level', 'warn', ...configFlags(TEST_CONFIGS)];
+
 export async function startMoldau(): Promise<StartedCluster> {
-  const data = await mkdtemp(join(tmpdir(), 'moldau-client-test-'));
-  const sets = TEST_CONFIGS.flatMap((config) => ['--set', config]);
-  const flags = ['--brokers', String(MOLDAU_BROKERS), '--log-level', 'warn', ...sets];
-  const broker = new BrokerProcess(data, await freePorts(MOLDAU_BROKERS), flags);
-  const stop = async (): Promise<void> => {
-    await broker.stop();
-    await rm(data, { recursive: true, force: true });
+  const moldau = await startMoldauProcess(['--brokers', String(MOLDAU_BROKERS), ...MOLDAU_FLAGS]);
+  return {
+    kind: 'moldau',
+    name: 'moldau',
+    bootstrap: moldau.bootstrap,
+    stop: async () => void (await moldau.stop()),
   };
-  try {
-    await broker.start();
-  } catch (error) {
-    await stop();
-    throw error;
-  }
-  return { kind: 'moldau', name: 'moldau', bootstrap: broker.bootstrap, stop };
 }
 
 /**
@@ -48,8 +41,12 @@ export async function startMoldau(): Promise<StartedCluster> {
  * @throws MissingToolError
  */
 export async function startMoldauCluster(): Promise<StartedCluster> {
-  const flags = ['--log-level', 'warn', ...TEST_CONFIGS.flatMap((config) => ['--set', config])];
-  const { brokers, end } = await startCluster({ on: 'cluster', count: MOLDAU_BROKERS, flags, seed: 0 });
+  const { brokers, end } = await startCluster({
+    on: 'cluster',
+    count: MOLDAU_BROKERS,
+    flags: MOLDAU_FLAGS,
+    seed: 0,
+  });
   return { kind: 'moldau', name: 'moldau (cluster mode)', bootstrap: brokers.bootstrap, stop: () => end() };
 }
 

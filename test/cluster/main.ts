@@ -8,6 +8,7 @@ import { CLIENTS, installClients, type ClientName } from './load/load.ts';
 import { ENGINES, startCluster } from '../harness/broker-under-test.ts';
 import { StorageMonitor } from './storage-monitor.ts';
 import { NO_FAULT, FaultRun, type FaultImpact } from './fault-run.ts';
+import { configFlags } from '../harness/serve-command.ts';
 
 const USAGE = `usage: npm run suite -- cluster [--minutes 10 | --short] [--seed N] [--only FAULT]... [--on cluster|embedded]
                               [--brokers 3] [--rate 60] [--clients ${CLIENTS.join(',')}] [--set KEY=VALUE]... [--keep]
@@ -53,7 +54,7 @@ function readOptions() {
       (only?.includes(fault.name) ?? (!short || fault.short === true)) &&
       (on === 'cluster' || fault.embedded),
   );
-  const flags = [...BROKER_CONFIGS, ...values.set].flatMap((one) => ['--set', one]);
+  const flags = configFlags([...BROKER_CONFIGS, ...values.set]);
   const command = values.broker;
   if (command !== undefined && on === 'cluster') throw new Error('--broker requires --on embedded');
   return { command, minutes, count, rate, seed, on, clients, faults, short, flags, keep: values.keep };

@@ -6,6 +6,7 @@ import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { BUCKET, serviceScripts, type Services } from '../cluster/services.ts';
 import { BrokerProcess } from '../harness/broker-process.ts';
+import { configFlags } from '../harness/serve-command.ts';
 
 export type Target =
   | { readonly on: 'local' | 'kafka' }
@@ -89,7 +90,7 @@ export class TestBrokers {
     const { target, count, configs, firstPort, directory } = this.#options;
     const data = join(directory, 'data', String(index));
     const logFile = join(directory, `broker-${index}.log`);
-    const sets = [...DEFAULT_CONFIGS, ...configs].flatMap((config) => ['--set', config]);
+    const sets = configFlags([...DEFAULT_CONFIGS, ...configs]);
     if (target.on === 'cluster') {
       const { primaryPort, storePort, credentials } = target.services;
       const flags = Object.entries({

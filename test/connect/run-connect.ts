@@ -10,11 +10,11 @@ import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from '
 import { join } from 'node:path';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
+import { CLEAN_EXIT, type ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
 import type { JavaPrograms } from '../crash/java-programs.ts';
 import { TopicTool } from '../crash/topic-tool.ts';
 import type { BrokerUnderTest } from '../harness/broker-under-test.ts';
 import { cacheDirectory } from '../harness/install-cache.ts';
-import type { ProgramProcess } from '../harness/program-process.ts';
 import { ConnectRestClient, startWorker } from './worker.ts';
 
 /** Timeout for any step. The clients' own timeouts are up to one minute. */
@@ -108,7 +108,7 @@ class ConnectRun {
       .map(({ value }) => value)
       .filter((line) => line !== FILLER_LINE.trim());
     const violations = this.#violations(inTopic);
-    if (exit !== 'ended with status 0') violations.push(`the worker ${exit}: ${this.#worker?.log}`);
+    if (exit !== CLEAN_EXIT) violations.push(`the worker ${exit}: ${this.#worker?.log}`);
     const seconds = ((performance.now() - startedAt) / 1000).toFixed(0);
     const inSink = this.#readSinkLines().length;
     const summary = `${lines} lines in, ${inTopic.length} in the topic, ${inSink} in the sink, ${seconds} s`;

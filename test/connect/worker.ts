@@ -2,8 +2,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
 import type { JavaPrograms } from '../crash/java-programs.ts';
-import { ProgramProcess } from '../harness/program-process.ts';
 
 export interface WorkerConfig {
   readonly bootstrap: string;

@@ -6,10 +6,10 @@
 //                     \-> copier, librdkafka (transactions version 1) -----------------/
 import { join } from 'node:path';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
 import { installConfluentKafka } from '../interop/clients/libraries.ts';
 import { JavaPrograms } from './java-programs.ts';
 import { killDuringWork, Progress } from './kill-during-work.ts';
-import { ProgramProcess } from '../harness/program-process.ts';
 import {
   startBrokerUnderTest,
   type BrokerUnderTestOptions,

@@ -8,10 +8,10 @@
 import { connect } from '@moldau/client';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
 import type { CopyResult } from './exactly-once-copy.ts';
 import { JavaPrograms } from './java-programs.ts';
 import { killDuringWork, Progress } from './kill-during-work.ts';
-import { ProgramProcess } from '../harness/program-process.ts';
 import {
   startBrokerUnderTest,
   type BrokerUnderTestOptions,

@@ -1,6 +1,7 @@
 // `npm run suite -- fuzz`: the wire protocol fuzzer. See README.md.
 import { parseArgs } from 'node:util';
 import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
+import { CLEAN_EXIT } from '@moldau/runtime/test-support/program-process.ts';
 import { randomBelow } from '../../packages/protocol/test-support/random-message.ts';
 import { type MoldauProcess, startMoldau } from '../harness/broker-under-test.ts';
 import { allAttacks, type Attack, closeHalfOpen, type Target } from './attacks.ts';
@@ -160,7 +161,7 @@ async function stopAndCheck(moldau: MoldauProcess, findings: Findings): Promise<
   const died = moldau.exited();
   if (died !== undefined) findings.add('the broker died', `${died}: ${moldau.log()}`);
   const exit = await moldau.stop();
-  if (died === undefined && exit !== 'ended with status 0')
+  if (died === undefined && exit !== CLEAN_EXIT)
     findings.add('the broker did not stop cleanly', `${exit}: ${moldau.log()}`);
 }
 

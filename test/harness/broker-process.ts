@@ -1,21 +1,13 @@
 // A broker process that can be killed and restarted on the same data directory and port. It runs Moldau, or
 // any command that prints "READY host:port,..." on stdout (such as Apache Kafka, as an oracle).
-import { spawn, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
-import { createWriteStream } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { createInterface } from 'node:readline';
-import { fileURLToPath } from 'node:url';
-
-const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
-
-/** Startup timeout, including recovery. It is generous because a busy machine starves the process of CPU. */
-const START_TIMEOUT_MS = 120_000;
+import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support/program-process.ts';
+import { root } from './install-cache.ts';
+import { serveCommand } from './serve-command.ts';
 
 /** The running brokers. They are killed when this process exits, unless it is itself killed with SIGKILL. */
-const running = new Set<BrokerProcess>();
+const running = new Set<ProgramProcess>();
 process.once('exit', () => {
-  for (const broker of running) broker.killNow();
+  for (const broker of running) broker.signal('SIGKILL');
 });
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1));
 
@@ -34,7 +26,7 @@ export class BrokerProcess {
   readonly #options: BrokerProcessOptions;
   #port: number;
   #bootstrap = '';
-  #child: ChildProcess | undefined;
+  #program: ProgramProcess | undefined;
   #log = '';
 
   /** @param port 0 selects a free port, which is then reused on restart */
@@ -56,12 +48,18 @@ export class BrokerProcess {
 
   /** PID of the current or most recent process. */
   get pid(): number {
-    return this.#child?.pid ?? 0;
+    return this.#program?.child.pid ?? 0;
   }
 
   /** False if the process was not started, was stopped, or has exited. */
   get running(): boolean {
-    return this.#child !== undefined && this.#child.exitCode === null && this.#child.signalCode === null;
+    const program = this.#program;
+    return program !== undefined && running.has(program) && program.exit === undefined;
+  }
+
+  /** A description of the most recent process's exit, or undefined if it has not exited. */
+  get exit(): string | undefined {
+    return this.#program?.exit;
   }
 
   /** The last 8,000 characters of stderr. */
@@ -71,88 +69,43 @@ export class BrokerProcess {
 
   /** Starts the process and resolves when it is ready. */
   async start(): Promise<void> {
-    const child = this.#spawn();
-    this.#child = child;
-    running.add(this);
-    child.stderr?.on('data', (bytes: Buffer) => {
-      this.#log = (this.#log + bytes.toString()).slice(-8000);
+    const { command, env, logFile } = this.#options;
+    const script = command?.replaceAll('{port}', String(this.#port)).replaceAll('{data}', this.#data);
+    const flags = ['--listen', `127.0.0.1:${this.#port}`, '--data', this.#data, ...this.#flags];
+    this.#program = new ProgramProcess({
+      name: 'the broker',
+      ...(script === undefined
+        ? { command: [...serveCommand(root), ...flags], cwd: root }
+        : { command: ['sh', '-c', `exec ${script}`], group: true }),
+      env: { ...process.env, ...env },
+      logFile,
+      readyPattern: READY_LINE,
+      onOutput: (text, stream) => {
+        if (stream === 'stderr') this.#log = (this.#log + text).slice(-8000);
+      },
     });
-    const { logFile } = this.#options;
-    if (logFile !== undefined) child.stderr?.pipe(createWriteStream(logFile, { flags: 'a' }));
-    const timer = setTimeout(() => this.#signal(child, 'SIGKILL'), START_TIMEOUT_MS);
-    try {
-      for await (const line of createInterface({ input: child.stdout as NodeJS.ReadableStream })) {
-        const ready = /^READY ([^:]+:(\d+)\S*)/.exec(line);
-        if (ready === null) continue;
-        this.#bootstrap = ready[1] as string;
-        this.#port = Number(ready[2]);
-        return;
-      }
-      throw new Error(`the broker did not become ready:\n${this.#log}`);
-    } finally {
-      clearTimeout(timer);
-    }
+    running.add(this.#program);
+    this.#bootstrap = await this.#program.ready();
+    this.#port = Number(/:(\d+)/.exec(this.#bootstrap)?.[1]);
   }
 
   /** Sends SIGKILL and waits for the process to exit. */
   async kill(): Promise<void> {
-    await this.#terminate('SIGKILL');
+    if (this.#program !== undefined && running.delete(this.#program)) await this.#program.kill();
   }
 
-  /** Sends SIGTERM and resolves to a description of the exit. A clean exit is `ended with status 0`. */
-  stop(): Promise<string> {
-    return this.#terminate('SIGTERM');
+  /** Sends SIGTERM, and SIGKILL after `timeoutMs` if given. Resolves to a description of the exit. */
+  async stop(timeoutMs?: number): Promise<string> {
+    if (this.#program === undefined) return 'did not run';
+    return await (running.delete(this.#program) ? this.#program.terminate(timeoutMs) : this.#program.exited);
   }
 
   /** Sends SIGSTOP. The process's connections stay open. */
   pause(): void {
-    if (this.#child !== undefined) this.#signal(this.#child, 'SIGSTOP');
+    this.#program?.signal('SIGSTOP');
   }
 
   resume(): void {
-    if (this.#child !== undefined) this.#signal(this.#child, 'SIGCONT');
-  }
-
-  /** Sends SIGKILL without waiting. */
-  killNow(): void {
-    const child = this.#child;
-    if (child !== undefined && child.exitCode === null) this.#signal(child, 'SIGKILL');
-  }
-
-  #spawn(): ChildProcess {
-    const stdio = ['ignore', 'pipe', 'pipe'] as const;
-    const env = { ...process.env, ...this.#options.env };
-    if (this.#options.command !== undefined) {
-      const command = this.#options.command
-        .replaceAll('{port}', String(this.#port))
-        .replaceAll('{data}', this.#data);
-      // Use a separate process group, so that signals also reach the shell's children.
-      return spawn('sh', ['-c', `exec ${command}`], { stdio: [...stdio], env, detached: true });
-    }
-    const serve = ['serve', '--listen', `127.0.0.1:${this.#port}`, '--data', this.#data, ...this.#flags];
-    const program = [join(root, 'tools', 'run.mjs'), 'packages/cli/src/main.ts', ...serve];
-    return spawn(process.execPath, program, { cwd: root, stdio: [...stdio], env });
-  }
-
-  async #terminate(signal: NodeJS.Signals): Promise<string> {
-    const child = this.#child;
-    this.#child = undefined;
-    running.delete(this);
-    if (child === undefined) return 'did not run';
-    if (child.exitCode === null && child.signalCode === null) {
-      const exited = once(child, 'exit');
-      this.#signal(child, signal);
-      await exited;
-    }
-    return child.signalCode === null ? `ended with status ${child.exitCode}` : `ended by ${child.signalCode}`;
-  }
-
-  #signal(child: ChildProcess, signal: NodeJS.Signals): void {
-    if (this.#options.command === undefined || child.pid === undefined) return void child.kill(signal);
-    try {
-      process.kill(-child.pid, signal);
-    } catch {
-      // The process group has already exited.
-    }
+    this.#program?.signal('SIGCONT');
   }
 }

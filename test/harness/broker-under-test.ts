@@ -1,18 +1,15 @@
 // Starts the broker that a suite runs against: a Moldau process, a three-process cluster, a broker started by
 // a custom command, or an already running broker (which cannot be killed).
-import { spawn } from 'node:child_process';
+import { rmSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
+import { CLEAN_EXIT } from '@moldau/runtime/test-support/program-process.ts';
 import { Brokers } from '../cluster/brokers.ts';
 import { Services } from '../cluster/services.ts';
 import { BrokerProcess } from './broker-process.ts';
-import { root } from './install-cache.ts';
-import { ChangeNotifier, until } from './wait.ts';
-
-// Starts a Moldau process for a test run, on a free port and with a temporary data directory.
+import { configFlags } from './serve-command.ts';
 
 export interface MoldauProcess {
   /** The `host:port[,host:port...]` list from the READY line. */
@@ -34,64 +31,33 @@ export interface MoldauProcess {
  */
 export async function startMoldau(flags: readonly string[] = [], cluster = false): Promise<MoldauProcess> {
   if (cluster) return await startClusterAsMoldau(flags);
-  const data = await mkdtemp(join(tmpdir(), 'moldau-test-'));
-  const brokers = flags.includes('--brokers') ? Number(flags[flags.indexOf('--brokers') + 1]) : 1;
-  const listen = `127.0.0.1:${await freePorts(brokers)}`;
-  const started = performance.now();
-  const child = spawn(
-    process.execPath,
-    [
-      join(root, 'tools', 'run.mjs'),
-      'packages/cli/src/main.ts',
-      'serve',
-      '--listen',
-      listen,
-      '--data',
-      data,
-      ...flags,
-    ],
-    { cwd: root, stdio: ['ignore', 'pipe', 'pipe'] },
-  );
-  const changes = new ChangeNotifier();
-  let bootstrap = '';
-  let log = '';
-  let exited: string | undefined;
-  createInterface({ input: child.stdout }).on('line', (line) => {
-    const ready = /^READY (\S+)/.exec(line);
-    if (ready?.[1] === undefined) return;
-    bootstrap = ready[1];
-    changes.notify();
-  });
-  child.stderr.on('data', (bytes: Buffer) => {
-    log = (log + bytes.toString()).slice(-8000);
-  });
-  const ended = new Promise<string>((resolve) => {
-    const end = (exit: string): void => {
-      exited ??= exit;
-      changes.fail(new Error(`moldau ${exit}: ${log}`));
-      resolve(exited);
-    };
-    child.on('error', (error) => end(`failed to start (${error.message})`));
-    child.on('close', (code, signal) =>
-      end(signal === null ? `ended with status ${code}` : `ended by ${signal}`),
-    );
-  });
-  const stop = async (): Promise<string> => {
-    child.kill('SIGTERM');
-    const timer = setTimeout(() => child.kill('SIGKILL'), 10_000);
-    const exit = await ended;
-    clearTimeout(timer);
-    await rm(data, { recursive: true, force: true });
-    return exit;
+  const startedAt = performance.now();
+  const { broker, removeData } = await startOnTempDirectory(flags);
+  return {
+    bootstrap: broker.bootstrap,
+    pid: broker.pid,
+    readyMs: performance.now() - startedAt,
+    log: () => broker.log,
+    exited: () => broker.exit,
+    stop: () => broker.stop(10_000).finally(removeData),
   };
+}
+
+async function startOnTempDirectory(
+  flags: readonly string[],
+  command?: string,
+): Promise<{ broker: BrokerProcess; removeData: () => void }> {
+  const data = await mkdtemp(join(tmpdir(), 'moldau-test-'));
+  const removeData = (): void => rmSync(data, { recursive: true, force: true });
+  const count = flags.includes('--brokers') ? Number(flags[flags.indexOf('--brokers') + 1]) : 1;
+  const broker = new BrokerProcess(data, await freePorts(count), flags, { command });
   try {
-    await until([changes], 'moldau to be ready', () => bootstrap !== '');
+    await broker.start();
   } catch (error) {
-    await stop();
+    removeData();
     throw error;
   }
-  const readyMs = performance.now() - started;
-  return { bootstrap, pid: child.pid ?? 0, readyMs, log: () => log, exited: () => exited, stop };
+  return { broker, removeData };
 }
 
 // Starts a cluster for any suite: three single-broker processes with a private PostgreSQL and S3 store. In
@@ -99,8 +65,6 @@ export async function startMoldau(flags: readonly string[] = [], cluster = false
 
 export const ENGINES = ['cluster', 'embedded'] as const;
 export type Engine = (typeof ENGINES)[number];
-
-const CLEAN_EXIT = 'ended with status 0';
 
 export interface TestClusterOptions {
   readonly on: Engine;
@@ -142,7 +106,7 @@ export async function startCluster(options: TestClusterOptions): Promise<TestClu
 }
 
 /** Starts a cluster for suites that kill and restart one broker. Each kill targets the next process. */
-export async function startClusterAsBroker(flags: readonly string[]): Promise<BrokerUnderTest> {
+async function startClusterAsBroker(flags: readonly string[]): Promise<BrokerUnderTest> {
   const { brokers, end: stop } = await startCluster({ on: 'cluster', count: 3, flags, seed: 0 });
   const { processes } = brokers;
   let index = 0;
@@ -163,7 +127,7 @@ export async function startClusterAsBroker(flags: readonly string[]): Promise<Br
 }
 
 /** Starts a cluster for suites that need one broker to stay up throughout. */
-export async function startClusterAsMoldau(flags: readonly string[]): Promise<MoldauProcess> {
+async function startClusterAsMoldau(flags: readonly string[]): Promise<MoldauProcess> {
   const startedAt = performance.now();
   const { brokers, end } = await startCluster({ on: 'cluster', count: 3, flags, seed: 0 });
   const { processes } = brokers;
@@ -182,7 +146,7 @@ export async function startClusterAsMoldau(flags: readonly string[]): Promise<Mo
 }
 
 /** Make groups rebalance immediately and detect killed members quickly. */
-const FLAGS = [
+const CONFIGS = [
   'group.initial.rebalance.delay.ms=0',
   'group.streams.initial.rebalance.delay.ms=0',
   'group.streams.min.session.timeout.ms=1000',
@@ -190,7 +154,7 @@ const FLAGS = [
   'group.streams.min.heartbeat.interval.ms=500',
   'group.streams.heartbeat.interval.ms=500',
   'group.streams.num.standby.replicas=1',
-].flatMap((config) => ['--set', config]);
+];
 
 export interface BrokerUnderTestOptions {
   /** `cluster` starts three processes on PostgreSQL and an S3 store. */
@@ -226,22 +190,9 @@ export async function startBrokerUnderTest(options: BrokerUnderTestOptions): Pro
   if (options.bootstrap !== undefined) {
     return { bootstrap: options.bootstrap, process: undefined, stop: async () => {} };
   }
-  const configs = [...FLAGS, ...(options.configs ?? []).flatMap((config) => ['--set', config])];
+  const configs = configFlags([...CONFIGS, ...(options.configs ?? [])]);
   if (options.on === 'cluster') return await startClusterAsBroker(configs);
-  const data = await mkdtemp(join(tmpdir(), 'moldau-exactly-once-'));
   const flags = ['--brokers', String(options.brokers), ...configs];
-  const broker = new BrokerProcess(data, await freePorts(options.brokers), flags, {
-    command: options.command,
-  });
-  const stop = async (): Promise<void> => {
-    await broker.kill();
-    await rm(data, { recursive: true, force: true });
-  };
-  try {
-    await broker.start();
-  } catch (error) {
-    await stop();
-    throw error;
-  }
-  return { bootstrap: broker.bootstrap, process: broker, stop };
+  const { broker, removeData } = await startOnTempDirectory(flags, options.command);
+  return { bootstrap: broker.bootstrap, process: broker, stop: () => broker.kill().finally(removeData) };
 }

@@ -1,5 +1,6 @@
 // `npm run suite -- interop`: runs third-party clients against Moldau. Every scenario must also pass against
 // Apache Kafka (`--bootstrap`); otherwise the scenario is wrong. See README.md.
+import { CLEAN_EXIT } from '@moldau/runtime/test-support/program-process.ts';
 import { type MoldauProcess, startMoldau } from '../harness/broker-under-test.ts';
 import { isSkippable } from '../harness/missing-tool.ts';
 import { runAdoptSuite } from './adopt/run-adopt.ts';
@@ -86,7 +87,7 @@ async function runClients(options: InteropOptions, results: Result[]): Promise<v
 async function stopAndCheck(moldau: MoldauProcess, results: Result[]): Promise<void> {
   const earlyExit = moldau.exited();
   const exit = earlyExit ?? (await moldau.stop());
-  const ok = earlyExit === undefined && exit === 'ended with status 0';
+  const ok = earlyExit === undefined && exit === CLEAN_EXIT;
   const reason = ok ? '' : `moldau ${exit}: ${moldau.log()}`;
   results.push({
     client: 'moldau',

@@ -1,7 +1,6 @@
 // A group member backed by a command-line tool that prints records and rebalances as lines until it is
 // stopped.
-import { type ChildProcess, spawn } from 'node:child_process';
-import { createInterface } from 'node:readline';
+import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
 import { ChangeNotifier } from '../harness/wait.ts';
 import { type Member, type ReceivedRecord, ReceivedRecords } from './client.ts';
 
@@ -19,44 +18,26 @@ export class StreamingMember implements Member {
   readonly received = new ReceivedRecords();
   readonly assigned = new Set<number>();
   readonly changes = new ChangeNotifier();
-  readonly #child: ChildProcess;
-  readonly #exited: Promise<void>;
-  #stopping = false;
-  #stderr = '';
+  readonly #program: ProgramProcess;
 
   /** Starts the tool. `parseLine` receives each line of stdout and stderr. */
   constructor(command: string, args: readonly string[], parseLine: (line: string) => ToolEvent) {
-    const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] });
-    this.#child = child;
-    createInterface({ input: child.stdout }).on('line', (line) => this.#onEvent(parseLine(line)));
-    createInterface({ input: child.stderr }).on('line', (line) => {
-      this.#stderr = `${this.#stderr}\n${line}`.slice(-2000);
-      this.#onEvent(parseLine(line));
-    });
-    this.#exited = new Promise((resolve) => {
-      const end = (exit: string): void => {
-        if (!this.#stopping) this.changes.fail(new Error(`${command} ${exit}: ${this.#stderr}`));
-        resolve();
-      };
-      child.on('error', (error) => end(`failed to start (${error.message})`));
-      child.on('close', (code, signal) => end(`ended with ${signal ?? `status ${code}`}`));
+    const onLine = (line: string): void => this.#onEvent(parseLine(line));
+    this.#program = new ProgramProcess({
+      name: command,
+      command: [command, ...args],
+      onLine,
+      onErrorLine: onLine,
+      onFailure: (error) => this.changes.fail(error),
     });
   }
 
   async leave(): Promise<void> {
-    await this.#end('SIGTERM');
+    await this.#program.terminate(LEAVE_TIMEOUT_MS);
   }
 
-  async kill(): Promise<void> {
-    await this.#end('SIGKILL');
-  }
-
-  async #end(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    this.#stopping = true;
-    this.#child.kill(signal);
-    const timer = setTimeout(() => this.#child.kill('SIGKILL'), LEAVE_TIMEOUT_MS);
-    await this.#exited;
-    clearTimeout(timer);
+  kill(): Promise<void> {
+    return this.#program.kill();
   }
 
   #onEvent(event: ToolEvent): void {

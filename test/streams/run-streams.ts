@@ -2,12 +2,12 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { ProgramProcess, CLEAN_EXIT } from '@moldau/runtime/test-support/program-process.ts';
 import type { JavaPrograms } from '../crash/java-programs.ts';
 import { killDuringWork, Progress } from '../crash/kill-during-work.ts';
 import { TopicTool } from '../crash/topic-tool.ts';
 import type { BrokerUnderTest } from '../harness/broker-under-test.ts';
 import { cacheDirectory } from '../harness/install-cache.ts';
-import { ProgramProcess } from '../harness/program-process.ts';
 import type { JavaTools } from '../interop/java/tools.ts';
 import type { StreamsCase } from './cases.ts';
 
@@ -164,8 +164,8 @@ export async function runStreams(options: RunOptions): Promise<RunResult> {
     const records = await tool.read(output, streamsCase.outputCount, TIMEOUT_S);
     const violations = [...streamsCase.findViolations(records), ...toolViolations];
     if (tools !== undefined) violations.push(...(await checkGroupDeletion(tools, name)));
-    if (exit !== 'ended with status 0') violations.push(`the program ${exit}: ${program.log}`);
-    if (second !== undefined && secondExit !== 'ended with status 0')
+    if (exit !== CLEAN_EXIT) violations.push(`the program ${exit}: ${program.log}`);
+    if (second !== undefined && secondExit !== CLEAN_EXIT)
       violations.push(`the second program ${secondExit}: ${second.log}`);
     const seconds = ((performance.now() - startedAt) / 1000).toFixed(0);
     const kills = broker.process === undefined ? 0 : options.kills;

@@ -1,30 +1,21 @@
 // Runs `moldau serve` as a process.
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import test from 'node:test';
+import { ServeProcess, createTempDirectory } from '../test-support/serve-process.ts';
 
-const MAIN = new URL('main.ts', import.meta.url).pathname;
-
-test('keeps retrying at startup while PostgreSQL is unavailable', async () => {
+test('keeps retrying at startup while PostgreSQL is unavailable', async (t) => {
   const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const url = `postgres://me@127.0.0.1:${(server.address() as AddressInfo).port}/data`;
-  const data = mkdtempSync(join(tmpdir(), 'moldau-serve-'));
-  const flags = ['--cluster', url, '--bucket', 's3://records', '--data', data];
-  const child = spawn(process.execPath, [MAIN, 'serve', ...flags], { stdio: 'ignore' });
-  const exited = once(child, 'exit').then(([code]) => `exited with ${String(code)}`);
+  const flags = ['--cluster', url, '--bucket', 's3://records'];
+  const broker = new ServeProcess(t, createTempDirectory(t), ...flags);
   const retried = new Promise<string>((resolve) => {
     server.once('connection', () => server.once('connection', () => resolve('retried')));
   });
-  const outcome = await Promise.race([exited, retried]);
-  child.kill('SIGKILL');
-  await exited;
+  const outcome = await Promise.race([broker.exited, retried]);
+  await broker.kill();
   server.close();
-  rmSync(data, { recursive: true, force: true });
   assert.equal(outcome, 'retried');
 });

@@ -2,27 +2,22 @@
 // as empty.
 
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { createCli, MAIN, type CommandResult } from './run-cli.ts';
+import { createCli, type CommandResult } from './run-cli.ts';
+import { BrokerProcess } from '../../harness/broker-process.ts';
 
 const data = mkdtempSync(join(tmpdir(), 'moldau-damaged-'));
 let moldau: ReturnType<typeof createCli>;
-let stop: () => Promise<unknown>;
+const broker = new BrokerProcess(data, 0, ['--log-level', 'silent']);
 /** The result of the first consumer, which triggers detection of the corruption. */
 let first: CommandResult;
 
 async function serve(): Promise<void> {
-  const args = ['serve', '--listen', '127.0.0.1:0', '--data', data, '--log-level', 'silent'];
-  const child = spawn(process.execPath, [MAIN, ...args], { stdio: ['ignore', 'pipe', 'inherit'] });
-  const exited = once(child, 'exit');
-  stop = () => (child.kill(), exited);
-  const [ready] = (await once(child.stdout, 'data')) as [Buffer];
-  moldau = createCli([ready.toString().trim().replace('READY ', '')]);
+  await broker.start();
+  moldau = createCli([broker.bootstrap]);
 }
 
 before(async () => {
@@ -31,7 +26,7 @@ before(async () => {
   const records = ['{"partition":0,"value":"damaged"}', '{"partition":1,"value":"whole"}'];
   await moldau(['produce', 'orders', '-F', 'json'], { input: records.join('\n') });
   await moldau(['consume', 'orders', '--group', 'billing', '--exit']);
-  await stop();
+  await broker.stop();
   const file = join(data, 'logs', 'orders-0', `${'0'.repeat(20)}.log`);
   writeFileSync(file, readFileSync(file, 'latin1').replace('damaged', 'DAMAGED'), 'latin1');
   await serve();
@@ -39,7 +34,7 @@ before(async () => {
 });
 
 after(async () => {
-  await stop();
+  await broker.stop();
   rmSync(data, { recursive: true, force: true });
 });
 

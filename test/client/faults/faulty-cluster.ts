@@ -10,6 +10,7 @@ import { KafkaProcess } from '../../interop/adopt/kafka-process.ts';
 import { installKafka } from '../../interop/java/tools.ts';
 import { KAFKA_TEST_CONFIGS, TEST_CONFIGS } from '../test-configs.ts';
 import { DEFAULT_PLAN, FlakyProxy, NO_FAULTS_PLAN, type FaultPlan } from './flaky-proxy.ts';
+import { configFlags } from '../../harness/serve-command.ts';
 
 /** The broker process behind the proxies. */
 interface Process {
@@ -108,13 +109,7 @@ async function moldau(data: string, count: number, proxies: number): Promise<Pro
   const port = await freePorts(count);
   const advertised = `advertised.listeners=PLAINTEXT://127.0.0.1:${proxies}`;
   const config = [...TEST_CONFIGS, 'offsets.topic.num.partitions=6', advertised];
-  const flags = [
-    '--brokers',
-    String(count),
-    '--log-level',
-    'error',
-    ...config.flatMap((config) => ['--set', config]),
-  ];
+  const flags = ['--brokers', String(count), '--log-level', 'error', ...configFlags(config)];
   const process = new BrokerProcess(data, port, flags);
   return {
     ports: Array.from({ length: count }, (_, i) => port + i),

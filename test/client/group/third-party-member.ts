@@ -1,9 +1,7 @@
 // Runs a group member from a third-party client in its own process, and parses its assignment from its
 // output.
-import { spawn, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
+import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
 import { JavaPrograms } from '../../crash/java-programs.ts';
 import { requireCommand } from '../../harness/missing-tool.ts';
 
@@ -25,7 +23,7 @@ export interface MemberOptions {
 const STOP_TIMEOUT_MS = 12_000;
 
 export class ThirdPartyMember {
-  readonly #process: ChildProcess;
+  readonly #process: ProgramProcess;
   /** The output lines, for failure messages. */
   readonly lines: string[] = [];
   #owned: readonly string[] = [];
@@ -35,18 +33,12 @@ export class ThirdPartyMember {
     parseAssignment: (line: string, before: readonly string[]) => readonly string[],
     onRecord: (value: string) => void = () => {},
   ) {
-    const [program = '', ...args] = command;
-    this.#process = spawn(program, args, { stdio: ['pipe', 'pipe', 'pipe'] });
-    for (const stream of [this.#process.stdout!, this.#process.stderr!]) {
-      createInterface({ input: stream }).on('line', (line) => {
-        if (line.startsWith('SAW ')) {
-          onRecord(line.slice('SAW '.length));
-          return;
-        }
-        this.lines.push(line);
-        this.#owned = parseAssignment(line, this.#owned);
-      });
-    }
+    const onLine = (line: string): void => {
+      if (line.startsWith('SAW ')) return onRecord(line.slice('SAW '.length));
+      this.lines.push(line);
+      this.#owned = parseAssignment(line, this.#owned);
+    };
+    this.#process = new ProgramProcess({ name: 'the member', command, onLine, onErrorLine: onLine });
   }
 
   /** The assigned partitions, as `topic-partition`. */
@@ -55,21 +47,14 @@ export class ThirdPartyMember {
   }
 
   /** Sends SIGKILL, so the member does not leave the group. */
-  async kill(): Promise<void> {
-    if (this.#process.exitCode !== null) return;
-    const closed = once(this.#process, 'close');
-    this.#process.kill('SIGKILL');
-    await closed;
+  kill(): Promise<void> {
+    return this.#process.kill();
   }
 
   /** Stops the member gracefully, so it leaves the group. */
   async stop(): Promise<void> {
-    if (this.#process.exitCode !== null) return;
-    const closed = once(this.#process, 'close');
-    this.#process.stdin!.end('\n');
-    const killTimer = setTimeout(() => this.#process.kill('SIGTERM'), STOP_TIMEOUT_MS);
-    await closed;
-    clearTimeout(killTimer);
+    this.#process.writeLine('');
+    await this.#process.stop(STOP_TIMEOUT_MS, 'SIGTERM');
   }
 }
 

@@ -2,16 +2,17 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
-import { JavaServer, type KafkaInstallation, NODE_CONFIGS } from '../../interop/adopt/kafka-process.ts';
+import type { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
+import { startJavaServer, type KafkaInstallation, NODE_CONFIGS } from '../../interop/adopt/kafka-process.ts';
 
 const JVM = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Dorg.slf4j.simpleLogger.defaultLogLevel=error'];
 const logAtInfo = (logger: string): string => `-Dorg.slf4j.simpleLogger.log.${logger}=info`;
 
 export class ZookeeperKafka {
   readonly bootstrap: string;
-  readonly #servers: readonly JavaServer[];
+  readonly #servers: readonly ProgramProcess[];
 
-  private constructor(bootstrap: string, servers: readonly JavaServer[]) {
+  private constructor(bootstrap: string, servers: readonly ProgramProcess[]) {
     this.bootstrap = bootstrap;
     this.#servers = servers;
   }
@@ -28,7 +29,7 @@ export class ZookeeperKafka {
       return join(directory, name);
     };
     const zookeeperPort = await freePort();
-    const zookeeper = await JavaServer.start(
+    const zookeeper = await startJavaServer(
       'ZooKeeper',
       java,
       [
@@ -47,11 +48,11 @@ export class ZookeeperKafka {
           'admin.enableServer=false',
         ]),
       ],
-      'binding to port',
+      /binding to port/,
     );
     try {
       const bootstrap = `127.0.0.1:${await freePort()}`;
-      const kafka = await JavaServer.start(
+      const kafka = await startJavaServer(
         'Kafka',
         java,
         [
@@ -71,16 +72,19 @@ export class ZookeeperKafka {
             ...overrides,
           ]),
         ],
-        '] started',
+        /] started/,
       );
       return new ZookeeperKafka(bootstrap, [kafka, zookeeper]);
     } catch (error) {
-      await zookeeper.stop('SIGKILL');
+      await zookeeper.kill();
       throw error;
     }
   }
 
   async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    for (const server of this.#servers) await server.stop(signal);
+    for (const server of this.#servers) {
+      server.signal(signal);
+      await server.exited;
+    }
   }
 }

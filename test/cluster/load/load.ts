@@ -2,8 +2,8 @@
 // forwards their reports.
 import { createWriteStream, type WriteStream } from 'node:fs';
 import { join } from 'node:path';
+import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
 import { JavaPrograms } from '../../crash/java-programs.ts';
-import { ProgramProcess } from '../../harness/program-process.ts';
 import { installConfluentKafka } from '../../interop/clients/libraries.ts';
 import { ChangeNotifier, until } from '../../harness/wait.ts';
 import { parseReport, type Report } from '../history/report.ts';

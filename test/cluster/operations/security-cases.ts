@@ -8,6 +8,7 @@ import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
 import { WireClient } from '../../harness/wire-client.ts';
 import { requestByName } from '../../oracle/request-by-name.ts';
 import { until, type Deployment, type OperationsCase } from './deployment.ts';
+import { configFlags } from '../../harness/serve-command.ts';
 
 const JAAS = 'listener.name.sasl_plaintext.plain.sasl.jaas.config';
 
@@ -23,13 +24,7 @@ async function startBroker(deployment: Deployment, id: number) {
     'delegation.token.secret.key=key',
   ];
   // A long lease keeps a loaded machine from closing connections for another reason.
-  const flags = [
-    '--listen',
-    `127.0.0.1:${port}`,
-    '--lease',
-    '60s',
-    ...configs.flatMap((config) => ['--set', config]),
-  ];
+  const flags = ['--listen', `127.0.0.1:${port}`, '--lease', '60s', ...configFlags(configs)];
   const process = await deployment.startBroker(`broker-${id}`, { flags });
   /** Resolves to undefined if authentication fails. */
   const authenticate = async (

@@ -7,6 +7,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
+import { CLEAN_EXIT } from '@moldau/runtime/test-support/program-process.ts';
 import { cacheDirectory } from '../../harness/install-cache.ts';
 import { startMoldau } from '../../harness/broker-under-test.ts';
 import {
@@ -19,6 +20,7 @@ import {
   type GroupProtocol,
   type TestResult,
 } from './expected.ts';
+import { configFlags } from '../../harness/serve-command.ts';
 
 /** The broker configs that the tests require. README.md explains them. */
 const BROKER_CONFIGS = [
@@ -112,7 +114,7 @@ async function runScenario(
 ): Promise<boolean> {
   const configs = [...BROKER_CONFIGS, SCENARIOS[scenario] as string];
   const brokers = options.cluster ? [] : ['--brokers', '3'];
-  const flags = [...brokers, ...configs.flatMap((config) => ['--set', config])];
+  const flags = [...brokers, ...configFlags(configs)];
   const moldau = options.bootstrap === undefined ? await startMoldau(flags, options.cluster) : undefined;
   const bootstrap = moldau?.bootstrap ?? options.bootstrap ?? '';
   const out = join(cacheDirectory, 'librdkafka', scenario);
@@ -146,7 +148,7 @@ async function runScenario(
   } finally {
     exit = moldau?.exited() ?? (await moldau?.stop());
   }
-  if (exit === undefined || exit === 'ended with status 0') return true;
+  if (exit === undefined || exit === CLEAN_EXIT) return true;
   process.stdout.write(`moldau ${exit}\n${moldau?.log() ?? ''}\n`);
   return false;
 }

@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util';
 import { connect, type Kafka } from '@moldau/client';
 import { startTestRegistry } from '@moldau/connect/test-support/test-registry.ts';
 import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
-import { ProgramProcess } from '../../harness/program-process.ts';
+import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
 import { startBrokerUnderTest } from '../../harness/broker-under-test.ts';
 import { isSkippable } from '../../harness/missing-tool.ts';
 import { KillableService } from '../../harness/killable-service.ts';

@@ -1,75 +1,24 @@
 // Runs a real single-node Kafka (combined broker and controller) on free ports. Its directory is kept after
 // it stops.
-import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
+import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
 import { runCommand } from '../../harness/run-command.ts';
-import { ChangeNotifier, until } from '../../harness/wait.ts';
 
-// Runs a Java server as a child process and detects its startup from its log.
-
-/** Number of log characters kept for error messages. */
-const MAX_LOG_CHARS = 2000;
-/** Generous, because a JVM starts slowly on a busy machine. */
-const START_TIMEOUT_MS = 120_000;
-
-export class JavaServer {
-  readonly #child: ChildProcess;
-  readonly #exited: Promise<void>;
-
-  private constructor(child: ChildProcess, exited: Promise<void>) {
-    this.#child = child;
-    this.#exited = exited;
-  }
-
-  /**
-   * Resolves when a line on stderr contains `started`. Rejects if the server exits first.
-   * @param name the server's name in error messages
-   */
-  static async start(
-    name: string,
-    java: string,
-    args: readonly string[],
-    started: string,
-  ): Promise<JavaServer> {
-    const child = spawn(java, args, { stdio: ['ignore', 'ignore', 'pipe'] });
-    const changes = new ChangeNotifier();
-    let isRunning = false;
-    let log = '';
-    createInterface({ input: child.stderr }).on('line', (line) => {
-      log = `${log}\n${line}`.slice(-MAX_LOG_CHARS);
-      isRunning ||= line.includes(started);
-      changes.notify();
-    });
-    const exited = new Promise<void>((resolve) => {
-      child.on('close', () => {
-        changes.fail(new Error(`${name} exited: ${log}`));
-        resolve();
-      });
-    });
-    const server = new JavaServer(child, exited);
-    try {
-      await until(
-        [changes],
-        `${name} to start`,
-        () => isRunning,
-        () => log,
-        START_TIMEOUT_MS,
-      );
-    } catch (error) {
-      await server.stop('SIGKILL');
-      throw error;
-    }
-    return server;
-  }
-
-  /** Stops the server: gracefully with SIGTERM, or abruptly with SIGKILL. */
-  async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    this.#child.kill(signal);
-    await this.#exited;
-  }
+/**
+ * Runs a Java server, and resolves when a line of its log matches `readyPattern`.
+ * @param name the server's name in error messages
+ */
+export async function startJavaServer(
+  name: string,
+  java: string,
+  args: readonly string[],
+  readyPattern: RegExp,
+): Promise<ProgramProcess> {
+  const server = new ProgramProcess({ name, command: [java, ...args], readyPattern });
+  await server.ready();
+  return server;
 }
 
 const CLUSTER_ID = 'adoptadoptadoptadoptag';
@@ -95,9 +44,9 @@ export interface KafkaInstallation {
 
 export class KafkaProcess {
   readonly bootstrap: string;
-  readonly #server: JavaServer;
+  readonly #server: ProgramProcess;
 
-  private constructor(bootstrap: string, server: JavaServer) {
+  private constructor(bootstrap: string, server: ProgramProcess) {
     this.bootstrap = bootstrap;
     this.#server = server;
   }
@@ -129,18 +78,19 @@ export class KafkaProcess {
       const format = ['kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID, '-c', properties, ...formatArgs];
       await runCommand(kafka.java, [...quiet, ...jvm, ...format]);
     }
-    const server = await JavaServer.start(
+    const server = await startJavaServer(
       'Kafka',
       kafka.java,
       [...quiet, ...jvm, 'kafka.Kafka', properties],
-      'Kafka Server started',
+      /Kafka Server started/,
     );
     return new KafkaProcess(bootstrap, server);
   }
 
   /** Stops the node: gracefully with SIGTERM, or abruptly with SIGKILL. */
-  stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    return this.#server.stop(signal);
+  async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+    this.#server.signal(signal);
+    await this.#server.exited;
   }
 }
 

@@ -13,6 +13,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { crc32 } from 'node:zlib';
+import { CLEAN_EXIT } from '@moldau/runtime/test-support/program-process.ts';
 import { startMoldau } from '../../harness/broker-under-test.ts';
 import { cacheDirectory, installOnce, root } from '../../harness/install-cache.ts';
 import { requireCommand } from '../../harness/missing-tool.ts';
@@ -237,7 +238,7 @@ class AdoptSuite implements AdoptSuiteResult {
       await afterwards(moldau.bootstrap);
     } finally {
       const exit = await moldau.stop();
-      if (exit !== 'ended with status 0') this.failures.push(`${label}: moldau ${exit}: ${moldau.log()}`);
+      if (exit !== CLEAN_EXIT) this.failures.push(`${label}: moldau ${exit}: ${moldau.log()}`);
     }
   }
 

@@ -1,6 +1,5 @@
 // A running agent. Matches responses to operations and collects the consumer's events.
-import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
-import { createInterface } from 'node:readline';
+import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
 import { ChangeNotifier, DeadlineError, DEFAULT_TIMEOUT_MS, until } from '../../harness/wait.ts';
 import { ReceivedRecords } from '../client.ts';
 import type { AgentResponse, AgentEvent, AgentOperations } from './agent-messages.ts';
@@ -17,32 +16,29 @@ export class AgentProcess {
   readonly assigned = new Set<number>();
   readonly changes = new ChangeNotifier();
   version = '';
-  readonly #child: ChildProcessWithoutNullStreams;
+  readonly #program: ProgramProcess;
   readonly #pending = new Map<number, PendingOperation>();
-  readonly #exited: Promise<void>;
   #nextId = 1;
-  #stderr = '';
-  #stopping = false;
+  /** The lines on stdout that are not JSON, for error messages. */
+  #unparsed = '';
 
   private constructor(command: readonly string[]) {
-    const [program, ...args] = command;
-    this.#child = spawn(program ?? '', args, { stdio: 'pipe' });
-    createInterface({ input: this.#child.stdout }).on('line', (line) => this.#line(line));
-    this.#child.stderr.on('data', (bytes: Buffer) => {
-      this.#stderr = (this.#stderr + bytes.toString()).slice(-4000);
+    const name = `agent ${command[1] ?? command[0]}`;
+    this.#program = new ProgramProcess({
+      name,
+      command,
+      onLine: (line) => this.#line(line),
+      onFailure: (error) => this.changes.fail(error),
     });
-    this.#child.stdin.on('error', () => {}); // the 'close' event reports the exit
-    this.#exited = new Promise((resolve) => {
-      const stop = (reason: string): void => {
-        const failure = new Error(`agent ${args[0] ?? program}: ${reason}. ${this.#stderr}`.trim());
-        for (const pending of this.#pending.values()) pending.reject(failure);
-        this.#pending.clear();
-        if (!this.#stopping) this.changes.fail(failure);
-        resolve();
-      };
-      this.#child.on('error', (error) => stop(error.message));
-      this.#child.on('close', (code, signal) => stop(`ended with ${signal ?? `status ${code}`}`));
+    void this.#program.exited.then((exit) => {
+      for (const pending of this.#pending.values())
+        pending.reject(new Error(`${name} ${exit}. ${this.#output}`));
+      this.#pending.clear();
     });
+  }
+
+  get #output(): string {
+    return this.#program.log.slice(-4000) + this.#unparsed;
   }
 
   /** Starts the agent and resolves when it is ready. */
@@ -60,7 +56,7 @@ export class AgentProcess {
         this.#pending.delete(id);
         reject(
           new DeadlineError(
-            `${op}: no response within ${DEFAULT_TIMEOUT_MS / 1000} s. ${this.#stderr}`.trim(),
+            `${op}: no response within ${DEFAULT_TIMEOUT_MS / 1000} s. ${this.#output}`.trim(),
           ),
         );
       }, DEFAULT_TIMEOUT_MS);
@@ -72,23 +68,17 @@ export class AgentProcess {
       };
       this.#pending.set(id, { resolve: withTimerCleared(resolve), reject: withTimerCleared(reject) });
     });
-    this.#child.stdin.write(`${JSON.stringify({ id, op, ...args })}\n`);
+    this.#program.writeLine(JSON.stringify({ id, op, ...args }));
     return response as ReturnType<AgentOperations[O]>;
   }
 
   /** Closes stdin and waits for the agent to exit. Kills it after five seconds. */
   async stop(): Promise<void> {
-    this.#stopping = true;
-    this.#child.stdin.end();
-    const timer = setTimeout(() => this.#child.kill('SIGKILL'), 5000);
-    await this.#exited;
-    clearTimeout(timer);
+    await this.#program.stop(5000);
   }
 
-  async kill(): Promise<void> {
-    this.#stopping = true;
-    this.#child.kill('SIGKILL');
-    await this.#exited;
+  kill(): Promise<void> {
+    return this.#program.kill();
   }
 
   #line(line: string): void {
@@ -96,7 +86,7 @@ export class AgentProcess {
     try {
       message = JSON.parse(line) as AgentEvent | AgentResponse;
     } catch {
-      this.#stderr += `(not JSON: ${line})`;
+      this.#unparsed += `(not JSON: ${line})`;
       return;
     }
     if ('event' in message) this.#event(message);

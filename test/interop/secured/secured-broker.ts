@@ -6,6 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { connect } from '@moldau/client';
 import { createCa, issueCertificate } from '@moldau/broker/security/tls/certificate-authority.ts';
 import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
+import { CLEAN_EXIT } from '@moldau/runtime/test-support/program-process.ts';
 import { createTokenIssuer } from '../../client/connection/token-issuer.ts';
 import type { PasswordCredentials, Security } from '../agent/security.ts';
 import { startMoldau } from '../../harness/broker-under-test.ts';
@@ -91,7 +92,7 @@ export async function startSecuredBroker(): Promise<SecuredBroker> {
       await kafka.close();
       const exit = moldau.exited() ?? (await moldau.stop());
       rmSync(directory, { recursive: true, force: true });
-      return exit === 'ended with status 0' ? undefined : `${exit}: ${moldau.log()}`;
+      return exit === CLEAN_EXIT ? undefined : `${exit}: ${moldau.log()}`;
     },
   };
 }

@@ -11,6 +11,7 @@ import { KafkaProcess, NODE_CONFIGS } from '../../interop/adopt/kafka-process.ts
 import { installKafka } from '../../interop/java/tools.ts';
 import { securedConfigs } from '../secured-server.ts';
 import { INTENDED, type IntendedDifference } from './intended.ts';
+import { configFlags } from '../../harness/serve-command.ts';
 
 const RUN_TIMEOUT_MS = 600_000;
 
@@ -54,11 +55,7 @@ async function startMoldauServer(cleanup: AsyncDisposableStack): Promise<string>
   const configs = ['node.id=0', ...NODE_CONFIGS, ...securedConfigs(plain, sasl), ...CONFIGS];
   const directory = await mkdtemp(join(tmpdir(), 'moldau-java-api-'));
   cleanup.defer(() => rm(directory, { recursive: true, force: true }));
-  const broker = new BrokerProcess(
-    directory,
-    Number(sasl.split(':')[1]),
-    configs.flatMap((line) => ['--set', line]),
-  );
+  const broker = new BrokerProcess(directory, Number(sasl.split(':')[1]), configFlags(configs));
   cleanup.defer(async () => void (await broker.stop()));
   await broker.start();
   return sasl;

@@ -5,6 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from '@moldau/client';
+import { CLEAN_EXIT } from '@moldau/runtime/test-support/program-process.ts';
 import { ServeProcess, createTempDirectory } from '../../test-support/serve-process.ts';
 
 /** Part of every planted secret, so that a partial leak is found too. */
@@ -56,7 +57,7 @@ test('logs, responses and errors contain no secrets', { timeout: 240_000 }, asyn
     await using kafka = connect({ brokers, sasl: { ...wrong, password: secret('wrong') } });
     await assert.rejects(kafka.admin.topics.list(), (error) => observed.push(error) > 0);
   }
-  await broker.stop();
+  await broker.terminate();
   assert.match(broker.output, /"audit":"user\.set"/, 'the log was captured');
   assert.match(broker.output, /"audit":"token\.expire"/);
   assert.ok(!broker.output.includes(tokenSecret));
@@ -75,7 +76,7 @@ test('a crash does not print secrets from the config', { timeout: 120_000 }, asy
   delete process.env['NODE_OPTIONS'];
   await broker.ready();
   broker.signal('SIGUSR2');
-  assert.notEqual(await broker.exited, 0);
+  assert.notEqual(await broker.exited, CLEAN_EXIT);
   assert.match(broker.output, /an internal error/);
   assert.ok(!broker.output.includes(MARK), broker.output);
 });
@@ -97,7 +98,7 @@ test('a startup failure does not print the invalid secret', { timeout: 120_000 }
     'trace',
     ...config.flatMap((definition) => ['--set', definition]),
   );
-  assert.notEqual(await broker.exited, 0);
+  assert.notEqual(await broker.exited, CLEAN_EXIT);
   assert.notEqual(broker.output, '');
   assert.ok(!broker.output.includes(MARK), broker.output);
 });

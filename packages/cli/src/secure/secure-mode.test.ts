@@ -30,7 +30,7 @@ test(
       await using plaintext = connect({ brokers: [address], requestTimeout: 2000 });
       await assert.rejects(plaintext.admin.topics.list(), 'plaintext connections are rejected');
     }
-    await first.stop();
+    await first.terminate();
     const second = new ServeProcess(t, data, ...ARGS);
     await second.ready();
     assert.doesNotMatch(second.output, /Client configs for it are in/);
@@ -44,14 +44,14 @@ test(
     const data = createTempDirectory(t);
     const first = new ServeProcess(t, data, ...ARGS);
     await first.ready();
-    await first.stop();
+    await first.terminate();
     const savedFiles = ['ca.pem', 'ca.key', 'admin.password'].map((name) => {
       const file = join(data, 'security', name);
       return { file, text: readFileSync(file) };
     });
     rmSync(join(data, 'security'), { recursive: true });
     const failing = new ServeProcess(t, data, ...ARGS);
-    assert.equal(await failing.exited, 1);
+    assert.equal(await failing.exited, 'ended with status 1');
     assert.match(failing.output, /copy ca\.pem, ca\.key and admin\.password there/);
     assert.deepEqual(readdirSync(join(data, 'security')), []);
     for (const { file, text } of savedFiles) writeFileSync(file, text);
@@ -67,6 +67,6 @@ test('fails with advice if listeners is also set', { timeout: 120_000 }, async (
     '--set',
     'listeners=PLAINTEXT://:9092',
   );
-  assert.equal(await failing.exited, 2);
+  assert.equal(await failing.exited, 'ended with status 2');
   assert.match(failing.output, /Remove the config listeners and use --listen/);
 });

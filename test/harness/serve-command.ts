@@ -1,0 +1,18 @@
+// Builds command lines for `moldau serve`.
+import { join } from 'node:path';
+
+/** Returns the command that `npm start` runs in the checkout at `root`. */
+export function serveCommand(root: string, nodeFlags: readonly string[] = []): string[] {
+  return [
+    process.execPath,
+    ...nodeFlags,
+    join(root, 'tools', 'run.mjs'),
+    'packages/cli/src/main.ts',
+    'serve',
+  ];
+}
+
+/** @param configs broker configs as `key=value` */
+export function configFlags(configs: readonly string[]): string[] {
+  return configs.flatMap((config) => ['--set', config]);
+}
