@@ -1,8 +1,9 @@
 // Resolves a topic partition to the Partition that this broker leads, or to the error for the client.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import type { PartitionImage, TopicImage } from '../metadata/image/image.ts';
+import type { LeaderIdAndEpoch, NodeEndpoint } from '@moldau/protocol/generated/produce.ts';
+import { findBrokerNode, type PartitionImage, type TopicImage } from '../metadata/image/image.ts';
 import type { Partition } from '../partition/partition.ts';
-import type { Services } from './services.ts';
+import type { RequestContext, Services } from './services.ts';
 
 export type LeaderLookup =
   | {
@@ -41,4 +42,22 @@ export function findLeaderPartition(services: Services, name: string, index: num
 export function checkLeaderEpoch(claimed: number, current: number): ErrorCode {
   if (claimed < 0 || claimed === current) return ErrorCode.NONE;
   return claimed < current ? ErrorCode.FENCED_LEADER_EPOCH : ErrorCode.UNKNOWN_LEADER_EPOCH;
+}
+
+/**
+ * Names the current leader in a partition's response and adds the leader's endpoint to `response` (KIP-951).
+ * This saves the client a Metadata request.
+ */
+export function addCurrentLeader(
+  services: Services,
+  { connection }: RequestContext,
+  { leader, leaderEpoch }: PartitionImage,
+  partitionResponse: { currentLeader: LeaderIdAndEpoch },
+  { nodeEndpoints }: { readonly nodeEndpoints: NodeEndpoint[] },
+): void {
+  partitionResponse.currentLeader = { leaderId: leader, leaderEpoch };
+  if (nodeEndpoints.some(({ nodeId }) => nodeId === leader)) return;
+  const node = findBrokerNode(services.metadata.image.brokers, leader, connection.listener);
+  if (node !== undefined)
+    nodeEndpoints.push({ nodeId: leader, host: node.host, port: node.port, rack: node.rack });
 }

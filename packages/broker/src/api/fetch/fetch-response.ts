@@ -2,16 +2,15 @@
 // have changed.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
-  newAbortedTransaction,
-  newFetchResponse,
-  newFetchableTopicResponse,
-  newNodeEndpoint,
-  newPartitionData,
-  type FetchResponse,
   type FetchableTopicResponse,
+  type FetchResponse,
+  newAbortedTransaction,
+  newFetchableTopicResponse,
+  newFetchResponse,
+  newPartitionData,
   type PartitionData,
 } from '@moldau/protocol/generated/fetch.ts';
-import { findBrokerNode } from '../../metadata/image/image.ts';
+import { addCurrentLeader } from '../leader-partition.ts';
 import type { RequestContext, Services } from '../services.ts';
 import type { FetchSession } from './fetch-session.ts';
 import { TARGETS_PER_STEP, type FetchTopic } from './fetch-targets.ts';
@@ -23,7 +22,7 @@ const CURRENT_LEADER_VERSION = 16;
 /** Builds the response. If it is sent, the caller must then call `recordResponseInSession`. */
 export async function buildFetchResponse(
   services: Services,
-  { apiVersion: version, connection }: RequestContext,
+  context: RequestContext,
   pass: FetchPass,
   limits: FetchLimits,
   session: FetchSession | undefined,
@@ -31,20 +30,15 @@ export async function buildFetchResponse(
 ): Promise<FetchResponse> {
   const response = newFetchResponse({ sessionId: session?.id ?? 0 });
   const topics = new TopicResponses(response);
-  const leaders = new Set<number>();
   let processed = 0;
   for (const read of pass.reads) {
     processed += 1;
     if (processed % TARGETS_PER_STEP === 0) await limits.yieldIfNeeded();
     if (incremental && !hasChanged(read)) continue;
-    topics.getOrAdd(read.target.topic).partitions.push(toPartitionData(read, limits.readCommitted, version));
-    if (includesCurrentLeader(read, version)) leaders.add(read.resolved.image?.leader ?? -1);
-  }
-  for (const id of leaders) {
-    const broker = findBrokerNode(services.metadata.image.brokers, id, connection.listener);
-    if (broker === undefined) continue;
-    const { host, port, rack } = broker;
-    response.nodeEndpoints.push(newNodeEndpoint({ nodeId: id, host, port, rack }));
+    const data = toPartitionData(read, limits.readCommitted);
+    topics.getOrAdd(read.target.topic).partitions.push(data);
+    if (includesCurrentLeader(read, context.apiVersion) && read.resolved.image !== undefined)
+      addCurrentLeader(services, context, read.resolved.image, data, response);
   }
   return response;
 }
@@ -113,7 +107,7 @@ function toAbortedTransaction({ producerId, firstOffset }: TargetRead['aborted']
   return newAbortedTransaction({ producerId, firstOffset });
 }
 
-function toPartitionData(read: TargetRead, readCommitted: boolean, version: number): PartitionData {
+function toPartitionData(read: TargetRead, readCommitted: boolean): PartitionData {
   const data = newPartitionData({
     partitionIndex: read.target.index,
     errorCode: read.error,
@@ -127,10 +121,6 @@ function toPartitionData(read: TargetRead, readCommitted: boolean, version: numb
   if (read.diverging !== undefined) {
     data.divergingEpoch.epoch = read.diverging.epoch;
     data.divergingEpoch.endOffset = read.diverging.endOffset;
-  }
-  if (includesCurrentLeader(read, version) && read.resolved.image !== undefined) {
-    data.currentLeader.leaderId = read.resolved.image.leader;
-    data.currentLeader.leaderEpoch = read.resolved.image.leaderEpoch;
   }
   return data;
 }

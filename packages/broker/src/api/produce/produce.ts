@@ -6,22 +6,20 @@ import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   type BatchIndexAndErrorMessage,
   newBatchIndexAndErrorMessage,
-  newNodeEndpoint,
   newPartitionProduceResponse,
   newProduceResponse,
   newTopicProduceResponse,
   type PartitionProduceData,
   type PartitionProduceResponse,
-  type ProduceRequest,
   produceRequest,
-  type ProduceResponse,
+  type ProduceRequest,
   produceResponse,
+  type ProduceResponse,
   type TopicProduceData,
   type TopicProduceResponse,
 } from '@moldau/protocol/generated/produce.ts';
 import { uuidToString } from '@moldau/protocol/uuid.ts';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
-import { findBrokerNode } from '../../metadata/image/image.ts';
 import type { InvalidRecord } from '../../partition/append-result.ts';
 import type { AppendResult } from '../../partition/partition.ts';
 import type { CooperativeScheduler } from '../../resources/cooperative-scheduler.ts';
@@ -31,7 +29,7 @@ import {
   TOPIC_DENIED_MESSAGE,
   TRANSACTIONAL_ID_DENIED_MESSAGE,
 } from '../guard.ts';
-import { findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';
+import { addCurrentLeader, findLeaderPartition } from '../leader-partition.ts';
 import { defineApi, type RequestContext, type Services } from '../services.ts';
 import { readBatchIdentity, RejectedBatchTracker } from './rejected-batch-tracker.ts';
 import {
@@ -232,7 +230,8 @@ function appendToPartition(
   const resolved = findLeaderPartition(services, name, data.index);
   if (resolved.partition === undefined) {
     if (context.apiVersion >= CURRENT_LEADER_VERSION)
-      addCurrentLeader(services, context, resolved, partitionResponse, response);
+      if (resolved.image !== undefined && resolved.error === ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        addCurrentLeader(services, context, resolved.image, partitionResponse, response);
     return reject(resolved.error, null);
   }
   if (resolved.topic?.internal) {
@@ -283,22 +282,4 @@ function failPartition(
 
 function toRecordError({ index, message }: InvalidRecord): BatchIndexAndErrorMessage {
   return newBatchIndexAndErrorMessage({ batchIndex: index, batchIndexErrorMessage: message });
-}
-
-/** Adds the current leader to the response, which saves the client a Metadata request (KIP-951). */
-function addCurrentLeader(
-  services: Services,
-  { connection }: RequestContext,
-  resolved: LeaderLookup,
-  partitionResponse: PartitionProduceResponse,
-  response: ProduceResponse,
-): void {
-  if (resolved.image === undefined || resolved.error !== ErrorCode.NOT_LEADER_OR_FOLLOWER) return;
-  partitionResponse.currentLeader.leaderId = resolved.image.leader;
-  partitionResponse.currentLeader.leaderEpoch = resolved.image.leaderEpoch;
-  const leader = findBrokerNode(services.metadata.image.brokers, resolved.image.leader, connection.listener);
-  if (leader === undefined) return;
-  if (response.nodeEndpoints.some((endpoint) => endpoint.nodeId === leader.id)) return;
-  const { id: nodeId, host, port, rack } = leader;
-  response.nodeEndpoints.push(newNodeEndpoint({ nodeId, host, port, rack }));
 }

@@ -2,17 +2,16 @@
 // releases the records that the member still holds.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
-  newNodeEndpoint,
   newPartitionData,
   newShareAcknowledgeResponse,
   shareAcknowledgeRequest,
-  shareAcknowledgeResponse,
   type ShareAcknowledgeRequest,
+  shareAcknowledgeResponse,
   type ShareAcknowledgeResponse,
 } from '@moldau/protocol/generated/share-acknowledge.ts';
-import { findBrokerNode } from '../../metadata/image/image.ts';
 import { uuidFromString } from '@moldau/protocol/uuid.ts';
 import { FINAL_EPOCH } from '../../share/share-session-cache.ts';
+import { addCurrentLeader } from '../leader-partition.ts';
 import { shareAcknowledgeGuard } from './guards.ts';
 import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
 import { defineApi, type RequestContext, type Services } from '../services.ts';
@@ -49,7 +48,7 @@ export const shareAcknowledge = defineApi<ShareAcknowledgeRequest, ShareAcknowle
 
 function buildAcknowledgeResponse(
   services: Services,
-  { connection: { listener } }: RequestContext,
+  context: RequestContext,
   acknowledged: readonly AcknowledgeResult[],
   acquisitionLockTimeoutMs: number,
 ): ShareAcknowledgeResponse {
@@ -63,13 +62,8 @@ function buildAcknowledgeResponse(
           errorCode: failure?.error ?? ErrorCode.NONE,
           errorMessage: failure?.message ?? null,
         });
-        if (data.errorCode !== ErrorCode.NOT_LEADER_OR_FOLLOWER || image === undefined) return data;
-        const broker = findBrokerNode(services.metadata.image.brokers, image.leader, listener);
-        if (broker !== undefined && !response.nodeEndpoints.some(({ nodeId }) => nodeId === broker.id))
-          response.nodeEndpoints.push(
-            newNodeEndpoint({ nodeId: broker.id, host: broker.host, port: broker.port, rack: broker.rack }),
-          );
-        data.currentLeader = { leaderId: image.leader, leaderEpoch: image.leaderEpoch };
+        if (data.errorCode === ErrorCode.NOT_LEADER_OR_FOLLOWER && image !== undefined)
+          addCurrentLeader(services, context, image, data, response);
         return data;
       }),
     });

@@ -1,7 +1,6 @@
 // ShareFetch (KIP-932): acknowledges records and acquires more.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
-  newNodeEndpoint,
   newPartitionData,
   newShareFetchResponse,
   type PartitionData,
@@ -11,7 +10,7 @@ import {
   type ShareFetchResponse,
 } from '@moldau/protocol/generated/share-fetch.ts';
 import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
-import { findBrokerNode, type PartitionImage } from '../../metadata/image/image.ts';
+import type { PartitionImage } from '../../metadata/image/image.ts';
 import {
   FINAL_EPOCH,
   INITIAL_EPOCH,
@@ -19,6 +18,7 @@ import {
   type ShareSession,
 } from '../../share/share-session-cache.ts';
 import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
+import { addCurrentLeader } from '../leader-partition.ts';
 import { defineApi, type RequestContext, type Services } from '../services.ts';
 import { type AcquiredPartitionRecords, acquireRecords } from './acquire-records.ts';
 import { shareFetchGuard } from './guards.ts';
@@ -139,7 +139,6 @@ async function buildShareFetchResponse(
   { added, fetched, acknowledged }: ShareFetchResults,
 ): Promise<ShareFetchResponse> {
   const response = newShareFetchResponse({ acquisitionLockTimeoutMs });
-  const leaders = new Set<number>();
   const topics = new Map<string, PartitionData[]>();
   const partitions = new Map<string, PartitionData>();
   const partitionData = ({ topicId, partition }: SessionPartition): PartitionData => {
@@ -157,14 +156,9 @@ async function buildShareFetchResponse(
     }
     return data;
   };
-  const addCurrentLeader = (
-    data: PartitionData,
-    error: ErrorCode,
-    image: PartitionImage | undefined,
-  ): void => {
-    if (error !== ErrorCode.NOT_LEADER_OR_FOLLOWER || image === undefined) return;
-    data.currentLeader = { leaderId: image.leader, leaderEpoch: image.leaderEpoch };
-    leaders.add(image.leader);
+  const redirect = (data: PartitionData, error: ErrorCode, image: PartitionImage | undefined): void => {
+    if (error === ErrorCode.NOT_LEADER_OR_FOLLOWER && image !== undefined)
+      addCurrentLeader(services, context, image, data, response);
   };
   await services.scheduler.forEach(context.connection, added, partitionData);
   let bytes = 0;
@@ -177,7 +171,7 @@ async function buildShareFetchResponse(
       data.acquiredRecords = acquired.map((range) => ({ ...range }));
       data.records = [...records];
       for (const chunk of records) bytes += chunk.length;
-      addCurrentLeader(data, error, image);
+      redirect(data, error, image);
     },
   );
   await services.scheduler.forEach(context.connection, acknowledged, ({ partition, failure, image }) => {
@@ -186,15 +180,9 @@ async function buildShareFetchResponse(
       const data = partitionData(partition);
       data.acknowledgeErrorCode = failure.error;
       data.acknowledgeErrorMessage = failure.message;
-      addCurrentLeader(data, failure.error, image);
+      redirect(data, failure.error, image);
     }
   });
-  for (const id of leaders) {
-    const broker = findBrokerNode(services.metadata.image.brokers, id, context.connection.listener);
-    if (broker === undefined) continue;
-    const { host, port, rack } = broker;
-    response.nodeEndpoints.push(newNodeEndpoint({ nodeId: id, host, port, rack }));
-  }
   const { quotas, clock } = services;
   // The records are already acquired, so they are returned even if the client is throttled.
   if (quotas.active && bytes > 0) context.throttle(quotas.recordFetch(context, bytes, clock.monotonic()));
