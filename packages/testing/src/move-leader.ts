@@ -15,7 +15,7 @@ export async function moveLeader(
 ): Promise<number> {
   const [first] = brokers;
   assert(first !== undefined);
-  const leader = await first.services.metadata.propose((image) => {
+  const leader = await first.context.metadata.propose((image) => {
     const before = image.topics.get(topic)?.partitions[partition];
     if (before === undefined) throw new RangeError(`there is no partition ${topic}-${partition}`);
     const currentIndex = brokers.findIndex((broker) => broker.id === before.leader);

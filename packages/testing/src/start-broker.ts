@@ -103,7 +103,7 @@ export class TestBroker {
     this.#logger = createLogger(options.log ?? 'silent', false, this.#clock);
     this.faults = new Faults({
       clock: this.#clock,
-      topicName: (id) => this.#firstBroker.services.metadata.image.topicNamesById.get(uuidToString(id)),
+      topicName: (id) => this.#firstBroker.context.metadata.image.topicNamesById.get(uuidToString(id)),
     });
   }
 

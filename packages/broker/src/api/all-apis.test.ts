@@ -17,7 +17,7 @@ import {
 } from '../../test-support/requests/transactions.ts';
 import { errorCodesIn, buildMessage } from '../../test-support/requests/send-request.ts';
 import { allApis } from './all-apis.ts';
-import type { AnyApi } from './services.ts';
+import type { AnyApi } from './context.ts';
 
 interface RequestParams {
   readonly topic: string;

@@ -58,7 +58,7 @@ import {
 } from './security/delegation-tokens.ts';
 import { saslAuthenticate, saslHandshake } from './security/sasl.ts';
 import { alterUserScramCredentials, describeUserScramCredentials } from './security/scram-credentials.ts';
-import type { AnyApi } from './services.ts';
+import type { AnyApi } from './context.ts';
 import { shareAcknowledge } from './share/share-acknowledge.ts';
 import { shareFetch } from './share/share-fetch.ts';
 import {
@@ -93,9 +93,9 @@ export function withAudit(api: AnyApi): AnyApi {
   if (getEntries === undefined) return api;
   return {
     ...api,
-    async handle(services, context, request) {
-      const response = await api.handle(services, context, request);
-      const { access, audit } = services;
+    async handle(broker, context, request) {
+      const response = await api.handle(broker, context, request);
+      const { access, audit } = broker;
       if (access.enabled && context.principal !== BROKER_PRINCIPAL && response !== undefined)
         for (const { action, resources, rateLimited } of getEntries(request, response))
           audit[rateLimited === true ? 'recordRateLimited' : 'record'](context, action, resources);

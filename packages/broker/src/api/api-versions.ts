@@ -14,7 +14,8 @@ import {
 import { ApiKey } from '@moldau/protocol';
 import { SUPPORTED_FEATURES } from '../metadata/image/features.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
-import { defineApi, type AnyApi } from './services.ts';
+import type { AnyApi } from './context.ts';
+import { defineApi } from './define-api.ts';
 
 /** Valid client software names and versions (KIP-511). */
 const SOFTWARE_PATTERN = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/;
@@ -59,7 +60,7 @@ export function apiVersions(apis: () => Iterable<AnyApi>): AnyApi {
   return defineApi<ApiVersionsRequest, ApiVersionsResponse>({
     request: apiVersionsRequest,
     response: apiVersionsResponse,
-    handle(services, context, request) {
+    handle(broker, context, request) {
       if (context.connection.authenticator.abortExchange())
         return buildApiVersionsResponse([], ErrorCode.ILLEGAL_SASL_STATE);
       const hasValidSoftware =
@@ -75,9 +76,9 @@ export function apiVersions(apis: () => Iterable<AnyApi>): AnyApi {
       // KIP-1242: a client sends both ids or neither.
       if (!valid || (clusterId === null) !== (nodeId === -1))
         return buildApiVersionsResponse([], ErrorCode.INVALID_REQUEST);
-      const { image } = services.metadata;
+      const { image } = broker.metadata;
       // The client meant to reach another broker, so its metadata is stale.
-      if (clusterId !== null && (clusterId !== image.clusterId || nodeId !== services.brokerId))
+      if (clusterId !== null && (clusterId !== image.clusterId || nodeId !== broker.brokerId))
         return buildApiVersionsResponse([], ErrorCode.REBOOTSTRAP_REQUIRED);
       const withTelemetry = image.clientMetricsConfigs.size > 0;
       const advertised = [...apis()].filter(

@@ -27,7 +27,7 @@ const CONFIG = [
 ];
 
 /** Captures the broker's audit calls from now on. */
-function captureAudit({ services: { audit } }: Broker): string[] {
+function captureAudit({ context: { audit } }: Broker): string[] {
   const entries: string[] = [];
   for (const method of ['record', 'recordRateLimited'] as const)
     mock.method(audit, method, (_: unknown, action: string, what: readonly string[]) => {

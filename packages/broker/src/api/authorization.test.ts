@@ -116,7 +116,7 @@ test('Produce and Fetch fail for a denied topic and succeed for others', () =>
     assert.equal(await produceError(client, 'open'), ErrorCode.NONE);
     await createAcl(client, TOPIC, 'closed', AclOperation.READ);
     const topicId = (name: string) =>
-      uuidFromString(cluster.running.brokers[0]?.services.metadata.image.topics.get(name)?.id ?? '');
+      uuidFromString(cluster.running.brokers[0]?.context.metadata.image.topics.get(name)?.id ?? '');
     const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 10_000 }];
     const session = {
       maxBytes: 100_000,
@@ -169,8 +169,8 @@ test('Metadata denies named topics, omits them from the full list, and reports o
       all.topics.map(({ name }) => name),
       ['open'],
     );
-    const id = cluster.running.brokers[0]?.services.metadata.image.topics.get('closed')?.id ?? '';
-    const openId = cluster.running.brokers[0]?.services.metadata.image.topics.get('open')?.id ?? '';
+    const id = cluster.running.brokers[0]?.context.metadata.image.topics.get('closed')?.id ?? '';
+    const openId = cluster.running.brokers[0]?.context.metadata.image.topics.get('open')?.id ?? '';
     for (const name of [null, '', 'open']) {
       const byId = await describe([
         { name, topicId: uuidFromString(id) },

@@ -6,7 +6,7 @@ import { validateTopicName } from '../metadata/image/topic-name.ts';
 import type { MutationQuota } from '../security/quotas/mutation-quotas.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
 import { propose } from './propose.ts';
-import type { Services } from './services.ts';
+import type { BrokerContext } from './context.ts';
 
 /**
  * Creates the topic with the broker's defaults. Returns NONE if it now exists, else the error.
@@ -15,30 +15,30 @@ import type { Services } from './services.ts';
  *   client retries.
  */
 export async function autoCreateTopic(
-  services: Services,
+  broker: BrokerContext,
   name: string,
   mayCreate: boolean,
   quota?: MutationQuota,
 ): Promise<ErrorCode> {
   if (validateTopicName(name) !== undefined) return ErrorCode.INVALID_TOPIC_EXCEPTION;
   if (!mayCreate) return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
-  if (INTERNAL_TOPICS.has(name)) return ensureInternalTopic(services, name);
+  if (INTERNAL_TOPICS.has(name)) return ensureInternalTopic(broker, name);
   const topic = { name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] };
-  const error = await create(services, topic, quota);
+  const error = await create(broker, topic, quota);
   return error === ErrorCode.THROTTLING_QUOTA_EXCEEDED ? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION : error;
 }
 
 /** Creates an internal topic if it does not exist. */
-export async function ensureInternalTopic(services: Services, name: string): Promise<ErrorCode> {
-  const image = services.metadata.image;
+export async function ensureInternalTopic(broker: BrokerContext, name: string): Promise<ErrorCode> {
+  const image = broker.metadata.image;
   if (image.topics.has(name)) return ErrorCode.NONE;
-  return create(services, internalTopicSpec(name, services.config, image.brokers.size));
+  return create(broker, internalTopicSpec(name, broker.config, image.brokers.size));
 }
 
 /** Creates a dead-letter topic for records that share groups archive (KIP-1191). */
-export function createDeadLetterTopic(services: Services, name: string): Promise<ErrorCode> {
+export function createDeadLetterTopic(broker: BrokerContext, name: string): Promise<ErrorCode> {
   const configs = [{ name: 'errors.deadletterqueue.group.enable', value: 'true' }];
-  return create(services, { name, numPartitions: -1, replicationFactor: -1, assignments: [], configs });
+  return create(broker, { name, numPartitions: -1, replicationFactor: -1, assignments: [], configs });
 }
 
 function internalTopicSpec(name: string, config: BrokerConfig, brokers: number): TopicToCreate {
@@ -92,9 +92,13 @@ function internalTopicSpec(name: string, config: BrokerConfig, brokers: number):
   };
 }
 
-async function create(services: Services, topic: TopicToCreate, quota?: MutationQuota): Promise<ErrorCode> {
-  const { config, random } = services;
-  const { result, failure } = await propose(services, (image) =>
+async function create(
+  broker: BrokerContext,
+  topic: TopicToCreate,
+  quota?: MutationQuota,
+): Promise<ErrorCode> {
+  const { config, random } = broker;
+  const { result, failure } = await propose(broker, (image) =>
     createTopics(image, [topic], { config, random, validateOnly: false, quota }),
   );
   const error = failure?.errorCode ?? result?.[0]?.errorCode ?? ErrorCode.NONE;

@@ -12,7 +12,7 @@
 // - A request that fits in one chunk and has no duplicates reaches its handler unchanged.
 // - Response elements are ordered by their first occurrence in the request.
 import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
-import type { AnyApi, Services } from './services.ts';
+import type { AnyApi, BrokerContext } from './context.ts';
 
 /** One level of nested arrays, such as topics or partitions. */
 export interface ChunkLevel {
@@ -46,7 +46,10 @@ export interface ChunkSpec {
    * Checks limits on the request as a whole. Returns a function that builds the error response for each
    * chunk, or undefined if the request is within the limits.
    */
-  readonly checkWholeRequest?: (services: Services, request: never) => ((chunk: never) => object) | undefined;
+  readonly checkWholeRequest?: (
+    broker: BrokerContext,
+    request: never,
+  ) => ((chunk: never) => object) | undefined;
 }
 
 type Struct = Record<string, unknown>;
@@ -85,17 +88,17 @@ export function withChunking(api: AnyApi, specs: readonly ChunkSpec[]): AnyApi {
   return {
     request,
     response,
-    handle(services, context, fullRequest) {
+    handle(broker, context, fullRequest) {
       const spec = specs.find(
         ({ levels }) => countElements(fullRequest as Struct, levels.slice(0, 1), 1) > 0,
       );
-      if (spec === undefined) return api.handle(services, context, fullRequest);
-      const handle = spec.checkWholeRequest?.(services, fullRequest as never) as Handle | undefined;
+      if (spec === undefined) return api.handle(broker, context, fullRequest);
+      const handle = spec.checkWholeRequest?.(broker, fullRequest as never) as Handle | undefined;
       return handleInChunks(
         spec,
         fullRequest as Struct,
-        handle ?? ((chunk) => api.handle(services, context, chunk) as ReturnType<Handle>),
-        services.scheduler,
+        handle ?? ((chunk) => api.handle(broker, context, chunk) as ReturnType<Handle>),
+        broker.scheduler,
         context.connection,
       );
     },

@@ -29,7 +29,7 @@ async function connectAsAlice(cluster: SimulatedCluster): Promise<SimulatedClien
 }
 
 const topicNames = (cluster: SimulatedCluster): string[] => [
-  ...cluster.running.brokers[0]!.services.metadata.image.topics.keys(),
+  ...cluster.running.brokers[0]!.context.metadata.image.topics.keys(),
 ];
 
 test('a denied Metadata request does not auto-create the topic in any version', () =>

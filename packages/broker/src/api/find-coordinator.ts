@@ -18,6 +18,7 @@ import {
 import { AclOperation } from '../metadata/image/acl-binding.ts';
 import { findBrokerNode } from '../metadata/image/image.ts';
 import { ensureInternalTopic } from './auto-create-topic.ts';
+import { defineApi } from './define-api.ts';
 import {
   CLUSTER_DENIED_MESSAGE,
   GROUP_DENIED_MESSAGE,
@@ -25,11 +26,11 @@ import {
   splitByAccess,
   TRANSACTIONAL_ID_DENIED_MESSAGE,
 } from './guard.ts';
-import { defineApi, type RequestContext, type Services } from './services.ts';
+import type { RequestContext, BrokerContext } from './context.ts';
 
 interface CoordinatorType {
   readonly topic: string;
-  readonly getCoordinator: (services: Services) => { partitionFor(key: string): number };
+  readonly getCoordinator: (broker: BrokerContext) => { partitionFor(key: string): number };
 }
 
 /** Indexed by `keyType`. */
@@ -87,12 +88,12 @@ export const findCoordinator = defineApi<FindCoordinatorRequest, FindCoordinator
     levels: [{ requestField: 'coordinatorKeys', responseField: 'coordinators', keyFields: [] }],
     size: 500,
   },
-  async handle(services, context, request) {
+  async handle(broker, context, request) {
     const batched = context.apiVersion >= BATCHED_VERSION;
     const keys = batched ? request.coordinatorKeys : [request.key];
     const coordinators: Coordinator[] = [];
     for (const key of keys)
-      coordinators.push(await findCoordinatorForKey(services, context, key, request.keyType));
+      coordinators.push(await findCoordinatorForKey(broker, context, key, request.keyType));
     if (batched) return newFindCoordinatorResponse({ coordinators });
     const [only] = coordinators;
     return newFindCoordinatorResponse({
@@ -106,7 +107,7 @@ export const findCoordinator = defineApi<FindCoordinatorRequest, FindCoordinator
 });
 
 async function findCoordinatorForKey(
-  services: Services,
+  broker: BrokerContext,
   { connection }: RequestContext,
   key: string,
   keyType: number,
@@ -122,18 +123,18 @@ async function findCoordinatorForKey(
       `Invalid share coordinator key ${key}. Expected groupId:topicId:partition.`,
     );
   const { topic, getCoordinator } = type;
-  const error = await ensureInternalTopic(services, topic);
+  const error = await ensureInternalTopic(broker, topic);
   if (error !== ErrorCode.NONE)
     return failed(ErrorCode.COORDINATOR_NOT_AVAILABLE, `The topic ${topic} could not be created.`);
-  const image = services.metadata.image;
-  const partition = image.topics.get(topic)?.partitions[getCoordinator(services).partitionFor(key)];
-  const broker = partition && findBrokerNode(image.brokers, partition.leader, connection.listener);
-  if (broker === undefined) return failed(ErrorCode.COORDINATOR_NOT_AVAILABLE, null);
+  const image = broker.metadata.image;
+  const partition = image.topics.get(topic)?.partitions[getCoordinator(broker).partitionFor(key)];
+  const node = partition && findBrokerNode(image.brokers, partition.leader, connection.listener);
+  if (node === undefined) return failed(ErrorCode.COORDINATOR_NOT_AVAILABLE, null);
   return newCoordinator({
     key,
-    nodeId: broker.id,
-    host: broker.host,
-    port: broker.port,
+    nodeId: node.id,
+    host: node.host,
+    port: node.port,
     errorMessage: null,
   });
 }

@@ -14,7 +14,7 @@ import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { AclOperation, CLUSTER_NAME, ResourceType } from '../metadata/image/acl-binding.ts';
 import type { Actor, AuditLog } from '../observability/audit-log.ts';
 import { enumName } from './audit-entries.ts';
-import type { Api, RequestContext, Services } from './services.ts';
+import type { ApiHandler, RequestContext, BrokerContext } from './context.ts';
 
 /** Per request. Further denials appear in the response but are not audited. */
 const MAX_RECORDED_DENIALS = 20;
@@ -84,12 +84,12 @@ function findAuthorizationErrors(response: unknown): ReadonlySet<unknown> {
 
 /** Checks ACLs for the principal of one request, and records failed checks for the audit log. */
 export class RequestAuthorizer {
-  readonly services: Services;
+  readonly broker: BrokerContext;
   readonly context: RequestContext;
   readonly #denials: DenialRecorder;
 
-  constructor(services: Services, context: RequestContext, denials: DenialRecorder) {
-    this.services = services;
+  constructor(broker: BrokerContext, context: RequestContext, denials: DenialRecorder) {
+    this.broker = broker;
     this.context = context;
     this.#denials = denials;
   }
@@ -112,25 +112,25 @@ export class RequestAuthorizer {
 
   /** Returns true if the client has WRITE on any topic (KIP-679). */
   canWriteAnyTopic(): boolean {
-    const { services, context } = this;
-    return services.access.isAllowedOnAnyResource(context, AclOperation.WRITE, ResourceType.TOPIC);
+    const { broker, context } = this;
+    return broker.access.isAllowedOnAnyResource(context, AclOperation.WRITE, ResourceType.TOPIC);
   }
 
   /** Filters an authorized-operations bit field (KIP-430) to the operations that the client may perform. */
   authorizedOperations(field: number, resourceType: number, name: string): number {
-    const { services, context } = this;
+    const { broker, context } = this;
     let allowed = 0;
     for (const operation of Object.values(AclOperation)) {
       const bit = 1 << operation;
-      if ((field & bit) !== 0 && services.access.isAllowed(context, operation, resourceType, name))
+      if ((field & bit) !== 0 && broker.access.isAllowed(context, operation, resourceType, name))
         allowed |= bit;
     }
     return allowed;
   }
 
   #check(operation: number, resourceType: number, name: string): boolean {
-    const { services, context } = this;
-    const isAllowed = services.access.isAllowed(context, operation, resourceType, name);
+    const { broker, context } = this;
+    const isAllowed = broker.access.isAllowed(context, operation, resourceType, name);
     if (!isAllowed) this.#denials.record(operation, resourceType, name);
     return isAllowed;
   }
@@ -147,29 +147,29 @@ export type Guard<Request, Response> = (
 
 /** Wraps an API's handler with its guard. */
 export function withGuard<Request, Response>(
-  api: Api<Request, Response>,
+  api: ApiHandler<Request, Response>,
   guard: Guard<Request, Response>,
-): Api<Request, Response> {
+): ApiHandler<Request, Response> {
   return {
     request: api.request,
     response: api.response,
-    handle(services, context, request) {
-      if (!services.access.enabled) return api.handle(services, context, request);
+    handle(broker, context, request) {
+      if (!broker.access.enabled) return api.handle(broker, context, request);
       const denials = new DenialRecorder();
-      const checked = guard(new RequestAuthorizer(services, context, denials), request);
+      const checked = guard(new RequestAuthorizer(broker, context, denials), request);
       // Checks made by `finish` only filter the response, so they are not audited.
       denials.close();
       if ('denied' in checked) {
-        denials.writeToAudit(services.audit, context, checked.denied);
+        denials.writeToAudit(broker.audit, context, checked.denied);
         return checked.denied;
       }
-      const response = api.handle(services, context, checked.allowed);
+      const response = api.handle(broker, context, checked.allowed);
       const { finish } = checked;
       if (finish === undefined) return response;
       const complete = (result: Response | undefined): Response | undefined => {
         if (result !== undefined) {
           finish(result);
-          denials.writeToAudit(services.audit, context, result);
+          denials.writeToAudit(broker.audit, context, result);
         }
         return result;
       };

@@ -3,7 +3,7 @@ import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { LeaderIdAndEpoch, NodeEndpoint } from '@moldau/protocol/generated/produce.ts';
 import { findBrokerNode, type PartitionImage, type TopicImage } from '../metadata/image/image.ts';
 import type { Partition } from '../partition/partition.ts';
-import type { RequestContext, Services } from './services.ts';
+import type { RequestContext, BrokerContext } from './context.ts';
 
 export type LeaderLookup =
   | {
@@ -21,17 +21,17 @@ export type LeaderLookup =
     };
 
 /** Returns the partition if this broker is its leader, else the error. */
-export function findLeaderPartition(services: Services, name: string, index: number): LeaderLookup {
-  const topic = services.metadata.image.topics.get(name);
+export function findLeaderPartition(broker: BrokerContext, name: string, index: number): LeaderLookup {
+  const topic = broker.metadata.image.topics.get(name);
   const image = topic?.partitions[index];
   if (topic === undefined || image === undefined) {
     return { error: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, partition: undefined, image: undefined, topic };
   }
-  if (image.leader !== services.brokerId) {
+  if (image.leader !== broker.brokerId) {
     const error = image.leader < 0 ? ErrorCode.LEADER_NOT_AVAILABLE : ErrorCode.NOT_LEADER_OR_FOLLOWER;
     return { error, partition: undefined, image, topic };
   }
-  const partition = services.partitions.get(topic.id, index);
+  const partition = broker.partitions.get(topic.id, index);
   if (partition === undefined) return { error: ErrorCode.NOT_LEADER_OR_FOLLOWER, partition, image, topic };
   if (partition.log.offlineError !== undefined)
     return { error: ErrorCode.KAFKA_STORAGE_ERROR, partition: undefined, image, topic };
@@ -49,7 +49,7 @@ export function checkLeaderEpoch(claimed: number, current: number): ErrorCode {
  * This saves the client a Metadata request.
  */
 export function addCurrentLeader(
-  services: Services,
+  broker: BrokerContext,
   { connection }: RequestContext,
   { leader, leaderEpoch }: PartitionImage,
   partitionResponse: { currentLeader: LeaderIdAndEpoch },
@@ -57,7 +57,7 @@ export function addCurrentLeader(
 ): void {
   partitionResponse.currentLeader = { leaderId: leader, leaderEpoch };
   if (nodeEndpoints.some(({ nodeId }) => nodeId === leader)) return;
-  const node = findBrokerNode(services.metadata.image.brokers, leader, connection.listener);
+  const node = findBrokerNode(broker.metadata.image.brokers, leader, connection.listener);
   if (node !== undefined)
     nodeEndpoints.push({ nodeId: leader, host: node.host, port: node.port, rack: node.rack });
 }

@@ -55,7 +55,7 @@ test('returns all brokers, a controller, and a cluster ID that survives a restar
 test('returns no brokers and controller -1 after the last broker has left', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
-    await cluster.running.brokers[0]!.services.metadata.propose(() => ({
+    await cluster.running.brokers[0]!.context.metadata.propose(() => ({
       changes: [{ kind: 'brokers-set', brokers: [] }],
       response: undefined,
     }));

@@ -20,6 +20,7 @@ import { listBrokerNodes, type MetadataImage, type TopicImage } from '../metadat
 import { authorizedClusterOperations } from './admin/cluster-guards.ts';
 import { authorizedTopicOperations } from './admin/topic-guards.ts';
 import { autoCreateTopic } from './auto-create-topic.ts';
+import { defineApi } from './define-api.ts';
 import {
   CLUSTER_OPERATIONS,
   type Guard,
@@ -27,7 +28,7 @@ import {
   splitByAccess,
   TOPIC_OPERATIONS,
 } from './guard.ts';
-import { defineApi, type RequestContext, type Services } from './services.ts';
+import type { RequestContext, BrokerContext } from './context.ts';
 
 // The ACL check. A topic that the client may not describe is denied if the request names it, and omitted if
 // the request asks for all topics. Auto-creating a topic needs CREATE on the cluster or on the topic.
@@ -90,14 +91,14 @@ function isTopicRequestAllowed(
   topic: MetadataRequestTopic,
 ): boolean {
   const name = requestedName(topic);
-  const { image } = acl.services.metadata;
+  const { image } = acl.broker.metadata;
   if (name === null) {
     const known = image.topicNamesById.get(uuidToString(topic.topicId));
     return known === undefined || canDescribeTopic(acl, known);
   }
   if (!canDescribeTopic(acl, name)) return false;
   const wouldCreate =
-    request.allowAutoTopicCreation && acl.services.config.autoCreateTopicsEnable && !image.topics.has(name);
+    request.allowAutoTopicCreation && acl.broker.config.autoCreateTopicsEnable && !image.topics.has(name);
   return !wouldCreate || acl.allowsCluster(AclOperation.CREATE) || acl.allowsTopic(AclOperation.CREATE, name);
 }
 
@@ -112,9 +113,9 @@ export const metadata = defineApi<MetadataRequest, MetadataResponse>({
     levels: [{ requestField: 'topics', responseField: 'topics', keyFields: ['name', 'topicId'] }],
     size: 50,
   },
-  async handle(services, context, request) {
-    const topics = await describeRequestedTopics(services, context, request);
-    const image = services.metadata.image;
+  async handle(broker, context, request) {
+    const topics = await describeRequestedTopics(broker, context, request);
+    const image = broker.metadata.image;
     return newMetadataResponse({
       brokers: listBrokerNodes(image.brokers, context.connection.listener).map(({ id, host, port, rack }) =>
         newMetadataResponseBroker({ nodeId: id, host, port, rack }),
@@ -130,7 +131,7 @@ export const metadata = defineApi<MetadataRequest, MetadataResponse>({
 });
 
 async function describeRequestedTopics(
-  services: Services,
+  broker: BrokerContext,
   context: RequestContext,
   request: MetadataRequest,
 ): Promise<MetadataResponseTopic[]> {
@@ -138,14 +139,14 @@ async function describeRequestedTopics(
     request.topics === null || (request.topics.length === 0 && context.apiVersion < NULL_MEANS_ALL_VERSION);
   if (all) {
     const topics: MetadataResponseTopic[] = [];
-    for (const topic of services.metadata.image.topics.values()) {
-      await services.scheduler.yieldIfNeeded(context.connection);
-      topics.push(describeTopic(services, topic, request));
+    for (const topic of broker.metadata.image.topics.values()) {
+      await broker.scheduler.yieldIfNeeded(context.connection);
+      topics.push(describeTopic(broker, topic, request));
     }
     return topics;
   }
   // Versions without this field decode it as true.
-  const mayCreate = request.allowAutoTopicCreation && services.config.autoCreateTopicsEnable;
+  const mayCreate = request.allowAutoTopicCreation && broker.config.autoCreateTopicsEnable;
   const requestedTopics = request.topics ?? [];
   if (
     context.apiVersion < TOPIC_IDS_VERSION &&
@@ -157,12 +158,12 @@ async function describeRequestedTopics(
   }
   const topics: MetadataResponseTopic[] = [];
   for (const requested of requestedTopics)
-    topics.push(await describeRequestedTopic(services, context, requested, request, mayCreate));
+    topics.push(await describeRequestedTopic(broker, context, requested, request, mayCreate));
   return topics;
 }
 
 async function describeRequestedTopic(
-  services: Services,
+  broker: BrokerContext,
   context: RequestContext,
   requested: MetadataRequestTopic,
   request: MetadataRequest,
@@ -170,29 +171,29 @@ async function describeRequestedTopic(
 ): Promise<MetadataResponseTopic> {
   const topicName = requestedName(requested);
   if (topicName === null) {
-    const name = services.metadata.image.topicNamesById.get(uuidToString(requested.topicId));
-    const topic = name === undefined ? undefined : services.metadata.image.topics.get(name);
-    if (topic !== undefined) return describeTopic(services, topic, request);
+    const name = broker.metadata.image.topicNamesById.get(uuidToString(requested.topicId));
+    const topic = name === undefined ? undefined : broker.metadata.image.topics.get(name);
+    if (topic !== undefined) return describeTopic(broker, topic, request);
     return newMetadataResponseTopic({
       errorCode: ErrorCode.UNKNOWN_TOPIC_ID,
       name: null,
       topicId: requested.topicId,
     });
   }
-  const topic = services.metadata.image.topics.get(topicName);
-  if (topic !== undefined) return describeTopic(services, topic, request);
+  const topic = broker.metadata.image.topics.get(topicName);
+  if (topic !== undefined) return describeTopic(broker, topic, request);
   // The guard skips this check for a topic that exists, and the topic may have been deleted since.
-  const isAuthorized = services.access.canCreateTopic(context, topicName);
-  const quota = services.mutationQuotas.forRequest(context, true);
-  const error = await autoCreateTopic(services, topicName, mayCreate && isAuthorized, quota);
-  const created = services.metadata.image.topics.get(topicName);
+  const isAuthorized = broker.access.canCreateTopic(context, topicName);
+  const quota = broker.mutationQuotas.forRequest(context, true);
+  const error = await autoCreateTopic(broker, topicName, mayCreate && isAuthorized, quota);
+  const created = broker.metadata.image.topics.get(topicName);
   return created === undefined
     ? newMetadataResponseTopic({ errorCode: error, name: topicName })
-    : describeTopic(services, created, request);
+    : describeTopic(broker, created, request);
 }
 
 function describeTopic(
-  services: Services,
+  broker: BrokerContext,
   topic: TopicImage,
   request: MetadataRequest,
 ): MetadataResponseTopic {
@@ -208,7 +209,7 @@ function describeTopic(
         leaderEpoch: partition.leaderEpoch,
         replicaNodes: [...partition.replicas],
         isrNodes: [...partition.isr],
-        offlineReplicas: offlineReplicas(services, topic, index),
+        offlineReplicas: offlineReplicas(broker, topic, index),
       }),
     ),
     ...(request.includeTopicAuthorizedOperations ? { topicAuthorizedOperations: TOPIC_OPERATIONS } : {}),
@@ -216,7 +217,7 @@ function describeTopic(
 }
 
 /** If the partition is corrupt, all replicas are offline, because they share the same files. */
-export function offlineReplicas({ partitions }: Services, topic: TopicImage, index: number): number[] {
+export function offlineReplicas({ partitions }: BrokerContext, topic: TopicImage, index: number): number[] {
   const isCorrupt = partitions.get(topic.id, index)?.log.offlineError !== undefined;
   return isCorrupt ? [...topic.partitions[index]!.replicas] : [];
 }

@@ -4,7 +4,7 @@ import type { MetadataChange } from '../metadata/image/change.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
 import { MetadataError } from '../metadata/metadata-store.ts';
 import { errorOutcome, type Outcome } from '../config/outcome.ts';
-import type { Services } from './services.ts';
+import type { BrokerContext } from './context.ts';
 
 export type ProposalResult<Result> =
   | { readonly result: Result; readonly failure: undefined }
@@ -18,24 +18,21 @@ export type ProposalResult<Result> =
  * Proposes a change. Waits until it is durable, new partitions are open and deleted partitions are removed.
  */
 export async function propose<Result>(
-  services: Services,
+  broker: BrokerContext,
   decide: (image: MetadataImage) => {
     readonly changes: readonly MetadataChange[];
     readonly response: Result;
   },
 ): Promise<ProposalResult<Result>> {
   try {
-    const response = await services.metadata.propose(decide);
-    await services.partitions.whenIdle();
+    const response = await broker.metadata.propose(decide);
+    await broker.partitions.whenIdle();
     return { result: response, failure: undefined };
   } catch (error) {
     if (!(error instanceof MetadataError)) throw error;
     if (error.code === 'FULL')
       return { result: undefined, failure: errorOutcome(ErrorCode.POLICY_VIOLATION, error.message) };
-    services.logger.error(
-      { event: 'metadata.write_failed', err: error },
-      'failed to store a metadata change',
-    );
+    broker.logger.error({ event: 'metadata.write_failed', err: error }, 'failed to store a metadata change');
     return { result: undefined, failure: errorOutcome(ErrorCode.KAFKA_STORAGE_ERROR, error.message) };
   }
 }

@@ -103,7 +103,7 @@ test('a dynamic config is stored as its placeholder, applied as its value, and n
     const client = await cluster.connect();
     await createTopic(client, 'orders');
     assert.equal(await setConfig(client, broker(''), 'log.retention.ms', placeholder('retention')), 0);
-    const { brokerConfigs } = cluster.running.brokers[0]!.services.metadata.image;
+    const { brokerConfigs } = cluster.running.brokers[0]!.context.metadata.image;
     assert.equal(brokerConfigs.get('')?.get('log.retention.ms'), placeholder('retention'));
     assert.equal((await getConfig(client, topicResource('orders'), 'retention.ms'))?.[0], '12345');
     for (const name of ['', '1'])

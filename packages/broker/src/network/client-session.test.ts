@@ -127,7 +127,7 @@ test('large fetches that wait for records do not block each other', () =>
     const waiting = await connections(cluster, 12);
     const responses = waiting.map((client) => sendFetch(client, largeFetch('quiet')));
     await cluster.sleep(1000);
-    assert.equal(cluster.running.brokers[0]!.services.delayedFetches.size, 12);
+    assert.equal(cluster.running.brokers[0]!.context.delayedFetches.size, 12);
     await produce(await cluster.connect(), 'quiet', testBatch(['a']));
     await Promise.all(responses);
   }));
@@ -141,9 +141,9 @@ test('a large fetch does not wait for memory held by other connections', () =>
       sendFetch(client, request).catch(() => {});
     }
     await cluster.sleep(100);
-    const startMs = cluster.running.brokers[0]!.services.clock.monotonic();
+    const startMs = cluster.running.brokers[0]!.context.clock.monotonic();
     const long = await sendFetch(await cluster.connect(), largeFetch('topic'));
     assert.ok(concatRecords(long.responses[0]!.partitions[0]!.records).length > 900_000);
-    assert.ok(cluster.running.brokers[0]!.services.clock.monotonic() - startMs < 200);
+    assert.ok(cluster.running.brokers[0]!.context.clock.monotonic() - startMs < 200);
     for (const client of nonReading) client.disconnect();
   }));

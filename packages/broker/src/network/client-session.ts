@@ -6,7 +6,7 @@
 // - No client can make the broker exceed its memory limits.
 import { ApiKey } from '@moldau/protocol';
 import type { Address, Connection, ConnectionHandler, Timer } from '@moldau/runtime';
-import type { ClientConnection } from '../api/services.ts';
+import type { ClientConnection } from '../api/context.ts';
 import type { PooledBuffer } from '../storage/buffer-pool.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
 import { ANONYMOUS, SaslAuthenticator } from '../security/sasl/authenticator.ts';

@@ -176,7 +176,7 @@ test('closes an idle connection, but not one with a pending request', () =>
     await cluster.sleep(50_000);
     assert.deepEqual([idle.isClosed, busy.isClosed], [true, false]);
     assert.equal((await response).errorCode, ErrorCode.NONE);
-    assert.equal(cluster.running.brokers[0]!.services.delayedFetches.size, 0);
+    assert.equal(cluster.running.brokers[0]!.context.delayedFetches.size, 0);
   }));
 
 test('stops reading from a client that does not read its responses, and serves others', () =>

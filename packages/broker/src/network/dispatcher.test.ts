@@ -8,11 +8,12 @@ import {
   type MetadataResponse,
 } from '@moldau/protocol/generated/metadata.ts';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { defineApi } from '../api/define-api.ts';
 import { createAnonymousAuthenticator } from '../security/sasl/authenticator.ts';
-import { defineApi, type Services } from '../api/services.ts';
+import type { BrokerContext } from '../api/context.ts';
 import { InvalidRequestError, Dispatcher } from './dispatcher.ts';
 
-const services = { config: { maxArrayLength: 1000 }, quotas: { active: false } } as unknown as Services;
+const broker = { config: { maxArrayLength: 1000 }, quotas: { active: false } } as unknown as BrokerContext;
 
 /** Dispatches a frame. Returns the request that the handler saw, the response bytes, or the failure. */
 function dispatchFrame(frame: Buffer): { received?: MetadataRequest; response?: Buffer; failure?: Error } {
@@ -20,12 +21,12 @@ function dispatchFrame(frame: Buffer): { received?: MetadataRequest; response?: 
   const api = defineApi<MetadataRequest, MetadataResponse>({
     request: metadataRequest,
     response: metadataResponse,
-    handle(_services, _context, request) {
+    handle(_broker, _context, request) {
       outcome.received = request;
       return newMetadataResponse({});
     },
   });
-  new Dispatcher(services, new Map([[metadataRequest.apiKey, api]])).dispatch(
+  new Dispatcher(broker, new Map([[metadataRequest.apiKey, api]])).dispatch(
     { frame, memory: undefined },
     {
       clientHost: '/127.0.0.1',

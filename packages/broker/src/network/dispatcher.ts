@@ -32,7 +32,7 @@ import { MAX_SYNC_ELEMENTS } from '@moldau/protocol/incremental.ts';
 import { withMessageName } from '@moldau/protocol/protocol-error.ts';
 import type { Clock } from '@moldau/runtime';
 import { buildApiVersionsResponse } from '../api/api-versions.ts';
-import type { AnyApi, ClientConnection, RequestContext, Services } from '../api/services.ts';
+import type { AnyApi, ClientConnection, RequestContext, BrokerContext } from '../api/context.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
 import type { ClientQuotas } from '../security/quotas/client-quotas.ts';
 import type { PooledBuffer } from '../storage/buffer-pool.ts';
@@ -83,14 +83,14 @@ export async function decodeIncrementally(
   codec: Codec<unknown>,
   reader: Reader,
   version: number,
-  services: Services,
+  broker: BrokerContext,
   owner: object,
 ): Promise<TimedResult<unknown>> {
   const incremental = await INCREMENTAL_CODECS[codec.apiKey]?.();
   // An API without arrays has no incremental codec. Its normal codec rejects the oversized input.
   if (incremental?.readRequest === undefined) return { result: codec.decode(reader, version), workedMs: 0 };
   try {
-    return await runTimeSliced(incremental.readRequest(reader, version), services, owner);
+    return await runTimeSliced(incremental.readRequest(reader, version), broker, owner);
   } catch (error) {
     throw withMessageName(error, codec.name, version);
   }
@@ -106,7 +106,7 @@ export async function encodeIncrementally(
   writer: Writer,
   message: unknown,
   version: number,
-  services: Services,
+  broker: BrokerContext,
   owner: object,
 ): Promise<number> {
   const incremental = await INCREMENTAL_CODECS[codec.apiKey]?.();
@@ -116,7 +116,7 @@ export async function encodeIncrementally(
   }
   try {
     const steps = incremental.writeResponse(writer, message as never, version);
-    return (await runTimeSliced(steps, services, owner)).workedMs;
+    return (await runTimeSliced(steps, broker, owner)).workedMs;
   } catch (error) {
     throw withMessageName(error, codec.name, version);
   }
@@ -124,7 +124,7 @@ export async function encodeIncrementally(
 
 async function runTimeSliced<Result>(
   steps: Generator<undefined, Result>,
-  { scheduler, clock }: Services,
+  { scheduler, clock }: BrokerContext,
   owner: object,
 ): Promise<TimedResult<Result>> {
   let workedMs = 0;
@@ -289,19 +289,19 @@ type Respond = (encoded: EncodedResponse | undefined) => void;
 export type Fail = (error: Error) => void;
 
 export class Dispatcher {
-  readonly #services: Services;
+  readonly #broker: BrokerContext;
   readonly #apis: ReadonlyMap<number, AnyApi>;
   readonly #largeRequests: LargeRequestLimiter;
   readonly #interceptor: RequestInterceptor | undefined;
 
   /** @param largeRequests shared by all brokers of the process */
   constructor(
-    services: Services,
+    broker: BrokerContext,
     apis: ReadonlyMap<number, AnyApi>,
     largeRequests = new LargeRequestLimiter(),
     interceptor?: RequestInterceptor,
   ) {
-    this.#services = services;
+    this.#broker = broker;
     this.#apis = apis;
     this.#largeRequests = largeRequests;
     this.#interceptor = interceptor;
@@ -363,7 +363,7 @@ export class Dispatcher {
         encoded = response === undefined ? undefined : encodeResponse(handled, response);
       } catch (error) {
         if (error instanceof TooManyElements)
-          encodeLargeResponse(handled, response, this.#services, channel.connection).then(complete, failed);
+          encodeLargeResponse(handled, response, this.#broker, channel.connection).then(complete, failed);
         else failed(error as Error);
         return;
       }
@@ -392,10 +392,10 @@ export class Dispatcher {
           `${api.request.lowestVersion} to ${api.request.highestVersion})`,
       );
     }
-    const { quotas, clock } = this.#services;
+    const { quotas, clock } = this.#broker;
     // Client quotas do not apply to brokers.
     const startedMs = quotas.active && channel.principal !== BROKER_PRINCIPAL ? clock.monotonic() : undefined;
-    const { maxArrayLength } = this.#services.config;
+    const { maxArrayLength } = this.#broker.config;
     const reader = new Reader(frame, 0, frame.length, Math.min(maxArrayLength, MAX_SYNC_ELEMENTS));
     try {
       const { clientId } = requestHeader.decode(reader, requestHeaderVersion(key, version));
@@ -419,7 +419,7 @@ export class Dispatcher {
   ): Promise<HandledRequest> {
     const { api, version, startedMs } = header;
     const { frame } = received;
-    const { maxArrayLength } = this.#services.config;
+    const { maxArrayLength } = this.#broker.config;
     let closed = false;
     const unsubscribe = channel.onClosed(() => (closed = true));
     const decode = async (maxElements: number) => {
@@ -430,7 +430,7 @@ export class Dispatcher {
         api.request,
         reader,
         version,
-        this.#services,
+        this.#broker,
         channel.connection,
       );
       return { clientId, ...message };
@@ -443,8 +443,7 @@ export class Dispatcher {
           ? { decoded: await decode(maxArrayLength), release: undefined }
           : await this.#largeRequests.admit(channel.connection, maxArrayLength, decode);
       const { clientId, result, workedMs } = admitted.decoded;
-      const adjustedStartMs =
-        startedMs === undefined ? undefined : this.#services.clock.monotonic() - workedMs;
+      const adjustedStartMs = startedMs === undefined ? undefined : this.#broker.clock.monotonic() - workedMs;
       try {
         return this.#handle(
           { ...header, clientId, startedMs: adjustedStartMs },
@@ -472,7 +471,7 @@ export class Dispatcher {
     releasePermit?: () => void,
   ): HandledRequest {
     const { api, version, correlationId, startedMs } = header;
-    const { quotas, clock } = this.#services;
+    const { quotas, clock } = this.#broker;
     const clientId = header.clientId ?? '';
     const activeQuotas = startedMs === undefined ? undefined : quotas;
     const running = new RunningRequest(
@@ -486,17 +485,17 @@ export class Dispatcher {
     running.startWork(startedMs);
     const result =
       this.#interceptor === undefined
-        ? api.handle(this.#services, running, request)
+        ? api.handle(this.#broker, running, request)
         : this.#interceptor(
             {
-              brokerId: this.#services.brokerId,
+              brokerId: this.#broker.brokerId,
               apiKey: api.request.apiKey,
               apiVersion: version,
               clientId,
               fromBroker: channel.principal === BROKER_PRINCIPAL,
               message: request,
             },
-            () => api.handle(this.#services, running, request),
+            () => api.handle(this.#broker, running, request),
           );
     running.pauseWork();
     return { api, version, correlationId, running, result };
@@ -558,12 +557,12 @@ function encodeResponse(
 async function encodeLargeResponse(
   { api, version, correlationId, running }: HandledRequest,
   response: unknown,
-  services: Services,
+  broker: BrokerContext,
   owner: object,
 ): Promise<EncodedResponse> {
   const writer = createResponseWriter(api, version, correlationId, Infinity);
-  const workedMs = await encodeIncrementally(api.response, writer, response, version, services, owner);
-  running?.startWork(services.clock.monotonic() - workedMs);
+  const workedMs = await encodeIncrementally(api.response, writer, response, version, broker, owner);
+  running?.startWork(broker.clock.monotonic() - workedMs);
   return finishResponse(writer, running);
 }
 

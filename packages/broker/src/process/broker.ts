@@ -11,7 +11,7 @@ import { createDeadLetterTopic, ensureInternalTopic } from '../api/auto-create-t
 import { DELAYED_FETCH_PARTITION_BYTES, DelayedFetches } from '../api/fetch/delayed-fetches.ts';
 import { FetchSessionCache } from '../api/fetch/fetch-session.ts';
 import { TARGET_BYTES } from '../api/fetch/fetch-targets.ts';
-import type { AnyApi, RequestContext, Services } from '../api/services.ts';
+import type { AnyApi, RequestContext, BrokerContext } from '../api/context.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
 import { consumerGroupConfig } from '../config/consumer-group-config.ts';
 import { DynamicBrokerConfig } from '../config/dynamic-broker-config.ts';
@@ -54,27 +54,27 @@ import { createPartitionVerifier, createTransactionCoordinator } from './transac
  * the API is unknown.
  */
 export async function handleLocalRequest(
-  services: Services,
+  broker: BrokerContext,
   apis: ReadonlyMap<number, AnyApi>,
   apiKey: number,
   request: unknown,
 ): Promise<unknown> {
   const api = apis.get(apiKey);
   if (api === undefined) throw new TypeError(`unsupported API key ${apiKey}`);
-  return api.handle(services, createLocalContext(services, api.request.highestVersion), request);
+  return api.handle(broker, createLocalContext(broker, api.request.highestVersion), request);
 }
 
 /** A context without a connection: it is never throttled and never closes. */
-const createLocalContext = (services: Services, apiVersion: number): RequestContext => ({
+const createLocalContext = (broker: BrokerContext, apiVersion: number): RequestContext => ({
   apiVersion,
-  clientId: `broker-${services.brokerId}`,
+  clientId: `broker-${broker.brokerId}`,
   principal: BROKER_PRINCIPAL,
   requestBytes: 0,
   clientHost: '/127.0.0.1',
   connection: {
     port: 0,
     listener: '',
-    authenticator: createAnonymousAuthenticator(services.clock),
+    authenticator: createAnonymousAuthenticator(broker.clock),
     software: undefined,
   },
   memory: undefined,
@@ -95,7 +95,7 @@ export interface BrokerOptions {
   readonly partitions: PartitionManager;
   readonly logs: LogStore;
   readonly dataDirectory: string;
-  readonly holdsLease: Services['holdsLease'];
+  readonly holdsLease: BrokerContext['holdsLease'];
   /** The number of sockets that this broker may use. */
   readonly maxSockets: number;
   /** Shared by all brokers of the process. */
@@ -139,7 +139,7 @@ export class Broker {
   readonly groups: GroupCoordinator;
   readonly transactions: TransactionCoordinator;
   readonly shares: ShareGroupServices;
-  readonly services: Services;
+  readonly context: BrokerContext;
   readonly #peers: PeerConnections;
   readonly #unsubscribe: () => void;
   readonly #server: ConnectionServer;
@@ -168,7 +168,7 @@ export class Broker {
       inProcessConnections: options.ownConnections,
       findAddress: (id) => options.findAddress(id),
       members: (id) => (options.isInThisProcess(id) ? undefined : options.membership),
-      handleLocally: (apiKey, request) => handleLocalRequest(this.services, apis, apiKey, request),
+      handleLocally: (apiKey, request) => handleLocalRequest(this.context, apis, apiKey, request),
     });
     this.#unsubscribe = metadata.subscribe((now, before) => {
       if (now.brokers !== before.brokers) this.#peers.onBrokersChanged();
@@ -186,9 +186,9 @@ export class Broker {
       access,
       audit,
       peers: this.#peers,
-      ensureTopic: (name) => ensureInternalTopic(this.services, name),
-      createDeadLetterTopic: (name) => createDeadLetterTopic(this.services, name),
-      currentConfig: () => this.services.config,
+      ensureTopic: (name) => ensureInternalTopic(this.context, name),
+      createDeadLetterTopic: (name) => createDeadLetterTopic(this.context, name),
+      currentConfig: () => this.context.config,
     });
     const image = () => metadata.image;
     const consumerConfigs = new GroupConfigs(image, config, brokerId, consumerGroupConfig);
@@ -216,7 +216,7 @@ export class Broker {
       groupPartition: (groupId) => this.groups.partitionFor(groupId),
     });
     const effective = new DynamicBrokerConfig(config, () => metadata.image, brokerId);
-    this.services = {
+    this.context = {
       brokerId,
       clock,
       random,
@@ -259,7 +259,7 @@ export class Broker {
     };
     this.#listenerContexts = createListenerContexts(options, () => effective.current);
     const dispatcher = new Dispatcher(
-      this.services,
+      this.context,
       apis,
       options.memoryPools.largeRequests,
       options.interceptor,
@@ -271,13 +271,13 @@ export class Broker {
       scheduler: options.scheduler,
       config: () => effective.current,
       dispatcher,
-      quotas: this.services.quotas,
+      quotas: this.context.quotas,
       memoryPools: options.memoryPools,
       memory: options.bufferPool,
       maxSockets: options.maxSockets,
       logs,
       logger,
-      audit: this.services.audit,
+      audit: this.context.audit,
     });
   }
 
@@ -306,7 +306,7 @@ export class Broker {
 
   /** Resolves to true if another broker reports that this one is no longer in the cluster. */
   isRemovedFromCluster(): Promise<boolean> {
-    const { metadata, brokerId } = this.services;
+    const { metadata, brokerId } = this.context;
     const others = [...metadata.image.brokers.keys()].filter((id) => id !== brokerId);
     const responses = others.map((id) => this.#peers.send(id, METADATA, newMetadataRequest({ topics: [] })));
     // The first such response decides, because other brokers may be unresponsive.
@@ -321,7 +321,7 @@ export class Broker {
   /** Stops serving and completes delayed requests. Records that were already appended are still committed. */
   async close(): Promise<void> {
     await this.#server.stopListening();
-    this.services.delayedFetches.close();
+    this.context.delayedFetches.close();
     this.groups.close();
     this.transactions.close();
     this.shares.partitions.close();

@@ -14,7 +14,7 @@ const MECHANISMS = Object.values(ScramMechanism);
  * user already exists.
  */
 export async function ensureUser(
-  { services: { metadata } }: Broker,
+  { context: { metadata } }: Broker,
   name: string,
   password: string,
 ): Promise<boolean> {

@@ -114,7 +114,7 @@ test('deleting a user closes its SCRAM, PLAIN and token connections on every bro
       others.map(({ isClosed }) => isClosed),
       [false, false],
     );
-    const { delegationTokens } = cluster.running.brokers[0]!.services.metadata.image;
+    const { delegationTokens } = cluster.running.brokers[0]!.context.metadata.image;
     assert.deepEqual([...delegationTokens.keys()], [bobs.tokenId]);
   }));
 
@@ -155,7 +155,7 @@ test('a token requested while its user is being deleted is never left behind', a
       const { deleteUser, scram } = await setUp(cluster);
       const deleted = await scram('gone');
       await Promise.allSettled([deleteUser('gone'), createToken(deleted)]);
-      assert.equal(cluster.running.brokers[0]!.services.metadata.image.delegationTokens.size, 0);
+      assert.equal(cluster.running.brokers[0]!.context.metadata.image.delegationTokens.size, 0);
     });
 });
 

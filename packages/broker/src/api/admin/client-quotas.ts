@@ -20,8 +20,8 @@ import {
 } from '@moldau/protocol/generated/describe-client-quotas.ts';
 import { alterClientQuotas as decideAlterClientQuotas } from '../../security/quotas/alter-client-quotas.ts';
 import { describeClientQuotas as findClientQuotas } from '../../security/quotas/describe-client-quotas.ts';
+import { defineApi } from '../define-api.ts';
 import { propose } from '../propose.ts';
-import { defineApi } from '../services.ts';
 import { alterClientQuotasGuard, describeClientQuotasGuard } from './cluster-guards.ts';
 
 export const alterClientQuotas = defineApi<AlterClientQuotasRequest, AlterClientQuotasResponse>({
@@ -33,9 +33,9 @@ export const alterClientQuotas = defineApi<AlterClientQuotasRequest, AlterClient
     size: 50,
     rejectsDuplicates: true,
   },
-  async handle(services, _context, request) {
+  async handle(broker, _context, request) {
     const { entries, validateOnly } = request;
-    const { result, failure } = await propose(services, (image) =>
+    const { result, failure } = await propose(broker, (image) =>
       decideAlterClientQuotas(image, entries, { validateOnly }),
     );
     const results = result ?? entries.map(({ entity }) => ({ entity, ...failure }));
@@ -56,8 +56,8 @@ export const describeClientQuotas = defineApi<DescribeClientQuotasRequest, Descr
   response: describeClientQuotasResponse,
   onArrayTooLong: newDescribeClientQuotasResponse,
   guard: describeClientQuotasGuard,
-  handle(services, _context, request) {
-    const found = findClientQuotas(services.metadata.image, request.components, request.strict);
+  handle(broker, _context, request) {
+    const found = findClientQuotas(broker.metadata.image, request.components, request.strict);
     if ('errorCode' in found)
       return newDescribeClientQuotasResponse({
         errorCode: found.errorCode,

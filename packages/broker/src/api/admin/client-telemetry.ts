@@ -18,7 +18,8 @@ import { isZeroUuid, UUID_LENGTH, uuidToString } from '@moldau/protocol/uuid.ts'
 import type { Random } from '@moldau/runtime';
 import { ACCEPTED_COMPRESSION_TYPES } from '../../observability/client-metrics/client-telemetry.ts';
 import type { ClientIdentity } from '../../observability/client-metrics/subscription.ts';
-import { defineApi, type RequestContext } from '../services.ts';
+import type { RequestContext } from '../context.ts';
+import { defineApi } from '../define-api.ts';
 
 /** Returns the client attributes that subscriptions match against. */
 export function toClientIdentity(
@@ -45,8 +46,8 @@ export const getTelemetrySubscriptions = defineApi<
 >({
   request: getTelemetrySubscriptionsRequest,
   response: getTelemetrySubscriptionsResponse,
-  handle(services, context, request) {
-    const { telemetry, random, config } = services;
+  handle(broker, context, request) {
+    const { telemetry, random, config } = broker;
     const clientInstanceId = isZeroUuid(request.clientInstanceId)
       ? newClientInstanceId(random)
       : request.clientInstanceId;
@@ -81,15 +82,15 @@ const RESERVED_UUIDS = 100;
 export const pushTelemetry = defineApi<PushTelemetryRequest, PushTelemetryResponse>({
   request: pushTelemetryRequest,
   response: pushTelemetryResponse,
-  async handle(services, context, request) {
+  async handle(broker, context, request) {
     const { clientInstanceId } = request;
     if (isReserved(clientInstanceId))
       return newPushTelemetryResponse({ errorCode: ErrorCode.INVALID_REQUEST });
     const client = toClientIdentity(clientInstanceId, context);
-    services.telemetry.trackConnection(context.connection, client, (callback) => context.onClosed(callback));
-    const { telemetryMaxBytes } = services.config;
+    broker.telemetry.trackConnection(context.connection, client, (callback) => context.onClosed(callback));
+    const { telemetryMaxBytes } = broker.config;
     return newPushTelemetryResponse({
-      errorCode: await services.telemetry.push(client, request, telemetryMaxBytes),
+      errorCode: await broker.telemetry.push(client, request, telemetryMaxBytes),
     });
   },
 });

@@ -52,10 +52,11 @@ import {
   UpgradeType,
 } from '../../metadata/controller/update-features.ts';
 import { listBrokerNodes, type MetadataImage } from '../../metadata/image/image.ts';
+import { defineApi } from '../define-api.ts';
 import { CLUSTER_OPERATIONS } from '../guard.ts';
 import { getControllerId } from '../metadata.ts';
 import { propose } from '../propose.ts';
-import { defineApi, type Services } from '../services.ts';
+import type { BrokerContext } from '../context.ts';
 import {
   describeClusterGuard,
   describeQuorumGuard,
@@ -71,7 +72,7 @@ export const describeCluster = defineApi<DescribeClusterRequest, DescribeCluster
   request: describeClusterRequest,
   response: describeClusterResponse,
   guard: describeClusterGuard,
-  handle(services, context, request) {
+  handle(broker, context, request) {
     if (request.endpointType !== BROKER_ENDPOINTS) {
       const known = request.endpointType === CONTROLLER_ENDPOINTS;
       return newDescribeClusterResponse({
@@ -81,7 +82,7 @@ export const describeCluster = defineApi<DescribeClusterRequest, DescribeCluster
           : `There is no endpoint type ${request.endpointType}.`,
       });
     }
-    const image = services.metadata.image;
+    const image = broker.metadata.image;
     return newDescribeClusterResponse({
       clusterId: image.clusterId,
       controllerId: getControllerId(image),
@@ -107,7 +108,7 @@ export const describeQuorum = defineApi<DescribeQuorumRequest, DescribeQuorumRes
   request: describeQuorumRequest,
   response: describeQuorumResponse,
   guard: describeQuorumGuard,
-  async handle(services, { apiVersion, connection }, { topics: requested }) {
+  async handle(broker, { apiVersion, connection }, { topics: requested }) {
     const message = apiVersion >= QUORUM_NODES_VERSION ? { errorMessage: '' } : {};
     // As in Kafka, a request for anything but the metadata partition fails for all partitions.
     const [only] = requested;
@@ -119,7 +120,7 @@ export const describeQuorum = defineApi<DescribeQuorumRequest, DescribeQuorumRes
     const topics: DescribeQuorumResponseTopicData[] = [];
     const partitionResponse = (partitionIndex: number) =>
       metadataOnly
-        ? newDescribeQuorumResponsePartitionData({ ...message, ...describeQuorumState(services, apiVersion) })
+        ? newDescribeQuorumResponsePartitionData({ ...message, ...describeQuorumState(broker, apiVersion) })
         : newDescribeQuorumResponsePartitionData({
             ...(apiVersion >= QUORUM_NODES_VERSION ? { errorMessage: NOT_HOSTED } : {}),
             partitionIndex,
@@ -128,20 +129,20 @@ export const describeQuorum = defineApi<DescribeQuorumRequest, DescribeQuorumRes
     for (const { topicName, partitions } of requested) {
       const topic = newDescribeQuorumResponseTopicData({ topicName, partitions: [] });
       topics.push(topic);
-      await services.scheduler.yieldIfNeeded(connection);
-      await services.scheduler.forEach(connection, partitions, ({ partitionIndex }) =>
+      await broker.scheduler.yieldIfNeeded(connection);
+      await broker.scheduler.forEach(connection, partitions, ({ partitionIndex }) =>
         topic.partitions.push(partitionResponse(partitionIndex)),
       );
     }
     return newDescribeQuorumResponse({
       ...message,
       topics,
-      nodes: metadataOnly && apiVersion >= QUORUM_NODES_VERSION ? getVoterNodes(services.metadata.image) : [],
+      nodes: metadataOnly && apiVersion >= QUORUM_NODES_VERSION ? getVoterNodes(broker.metadata.image) : [],
     });
   },
 });
 
-function describeQuorumState({ metadata: { image }, clock }: Services, apiVersion: number) {
+function describeQuorumState({ metadata: { image }, clock }: BrokerContext, apiVersion: number) {
   const now = clock.now();
   const times =
     apiVersion >= FETCH_TIMESTAMPS_VERSION ? { lastFetchTimestamp: now, lastCaughtUpTimestamp: now } : {};
@@ -177,14 +178,14 @@ export const updateFeatures = defineApi<UpdateFeaturesRequest, UpdateFeaturesRes
   response: updateFeaturesResponse,
   onArrayTooLong: newUpdateFeaturesResponse,
   guard: updateFeaturesGuard,
-  async handle(services, { apiVersion }, { featureUpdates, validateOnly }) {
+  async handle(broker, { apiVersion }, { featureUpdates, validateOnly }) {
     const updates = featureUpdates.map((update) => ({
       feature: update.feature,
       maxVersionLevel: update.maxVersionLevel,
       upgradeType: getUpgradeType(update, apiVersion),
     }));
-    const { brokerId } = services;
-    const { result, failure } = await propose(services, (image) =>
+    const { brokerId } = broker;
+    const { result, failure } = await propose(broker, (image) =>
       decideUpdateFeatures(image, updates, { brokerId, validateOnly }),
     );
     const { errorCode, errorMessage } = result ?? failure;
@@ -208,8 +209,8 @@ export const unregisterBroker = defineApi<UnregisterBrokerRequest, UnregisterBro
   request: unregisterBrokerRequest,
   response: unregisterBrokerResponse,
   guard: unregisterBrokerGuard,
-  async handle(services, _context, { brokerId }) {
-    const { result, failure } = await propose(services, (image) => decideUnregisterBroker(image, brokerId));
+  async handle(broker, _context, { brokerId }) {
+    const { result, failure } = await propose(broker, (image) => decideUnregisterBroker(image, brokerId));
     return newUnregisterBrokerResponse(result ?? failure);
   },
 });

@@ -29,7 +29,7 @@ import {
   splitByAccess,
   TOPIC_DENIED_MESSAGE,
 } from '../guard.ts';
-import type { RequestContext, Services } from '../services.ts';
+import type { RequestContext, BrokerContext } from '../context.ts';
 
 interface ConfigResourceRef {
   readonly resourceType: number;
@@ -108,7 +108,7 @@ export const incrementalAlterConfigsGuard: Guard<
  * Checks the dead-letter topic that results from a config change. A guard cannot: it sees only the request.
  */
 export function createDeadLetterAuthorizer(
-  { access, audit, config }: Services,
+  { access, audit, config }: BrokerContext,
   context: RequestContext,
 ): AlterContext['authorizeDeadLetters'] {
   if (!access.enabled) return undefined;

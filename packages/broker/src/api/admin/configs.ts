@@ -47,8 +47,9 @@ import {
 } from '../../config/describe-configs.ts';
 import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';
+import { checkArrayLengths, defineApi } from '../define-api.ts';
 import { propose } from '../propose.ts';
-import { checkArrayLengths, defineApi, type Services } from '../services.ts';
+import type { BrokerContext } from '../context.ts';
 import { listConfigResourcesGuard } from './cluster-guards.ts';
 import {
   alterConfigsGuard,
@@ -64,13 +65,13 @@ export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigs
   request: describeConfigsRequest,
   response: describeConfigsResponse,
   guard: describeConfigsGuard,
-  async handle(services, { connection }, request) {
-    const { config, brokerId, scheduler } = services;
+  async handle(broker, { connection }, request) {
+    const { config, brokerId, scheduler } = broker;
     const context = {
       config,
       brokerId,
-      logLevel: services.logger.level,
-      derivedConfigs: getDerivedConfigs(services),
+      logLevel: broker.logger.level,
+      derivedConfigs: getDerivedConfigs(broker),
     };
     const results = new Map<string, DescribeConfigsResult>();
     // A few request bytes, such as a group name, produce kilobytes of response, so the total is limited.
@@ -83,7 +84,7 @@ export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigs
       const rejected = remainingBytes > 0 ? checkArrayLengths({ configurationKeys }) : RESPONSE_TOO_LARGE;
       const described: DescribedResource =
         rejected === undefined
-          ? describeResourceConfigs(services.metadata.image, requested, context)
+          ? describeResourceConfigs(broker.metadata.image, requested, context)
           : { ...rejected, configs: [] };
       const configs = described.configs.map((config) => toConfigResult(config, request));
       const { errorCode, errorMessage } = described;
@@ -130,15 +131,15 @@ function toConfigResult(
 }
 
 /** Returns the config values that are derived from command-line flags and bound ports. */
-function getDerivedConfigs(services: Services): ReadonlyMap<string, string> {
-  const broker = services.metadata.image.brokers.get(services.brokerId);
+function getDerivedConfigs(broker: BrokerContext): ReadonlyMap<string, string> {
+  const registration = broker.metadata.image.brokers.get(broker.brokerId);
   const derived = new Map([
-    ['node.id', String(services.brokerId)],
-    ['broker.id', String(services.brokerId)],
-    ['log.dirs', services.dataDirectory],
+    ['node.id', String(broker.brokerId)],
+    ['broker.id', String(broker.brokerId)],
+    ['log.dirs', broker.dataDirectory],
   ]);
-  if (broker !== undefined) {
-    const address = `PLAINTEXT://${broker.host}:${broker.port}`;
+  if (registration !== undefined) {
+    const address = `PLAINTEXT://${registration.host}:${registration.port}`;
     derived.set('advertised.listeners', address);
     derived.set('listeners', address);
   }
@@ -158,11 +159,11 @@ export const alterConfigs = defineApi<AlterConfigsRequest, AlterConfigsResponse>
     innerField: 'configs',
     rejectsDuplicates: true,
   },
-  async handle(services, context, request) {
-    const { config, brokerId } = services;
-    const authorizeDeadLetters = createDeadLetterAuthorizer(services, context);
+  async handle(broker, context, request) {
+    const { config, brokerId } = broker;
+    const authorizeDeadLetters = createDeadLetterAuthorizer(broker, context);
     const { resources, validateOnly } = request;
-    const { result, failure } = await propose(services, (image) =>
+    const { result, failure } = await propose(broker, (image) =>
       decideAlterConfigs(image, resources, {
         config,
         brokerId,
@@ -195,12 +196,12 @@ export const incrementalAlterConfigs = defineApi<
     innerField: 'configs',
     rejectsDuplicates: true,
   },
-  async handle(services, context, request) {
-    const { config, brokerId } = services;
-    const authorizeDeadLetters = createDeadLetterAuthorizer(services, context);
+  async handle(broker, context, request) {
+    const { config, brokerId } = broker;
+    const authorizeDeadLetters = createDeadLetterAuthorizer(broker, context);
     const { resources, validateOnly } = request;
     const stored = resources.filter(({ resourceType }) => resourceType !== ConfigResourceType.BROKER_LOGGER);
-    const { result, failure } = await propose(services, (image) =>
+    const { result, failure } = await propose(broker, (image) =>
       decideAlterConfigs(image, stored, {
         config,
         brokerId,
@@ -213,7 +214,7 @@ export const incrementalAlterConfigs = defineApi<
       const { resourceType, resourceName } = resource;
       const outcome =
         resourceType === ConfigResourceType.BROKER_LOGGER
-          ? alterLogger(services, resource, resources, validateOnly)
+          ? alterLogger(broker, resource, resources, validateOnly)
           : (result?.[stored.indexOf(resource)] ?? failure);
       return { resourceType, resourceName, ...outcome };
     });
@@ -228,7 +229,7 @@ export const incrementalAlterConfigs = defineApi<
  * exits.
  */
 function alterLogger(
-  { brokerId, logger }: Services,
+  { brokerId, logger }: BrokerContext,
   resource: AlterConfigsResource,
   all: readonly AlterConfigsResource[],
   validateOnly: boolean,
@@ -261,14 +262,14 @@ export const listConfigResources = defineApi<ListConfigResourcesRequest, ListCon
   request: listConfigResourcesRequest,
   response: listConfigResourcesResponse,
   guard: listConfigResourcesGuard,
-  handle(services, context, request) {
+  handle(broker, context, request) {
     const types =
       context.apiVersion < RESOURCE_TYPES_VERSION
         ? new Set<number>([ConfigResourceType.CLIENT_METRICS])
         : new Set(request.resourceTypes);
     if ([...types].some((type) => !LISTABLE_RESOURCE_TYPES.has(type)))
       return newListConfigResourcesResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
-    const image = services.metadata.image;
+    const image = broker.metadata.image;
     const configResources = [...(types.size === 0 ? LISTABLE_RESOURCE_TYPES : types)].flatMap(
       (resourceType) =>
         listResourceNames(image, resourceType).map((resourceName) =>

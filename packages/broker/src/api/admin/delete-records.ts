@@ -11,9 +11,10 @@ import {
   type DeleteRecordsResponse,
 } from '@moldau/protocol/generated/delete-records.ts';
 import { LogError } from '../../storage/partition-log.ts';
+import { defineApi } from '../define-api.ts';
 import { deleteRecordsGuard } from './topic-guards.ts';
 import { findLeaderPartition } from '../leader-partition.ts';
-import { defineApi, type Services } from '../services.ts';
+import type { BrokerContext } from '../context.ts';
 
 /** The offset that means "up to the high watermark". */
 const HIGH_WATERMARK = -1;
@@ -29,12 +30,12 @@ export const deleteRecords = defineApi<DeleteRecordsRequest, DeleteRecordsRespon
     ],
     size: 100,
   },
-  async handle(services, _context, request) {
+  async handle(broker, _context, request) {
     const response = newDeleteRecordsResponse();
     for (const topic of request.topics) {
       const partitions = await Promise.all(
         topic.partitions.map((requested) =>
-          deleteBefore(services, topic.name, requested.partitionIndex, requested.offset),
+          deleteBefore(broker, topic.name, requested.partitionIndex, requested.offset),
         ),
       );
       response.topics.push(newDeleteRecordsTopicResult({ name: topic.name, partitions }));
@@ -44,14 +45,14 @@ export const deleteRecords = defineApi<DeleteRecordsRequest, DeleteRecordsRespon
 });
 
 async function deleteBefore(
-  services: Services,
+  broker: BrokerContext,
   topic: string,
   partitionIndex: number,
   offset: number,
 ): Promise<DeleteRecordsPartitionResult> {
   const failed = (errorCode: ErrorCode) =>
     newDeleteRecordsPartitionResult({ partitionIndex, errorCode, lowWatermark: -1 });
-  const resolved = findLeaderPartition(services, topic, partitionIndex);
+  const resolved = findLeaderPartition(broker, topic, partitionIndex);
   if (resolved.partition === undefined) return failed(resolved.error);
   const { partition } = resolved;
   if (resolved.topic.internal || !partition.config.log.deletes) return failed(ErrorCode.POLICY_VIOLATION);
@@ -62,7 +63,7 @@ async function deleteBefore(
     return newDeleteRecordsPartitionResult({ partitionIndex, lowWatermark: partition.logStartOffset });
   } catch (error) {
     if (!(error instanceof LogError)) throw error;
-    services.logger.error(
+    broker.logger.error(
       { event: 'partition.delete_records_failed', topic, partition: partitionIndex, err: error },
       'failed to delete records',
     );

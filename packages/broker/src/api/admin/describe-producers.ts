@@ -20,8 +20,9 @@ import {
 } from '@moldau/protocol/generated/describe-producers.ts';
 import { PeerError } from '../../peers/peers.ts';
 import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
+import { defineApi } from '../define-api.ts';
 import { describeProducersGuard } from './topic-guards.ts';
-import { defineApi, type Services } from '../services.ts';
+import type { BrokerContext } from '../context.ts';
 
 const API = { request: describeProducersRequest, response: describeProducersResponse };
 const NO_LEADER = -1;
@@ -36,11 +37,11 @@ export const describeProducers = defineApi<DescribeProducersRequest, DescribePro
     ],
     size: 100,
   },
-  async handle(services, { principal }, request) {
+  async handle(broker, { principal }, request) {
     const topics: TopicResponse[] = [];
     for (const { name, partitionIndexes } of request.topics) {
-      const partitions = partitionIndexes.map((index) => describePartitionProducers(services, name, index));
-      if (principal !== BROKER_PRINCIPAL) await completeFromLeaders(services, name, partitions);
+      const partitions = partitionIndexes.map((index) => describePartitionProducers(broker, name, index));
+      if (principal !== BROKER_PRINCIPAL) await completeFromLeaders(broker, name, partitions);
       topics.push(newTopicResponse({ name, partitions }));
     }
     return newDescribeProducersResponse({ topics });
@@ -49,7 +50,7 @@ export const describeProducers = defineApi<DescribeProducersRequest, DescribePro
 
 /** Replaces the errors of partitions that this broker follows with their leaders' responses. */
 async function completeFromLeaders(
-  { brokerId, metadata, peers }: Services,
+  { brokerId, metadata, peers }: BrokerContext,
   name: string,
   partitions: readonly PartitionResponse[],
 ): Promise<void> {
@@ -78,16 +79,16 @@ async function completeFromLeaders(
 }
 
 function describePartitionProducers(
-  services: Services,
+  broker: BrokerContext,
   name: string,
   partitionIndex: number,
 ): PartitionResponse {
-  const topic = services.metadata.image.topics.get(name);
+  const topic = broker.metadata.image.topics.get(name);
   const image = topic?.partitions[partitionIndex];
   if (topic === undefined || image === undefined)
     return newPartitionResponse({ partitionIndex, errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION });
-  const partition = services.partitions.get(topic.id, partitionIndex);
-  if (!image.replicas.includes(services.brokerId) || partition === undefined)
+  const partition = broker.partitions.get(topic.id, partitionIndex);
+  if (!image.replicas.includes(broker.brokerId) || partition === undefined)
     return newPartitionResponse({ partitionIndex, errorCode: ErrorCode.NOT_LEADER_OR_FOLLOWER });
   const activeProducers = [...partition.producers.entries()].map(([producerId, entry]) =>
     newProducerState({

@@ -13,10 +13,11 @@ import {
 import { uuidFromString } from '@moldau/protocol';
 import type { TopicImage } from '../../metadata/image/image.ts';
 import { validateTopicName } from '../../metadata/image/topic-name.ts';
+import { defineApi } from '../define-api.ts';
 import { describeTopicPartitionsGuard } from './topic-guards.ts';
 import { TOPIC_OPERATIONS } from '../guard.ts';
 import { offlineReplicas } from '../metadata.ts';
-import { defineApi, type Services } from '../services.ts';
+import type { BrokerContext } from '../context.ts';
 
 export const describeTopicPartitions = defineApi<
   DescribeTopicPartitionsRequest,
@@ -25,21 +26,21 @@ export const describeTopicPartitions = defineApi<
   request: describeTopicPartitionsRequest,
   response: describeTopicPartitionsResponse,
   guard: describeTopicPartitionsGuard,
-  async handle(services, { connection }, request) {
-    const { topics } = services.metadata.image;
+  async handle(broker, { connection }, request) {
+    const { topics } = broker.metadata.image;
     const cursor = request.cursor;
     const response = newDescribeTopicPartitionsResponse();
     // As in Kafka, unknown topics do not count towards the request's limit. They count towards the broker's.
-    let capacity = services.config.maxRequestPartitionSizeLimit;
+    let capacity = broker.config.maxRequestPartitionSizeLimit;
     let remaining = Math.max(
       1,
-      Math.min(request.responsePartitionLimit, services.config.maxRequestPartitionSizeLimit),
+      Math.min(request.responsePartitionLimit, broker.config.maxRequestPartitionSizeLimit),
     );
     const names = await firstNames(
       request.topics.length === 0 ? topics.keys() : request.topics.values().map(({ name }) => name),
       cursor?.topicName ?? '',
       Math.min(remaining + request.topics.length, capacity) + 1,
-      () => services.scheduler.yieldIfNeeded(connection),
+      () => broker.scheduler.yieldIfNeeded(connection),
     );
     for (const name of names) {
       if (remaining === 0) {
@@ -62,7 +63,7 @@ export const describeTopicPartitions = defineApi<
       }
       const first = cursor !== null && cursor.topicName === name ? Math.max(0, cursor.partitionIndex) : 0;
       const end = Math.min(topic.partitions.length, first + remaining);
-      response.topics.push(describeTopicPage(services, topic, first, end));
+      response.topics.push(describeTopicPage(broker, topic, first, end));
       remaining -= Math.max(0, end - first);
       capacity -= Math.max(0, end - first);
       if (end < topic.partitions.length) {
@@ -96,7 +97,7 @@ async function firstNames(
   return takeSmallest();
 }
 
-function describeTopicPage(services: Services, topic: TopicImage, first: number, end: number) {
+function describeTopicPage(broker: BrokerContext, topic: TopicImage, first: number, end: number) {
   return newDescribeTopicPartitionsResponseTopic({
     name: topic.name,
     topicId: uuidFromString(topic.id),
@@ -109,7 +110,7 @@ function describeTopicPage(services: Services, topic: TopicImage, first: number,
         leaderEpoch: partition.leaderEpoch,
         replicaNodes: [...partition.replicas],
         isrNodes: [...partition.isr],
-        offlineReplicas: offlineReplicas(services, topic, first + i),
+        offlineReplicas: offlineReplicas(broker, topic, first + i),
         eligibleLeaderReplicas: [],
         lastKnownElr: [],
       }),

@@ -7,7 +7,7 @@ import {
   type AlterReplicaLogDirsResponse,
 } from '@moldau/protocol/generated/alter-replica-log-dirs.ts';
 import { alterReplicaLogDirs } from './log-dirs.ts';
-import type { RequestContext, Services } from '../services.ts';
+import type { RequestContext, BrokerContext } from '../context.ts';
 
 const range = (count: number): number[] => Array.from({ length: count }, (_, index) => index);
 
@@ -15,7 +15,7 @@ const range = (count: number): number[] => Array.from({ length: count }, (_, ind
 async function alterLogDirs(topics: { readonly name: string; readonly partitions: number[] }[]) {
   const connection = {};
   let pauses = 0;
-  const services = {
+  const broker = {
     access: { enabled: false },
     dataDirectory: '/data',
     scheduler: {
@@ -24,7 +24,7 @@ async function alterLogDirs(topics: { readonly name: string; readonly partitions
         pauses += 1;
       },
     },
-  } as unknown as Services;
+  } as unknown as BrokerContext;
   const request = newAlterReplicaLogDirsRequest({
     dirs: [
       newAlterReplicaLogDir({
@@ -33,7 +33,7 @@ async function alterLogDirs(topics: { readonly name: string; readonly partitions
       }),
     ],
   });
-  const response = await alterReplicaLogDirs.handle(services, { connection } as RequestContext, request);
+  const response = await alterReplicaLogDirs.handle(broker, { connection } as RequestContext, request);
   return { pauses, results: (response as AlterReplicaLogDirsResponse).results };
 }
 

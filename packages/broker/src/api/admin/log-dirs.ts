@@ -21,19 +21,20 @@ import {
 } from '@moldau/protocol/generated/describe-log-dirs.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { DiskError } from '@moldau/runtime';
-import { defineApi, type Services } from '../services.ts';
+import type { BrokerContext } from '../context.ts';
+import { defineApi } from '../define-api.ts';
 import { alterReplicaLogDirsGuard, describeLogDirsGuard } from './cluster-guards.ts';
 
 export const alterReplicaLogDirs = defineApi<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>({
   request: alterReplicaLogDirsRequest,
   response: alterReplicaLogDirsResponse,
   guard: alterReplicaLogDirsGuard,
-  async handle(services, { connection }, { dirs }) {
-    const work = buildAlterLogDirsResponse(services, dirs);
+  async handle(broker, { connection }, { dirs }) {
+    const work = buildAlterLogDirsResponse(broker, dirs);
     for (;;) {
       const { done, value } = work.next();
       if (done === true) return value;
-      await services.scheduler.yieldIfNeeded(connection);
+      await broker.scheduler.yieldIfNeeded(connection);
     }
   },
 });
@@ -43,7 +44,7 @@ const ELEMENTS_PER_STEP = 500;
 
 /** Builds the response incrementally. */
 function* buildAlterLogDirsResponse(
-  services: Services,
+  broker: BrokerContext,
   dirs: AlterReplicaLogDirsRequest['dirs'],
 ): Generator<undefined, AlterReplicaLogDirsResponse> {
   // Keyed by topic and partition. If a partition is listed under two directories, the last one wins, as in
@@ -57,7 +58,7 @@ function* buildAlterLogDirsResponse(
       outcomes.set(name, byPartition);
       for (const partition of partitions) {
         if (++processed % ELEMENTS_PER_STEP === 0) yield;
-        byPartition.set(partition, checkReplicaMove(services, path, name, partition));
+        byPartition.set(partition, checkReplicaMove(broker, path, name, partition));
       }
     }
   }
@@ -74,38 +75,38 @@ function* buildAlterLogDirsResponse(
   return response;
 }
 
-function checkReplicaMove(services: Services, path: string, topic: string, partition: number): ErrorCode {
-  if (path !== services.dataDirectory) return ErrorCode.LOG_DIR_NOT_FOUND;
-  const image = services.metadata.image.topics.get(topic)?.partitions[partition];
+function checkReplicaMove(broker: BrokerContext, path: string, topic: string, partition: number): ErrorCode {
+  if (path !== broker.dataDirectory) return ErrorCode.LOG_DIR_NOT_FOUND;
+  const image = broker.metadata.image.topics.get(topic)?.partitions[partition];
   if (image === undefined) return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
-  return image.replicas.includes(services.brokerId) ? ErrorCode.NONE : ErrorCode.REPLICA_NOT_AVAILABLE;
+  return image.replicas.includes(broker.brokerId) ? ErrorCode.NONE : ErrorCode.REPLICA_NOT_AVAILABLE;
 }
 
 export const describeLogDirs = defineApi<DescribeLogDirsRequest, DescribeLogDirsResponse>({
   request: describeLogDirsRequest,
   response: describeLogDirsResponse,
   guard: describeLogDirsGuard,
-  async handle(services, { connection }, { topics }) {
+  async handle(broker, { connection }, { topics }) {
     const requested = topics === null ? undefined : new Map<string, ReadonlySet<number>>();
     for (const { topic, partitions } of topics ?? []) {
       const indexes = new Set<number>();
       requested?.set(topic, indexes);
-      await services.scheduler.yieldIfNeeded(connection);
-      await services.scheduler.forEach(connection, partitions, (index) => indexes.add(index));
+      await broker.scheduler.yieldIfNeeded(connection);
+      await broker.scheduler.forEach(connection, partitions, (index) => indexes.add(index));
     }
-    const space = await getDiskSpace(services);
-    const logDir = services.dataDirectory;
+    const space = await getDiskSpace(broker);
+    const logDir = broker.dataDirectory;
     const result =
       space === undefined
         ? newDescribeLogDirsResult({ logDir, errorCode: ErrorCode.KAFKA_STORAGE_ERROR })
         : newDescribeLogDirsResult({
             logDir,
-            topics: describeTopics(services, requested),
+            topics: describeTopics(broker, requested),
             totalBytes: space.total,
             usableBytes: space.free,
           });
     // An offline log directory is how Kafka reports failed storage, so existing tools show these.
-    const failed = ((await services.logs.checkHealth?.()) ?? []).map(({ location }) =>
+    const failed = ((await broker.logs.checkHealth?.()) ?? []).map(({ location }) =>
       newDescribeLogDirsResult({ logDir: location, errorCode: ErrorCode.KAFKA_STORAGE_ERROR }),
     );
     return newDescribeLogDirsResponse({ results: [result, ...failed] });
@@ -116,7 +117,7 @@ export const describeLogDirs = defineApi<DescribeLogDirsRequest, DescribeLogDirs
 async function getDiskSpace({
   logs,
   logger,
-}: Services): Promise<{ free: number; total: number } | undefined> {
+}: BrokerContext): Promise<{ free: number; total: number } | undefined> {
   try {
     return await logs.space();
   } catch (error) {
@@ -129,16 +130,19 @@ async function getDiskSpace({
   }
 }
 
-function describeTopics(services: Services, requested: ReadonlyMap<string, ReadonlySet<number>> | undefined) {
+function describeTopics(
+  broker: BrokerContext,
+  requested: ReadonlyMap<string, ReadonlySet<number>> | undefined,
+) {
   const topics = [];
-  for (const topic of services.metadata.image.topics.values()) {
+  for (const topic of broker.metadata.image.topics.values()) {
     const indexes = requested?.get(topic.name);
     if (requested !== undefined && indexes === undefined) continue;
     const partitions = [];
     for (const [index, image] of topic.partitions.entries()) {
       const isReplica =
-        image.replicas.includes(services.brokerId) && (indexes === undefined || indexes.has(index));
-      const partition = isReplica ? services.partitions.get(topic.id, index) : undefined;
+        image.replicas.includes(broker.brokerId) && (indexes === undefined || indexes.has(index));
+      const partition = isReplica ? broker.partitions.get(topic.id, index) : undefined;
       if (partition !== undefined) {
         partitions.push(
           newDescribeLogDirsPartition({ partitionIndex: index, partitionSize: partition.log.sizeInBytes }),

@@ -32,8 +32,8 @@ import {
   electLeaders as decideElectLeaders,
   reassignPartitions,
 } from '../../metadata/controller/partitions.ts';
+import { defineApi } from '../define-api.ts';
 import { propose } from '../propose.ts';
-import { defineApi } from '../services.ts';
 import {
   alterPartitionReassignmentsGuard,
   electLeadersGuard,
@@ -56,10 +56,10 @@ export const alterPartitionReassignments = defineApi<
     ],
     size: 500,
   },
-  async handle(services, context, { topics, allowReplicationFactorChange }) {
+  async handle(broker, context, { topics, allowReplicationFactorChange }) {
     const allowed =
       context.apiVersion >= REPLICATION_FACTOR_CHANGE_VERSION ? { allowReplicationFactorChange } : {};
-    const { result, failure } = await propose(services, (image) =>
+    const { result, failure } = await propose(broker, (image) =>
       reassignPartitions(image, { topics, allowReplicationFactorChange }),
     );
     if (failure !== undefined) return newAlterPartitionReassignmentsResponse({ ...failure, ...allowed });
@@ -103,7 +103,7 @@ export const electLeaders = defineApi<ElectLeadersRequest, ElectLeadersResponse>
     ],
     size: 500,
   },
-  async handle(services, context, request) {
+  async handle(broker, context, request) {
     const { electionType } = request;
     const respondToAllWith = (outcome: Outcome) =>
       newElectLeadersResponse({
@@ -120,7 +120,7 @@ export const electLeaders = defineApi<ElectLeadersRequest, ElectLeadersResponse>
         errorOutcome(ErrorCode.INVALID_REQUEST, `Unknown election type ${electionType}`),
       );
     }
-    const { result, failure } = await propose(services, (image) => decideElectLeaders(image, request));
+    const { result, failure } = await propose(broker, (image) => decideElectLeaders(image, request));
     if (failure !== undefined) return respondToAllWith(failure);
     return newElectLeadersResponse({
       replicaElectionResults: result.map(({ topic, partitionResult }) =>

@@ -96,7 +96,7 @@ export const createPartitionsGuard: Guard<CreatePartitionsRequest, CreatePartiti
  * exist.
  */
 export const deleteTopicsGuard: Guard<DeleteTopicsRequest, DeleteTopicsResponse> = (acl, request) => {
-  const { topics, topicNamesById } = acl.services.metadata.image;
+  const { topics, topicNamesById } = acl.broker.metadata.image;
   const canDeleteAny = acl.allowsCluster(AclOperation.DELETE);
   const canDelete = (name: string): boolean => canDeleteAny || acl.allowsTopic(AclOperation.DELETE, name);
   const canDescribe = (name: string): boolean => canDeleteAny || acl.allowsTopic(AclOperation.DESCRIBE, name);
@@ -179,7 +179,7 @@ export const describeTopicPartitionsGuard: Guard<
   const requested =
     request.topics.length > 0
       ? request.topics
-      : [...acl.services.metadata.image.topics.keys()].filter(canDescribe).map((name) => ({ name }));
+      : [...acl.broker.metadata.image.topics.keys()].filter(canDescribe).map((name) => ({ name }));
   const { allowed, denied } = splitByAccess(requested, ({ name }) => canDescribe(name));
   const denials = denied.map(({ name }) => newDescribeTopicPartitionsResponseTopic({ name, errorCode }));
   if (allowed.length === 0) return { denied: newDescribeTopicPartitionsResponse({ topics: denials }) };

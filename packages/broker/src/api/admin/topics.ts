@@ -36,8 +36,8 @@ import {
   deleteTopics as decideDeleteTopics,
   type TopicToDelete,
 } from '../../metadata/controller/topics.ts';
+import { defineApi } from '../define-api.ts';
 import { propose } from '../propose.ts';
-import { defineApi } from '../services.ts';
 import { createPartitionsGuard, createTopicsGuard, deleteTopicsGuard } from './topic-guards.ts';
 
 /** From this version, clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599). */
@@ -64,13 +64,13 @@ export const createTopics = defineApi<CreateTopicsRequest, CreateTopicsResponse>
         });
     },
   },
-  async handle(services, context, request) {
-    const { config, random } = services;
-    const quota = services.mutationQuotas.forRequest(
+  async handle(broker, context, request) {
+    const { config, random } = broker;
+    const quota = broker.mutationQuotas.forRequest(
       context,
       context.apiVersion >= CREATE_TOPICS_STRICT_QUOTA_VERSION,
     );
-    const { result, failure } = await propose(services, (image) =>
+    const { result, failure } = await propose(broker, (image) =>
       decideCreateTopics(image, request.topics, {
         config,
         random,
@@ -122,13 +122,13 @@ export const createPartitions = defineApi<CreatePartitionsRequest, CreatePartiti
         });
     },
   },
-  async handle(services, context, request) {
-    const { config } = services;
-    const quota = services.mutationQuotas.forRequest(
+  async handle(broker, context, request) {
+    const { config } = broker;
+    const quota = broker.mutationQuotas.forRequest(
       context,
       context.apiVersion >= CREATE_PARTITIONS_STRICT_QUOTA_VERSION,
     );
-    const { result, failure } = await propose(services, (image) =>
+    const { result, failure } = await propose(broker, (image) =>
       addPartitions(image, request.topics, { config, validateOnly: request.validateOnly, quota }),
     );
     if (quota !== undefined) context.throttle(quota.throttleMs);
@@ -160,7 +160,7 @@ export const deleteTopics = defineApi<DeleteTopicsRequest, DeleteTopicsResponse>
       rejectsDuplicates: true,
     },
   ],
-  async handle(services, context, request) {
+  async handle(broker, context, request) {
     const requested: TopicToDelete[] =
       context.apiVersion >= TOPIC_STATES_VERSION
         ? request.topics.map(({ name, topicId }) => ({
@@ -168,12 +168,12 @@ export const deleteTopics = defineApi<DeleteTopicsRequest, DeleteTopicsResponse>
             topicId: isZeroUuid(topicId) ? null : uuidToString(topicId),
           }))
         : request.topicNames.map((name) => ({ name, topicId: null }));
-    const { config } = services;
-    const quota = services.mutationQuotas.forRequest(
+    const { config } = broker;
+    const quota = broker.mutationQuotas.forRequest(
       context,
       context.apiVersion >= DELETE_TOPICS_STRICT_QUOTA_VERSION,
     );
-    const { result, failure } = await propose(services, (image) =>
+    const { result, failure } = await propose(broker, (image) =>
       decideDeleteTopics(image, requested, { config, quota }),
     );
     if (quota !== undefined) context.throttle(quota.throttleMs);

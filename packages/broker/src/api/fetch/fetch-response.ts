@@ -11,7 +11,7 @@ import {
   type PartitionData,
 } from '@moldau/protocol/generated/fetch.ts';
 import { addCurrentLeader } from '../leader-partition.ts';
-import type { RequestContext, Services } from '../services.ts';
+import type { RequestContext, BrokerContext } from '../context.ts';
 import type { FetchSession } from './fetch-session.ts';
 import { TARGETS_PER_STEP, type FetchTopic } from './fetch-targets.ts';
 import type { FetchLimits, FetchPass, TargetRead } from './read-targets.ts';
@@ -21,7 +21,7 @@ const CURRENT_LEADER_VERSION = 16;
 
 /** Builds the response. If it is sent, the caller must then call `recordResponseInSession`. */
 export async function buildFetchResponse(
-  services: Services,
+  broker: BrokerContext,
   context: RequestContext,
   pass: FetchPass,
   limits: FetchLimits,
@@ -38,7 +38,7 @@ export async function buildFetchResponse(
     const data = toPartitionData(read, limits.readCommitted);
     topics.getOrAdd(read.target.topic).partitions.push(data);
     if (includesCurrentLeader(read, context.apiVersion) && read.resolved.image !== undefined)
-      addCurrentLeader(services, context, read.resolved.image, data, response);
+      addCurrentLeader(broker, context, read.resolved.image, data, response);
   }
   return response;
 }

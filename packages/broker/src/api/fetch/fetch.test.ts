@@ -50,7 +50,7 @@ function withTopic(body: (fixture: Fixture) => Promise<void>, options: ClusterOp
 
 /** The number of delayed fetches in the broker. */
 const delayedFetchCount = (cluster: SimulatedCluster): number =>
-  cluster.running.brokers[0]!.services.delayedFetches.size;
+  cluster.running.brokers[0]!.context.delayedFetches.size;
 
 const values = (response: FetchResponse): Record<number, string[]> =>
   Object.fromEntries(

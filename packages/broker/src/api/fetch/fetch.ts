@@ -11,7 +11,8 @@ import {
 } from '@moldau/protocol/generated/fetch.ts';
 import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
 import type { Partition } from '../../partition/partition.ts';
-import { defineApi, type RequestContext, type Services } from '../services.ts';
+import type { RequestContext, BrokerContext } from '../context.ts';
+import { defineApi } from '../define-api.ts';
 import { buildFetchResponse, recordResponseInSession } from './fetch-response.ts';
 import { type FetchSession, FINAL_EPOCH, INITIAL_EPOCH } from './fetch-session.ts';
 import { FetchTargets, TOPIC_IDS_VERSION, type YieldIfNeeded } from './fetch-targets.ts';
@@ -32,13 +33,13 @@ import {
 const LENGTH_SIZE = 4;
 
 /** Returns the largest response that the client's quota could ever allow. */
-export function maxFetchBytesForQuota({ quotas }: Services, context: RequestContext): number {
+export function maxFetchBytesForQuota({ quotas }: BrokerContext, context: RequestContext): number {
   return quotas.active ? Math.trunc(quotas.maxFetchBytes(context)) : Number.POSITIVE_INFINITY;
 }
 
 /** Records the response against the quota. Returns true, and throttles the client, if it must be withheld. */
 export function exceedsQuota(
-  { quotas, clock }: Services,
+  { quotas, clock }: BrokerContext,
   context: RequestContext,
   response: FetchResponse,
 ): boolean {
@@ -75,33 +76,32 @@ interface FetchContext {
 export const fetch = defineApi<FetchRequest, FetchResponse>({
   request: fetchRequest,
   response: fetchResponse,
-  async handle(services, context, request) {
-    const yieldIfNeeded = (): Promise<void> | undefined =>
-      services.scheduler.yieldIfNeeded(context.connection);
-    const fetchContext = await createFetchContext(services, context, request, yieldIfNeeded);
+  async handle(broker, context, request) {
+    const yieldIfNeeded = (): Promise<void> | undefined => broker.scheduler.yieldIfNeeded(context.connection);
+    const fetchContext = await createFetchContext(broker, context, request, yieldIfNeeded);
     if (typeof fetchContext === 'number') return newFetchResponse({ errorCode: fetchContext });
     const limits: FetchLimits = {
       maxBytes: Math.min(
         request.maxBytes,
-        services.config.fetchMaxBytes,
-        maxFetchBytesForQuota(services, context),
+        broker.config.fetchMaxBytes,
+        maxFetchBytesForQuota(broker, context),
       ),
       readCommitted: request.isolationLevel === READ_COMMITTED,
       rack: request.rackId,
-      isReadAuthorized: (topic) => authorizeRead(services, context, topic),
+      isReadAuthorized: (topic) => authorizeRead(broker, context, topic),
       yieldIfNeeded,
     };
-    const pass = await readUntilEnough(services, context, request, fetchContext.targets, limits);
+    const pass = await readUntilEnough(broker, context, request, fetchContext.targets, limits);
     context.onSent(() => releasePass(pass));
     const { session, incremental } = fetchContext;
-    const response = await buildFetchResponse(services, context, pass, limits, session, incremental);
-    if (exceedsQuota(services, context, response)) return throttledResponse(services, fetchContext);
+    const response = await buildFetchResponse(broker, context, pass, limits, session, incremental);
+    if (exceedsQuota(broker, context, response)) return throttledResponse(broker, fetchContext);
     if (session !== undefined) recordResponseInSession(pass, session, incremental);
     return response;
   },
 });
 
-function authorizeRead({ access, audit }: Services, context: RequestContext, topic: string): boolean {
+function authorizeRead({ access, audit }: BrokerContext, context: RequestContext, topic: string): boolean {
   if (access.isAllowed(context, AclOperation.READ, ResourceType.TOPIC, topic)) return true;
   audit.denied(context, 'read', `topic ${topic}`);
   return false;
@@ -109,7 +109,7 @@ function authorizeRead({ access, audit }: Services, context: RequestContext, top
 
 /** Returns an empty response for a throttled client. Discards the session if this request created it. */
 function throttledResponse(
-  { fetchSessions }: Services,
+  { fetchSessions }: BrokerContext,
   { session, incremental }: FetchContext,
 ): FetchResponse {
   if (session === undefined) return newFetchResponse();
@@ -120,14 +120,14 @@ function throttledResponse(
 
 /** Finds or creates the fetch session. An error code means that the client must start a new session. */
 async function createFetchContext(
-  services: Services,
+  broker: BrokerContext,
   context: RequestContext,
   request: FetchRequest,
   yieldIfNeeded: YieldIfNeeded,
 ): Promise<FetchContext | ErrorCode> {
   const version = context.apiVersion;
-  const nowMs = services.clock.now();
-  const sessions = services.fetchSessions;
+  const nowMs = broker.clock.now();
+  const sessions = broker.fetchSessions;
   if (request.sessionEpoch === FINAL_EPOCH || request.sessionEpoch === INITIAL_EPOCH) {
     if (request.sessionId !== 0) sessions.remove(request.sessionId);
     const targets = new FetchTargets();
@@ -149,7 +149,7 @@ async function createFetchContext(
 }
 
 async function readUntilEnough(
-  services: Services,
+  broker: BrokerContext,
   context: RequestContext,
   { minBytes, maxWaitMs }: FetchRequest,
   targets: FetchTargets,
@@ -157,7 +157,7 @@ async function readUntilEnough(
 ): Promise<FetchPass> {
   const read = (): Promise<FetchPass> => {
     const reserved = context.reserveResponseBytes(Math.max(1, limits.maxBytes));
-    const readUpTo = (maxBytes: number) => readTargets(services, targets, { ...limits, maxBytes });
+    const readUpTo = (maxBytes: number) => readTargets(broker, targets, { ...limits, maxBytes });
     return typeof reserved === 'number' ? readUpTo(reserved) : reserved.then(readUpTo);
   };
   const isEnough = (pass: FetchPass): boolean =>
@@ -165,14 +165,14 @@ async function readUntilEnough(
     pass.full ||
     pass.reads.length === 0 ||
     pass.byteLength >= Math.min(minBytes, limits.maxBytes);
-  const { image } = services.metadata;
+  const { image } = broker.metadata;
   let pass = await read();
   if (maxWaitMs <= 0 || isEnough(pass)) return pass;
-  const wait = services.delayedFetches.open(getReadPartitions(pass), maxWaitMs);
+  const wait = broker.delayedFetches.open(getReadPartitions(pass), maxWaitMs);
   if (wait === undefined) return pass;
   const unsubscribe = context.onClosed(() => wait.end('closed'));
   // Records or a leader change may have arrived between the read and the start of the wait.
-  if (services.metadata.image !== image || pass.reads.some(isOutdated)) wait.wake();
+  if (broker.metadata.image !== image || pass.reads.some(isOutdated)) wait.wake();
   try {
     for (;;) {
       // Hold no records while waiting, because ten thousand fetches may wait at the same time.

@@ -8,17 +8,17 @@ import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { MetadataImage, PartitionImage } from '../../metadata/image/image.ts';
 import { getTopicConfig } from '../../config/topic-config.ts';
 import { findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';
-import type { Services } from '../services.ts';
+import type { BrokerContext } from '../context.ts';
 
 /** Returns the broker that a client in `rack` should read from instead of this one, or -1. */
 export function findPreferredReadReplica(
-  services: Services,
+  broker: BrokerContext,
   topic: string,
   { leader, isr }: PartitionImage,
   rack: string,
 ): number {
-  const { brokerId, metadata } = services;
-  if (rack === '' || leader !== brokerId || isLeaderOnly(services, topic)) return -1;
+  const { brokerId, metadata } = broker;
+  if (rack === '' || leader !== brokerId || isLeaderOnly(broker, topic)) return -1;
   const { brokers } = metadata.image;
   if (brokers.get(leader)?.rack === rack) return -1;
   return isr.find((id) => brokers.get(id)?.rack === rack) ?? -1;
@@ -26,19 +26,19 @@ export function findPreferredReadReplica(
 
 /** Returns the partition if this broker leads it, or may serve it as a follower to a client in `rack`. */
 export function findReadablePartition(
-  services: Services,
+  broker: BrokerContext,
   topic: string,
   index: number,
   rack: string,
 ): LeaderLookup {
-  const resolved = findLeaderPartition(services, topic, index);
-  const { partitions, metadata, brokerId } = services;
+  const resolved = findLeaderPartition(broker, topic, index);
+  const { partitions, metadata, brokerId } = broker;
   const isSameRack = rack !== '' && metadata.image.brokers.get(brokerId)?.rack === rack;
   if (resolved.error !== ErrorCode.NOT_LEADER_OR_FOLLOWER || !partitions.supportsFollowerFetch || !isSameRack)
     return resolved;
   const { image, topic: found } = resolved;
   if (image === undefined || found === undefined || !image.replicas.includes(brokerId)) return resolved;
-  if (isLeaderOnly(services, topic)) return resolved;
+  if (isLeaderOnly(broker, topic)) return resolved;
   const partition = partitions.getFollower(found, index);
   // The partition is still being opened. The client will retry.
   if (partition === undefined)
@@ -49,7 +49,7 @@ export function findReadablePartition(
 /** Cached per topic, because resolving a topic's config takes longer than the rest of a fetch. */
 const compactedByImage = new WeakMap<MetadataImage, Map<string, boolean>>();
 
-function isLeaderOnly({ partitions, metadata: { image }, config }: Services, topic: string): boolean {
+function isLeaderOnly({ partitions, metadata: { image }, config }: BrokerContext, topic: string): boolean {
   if (!partitions.supportsFollowerFetch) return false;
   const byTopic = compactedByImage.get(image) ?? new Map<string, boolean>();
   compactedByImage.set(image, byTopic);

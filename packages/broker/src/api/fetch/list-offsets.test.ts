@@ -149,7 +149,7 @@ test('falls back to the batch header if a stored batch has inconsistent records'
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await createTopic(client, 'topic');
-    const [partition] = cluster.running.brokers[0]!.services.partitions.all();
+    const [partition] = cluster.running.brokers[0]!.context.partitions.all();
     const batch = testBatch(['a', 'b'], { timestamps: [TEST_TIMESTAMP, TEST_TIMESTAMP] });
     const header = new DataView(batch.buffer, batch.byteOffset);
     header.setInt32(BATCH_RECORD_COUNT_AT, 3);

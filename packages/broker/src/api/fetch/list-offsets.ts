@@ -20,9 +20,10 @@ import {
   findOffset,
 } from '../../partition/find-offset.ts';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { defineApi } from '../define-api.ts';
 import { splitByAccess, type Guard } from '../guard.ts';
 import { checkLeaderEpoch, findLeaderPartition } from '../leader-partition.ts';
-import { defineApi, type RequestContext, type Services } from '../services.ts';
+import type { RequestContext, BrokerContext } from '../context.ts';
 
 const READ_COMMITTED = 1;
 /** From this version, the response includes leader epochs. */
@@ -68,7 +69,7 @@ export const listOffsets = defineApi<ListOffsetsRequest, ListOffsetsResponse>({
     size: 500,
     rejectsDuplicates: true,
   },
-  async handle(services, context, request) {
+  async handle(broker, context, request) {
     const response = newListOffsetsResponse();
     const readCommitted = request.isolationLevel === READ_COMMITTED;
     for (const topic of request.topics) {
@@ -85,7 +86,7 @@ export const listOffsets = defineApi<ListOffsetsRequest, ListOffsetsResponse>({
             ? partitionError(requested.partitionIndex, ErrorCode.INVALID_REQUEST)
             : tooNew
               ? partitionError(requested.partitionIndex, ErrorCode.UNSUPPORTED_VERSION)
-              : await listPartitionOffset(services, context, topic.name, requested, readCommitted),
+              : await listPartitionOffset(broker, context, topic.name, requested, readCommitted),
         );
       }
     }
@@ -94,20 +95,19 @@ export const listOffsets = defineApi<ListOffsetsRequest, ListOffsetsResponse>({
 });
 
 async function listPartitionOffset(
-  services: Services,
+  broker: BrokerContext,
   context: RequestContext,
   topic: string,
   requested: ListOffsetsPartition,
   readCommitted: boolean,
 ): Promise<ListOffsetsPartitionResponse> {
-  const resolved = findLeaderPartition(services, topic, requested.partitionIndex);
+  const resolved = findLeaderPartition(broker, topic, requested.partitionIndex);
   if (resolved.partition === undefined) return partitionError(requested.partitionIndex, resolved.error);
   const epochError = checkLeaderEpoch(requested.currentLeaderEpoch, resolved.image.leaderEpoch);
   if (epochError !== ErrorCode.NONE) return partitionError(requested.partitionIndex, epochError);
   // Offsets must never go backwards (KIP-207). Without the lease, another leader may have reported a higher
   // one, so the client must retry.
-  if (!services.holdsLease())
-    return partitionError(requested.partitionIndex, offsetNotAvailableError(context));
+  if (!broker.holdsLease()) return partitionError(requested.partitionIndex, offsetNotAvailableError(context));
   try {
     const found = await findOffset(
       resolved.partition,
@@ -115,8 +115,8 @@ async function listPartitionOffset(
       readCommitted,
       resolved.image.leaderEpoch,
       {
-        scheduler: services.scheduler,
-        decompression: services.decompression,
+        scheduler: broker.scheduler,
+        decompression: broker.decompression,
         owner: context.connection,
       },
     );
@@ -129,7 +129,7 @@ async function listPartitionOffset(
     });
   } catch (error) {
     if (!(error instanceof LogError)) throw error;
-    services.logger.error(
+    broker.logger.error(
       { event: 'partition.list_offsets_failed', topic, partition: requested.partitionIndex, err: error },
       'offset lookup failed',
     );

@@ -36,7 +36,7 @@ test('an epoch without records ends at the end of the log once a later epoch has
     const client = await cluster.connect();
     await createTopic(client, 'topic');
     await produce(client, 'topic', testBatch(['a', 'b']));
-    await cluster.running.brokers[0]!.services.metadata.propose((image) => {
+    await cluster.running.brokers[0]!.context.metadata.propose((image) => {
       const state = { ...image.topics.get('topic')!.partitions[0]!, leaderEpoch: 1000 };
       return {
         changes: [{ kind: 'partition-changed', topic: 'topic', partition: 0, state }],

@@ -13,9 +13,10 @@ import {
   type OffsetForLeaderPartition,
 } from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { defineApi } from '../define-api.ts';
 import { splitByAccess, type Guard } from '../guard.ts';
 import { checkLeaderEpoch, findLeaderPartition } from '../leader-partition.ts';
-import { defineApi, type Services } from '../services.ts';
+import type { BrokerContext } from '../context.ts';
 
 const offsetForLeaderEpochGuard: Guard<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse> = (
   acl,
@@ -52,20 +53,24 @@ export const offsetForLeaderEpoch = defineApi<OffsetForLeaderEpochRequest, Offse
     ],
     size: 500,
   },
-  handle(services, _context, request) {
+  handle(broker, _context, request) {
     return newOffsetForLeaderEpochResponse({
       topics: request.topics.map((topic) =>
         newOffsetForLeaderTopicResult({
           topic: topic.topic,
-          partitions: topic.partitions.map((requested) => endOffset(services, topic.topic, requested)),
+          partitions: topic.partitions.map((requested) => endOffset(broker, topic.topic, requested)),
         }),
       ),
     });
   },
 });
 
-function endOffset(services: Services, topic: string, requested: OffsetForLeaderPartition): EpochEndOffset {
-  const resolved = findLeaderPartition(services, topic, requested.partition);
+function endOffset(
+  broker: BrokerContext,
+  topic: string,
+  requested: OffsetForLeaderPartition,
+): EpochEndOffset {
+  const resolved = findLeaderPartition(broker, topic, requested.partition);
   const error =
     resolved.partition === undefined
       ? resolved.error

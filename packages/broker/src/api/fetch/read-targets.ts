@@ -10,7 +10,7 @@ import type { Partition } from '../../partition/partition.ts';
 import type { AbortedTransaction } from '../../storage/aborted-transaction.ts';
 import { LogError, type LogSlice, type ReadLimits } from '../../storage/partition-log.ts';
 import { checkLeaderEpoch, type LeaderLookup } from '../leader-partition.ts';
-import type { Services } from '../services.ts';
+import type { BrokerContext } from '../context.ts';
 import { type FetchTarget, TARGETS_PER_STEP, type YieldIfNeeded } from './fetch-targets.ts';
 import { findPreferredReadReplica, findReadablePartition } from './follower-fetch.ts';
 
@@ -100,7 +100,7 @@ const EMPTY_SLICE: LogSlice = { buffers: [], byteLength: 0 };
 const NONE_ABORTED: readonly AbortedTransaction[] = [];
 
 export async function readTargets(
-  services: Services,
+  broker: BrokerContext,
   targets: Iterable<FetchTarget>,
   limits: FetchLimits,
 ): Promise<FetchPass> {
@@ -114,7 +114,7 @@ export async function readTargets(
   for (const target of targets) {
     processed += 1;
     if (processed % TARGETS_PER_STEP === 0) await limits.yieldIfNeeded();
-    const checked = checkTarget(services, target, limits);
+    const checked = checkTarget(broker, target, limits);
     if (checked.partition === undefined) {
       reads.push(checked.read);
       const { error, diverging, preferredReadReplica } = checked.read;
@@ -134,17 +134,11 @@ export async function readTargets(
       continue;
     }
     if (partition.log.prefetch?.(target.fetchOffset) === true) {
-      prefetcher ??= new PartitionPrefetcher(targets, (next) => prefetch(services, next, limits));
+      prefetcher ??= new PartitionPrefetcher(targets, (next) => prefetch(broker, next, limits));
       prefetcher.onRead(processed, (limits.maxBytes - byteLength - maxReadBytes) / Math.max(1, maxReadBytes));
     }
     const readLimits = { maxBytes: maxReadBytes, atLeastOneBatch: byteLength === 0, upToOffset };
-    const outcome = await readSlice(
-      services,
-      partition,
-      target.fetchOffset,
-      readLimits,
-      limits.readCommitted,
-    );
+    const outcome = await readSlice(broker, partition, target.fetchOffset, readLimits, limits.readCommitted);
     reads.push({ ...read, error: outcome.error, slice: outcome.slice, aborted: outcome.aborted });
     urgent ||= outcome.error !== ErrorCode.NONE;
     byteLength += outcome.slice.byteLength;
@@ -160,8 +154,8 @@ export async function readTargets(
 const readableEnd = (partition: Partition, { readCommitted }: FetchLimits): number =>
   readCommitted ? partition.lastStableOffset : partition.highWatermark;
 
-function prefetch(services: Services, target: FetchTarget, limits: FetchLimits): void {
-  const { partition } = checkTarget(services, target, limits);
+function prefetch(broker: BrokerContext, target: FetchTarget, limits: FetchLimits): void {
+  const { partition } = checkTarget(broker, target, limits);
   if (partition !== undefined && target.maxBytes > 0 && target.fetchOffset < readableEnd(partition, limits))
     partition.log.prefetch?.(target.fetchOffset);
 }
@@ -177,7 +171,7 @@ export function releasePass(pass: FetchPass): void {
 
 /** Reads from `offset` and maps log failures to error codes. The caller must release the slice. */
 export async function readSlice(
-  services: Services,
+  broker: BrokerContext,
   partition: Partition,
   offset: number,
   limits: ReadLimits,
@@ -198,7 +192,7 @@ export async function readSlice(
   } catch (error) {
     for (const memory of slice.memory ?? []) memory.release();
     if (!(error instanceof LogError)) throw error;
-    services.logger.error(
+    broker.logger.error(
       {
         event: 'partition.read_failed',
         topic: partition.id.topic,
@@ -229,8 +223,8 @@ type CheckedTarget =
   | { readonly partition: Partition; readonly read: TargetRead }
   | { readonly partition: undefined; readonly read: TargetRead };
 
-function checkTarget(services: Services, target: FetchTarget, limits: FetchLimits): CheckedTarget {
-  const resolved = resolveTarget(services, target, limits);
+function checkTarget(broker: BrokerContext, target: FetchTarget, limits: FetchLimits): CheckedTarget {
+  const resolved = resolveTarget(broker, target, limits);
   if (resolved.partition === undefined)
     return { partition: undefined, read: failedRead(target, resolved, resolved.error) };
   const { partition, image } = resolved;
@@ -245,7 +239,7 @@ function checkTarget(services: Services, target: FetchTarget, limits: FetchLimit
     lastStableOffset: partition.lastStableOffset,
     logStartOffset: partition.logStartOffset,
     diverging: undefined,
-    preferredReadReplica: findPreferredReadReplica(services, partition.id.topic, image, limits.rack),
+    preferredReadReplica: findPreferredReadReplica(broker, partition.id.topic, image, limits.rack),
     slice: EMPTY_SLICE,
     aborted: NONE_ABORTED,
   };
@@ -255,7 +249,7 @@ function checkTarget(services: Services, target: FetchTarget, limits: FetchLimit
   if (diverging !== undefined) return { partition: undefined, read: { ...read, diverging } };
   if (target.fetchOffset < partition.logStartOffset || target.fetchOffset > partition.log.endOffset) {
     const isBeyondEnd = target.fetchOffset > partition.log.endOffset;
-    const error = isBeyondEnd ? beyondEndError(services, image.leader) : ErrorCode.OFFSET_OUT_OF_RANGE;
+    const error = isBeyondEnd ? beyondEndError(broker, image.leader) : ErrorCode.OFFSET_OUT_OF_RANGE;
     return { partition: undefined, read: failedRead(target, resolved, error) };
   }
   return read.preferredReadReplica < 0 ? { partition, read } : { partition: undefined, read };
@@ -265,13 +259,13 @@ function checkTarget(services: Services, target: FetchTarget, limits: FetchLimit
  * Returns the error for a fetch offset beyond the log end. OFFSET_OUT_OF_RANGE makes a consumer reset its
  * position, so only a leader that holds its lease returns it.
  */
-function beyondEndError({ brokerId, holdsLease }: Services, leader: number): ErrorCode {
+function beyondEndError({ brokerId, holdsLease }: BrokerContext, leader: number): ErrorCode {
   // A follower may lag the leader.
   if (leader !== brokerId) return ErrorCode.OFFSET_NOT_AVAILABLE;
   return holdsLease() ? ErrorCode.OFFSET_OUT_OF_RANGE : ErrorCode.NOT_LEADER_OR_FOLLOWER;
 }
 
-function resolveTarget(services: Services, target: FetchTarget, limits: FetchLimits): LeaderLookup {
+function resolveTarget(broker: BrokerContext, target: FetchTarget, limits: FetchLimits): LeaderLookup {
   const failure = (error: ErrorCode): LeaderLookup => ({
     error,
     partition: undefined,
@@ -280,13 +274,13 @@ function resolveTarget(services: Services, target: FetchTarget, limits: FetchLim
   });
   if (target.topic.idText === '') {
     return limits.isReadAuthorized(target.topic.name)
-      ? findReadablePartition(services, target.topic.name, target.index, limits.rack)
+      ? findReadablePartition(broker, target.topic.name, target.index, limits.rack)
       : failure(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
   }
-  const name = services.metadata.image.topicNamesById.get(target.topic.idText);
+  const name = broker.metadata.image.topicNamesById.get(target.topic.idText);
   if (name === undefined) return failure(ErrorCode.UNKNOWN_TOPIC_ID);
   if (!limits.isReadAuthorized(name)) return failure(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
-  return findReadablePartition(services, name, target.index, limits.rack);
+  return findReadablePartition(broker, name, target.index, limits.rack);
 }
 
 /** Detects log divergence (KIP-595): the client's last fetched epoch ended before its fetch offset. */

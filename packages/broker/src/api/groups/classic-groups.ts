@@ -51,8 +51,9 @@ import {
   syncGroupResponse,
 } from '@moldau/protocol/generated/sync-group.ts';
 import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
+import { defineApi } from '../define-api.ts';
 import { GROUP_DENIED_MESSAGE, GROUP_OPERATIONS, type Guard, splitByAccess } from '../guard.ts';
-import { defineApi, type RequestContext } from '../services.ts';
+import type { RequestContext } from '../context.ts';
 
 // ACL checks. Members need READ on their group. Describing a group needs DESCRIBE, and deleting it needs
 // DELETE.
@@ -144,8 +145,8 @@ export const joinGroup = defineApi<JoinGroupRequest, JoinGroupResponse>({
   response: joinGroupResponse,
   onArrayTooLong: newJoinGroupResponse,
   guard: joinGroupGuard,
-  handle(services, context, request) {
-    const response = services.groups.joinGroup(request, context);
+  handle(broker, context, request) {
+    const response = broker.groups.joinGroup(request, context);
     // Release the response reservation and any large-request permit while waiting for other members.
     void context.reserveResponseBytes(0);
     return response;
@@ -157,8 +158,8 @@ export const syncGroup = defineApi<SyncGroupRequest, SyncGroupResponse>({
   response: syncGroupResponse,
   onArrayTooLong: newSyncGroupResponse,
   guard: syncGroupGuard,
-  handle(services, context, request) {
-    const response = services.groups.syncGroup(request, context);
+  handle(broker, context, request) {
+    const response = broker.groups.syncGroup(request, context);
     // Release the response reservation and any large-request permit while waiting for other members.
     void context.reserveResponseBytes(0);
     return response;
@@ -169,7 +170,7 @@ export const heartbeat = defineApi<HeartbeatRequest, HeartbeatResponse>({
   request: heartbeatRequest,
   response: heartbeatResponse,
   guard: heartbeatGuard,
-  handle: (services, context, request) => services.groups.heartbeat(request, context),
+  handle: (broker, context, request) => broker.groups.heartbeat(request, context),
 });
 
 export const leaveGroup = defineApi<LeaveGroupRequest, LeaveGroupResponse>({
@@ -182,7 +183,7 @@ export const leaveGroup = defineApi<LeaveGroupRequest, LeaveGroupResponse>({
     ],
     size: 500,
   },
-  handle: (services, context, request) => services.groups.leaveGroup(request, context),
+  handle: (broker, context, request) => broker.groups.leaveGroup(request, context),
 });
 
 export const describeGroups = defineApi<DescribeGroupsRequest, DescribeGroupsResponse>({
@@ -193,8 +194,8 @@ export const describeGroups = defineApi<DescribeGroupsRequest, DescribeGroupsRes
     levels: [{ requestField: 'groups', responseField: 'groups', keyFields: [] }],
     size: 100,
   },
-  async handle(services, context, request) {
-    const response = await services.groups.describeGroups(request, context);
+  async handle(broker, context, request) {
+    const response = await broker.groups.describeGroups(request, context);
     if (request.includeAuthorizedOperations) {
       for (const group of response.groups)
         if (group.errorCode === ErrorCode.NONE) group.authorizedOperations = GROUP_OPERATIONS;
@@ -208,7 +209,7 @@ export const listGroups = defineApi<ListGroupsRequest, ListGroupsResponse>({
   response: listGroupsResponse,
   onArrayTooLong: newListGroupsResponse,
   guard: listGroupsGuard,
-  handle: (services, context, request) => services.groups.listGroups(request, context),
+  handle: (broker, context, request) => broker.groups.listGroups(request, context),
 });
 
 export const deleteGroups = defineApi<DeleteGroupsRequest, DeleteGroupsResponse>({
@@ -219,5 +220,5 @@ export const deleteGroups = defineApi<DeleteGroupsRequest, DeleteGroupsResponse>
     levels: [{ requestField: 'groupsNames', responseField: 'results', keyFields: [] }],
     size: 100,
   },
-  handle: (services, context, request) => services.groups.deleteGroups(request, context),
+  handle: (broker, context, request) => broker.groups.deleteGroups(request, context),
 });

@@ -17,8 +17,8 @@ import {
 } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
+import { defineApi } from '../define-api.ts';
 import { GROUP_DENIED_MESSAGE, GROUP_OPERATIONS, GROUP_TOPICS_DENIED_MESSAGE, type Guard } from '../guard.ts';
-import { defineApi } from '../services.ts';
 import { createGroupDescribeGuard } from './describe-guard.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
 
@@ -67,9 +67,9 @@ export const consumerGroupHeartbeat = defineApi<
   response: consumerGroupHeartbeatResponse,
   onArrayTooLong: newConsumerGroupHeartbeatResponse,
   guard: consumerGroupHeartbeatGuard,
-  handle(services, context, request) {
-    const { access, groups, scheduler } = services;
-    if (!isGroupProtocolEnabled(services, 'consumer'))
+  handle(broker, context, request) {
+    const { access, groups, scheduler } = broker;
+    if (!isGroupProtocolEnabled(broker, 'consumer'))
       return newConsumerGroupHeartbeatResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
     return groups.consumerGroupHeartbeat(request, {
       apiVersion: context.apiVersion,
@@ -90,14 +90,14 @@ export const consumerGroupDescribe = defineApi<ConsumerGroupDescribeRequest, Con
     levels: [{ requestField: 'groupIds', responseField: 'groups', keyFields: [] }],
     size: 100,
   },
-  async handle(services, context, request) {
-    if (!isGroupProtocolEnabled(services, 'consumer')) {
+  async handle(broker, context, request) {
+    if (!isGroupProtocolEnabled(broker, 'consumer')) {
       const errorCode = ErrorCode.UNSUPPORTED_VERSION;
       return newConsumerGroupDescribeResponse({
         groups: request.groupIds.map((groupId) => newDescribedGroup({ groupId, errorCode })),
       });
     }
-    const response = await services.groups.consumerGroupDescribe(request, context);
+    const response = await broker.groups.consumerGroupDescribe(request, context);
     if (request.includeAuthorizedOperations) {
       for (const group of response.groups)
         if (group.errorCode === ErrorCode.NONE) group.authorizedOperations = GROUP_OPERATIONS;

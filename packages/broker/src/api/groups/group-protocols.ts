@@ -1,6 +1,6 @@
 // Decides whether the APIs of a group protocol are enabled. Disabled APIs return UNSUPPORTED_VERSION.
 import { GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION } from '../../metadata/image/features.ts';
-import type { Services } from '../services.ts';
+import type { BrokerContext } from '../context.ts';
 
 const FEATURES = { consumer: GROUP_VERSION, share: SHARE_VERSION, streams: STREAMS_VERSION } as const;
 
@@ -9,7 +9,7 @@ const FEATURES = { consumer: GROUP_VERSION, share: SHARE_VERSION, streams: STREA
  * As in Kafka, share groups need only the feature.
  */
 export function isGroupProtocolEnabled(
-  { metadata, config }: Services,
+  { metadata, config }: BrokerContext,
   protocol: keyof typeof FEATURES,
 ): boolean {
   if (!metadata.image.features.has(FEATURES[protocol])) return false;

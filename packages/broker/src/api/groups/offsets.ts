@@ -38,8 +38,9 @@ import {
 import { uuidToString } from '@moldau/protocol/uuid.ts';
 import { GROUP_METADATA_TOPIC } from '../../config/internal-topics.ts';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { defineApi } from '../define-api.ts';
 import { type Guard, type RequestAuthorizer, splitByAccess } from '../guard.ts';
-import { defineApi, type Services } from '../services.ts';
+import type { BrokerContext } from '../context.ts';
 
 // ACL checks. The group is checked first, then each topic.
 
@@ -58,7 +59,7 @@ function resolveTopicName(
   { name, topicId }: { readonly name: string; readonly topicId: Uint8Array },
   byId: boolean,
 ): string | undefined {
-  return byId ? acl.services.metadata.image.topicNamesById.get(uuidToString(topicId)) : name;
+  return byId ? acl.broker.metadata.image.topicNamesById.get(uuidToString(topicId)) : name;
 }
 
 export const offsetCommitGuard: Guard<OffsetCommitRequest, OffsetCommitResponse> = (acl, request) => {
@@ -229,7 +230,7 @@ export const offsetCommit = defineApi<OffsetCommitRequest, OffsetCommitResponse>
     ],
     size: 1000,
   },
-  handle: (services, context, request) => services.groups.offsetCommit(request, context),
+  handle: (broker, context, request) => broker.groups.offsetCommit(request, context),
 });
 
 export const txnOffsetCommit = defineApi<TxnOffsetCommitRequest, TxnOffsetCommitResponse>({
@@ -243,7 +244,7 @@ export const txnOffsetCommit = defineApi<TxnOffsetCommitRequest, TxnOffsetCommit
     ],
     size: 500,
   },
-  handle: (services, context, request) => services.groups.txnOffsetCommit(request, context),
+  handle: (broker, context, request) => broker.groups.txnOffsetCommit(request, context),
 });
 
 export const offsetFetch = defineApi<OffsetFetchRequest, OffsetFetchResponse>({
@@ -267,11 +268,11 @@ export const offsetFetch = defineApi<OffsetFetchRequest, OffsetFetchResponse>({
       size: 1000,
     },
   ],
-  async handle(services, context, request) {
-    const response = await services.groups.offsetFetch(request, context);
+  async handle(broker, context, request) {
+    const response = await broker.groups.offsetFetch(request, context);
     const groups = request.groups.map(({ groupId }) => groupId);
     const groupIds = groups.length > 0 ? groups : [request.groupId];
-    return (await isStillCoordinator(services, groupIds)) ? response : toNotCoordinatorResponse(response);
+    return (await isStillCoordinator(broker, groupIds)) ? response : toNotCoordinatorResponse(response);
   },
 });
 
@@ -281,7 +282,7 @@ export const offsetFetch = defineApi<OffsetFetchRequest, OffsetFetchResponse>({
  * fenced.
  */
 async function isStillCoordinator(
-  { groups, partitions, metadata }: Services,
+  { groups, partitions, metadata }: BrokerContext,
   groupIds: readonly string[],
 ): Promise<boolean> {
   const topic = metadata.image.topics.get(GROUP_METADATA_TOPIC);
@@ -325,5 +326,5 @@ export const offsetDelete = defineApi<OffsetDeleteRequest, OffsetDeleteResponse>
     ],
     size: 500,
   },
-  handle: (services, context, request) => services.groups.offsetDelete(request, context),
+  handle: (broker, context, request) => broker.groups.offsetDelete(request, context),
 });

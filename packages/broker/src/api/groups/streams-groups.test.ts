@@ -58,7 +58,7 @@ async function sendHeartbeat(
   return [`epoch ${response.memberEpoch}${tasks === undefined ? '' : `: ${tasks}`}`, ...details].join('; ');
 }
 
-const currentImage = (cluster: SimulatedCluster) => cluster.running.brokers[0]!.services.metadata.image;
+const currentImage = (cluster: SimulatedCluster) => cluster.running.brokers[0]!.context.metadata.image;
 
 test('creates the internal topics, then assigns tasks, and keeps them after a crash', () =>
   simulate({ config: CONFIG }, async (cluster) => {

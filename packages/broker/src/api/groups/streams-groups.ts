@@ -35,9 +35,10 @@ import {
   type TopicToCreate,
 } from '../../metadata/controller/topics.ts';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { defineApi } from '../define-api.ts';
 import { GROUP_OPERATIONS, type Guard } from '../guard.ts';
 import { propose } from '../propose.ts';
-import { defineApi, type RequestContext, type Services } from '../services.ts';
+import type { RequestContext, BrokerContext } from '../context.ts';
 import { createGroupDescribeGuard } from './describe-guard.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
 
@@ -89,11 +90,11 @@ const MAX_REPORTED_FAILURES = 3;
  * quota. Resolves to a status message if some could not be created, else undefined.
  */
 export async function createStreamsInternalTopics(
-  services: Services,
+  broker: BrokerContext,
   context: RequestContext,
   missing: readonly InternalTopic[],
 ): Promise<string | undefined> {
-  const { access, config, random } = services;
+  const { access, config, random } = broker;
   const unauthorized = missing
     .map(({ name }) => name)
     .filter((name) => !access.canCreateTopic(context, name));
@@ -108,8 +109,8 @@ export async function createStreamsInternalTopics(
   const requested = topics.reduce((sum, topic) => sum + countRequestedPartitions(topic, config), 0);
   const tooMany = checkPartitionsPerRequest(requested, config);
   if (tooMany !== undefined) return `Creation failed: ${tooMany.errorMessage}.`;
-  const quota = services.mutationQuotas.forRequest(context, true);
-  const { result, failure } = await propose(services, (image) =>
+  const quota = broker.mutationQuotas.forRequest(context, true);
+  const { result, failure } = await propose(broker, (image) =>
     createTopics(image, topics, { config, random, validateOnly: false, quota }),
   );
   const failed = (result ?? topics.map(({ name }) => ({ name, ...failure }))).filter(
@@ -130,12 +131,12 @@ export const streamsGroupHeartbeat = defineApi<StreamsGroupHeartbeatRequest, Str
   response: streamsGroupHeartbeatResponse,
   onArrayTooLong: newStreamsGroupHeartbeatResponse,
   guard: streamsGroupHeartbeatGuard,
-  async handle(services, context, request) {
-    if (!isGroupProtocolEnabled(services, 'streams'))
+  async handle(broker, context, request) {
+    if (!isGroupProtocolEnabled(broker, 'streams'))
       return newStreamsGroupHeartbeatResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
-    const { response, missing } = await services.groups.streamsGroupHeartbeat(request, context);
+    const { response, missing } = await broker.groups.streamsGroupHeartbeat(request, context);
     if (missing.length === 0) return response;
-    const error = await createStreamsInternalTopics(services, context, missing);
+    const error = await createStreamsInternalTopics(broker, context, missing);
     const status = response.status?.find(isMissingInternalTopics);
     if (error !== undefined && status !== undefined) status.statusDetail += `; ${error}`;
     return response;
@@ -147,14 +148,14 @@ export const streamsGroupDescribe = defineApi<StreamsGroupDescribeRequest, Strea
   response: streamsGroupDescribeResponse,
   guard: streamsGroupDescribeGuard,
   chunking: { levels: [{ requestField: 'groupIds', responseField: 'groups', keyFields: [] }], size: 100 },
-  async handle(services, _context, request) {
-    if (!isGroupProtocolEnabled(services, 'streams')) {
+  async handle(broker, _context, request) {
+    if (!isGroupProtocolEnabled(broker, 'streams')) {
       const errorCode = ErrorCode.UNSUPPORTED_VERSION;
       return newStreamsGroupDescribeResponse({
         groups: request.groupIds.map((groupId) => newDescribedGroup({ groupId, errorCode })),
       });
     }
-    const response = await services.groups.streamsGroupDescribe(request);
+    const response = await broker.groups.streamsGroupDescribe(request);
     if (request.includeAuthorizedOperations)
       for (const group of response.groups)
         if (group.errorCode === ErrorCode.NONE) group.authorizedOperations = GROUP_OPERATIONS;
@@ -169,10 +170,10 @@ export const streamsGroupTopologyDescriptionUpdate = defineApi<
   request: streamsGroupTopologyDescriptionUpdateRequest,
   response: streamsGroupTopologyDescriptionUpdateResponse,
   guard: streamsGroupTopologyDescriptionUpdateGuard,
-  handle(services, _context, request) {
-    const { groups, config } = services;
+  handle(broker, _context, request) {
+    const { groups, config } = broker;
     const errorCode = ErrorCode.UNSUPPORTED_VERSION;
-    if (!isGroupProtocolEnabled(services, 'streams'))
+    if (!isGroupProtocolEnabled(broker, 'streams'))
       return newStreamsGroupTopologyDescriptionUpdateResponse({ errorCode });
     if (!config.streams.storesDescriptions)
       return newStreamsGroupTopologyDescriptionUpdateResponse({

@@ -23,6 +23,7 @@ import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { InvalidRecord } from '../../partition/append-result.ts';
 import type { AppendResult } from '../../partition/partition.ts';
 import type { CooperativeScheduler } from '../../resources/cooperative-scheduler.ts';
+import { defineApi } from '../define-api.ts';
 import {
   type Guard,
   splitByAccess,
@@ -30,7 +31,7 @@ import {
   TRANSACTIONAL_ID_DENIED_MESSAGE,
 } from '../guard.ts';
 import { addCurrentLeader, findLeaderPartition } from '../leader-partition.ts';
-import { defineApi, type RequestContext, type Services } from '../services.ts';
+import type { RequestContext, BrokerContext } from '../context.ts';
 import { readBatchIdentity, RejectedBatchTracker } from './rejected-batch-tracker.ts';
 import {
   createTransactionGate,
@@ -46,7 +47,7 @@ const TOPIC_IDS_VERSION = 13;
 
 export const produceGuard: Guard<ProduceRequest, ProduceResponse> = (acl, request) => {
   const { transactionalId } = request;
-  const { topicNamesById } = acl.services.metadata.image;
+  const { topicNamesById } = acl.broker.metadata.image;
   // As in Kafka, the id matters only for transactional batches. A client may send an empty id for "none".
   const usesId =
     transactionalId !== null &&
@@ -93,12 +94,12 @@ export const produce = defineApi<ProduceRequest, ProduceResponse>({
   request: produceRequest,
   response: produceResponse,
   guard: produceGuard,
-  handle(services, context, request) {
+  handle(broker, context, request) {
     // Record the quota usage before appending, so that requests queued after this one do not start if it is
     // throttled.
-    recordProduceQuota(services, context);
+    recordProduceQuota(broker, context);
     // Use the same image as the guard. A topic ID that appears later has not been authorized.
-    const { topicNamesById } = services.metadata.image;
+    const { topicNamesById } = broker.metadata.image;
     return new Promise((resolve, reject) => {
       const response = newProduceResponse();
       const requestError = validateTransactionalRequest(request);
@@ -128,7 +129,7 @@ export const produce = defineApi<ProduceRequest, ProduceResponse>({
               failPartition(partitionResponse, completeOne, requestError, null);
             else
               appendToPartition(
-                services,
+                broker,
                 context,
                 request,
                 name,
@@ -142,7 +143,7 @@ export const produce = defineApi<ProduceRequest, ProduceResponse>({
         completeOne();
         return true;
       };
-      runInOrder(services.scheduler, context.connection, appendSome)?.catch(reject);
+      runInOrder(broker.scheduler, context.connection, appendSome)?.catch(reject);
     });
   },
 });
@@ -176,7 +177,7 @@ function runInOrder(
 
 const rejectedBatches = new RejectedBatchTracker();
 
-function recordProduceQuota({ quotas, clock }: Services, context: RequestContext): void {
+function recordProduceQuota({ quotas, clock }: BrokerContext, context: RequestContext): void {
   if (quotas.active) context.throttle(quotas.recordProduce(context, context.requestBytes, clock.monotonic()));
 }
 
@@ -190,7 +191,7 @@ function topicName(
 }
 
 function appendToPartition(
-  services: Services,
+  broker: BrokerContext,
   context: RequestContext,
   request: ProduceRequest,
   name: string | undefined,
@@ -205,7 +206,7 @@ function appendToPartition(
   const partitionName = `${name}/${data.index}`;
   const recordRejection = (error: ErrorCode): void => {
     if (batch !== undefined && error !== ErrorCode.NONE)
-      rejectedBatches.record(connection, partitionName, batch, error, services.clock.monotonic());
+      rejectedBatches.record(connection, partitionName, batch, error, broker.clock.monotonic());
   };
   const reject = (error: ErrorCode, message: string | null): void => {
     recordRejection(error);
@@ -219,7 +220,7 @@ function appendToPartition(
   }
   if (name === undefined) return reject(ErrorCode.UNKNOWN_TOPIC_ID, null);
   const earlierError =
-    batch && rejectedBatches.errorToRepeat(connection, partitionName, batch, services.clock.monotonic());
+    batch && rejectedBatches.errorToRepeat(connection, partitionName, batch, broker.clock.monotonic());
   if (earlierError !== undefined)
     return failPartition(
       partitionResponse,
@@ -227,17 +228,17 @@ function appendToPartition(
       earlierError,
       'An earlier batch was rejected. Resend all batches in order.',
     );
-  const resolved = findLeaderPartition(services, name, data.index);
+  const resolved = findLeaderPartition(broker, name, data.index);
   if (resolved.partition === undefined) {
     if (context.apiVersion >= CURRENT_LEADER_VERSION)
       if (resolved.image !== undefined && resolved.error === ErrorCode.NOT_LEADER_OR_FOLLOWER)
-        addCurrentLeader(services, context, resolved.image, partitionResponse, response);
+        addCurrentLeader(broker, context, resolved.image, partitionResponse, response);
     return reject(resolved.error, null);
   }
   if (resolved.topic?.internal) {
     return reject(ErrorCode.INVALID_TOPIC_EXCEPTION, `Cannot produce to the internal topic ${name}.`);
   }
-  if (services.logs.readOnly === true)
+  if (broker.logs.readOnly === true)
     return reject(ErrorCode.POLICY_VIOLATION, 'The broker runs with --read-only and accepts no records.');
   const { partition, image } = resolved;
   // Only the replica count matters. Replicas share storage, so durability does not depend on which brokers
@@ -249,7 +250,7 @@ function appendToPartition(
         `${partition.config.minInsyncReplicas}.`,
     );
   }
-  const gate = createTransactionGate(services, context.apiVersion, request.transactionalId, records, {
+  const gate = createTransactionGate(broker, context.apiVersion, request.transactionalId, records, {
     topic: name,
     index: data.index,
     image,

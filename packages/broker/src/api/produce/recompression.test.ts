@@ -96,9 +96,9 @@ test('LogAppendTime applies to a recompressed batch', () =>
 test('a change of compression.type applies from the next batch', () =>
   withTopic({ 'compression.type': 'snappy' }, async (client, cluster) => {
     await produce(client, 'topic', testBatch(['a']));
-    const { topicConfigs } = cluster.running.brokers[0]!.services.metadata.image;
+    const { topicConfigs } = cluster.running.brokers[0]!.context.metadata.image;
     assert.equal(topicConfigs.get('topic')?.get('compression.type'), 'snappy');
-    await cluster.running.brokers[0]!.services.metadata.propose(() => ({
+    await cluster.running.brokers[0]!.context.metadata.propose(() => ({
       changes: [
         { kind: 'configs-changed', resource: 'topic', name: 'topic', configs: { 'compression.type': null } },
       ],

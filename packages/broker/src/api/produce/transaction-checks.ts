@@ -14,7 +14,7 @@ import {
 import type { PartitionImage } from '../../metadata/image/image.ts';
 import type { TransactionGate } from '../../partition/transaction-verifications.ts';
 import { findLeaderPartition } from '../leader-partition.ts';
-import type { Services } from '../services.ts';
+import type { BrokerContext } from '../context.ts';
 
 /** From this version, clients understand TRANSACTION_ABORTABLE. */
 const ABORTABLE_VERSION = 11;
@@ -55,7 +55,7 @@ const MAX_RETRIES = 7;
 
 /** Returns undefined if the batch needs no verification. */
 export function createTransactionGate(
-  services: Services,
+  broker: BrokerContext,
   apiVersion: number,
   transactionalId: string | null,
   records: Uint8Array,
@@ -65,17 +65,15 @@ export function createTransactionGate(
   const bumpsEpochs = apiVersion >= ADDS_PARTITIONS_VERSION;
   // Verification cannot be disabled for newer clients. They rely on the broker to add the partition, and
   // otherwise it would never get a marker.
-  if (!services.config.transactionPartitionVerification && !bumpsEpochs) return undefined;
+  if (!broker.config.transactionPartitionVerification && !bumpsEpochs) return undefined;
   const { topic, index, image } = partition;
   let failures = 0;
   return {
     bumpsEpochs,
     backoff: () =>
-      ++failures > MAX_RETRIES
-        ? undefined
-        : sleep(services.clock, backoff(BACKOFF, failures, services.random)),
+      ++failures > MAX_RETRIES ? undefined : sleep(broker.clock, backoff(BACKOFF, failures, broker.random)),
     isLeader: () => {
-      const current = findLeaderPartition(services, topic, index);
+      const current = findLeaderPartition(broker, topic, index);
       return current.partition !== undefined && current.image.leaderEpoch === image.leaderEpoch;
     },
     verify: async () => {
@@ -86,7 +84,7 @@ export function createTransactionGate(
         topic,
         partition: index,
       };
-      const error = await services.partitionVerifier.verifyOrAdd(request, bumpsEpochs ? 'add' : 'verify');
+      const error = await broker.partitionVerifier.verifyOrAdd(request, bumpsEpochs ? 'add' : 'verify');
       return toProduceError(error, apiVersion);
     },
   };

@@ -37,29 +37,25 @@ import {
   type DeletedAcls,
 } from '../../security/acls/alter-acls.ts';
 import { enumName } from '../audit-entries.ts';
+import { defineApi } from '../define-api.ts';
 import { CLUSTER_DENIED_MESSAGE } from '../guard.ts';
 import { propose } from '../propose.ts';
-import { defineApi, type RequestContext, type Services } from '../services.ts';
+import type { RequestContext, BrokerContext } from '../context.ts';
 
 // Managing ACLs requires an authorizer and the matching permission on the cluster.
 
 /** Returns the error, or undefined if the client may alter ACLs. */
-export function checkAlterAcls(services: Services, context: RequestContext): Outcome | undefined {
-  return checkAclAccess(services, context, AclOperation.ALTER, 'No Authorizer is configured.');
+export function checkAlterAcls(broker: BrokerContext, context: RequestContext): Outcome | undefined {
+  return checkAclAccess(broker, context, AclOperation.ALTER, 'No Authorizer is configured.');
 }
 
 /** Returns the error, or undefined if the client may describe ACLs. */
-export function checkDescribeAcls(services: Services, context: RequestContext): Outcome | undefined {
-  return checkAclAccess(
-    services,
-    context,
-    AclOperation.DESCRIBE,
-    'No Authorizer is configured on the broker',
-  );
+export function checkDescribeAcls(broker: BrokerContext, context: RequestContext): Outcome | undefined {
+  return checkAclAccess(broker, context, AclOperation.DESCRIBE, 'No Authorizer is configured on the broker');
 }
 
 function checkAclAccess(
-  { access, audit }: Services,
+  { access, audit }: BrokerContext,
   context: RequestContext,
   operation: number,
   disabledMessage: string,
@@ -77,7 +73,7 @@ export const createAcls = defineApi<CreateAclsRequest, CreateAclsResponse>({
     levels: [{ requestField: 'creations', responseField: 'results', keyFields: undefined }],
     size: 500,
   },
-  async handle(services, context, request) {
+  async handle(broker, context, request) {
     const bindings = request.creations.map(({ resourcePatternType, ...binding }) => ({
       ...binding,
       patternType: resourcePatternType,
@@ -88,9 +84,9 @@ export const createAcls = defineApi<CreateAclsRequest, CreateAclsResponse>({
           newAclCreationResult({ errorCode, errorMessage }),
         ),
       });
-    const denied = checkAlterAcls(services, context);
+    const denied = checkAlterAcls(broker, context);
     if (denied !== undefined) return results(bindings.map(() => denied));
-    const { result, failure } = await propose(services, (image) => decideCreateAcls(image, bindings));
+    const { result, failure } = await propose(broker, (image) => decideCreateAcls(image, bindings));
     return results(result ?? bindings.map(() => failure));
   },
 });
@@ -102,7 +98,7 @@ export const deleteAcls = defineApi<DeleteAclsRequest, DeleteAclsResponse>({
     levels: [{ requestField: 'filters', responseField: 'filterResults', keyFields: undefined }],
     size: 5000,
   },
-  async handle(services, context, request) {
+  async handle(broker, context, request) {
     const filters = request.filters.map(toAclFilter);
     const results = (outcomes: readonly DeletedAcls[]) =>
       newDeleteAclsResponse({
@@ -114,9 +110,9 @@ export const deleteAcls = defineApi<DeleteAclsRequest, DeleteAclsResponse>({
           }),
         ),
       });
-    const denied = checkAlterAcls(services, context);
+    const denied = checkAlterAcls(broker, context);
     if (denied !== undefined) return results(filters.map(() => ({ ...denied, deleted: [] })));
-    const { result, failure } = await propose(services, (image) => decideDeleteAcls(image, filters));
+    const { result, failure } = await propose(broker, (image) => decideDeleteAcls(image, filters));
     return results(result ?? filters.map(() => ({ ...failure, deleted: [] })));
   },
 });
@@ -136,8 +132,8 @@ function toAclFilter(filter: DeleteAclsFilter): AclFilter {
 export const describeAcls = defineApi<DescribeAclsRequest, DescribeAclsResponse>({
   request: describeAclsRequest,
   response: describeAclsResponse,
-  handle(services, context, request) {
-    const denied = checkDescribeAcls(services, context);
+  handle(broker, context, request) {
+    const denied = checkDescribeAcls(broker, context);
     if (denied !== undefined) return newDescribeAclsResponse(denied);
     const filter: AclFilter = {
       resourceType: request.resourceTypeFilter,
@@ -152,7 +148,7 @@ export const describeAcls = defineApi<DescribeAclsRequest, DescribeAclsResponse>
     if (error !== undefined)
       return newDescribeAclsResponse({ errorCode: ErrorCode.INVALID_REQUEST, errorMessage: error });
     const resources = new Map<string, DescribeAclsResource>();
-    for (const acl of services.metadata.image.acls.values()) {
+    for (const acl of broker.metadata.image.acls.values()) {
       if (!matchesFilter(filter, acl)) continue;
       const { resourceType, resourceName, patternType } = acl;
       const key = `${resourceType} ${patternType} ${resourceName}`;

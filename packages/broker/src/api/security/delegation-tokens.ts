@@ -50,8 +50,9 @@ import {
   type TokenDecision,
 } from '../../security/tokens/delegation-tokens.ts';
 import { computeTokenHmac, verifyTokenHmac } from '../../security/tokens/token-hmac.ts';
+import { defineApi } from '../define-api.ts';
 import { propose } from '../propose.ts';
-import { defineApi, type RequestContext, type Services } from '../services.ts';
+import type { RequestContext, BrokerContext } from '../context.ts';
 
 const USER = 'User';
 /** The timestamp in responses to requests that are rejected before any token is examined. */
@@ -63,7 +64,7 @@ const userResourceName = (name: string): string => `${USER}:${name}`;
 
 /** Returns the token secret key, or the error if this client may not use the token APIs. */
 function getSecretKeyOrError(
-  { config }: Services,
+  { config }: BrokerContext,
   { principal, connection }: RequestContext,
 ): string | ErrorCode {
   if (
@@ -76,12 +77,12 @@ function getSecretKeyOrError(
 }
 
 async function proposeTokenChange(
-  services: Services,
+  broker: BrokerContext,
   { connection }: RequestContext,
   decide: (image: MetadataImage, nowMs: number) => TokenDecision,
 ): Promise<DelegationToken | ErrorCode> {
-  const { result, failure } = await propose(services, (image): TokenDecision => {
-    const nowMs = services.clock.now();
+  const { result, failure } = await propose(broker, (image): TokenDecision => {
+    const nowMs = broker.clock.now();
     // This broker may not have seen the deletion of the user yet. The proposal's image is always the newest.
     if (connection.authenticator.credentialValidUntilMs(image) <= nowMs)
       return { changes: [], response: ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED };
@@ -93,8 +94,8 @@ async function proposeTokenChange(
 export const createDelegationToken = defineApi<CreateDelegationTokenRequest, CreateDelegationTokenResponse>({
   request: createDelegationTokenRequest,
   response: createDelegationTokenResponse,
-  async handle(services, context, { ownerPrincipalType, ownerPrincipalName, renewers, maxLifetimeMs }) {
-    const { access, audit, random, config } = services;
+  async handle(broker, context, { ownerPrincipalType, ownerPrincipalName, renewers, maxLifetimeMs }) {
+    const { access, audit, random, config } = broker;
     const { principal: requester, apiVersion } = context;
     const isForOther = ownerPrincipalName !== null && ownerPrincipalName !== '';
     const owner = isForOther ? ownerPrincipalName : requester;
@@ -113,7 +114,7 @@ export const createDelegationToken = defineApi<CreateDelegationTokenRequest, Cre
         expiryTimestampMs: time,
         maxTimestampMs: time,
       });
-    const key = getSecretKeyOrError(services, context);
+    const key = getSecretKeyOrError(broker, context);
     if (key === ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED) return errorResponse(key);
     if (
       owner !== requester &&
@@ -131,8 +132,8 @@ export const createDelegationToken = defineApi<CreateDelegationTokenRequest, Cre
       requester,
       renewers: renewers.map(({ principalName }) => principalName),
     };
-    const token = await proposeTokenChange(services, context, (image, nowMs) =>
-      createToken(image, newToken, maxLifetimeMs, config.tokens, nowMs, expiryNow(services.clock)),
+    const token = await proposeTokenChange(broker, context, (image, nowMs) =>
+      createToken(image, newToken, maxLifetimeMs, config.tokens, nowMs, expiryNow(broker.clock)),
     );
     if (typeof token === 'number') return errorResponse(token, 0);
     return newCreateDelegationTokenResponse({
@@ -149,9 +150,9 @@ export const createDelegationToken = defineApi<CreateDelegationTokenRequest, Cre
 export const renewDelegationToken = defineApi<RenewDelegationTokenRequest, RenewDelegationTokenResponse>({
   request: renewDelegationTokenRequest,
   response: renewDelegationTokenResponse,
-  async handle(services, context, { hmac, renewPeriodMs }) {
-    const expiry = await changeExpiry(services, context, hmac, (image, id, nowMs) =>
-      renewToken(image, id, context.principal, renewPeriodMs, services.config.tokens, nowMs),
+  async handle(broker, context, { hmac, renewPeriodMs }) {
+    const expiry = await changeExpiry(broker, context, hmac, (image, id, nowMs) =>
+      renewToken(image, id, context.principal, renewPeriodMs, broker.config.tokens, nowMs),
     );
     return newRenewDelegationTokenResponse(expiry);
   },
@@ -160,16 +161,9 @@ export const renewDelegationToken = defineApi<RenewDelegationTokenRequest, Renew
 export const expireDelegationToken = defineApi<ExpireDelegationTokenRequest, ExpireDelegationTokenResponse>({
   request: expireDelegationTokenRequest,
   response: expireDelegationTokenResponse,
-  async handle(services, context, { hmac, expiryTimePeriodMs }) {
-    const expiry = await changeExpiry(services, context, hmac, (image, id, nowMs) =>
-      expireToken(
-        image,
-        id,
-        context.principal,
-        expiryTimePeriodMs,
-        nowMs,
-        isAdministrator(services, context),
-      ),
+  async handle(broker, context, { hmac, expiryTimePeriodMs }) {
+    const expiry = await changeExpiry(broker, context, hmac, (image, id, nowMs) =>
+      expireToken(image, id, context.principal, expiryTimePeriodMs, nowMs, isAdministrator(broker, context)),
     );
     return newExpireDelegationTokenResponse(expiry);
   },
@@ -177,16 +171,16 @@ export const expireDelegationToken = defineApi<ExpireDelegationTokenRequest, Exp
 
 /** Changes the expiry time of the token with this HMAC. */
 async function changeExpiry(
-  services: Services,
+  broker: BrokerContext,
   context: RequestContext,
   hmac: Uint8Array,
   decide: (image: MetadataImage, id: string | undefined, nowMs: number) => TokenDecision,
 ) {
-  const key = getSecretKeyOrError(services, context);
+  const key = getSecretKeyOrError(broker, context);
   const token =
     typeof key === 'number'
       ? key
-      : await proposeTokenChange(services, context, (image, nowMs) =>
+      : await proposeTokenChange(broker, context, (image, nowMs) =>
           decide(image, verifyTokenHmac(hmac, key), nowMs),
         );
   if (typeof token !== 'number') return { expiryTimestampMs: token.expiresMs };
@@ -200,9 +194,9 @@ export const describeDelegationToken = defineApi<
 >({
   request: describeDelegationTokenRequest,
   response: describeDelegationTokenResponse,
-  async handle(services, context, { owners }) {
-    const { clock, metadata, scheduler } = services;
-    const key = getSecretKeyOrError(services, context);
+  async handle(broker, context, { owners }) {
+    const { clock, metadata, scheduler } = broker;
+    const key = getSecretKeyOrError(broker, context);
     if (typeof key === 'number') return newDescribeDelegationTokenResponse({ errorCode: key });
     const ownerFilter =
       owners &&
@@ -217,7 +211,7 @@ export const describeDelegationToken = defineApi<
       const involved = [token.owner, token.requester, ...token.renewers];
       if (!isValid(token, clock.now())) continue;
       if (ownerFilter !== null && !involved.some((name) => ownerFilter.has(name))) continue;
-      if (!involved.includes(context.principal) && !canDescribeToken(services, context, token)) continue;
+      if (!involved.includes(context.principal) && !canDescribeToken(broker, context, token)) continue;
       tokens.push(toDescribedToken(token, key, context.apiVersion));
     }
     return newDescribeDelegationTokenResponse({ tokens });
@@ -228,17 +222,17 @@ export const describeDelegationToken = defineApi<
  * May list and expire every token, unlike in Kafka. The same permission sets passwords and ACLs, so it gains
  * no access by this. Without an authorizer, every client has it.
  */
-const isAdministrator = ({ access }: Services, context: RequestContext): boolean =>
+const isAdministrator = ({ access }: BrokerContext, context: RequestContext): boolean =>
   access.isAllowed(context, AclOperation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME);
 
 function canDescribeToken(
-  services: Services,
+  broker: BrokerContext,
   context: RequestContext,
   { id, owner }: DelegationToken,
 ): boolean {
-  const { access } = services;
+  const { access } = broker;
   return (
-    isAdministrator(services, context) ||
+    isAdministrator(broker, context) ||
     access.isAllowed(context, AclOperation.DESCRIBE, ResourceType.DELEGATION_TOKEN, id) ||
     access.isAllowed(context, AclOperation.DESCRIBE_TOKENS, ResourceType.USER, userResourceName(owner))
   );

@@ -15,7 +15,7 @@ import {
   saslHandshakeResponse,
   type SaslHandshakeResponse,
 } from '@moldau/protocol/generated/sasl-handshake.ts';
-import { defineApi } from '../services.ts';
+import { defineApi } from '../define-api.ts';
 
 /** From this version, SASL tokens are wrapped in SaslAuthenticate requests. */
 const FRAMED_VERSION = 1;

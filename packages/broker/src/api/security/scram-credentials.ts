@@ -29,8 +29,8 @@ import {
   toScramCredential,
 } from '../../security/scram-credentials.ts';
 import { CLUSTER_DENIAL, requireClusterOperation } from '../admin/cluster-guards.ts';
+import { defineApi } from '../define-api.ts';
 import { propose } from '../propose.ts';
-import { defineApi } from '../services.ts';
 
 const TOO_MANY_ALTERATIONS = errorOutcome(
   ErrorCode.POLICY_VIOLATION,
@@ -55,8 +55,8 @@ export const alterUserScramCredentials = defineApi<
   request: alterUserScramCredentialsRequest,
   response: alterUserScramCredentialsResponse,
   guard: alterUserScramCredentialsGuard,
-  async handle(services, { connection }, { deletions, upsertions }) {
-    const { scheduler } = services;
+  async handle(broker, { connection }, { deletions, upsertions }) {
+    const { scheduler } = broker;
     const respondToAllWith = async (outcome: Outcome) => {
       const users = new Set<string>();
       for (const altered of [deletions, upsertions])
@@ -74,7 +74,7 @@ export const alterUserScramCredentials = defineApi<
       await scheduler.yieldIfNeeded(connection);
       hashed.set(upsertion, toScramCredential(upsertion));
     }
-    const { result, failure } = await propose(services, (image) =>
+    const { result, failure } = await propose(broker, (image) =>
       alterCredentials(image, deletions, upsertions, (upsertion) => hashed.get(upsertion) as ScramCredential),
     );
     if (result === undefined) return respondToAllWith(failure);
@@ -107,11 +107,11 @@ export const describeUserScramCredentials = defineApi<
     size: 500,
     rejectsDuplicates: true,
   },
-  handle(services, _context, request) {
+  handle(broker, _context, request) {
     const users = request.users?.map(({ name }) => name) ?? null;
     return newDescribeUserScramCredentialsResponse({
       errorMessage: null,
-      results: describeCredentials(services.metadata.image, users).map(
+      results: describeCredentials(broker.metadata.image, users).map(
         ({ user, errorCode, errorMessage, credentials }) =>
           newDescribeUserScramCredentialsResult({
             user,

@@ -23,7 +23,7 @@ import type { SessionPartition, ShareSession } from '../../share/share-session-c
 import type { AbortedTransaction } from '../../storage/aborted-transaction.ts';
 import type { LogSlice } from '../../storage/partition-log.ts';
 import { didNotFit, MAX_OVERSIZED_READS, readSlice } from '../fetch/read-targets.ts';
-import type { RequestContext, Services } from '../services.ts';
+import type { RequestContext, BrokerContext } from '../context.ts';
 import { findAuthorizedPartition } from './share-session-request.ts';
 
 // Helpers that iterate over fetched batches and select those that contain acquired records.
@@ -125,19 +125,19 @@ interface ReadPass {
 
 /** Partitions with neither records nor an error are omitted. */
 export async function acquireRecords(
-  services: Services,
+  broker: BrokerContext,
   context: RequestContext,
   session: ShareSession,
   limits: AcquireLimits,
 ): Promise<readonly AcquiredPartitionRecords[]> {
-  let wait: ReturnType<Services['delayedFetches']['open']>;
+  let wait: ReturnType<BrokerContext['delayedFetches']['open']>;
   let shares: ReadonlySet<SharePartition> = new Set();
   let isExpired = limits.maxWaitMs <= 0;
   const unsubscribe = context.onClosed(() => wait?.end('closed'));
   try {
     for (;;) {
       const maxBytes = await context.reserveResponseBytes(Math.max(1, limits.maxBytes));
-      const pass = await readSessionPartitions(services, context, session, { ...limits, maxBytes });
+      const pass = await readSessionPartitions(broker, context, session, { ...limits, maxBytes });
       shares = pass.shares;
       if (session.ended) return releaseReads(pass, []);
       if (isExpired || pass.failed.length > 0 || pass.byteLength >= limits.minBytes) {
@@ -157,7 +157,7 @@ export async function acquireRecords(
       if (isExpired) return [];
       if (wait === undefined) {
         // Read once more after registering, in case records arrived in between.
-        wait = services.delayedFetches.open(shares, limits.maxWaitMs);
+        wait = broker.delayedFetches.open(shares, limits.maxWaitMs);
         if (wait === undefined) return [];
         continue;
       }
@@ -174,7 +174,7 @@ export async function acquireRecords(
 }
 
 async function readSessionPartitions(
-  services: Services,
+  broker: BrokerContext,
   context: RequestContext,
   session: ShareSession,
   { maxBytes }: AcquireLimits,
@@ -187,9 +187,9 @@ async function readSessionPartitions(
   // Copy, because the session may change while this function yields.
   const partitions = session.partitions.values().toArray();
   for (const partition of partitions) {
-    const yielded = services.scheduler.yieldIfNeeded(context.connection);
+    const yielded = broker.scheduler.yieldIfNeeded(context.connection);
     if (yielded !== undefined) await yielded;
-    const resolved = findAuthorizedPartition(services, context, partition);
+    const resolved = findAuthorizedPartition(broker, context, partition);
     const fail = (error: ErrorCode): number =>
       failed.push({ partition, error, image: resolved.image, acquired: [], records: [] });
     if (resolved.partition === undefined) {
@@ -197,7 +197,7 @@ async function readSessionPartitions(
       continue;
     }
     const id = { groupId: session.groupId, ...partition };
-    const opened = services.shares.partitions.get(id, {
+    const opened = broker.shares.partitions.get(id, {
       partition: resolved.partition,
       leaderEpoch: resolved.image.leaderEpoch,
     });
@@ -215,7 +215,7 @@ async function readSessionPartitions(
       atLeastOneBatch: byteLength === 0,
       upToOffset: share.fetchLimitOffset,
     };
-    const found = await readSlice(services, share.partition, fromOffset, readLimits, share.readsCommitted);
+    const found = await readSlice(broker, share.partition, fromOffset, readLimits, share.readsCommitted);
     if (found.error !== ErrorCode.NONE) fail(found.error);
     reads.push({ partition, share, image: resolved.image, fromOffset, ...found });
     byteLength += found.slice.byteLength;

@@ -11,10 +11,11 @@ import {
 } from '@moldau/protocol/generated/share-acknowledge.ts';
 import { uuidFromString } from '@moldau/protocol/uuid.ts';
 import { FINAL_EPOCH } from '../../share/share-session-cache.ts';
+import { defineApi } from '../define-api.ts';
 import { addCurrentLeader } from '../leader-partition.ts';
 import { shareAcknowledgeGuard } from './guards.ts';
 import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
-import { defineApi, type RequestContext, type Services } from '../services.ts';
+import type { RequestContext, BrokerContext } from '../context.ts';
 import {
   acknowledge,
   listRequestedPartitions,
@@ -26,8 +27,8 @@ export const shareAcknowledge = defineApi<ShareAcknowledgeRequest, ShareAcknowle
   request: shareAcknowledgeRequest,
   response: shareAcknowledgeResponse,
   guard: shareAcknowledgeGuard,
-  async handle(services, context, request) {
-    if (!isGroupProtocolEnabled(services, 'share'))
+  async handle(broker, context, request) {
+    if (!isGroupProtocolEnabled(broker, 'share'))
       return newShareAcknowledgeResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
     const { groupId, memberId, shareSessionEpoch } = request;
     if (groupId === null || !memberId)
@@ -35,19 +36,19 @@ export const shareAcknowledge = defineApi<ShareAcknowledgeRequest, ShareAcknowle
         errorCode: ErrorCode.INVALID_REQUEST,
         errorMessage: 'The group ID and member ID are required.',
       });
-    const session = resolveShareSession(services, context, { groupId, memberId, shareSessionEpoch }, false);
+    const session = resolveShareSession(broker, context, { groupId, memberId, shareSessionEpoch }, false);
     if (typeof session === 'number') return newShareAcknowledgeResponse({ errorCode: session });
-    const { recordLockDurationMs } = services.shares.getConfig(groupId);
-    const requested = await listRequestedPartitions(services, context, request.topics);
-    const acknowledged = await acknowledge(services, context, session, requested, request.isRenewAck);
-    if (shareSessionEpoch === FINAL_EPOCH) services.shares.sessions.end(session);
+    const { recordLockDurationMs } = broker.shares.getConfig(groupId);
+    const requested = await listRequestedPartitions(broker, context, request.topics);
+    const acknowledged = await acknowledge(broker, context, session, requested, request.isRenewAck);
+    if (shareSessionEpoch === FINAL_EPOCH) broker.shares.sessions.end(session);
     await session.released;
-    return buildAcknowledgeResponse(services, context, acknowledged, recordLockDurationMs);
+    return buildAcknowledgeResponse(broker, context, acknowledged, recordLockDurationMs);
   },
 });
 
 function buildAcknowledgeResponse(
-  services: Services,
+  broker: BrokerContext,
   context: RequestContext,
   acknowledged: readonly AcknowledgeResult[],
   acquisitionLockTimeoutMs: number,
@@ -63,7 +64,7 @@ function buildAcknowledgeResponse(
           errorMessage: failure?.message ?? null,
         });
         if (data.errorCode === ErrorCode.NOT_LEADER_OR_FOLLOWER && image !== undefined)
-          addCurrentLeader(services, context, image, data, response);
+          addCurrentLeader(broker, context, image, data, response);
         return data;
       }),
     });

@@ -17,9 +17,10 @@ import {
   type SessionPartition,
   type ShareSession,
 } from '../../share/share-session-cache.ts';
+import { defineApi } from '../define-api.ts';
 import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
 import { addCurrentLeader } from '../leader-partition.ts';
-import { defineApi, type RequestContext, type Services } from '../services.ts';
+import type { RequestContext, BrokerContext } from '../context.ts';
 import { type AcquiredPartitionRecords, acquireRecords } from './acquire-records.ts';
 import { shareFetchGuard } from './guards.ts';
 import {
@@ -37,11 +38,11 @@ export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
   request: shareFetchRequest,
   response: shareFetchResponse,
   guard: shareFetchGuard,
-  async handle(services, context, request) {
+  async handle(broker, context, request) {
     const { groupId, memberId, shareSessionEpoch: epoch } = request;
     const failed = (errorCode: ErrorCode, errorMessage: string | null = null): ShareFetchResponse =>
       newShareFetchResponse({ errorCode, errorMessage });
-    if (!isGroupProtocolEnabled(services, 'share')) return failed(ErrorCode.UNSUPPORTED_VERSION);
+    if (!isGroupProtocolEnabled(broker, 'share')) return failed(ErrorCode.UNSUPPORTED_VERSION);
     if (groupId === null || !memberId)
       return failed(ErrorCode.INVALID_REQUEST, 'The group ID and member ID are required.');
     const { maxWaitMs, minBytes, maxBytes, maxRecords } = request;
@@ -50,31 +51,31 @@ export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
         ErrorCode.INVALID_REQUEST,
         'A renew acknowledgement must set maxWaitMs, minBytes, maxBytes and maxRecords to 0.',
       );
-    const requested = await listRequestedPartitions(services, context, request.topics);
+    const requested = await listRequestedPartitions(broker, context, request.topics);
     if (epoch === INITIAL_EPOCH && requested.some(({ batches }) => batches.length > 0))
       return failed(
         ErrorCode.INVALID_REQUEST,
         'The first request of a share session must not contain acknowledgements.',
       );
     const session = resolveShareSession(
-      services,
+      broker,
       context,
       { groupId, memberId, shareSessionEpoch: epoch },
       true,
     );
     if (typeof session === 'number') return failed(session);
-    const added = await updateSessionPartitions(services, context, session, request, requested);
+    const added = await updateSessionPartitions(broker, context, session, request, requested);
     if (added === undefined) {
-      services.shares.sessions.end(session);
+      broker.shares.sessions.end(session);
       return failed(ErrorCode.SHARE_SESSION_LIMIT_REACHED);
     }
-    await services.scheduler.yieldIfNeeded(context.connection);
-    const config = services.shares.getConfig(groupId);
-    const acknowledged = await acknowledge(services, context, session, requested, request.isRenewAck);
-    if (epoch === FINAL_EPOCH) services.shares.sessions.end(session);
+    await broker.scheduler.yieldIfNeeded(context.connection);
+    const config = broker.shares.getConfig(groupId);
+    const acknowledged = await acknowledge(broker, context, session, requested, request.isRenewAck);
+    if (epoch === FINAL_EPOCH) broker.shares.sessions.end(session);
     await session.released;
-    const fetched = await acquireForRequest(services, context, session, request, acknowledged);
-    return buildShareFetchResponse(services, context, config.recordLockDurationMs, {
+    const fetched = await acquireForRequest(broker, context, session, request, acknowledged);
+    return buildShareFetchResponse(broker, context, config.recordLockDurationMs, {
       added: epoch === FINAL_EPOCH ? [] : added,
       fetched,
       acknowledged,
@@ -84,7 +85,7 @@ export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
 
 /** Returns the partitions that are new to the session, or undefined if the partition limit is reached. */
 async function updateSessionPartitions(
-  { shares: { sessions }, scheduler }: Services,
+  { shares: { sessions }, scheduler }: BrokerContext,
   context: RequestContext,
   session: ShareSession,
   { forgottenTopicsData }: ShareFetchRequest,
@@ -106,7 +107,7 @@ async function updateSessionPartitions(
 }
 
 async function acquireForRequest(
-  services: Services,
+  broker: BrokerContext,
   context: RequestContext,
   session: ShareSession,
   request: ShareFetchRequest,
@@ -114,11 +115,11 @@ async function acquireForRequest(
 ): Promise<readonly AcquiredPartitionRecords[]> {
   const fetchesNothing = request.isRenewAck || request.maxRecords <= 0 || request.maxBytes <= 0;
   if (request.shareSessionEpoch === FINAL_EPOCH || fetchesNothing) return [];
-  return acquireRecords(services, context, session, {
+  return acquireRecords(broker, context, session, {
     // Do not wait if an acknowledgement failed, so that the client learns of it promptly.
     maxWaitMs: acknowledged.some(({ failure }) => failure !== undefined) ? 0 : request.maxWaitMs,
     minBytes: Math.max(1, request.minBytes),
-    maxBytes: Math.min(request.maxBytes, services.config.fetchMaxBytes),
+    maxBytes: Math.min(request.maxBytes, broker.config.fetchMaxBytes),
     maxRecords: request.maxRecords,
     batchSize: Math.max(1, request.batchSize),
     strict: request.shareAcquireMode === RECORD_LIMIT,
@@ -133,7 +134,7 @@ interface ShareFetchResults {
 }
 
 async function buildShareFetchResponse(
-  services: Services,
+  broker: BrokerContext,
   context: RequestContext,
   acquisitionLockTimeoutMs: number,
   { added, fetched, acknowledged }: ShareFetchResults,
@@ -158,11 +159,11 @@ async function buildShareFetchResponse(
   };
   const redirect = (data: PartitionData, error: ErrorCode, image: PartitionImage | undefined): void => {
     if (error === ErrorCode.NOT_LEADER_OR_FOLLOWER && image !== undefined)
-      addCurrentLeader(services, context, image, data, response);
+      addCurrentLeader(broker, context, image, data, response);
   };
-  await services.scheduler.forEach(context.connection, added, partitionData);
+  await broker.scheduler.forEach(context.connection, added, partitionData);
   let bytes = 0;
-  await services.scheduler.forEach(
+  await broker.scheduler.forEach(
     context.connection,
     fetched,
     ({ partition, error, image, acquired, records }) => {
@@ -174,7 +175,7 @@ async function buildShareFetchResponse(
       redirect(data, error, image);
     },
   );
-  await services.scheduler.forEach(context.connection, acknowledged, ({ partition, failure, image }) => {
+  await broker.scheduler.forEach(context.connection, acknowledged, ({ partition, failure, image }) => {
     if (failure === undefined) partitionData(partition).acknowledgeErrorCode = ErrorCode.NONE;
     else {
       const data = partitionData(partition);
@@ -183,7 +184,7 @@ async function buildShareFetchResponse(
       redirect(data, failure.error, image);
     }
   });
-  const { quotas, clock } = services;
+  const { quotas, clock } = broker;
   // The records are already acquired, so they are returned even if the client is throttled.
   if (quotas.active && bytes > 0) context.throttle(quotas.recordFetch(context, bytes, clock.monotonic()));
   return response;

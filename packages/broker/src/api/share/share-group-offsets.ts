@@ -27,9 +27,9 @@ import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { ZERO_UUID } from '@moldau/protocol/uuid.ts';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { ChunkLevel } from '../chunking.ts';
+import { defineApi } from '../define-api.ts';
 import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
 import { GROUP_DENIED_MESSAGE, type Guard, splitByAccess, TOPIC_DENIED_MESSAGE } from '../guard.ts';
-import { defineApi } from '../services.ts';
 
 // ACL checks. Describing offsets needs DESCRIBE on the group and on each topic. Altering them needs READ on
 // the group, and deleting them needs DELETE. Both also need READ on each topic.
@@ -143,9 +143,9 @@ export const describeShareGroupOffsets = defineApi<
     ],
     size: CHUNK_SIZE,
   },
-  handle: (services, _context, request) =>
-    isGroupProtocolEnabled(services, 'share')
-      ? services.groups.describeShareGroupOffsets(request)
+  handle: (broker, _context, request) =>
+    isGroupProtocolEnabled(broker, 'share')
+      ? broker.groups.describeShareGroupOffsets(request)
       : newDescribeShareGroupOffsetsResponse({
           groups: request.groups.map(({ groupId }) =>
             newDescribeShareGroupOffsetsResponseGroup({ groupId, ...DISABLED }),
@@ -167,9 +167,9 @@ export const alterShareGroupOffsets = defineApi<
     ],
     size: CHUNK_SIZE,
   },
-  handle: (services, _context, request) =>
-    isGroupProtocolEnabled(services, 'share')
-      ? services.groups.alterShareGroupOffsets(request)
+  handle: (broker, _context, request) =>
+    isGroupProtocolEnabled(broker, 'share')
+      ? broker.groups.alterShareGroupOffsets(request)
       : newAlterShareGroupOffsetsResponse(DISABLED),
 });
 
@@ -181,8 +181,8 @@ export const deleteShareGroupOffsets = defineApi<
   response: deleteShareGroupOffsetsResponse,
   guard: deleteShareGroupOffsetsGuard,
   chunking: { levels: [{ ...TOPIC_LEVEL, responseField: 'responses' }], size: CHUNK_SIZE },
-  handle: (services, _context, request) =>
-    isGroupProtocolEnabled(services, 'share')
-      ? services.groups.deleteShareGroupOffsets(request)
+  handle: (broker, _context, request) =>
+    isGroupProtocolEnabled(broker, 'share')
+      ? broker.groups.deleteShareGroupOffsets(request)
       : newDeleteShareGroupOffsetsResponse(DISABLED),
 });

@@ -30,9 +30,9 @@ import {
   type WriteShareGroupStateRequest,
   type WriteShareGroupStateResponse,
 } from '@moldau/protocol/generated/write-share-group-state.ts';
+import { defineApi } from '../define-api.ts';
 import { shareStateGuard } from './guards.ts';
 import type { ChunkSpec } from '../chunking.ts';
-import { defineApi } from '../services.ts';
 
 /** Chunks are small because each partition requires a decision and a record. */
 const chunking: ChunkSpec = {

@@ -15,9 +15,9 @@ import {
   shareGroupHeartbeatResponse,
   type ShareGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/share-group-heartbeat.ts';
+import { defineApi } from '../define-api.ts';
 import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
 import { GROUP_OPERATIONS } from '../guard.ts';
-import { defineApi } from '../services.ts';
 import { shareGroupDescribeGuard, shareGroupHeartbeatGuard } from './guards.ts';
 
 export const shareGroupHeartbeat = defineApi<ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse>({
@@ -25,9 +25,9 @@ export const shareGroupHeartbeat = defineApi<ShareGroupHeartbeatRequest, ShareGr
   response: shareGroupHeartbeatResponse,
   onArrayTooLong: newShareGroupHeartbeatResponse,
   guard: shareGroupHeartbeatGuard,
-  handle: (services, context, request) =>
-    isGroupProtocolEnabled(services, 'share')
-      ? services.groups.shareGroupHeartbeat(request, context)
+  handle: (broker, context, request) =>
+    isGroupProtocolEnabled(broker, 'share')
+      ? broker.groups.shareGroupHeartbeat(request, context)
       : newShareGroupHeartbeatResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION }),
 });
 
@@ -36,14 +36,14 @@ export const shareGroupDescribe = defineApi<ShareGroupDescribeRequest, ShareGrou
   response: shareGroupDescribeResponse,
   guard: shareGroupDescribeGuard,
   chunking: { levels: [{ requestField: 'groupIds', responseField: 'groups', keyFields: [] }], size: 100 },
-  async handle(services, _context, request) {
-    if (!isGroupProtocolEnabled(services, 'share')) {
+  async handle(broker, _context, request) {
+    if (!isGroupProtocolEnabled(broker, 'share')) {
       const errorCode = ErrorCode.UNSUPPORTED_VERSION;
       return newShareGroupDescribeResponse({
         groups: request.groupIds.map((groupId) => newDescribedGroup({ groupId, errorCode })),
       });
     }
-    const response = await services.groups.shareGroupDescribe(request);
+    const response = await broker.groups.shareGroupDescribe(request);
     if (request.includeAuthorizedOperations)
       for (const group of response.groups)
         if (group.errorCode === ErrorCode.NONE) group.authorizedOperations = GROUP_OPERATIONS;

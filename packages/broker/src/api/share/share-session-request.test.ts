@@ -3,7 +3,7 @@ import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { CooperativeScheduler } from '../../resources/cooperative-scheduler.ts';
 import { ShareSession } from '../../share/share-session-cache.ts';
-import type { RequestContext, Services } from '../services.ts';
+import type { RequestContext, BrokerContext } from '../context.ts';
 import { acknowledge, listRequestedPartitions } from './share-session-request.ts';
 
 const MANY = 1000;
@@ -18,10 +18,10 @@ test('many partitions are deduplicated and acknowledged in time slices', async (
       setImmediate(callback);
     },
   };
-  const services = {
+  const broker = {
     scheduler: new CooperativeScheduler(clock as never),
     metadata: { image: { topicNamesById: new Map() } },
-  } as unknown as Services;
+  } as unknown as BrokerContext;
   const context = { connection: {} } as RequestContext;
   const acknowledgementBatches = [{ firstOffset: 0, lastOffset: 0, acknowledgeTypes: [1] }];
   const topic = {
@@ -31,12 +31,12 @@ test('many partitions are deduplicated and acknowledged in time slices', async (
       acknowledgementBatches,
     })),
   };
-  const requested = await listRequestedPartitions(services, context, [topic, topic]);
+  const requested = await listRequestedPartitions(broker, context, [topic, topic]);
   assert.equal(requested.length, MANY);
   // Four elements take 2 ms of this clock.
   assert.ok(iterations > MANY / 4, `${iterations} event loop iterations`);
   iterations = 0;
-  const acknowledged = await acknowledge(services, context, new ShareSession('g', 'm'), requested, false);
+  const acknowledged = await acknowledge(broker, context, new ShareSession('g', 'm'), requested, false);
   assert.deepEqual(
     new Set(acknowledged.map(({ failure }) => failure?.error)),
     new Set([ErrorCode.UNKNOWN_TOPIC_ID]),

@@ -6,7 +6,7 @@ import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts'
 import { AcknowledgeType, type AcknowledgedBatch, type AcknowledgeError } from '../../share/delivery.ts';
 import { INITIAL_EPOCH, type SessionPartition, type ShareSession } from '../../share/share-session-cache.ts';
 import { findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';
-import type { RequestContext, Services } from '../services.ts';
+import type { RequestContext, BrokerContext } from '../context.ts';
 
 /** One partition of a request, with its acknowledgements. */
 export interface RequestedPartition {
@@ -27,7 +27,7 @@ export interface RequestedTopic {
  * request could repeat an acknowledgement thousands of times.
  */
 export async function listRequestedPartitions(
-  { scheduler }: Services,
+  { scheduler }: BrokerContext,
   { connection }: RequestContext,
   topics: readonly RequestedTopic[],
 ): Promise<RequestedPartition[]> {
@@ -48,7 +48,7 @@ function* iteratePartitions(topics: readonly RequestedTopic[]): Generator<Reques
 
 /** Returns the member's session, or an error. Creates one only if `canCreate` is set. */
 export function resolveShareSession(
-  { shares }: Services,
+  { shares }: BrokerContext,
   context: RequestContext,
   request: { readonly groupId: string; readonly memberId: string; readonly shareSessionEpoch: number },
   canCreate: boolean,
@@ -62,15 +62,15 @@ export function resolveShareSession(
 
 /** Returns the partition if the client may read it and this broker leads it, else the error. */
 export function findAuthorizedPartition(
-  services: Services,
+  broker: BrokerContext,
   context: RequestContext,
   { topicId, partition }: SessionPartition,
 ): LeaderLookup {
-  const name = services.metadata.image.topicNamesById.get(topicId);
+  const name = broker.metadata.image.topicNamesById.get(topicId);
   if (name === undefined) return failedLookup(ErrorCode.UNKNOWN_TOPIC_ID);
-  if (!services.access.isAllowed(context, AclOperation.READ, ResourceType.TOPIC, name))
+  if (!broker.access.isAllowed(context, AclOperation.READ, ResourceType.TOPIC, name))
     return failedLookup(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
-  return findLeaderPartition(services, name, partition);
+  return findLeaderPartition(broker, name, partition);
 }
 
 const failedLookup = (error: ErrorCode): LeaderLookup => ({
@@ -93,7 +93,7 @@ const ACKNOWLEDGE_CONCURRENCY = 100;
 
 /** Applies the acknowledgements and resolves once they are durable. */
 export async function acknowledge(
-  services: Services,
+  broker: BrokerContext,
   context: RequestContext,
   session: ShareSession,
   requested: readonly RequestedPartition[],
@@ -102,17 +102,17 @@ export async function acknowledge(
   const withAcks = requested.filter(({ batches }) => batches.length > 0);
   const acknowledged: AcknowledgeResult[] = [];
   for (let from = 0; from < withAcks.length; from += ACKNOWLEDGE_CONCURRENCY) {
-    await services.scheduler.yieldIfNeeded(context.connection);
+    await broker.scheduler.yieldIfNeeded(context.connection);
     const inFlight = withAcks
       .slice(from, from + ACKNOWLEDGE_CONCURRENCY)
-      .map((entry) => acknowledgePartition(services, context, session, entry, allowsRenew));
+      .map((entry) => acknowledgePartition(broker, context, session, entry, allowsRenew));
     acknowledged.push(...(await Promise.all(inFlight)));
   }
   return acknowledged;
 }
 
 async function acknowledgePartition(
-  services: Services,
+  broker: BrokerContext,
   context: RequestContext,
   { groupId, memberId }: ShareSession,
   { partition, batches }: RequestedPartition,
@@ -120,10 +120,10 @@ async function acknowledgePartition(
 ): Promise<AcknowledgeResult> {
   const invalid = validateAcknowledgements(batches, allowsRenew);
   if (invalid !== undefined) return { partition, failure: invalid, image: undefined };
-  const resolved = findAuthorizedPartition(services, context, partition);
+  const resolved = findAuthorizedPartition(broker, context, partition);
   if (resolved.partition === undefined)
     return { partition, failure: { error: resolved.error, message: '' }, image: resolved.image };
-  const share = services.shares.partitions.find({ groupId, ...partition });
+  const share = broker.shares.partitions.find({ groupId, ...partition });
   const failure =
     share === undefined
       ? { error: ErrorCode.INVALID_RECORD_STATE, message: 'No records of this partition are acquired.' }

@@ -71,7 +71,7 @@ function withTopic(body: (fixture: Fixture) => Promise<void>, options: ClusterOp
 function installFakeCoordinator(cluster: SimulatedCluster): FakeCoordinator {
   const coordinator = new FakeCoordinator();
   for (const broker of cluster.running.brokers)
-    Object.assign(broker.services, { partitionVerifier: coordinator });
+    Object.assign(broker.context, { partitionVerifier: coordinator });
   return coordinator;
 }
 

@@ -37,7 +37,7 @@ import {
   type ListTransactionsResponse,
   newListTransactionsResponse,
 } from '@moldau/protocol/generated/list-transactions.ts';
-import { defineApi } from '../services.ts';
+import { defineApi } from '../define-api.ts';
 import {
   addOffsetsToTxnGuard,
   addPartitionsToTxnGuard,
@@ -51,7 +51,7 @@ export const initProducerId = defineApi<InitProducerIdRequest, InitProducerIdRes
   request: initProducerIdRequest,
   response: initProducerIdResponse,
   guard: initProducerIdGuard,
-  handle: (services, context, request) => services.transactions.initProducerId(request, context),
+  handle: (broker, context, request) => broker.transactions.initProducerId(request, context),
 });
 
 /** From v4, only brokers send this request, and it can cover many transactions. */
@@ -69,9 +69,9 @@ export const addPartitionsToTxn = defineApi<AddPartitionsToTxnRequest, AddPartit
     ],
     size: 100,
   },
-  handle: (services, context, request) =>
-    services.transactions.addPartitionsToTxn(request, context, () =>
-      services.scheduler.yieldIfNeeded(context.connection),
+  handle: (broker, context, request) =>
+    broker.transactions.addPartitionsToTxn(request, context, () =>
+      broker.scheduler.yieldIfNeeded(context.connection),
     ),
 });
 
@@ -79,14 +79,14 @@ export const addOffsetsToTxn = defineApi<AddOffsetsToTxnRequest, AddOffsetsToTxn
   request: addOffsetsToTxnRequest,
   response: addOffsetsToTxnResponse,
   guard: addOffsetsToTxnGuard,
-  handle: (services, context, request) => services.transactions.addOffsetsToTxn(request, context),
+  handle: (broker, context, request) => broker.transactions.addOffsetsToTxn(request, context),
 });
 
 export const endTxn = defineApi<EndTxnRequest, EndTxnResponse>({
   request: endTxnRequest,
   response: endTxnResponse,
   guard: endTxnGuard,
-  handle: (services, context, request) => services.transactions.endTxn(request, context),
+  handle: (broker, context, request) => broker.transactions.endTxn(request, context),
 });
 
 export const describeTransactions = defineApi<DescribeTransactionsRequest, DescribeTransactionsResponse>({
@@ -97,7 +97,7 @@ export const describeTransactions = defineApi<DescribeTransactionsRequest, Descr
     levels: [{ requestField: 'transactionalIds', responseField: 'transactionStates', keyFields: [] }],
     size: 100,
   },
-  handle: (services, _context, request) => services.transactions.describeTransactions(request),
+  handle: (broker, _context, request) => broker.transactions.describeTransactions(request),
 });
 
 export const listTransactions = defineApi<ListTransactionsRequest, ListTransactionsResponse>({

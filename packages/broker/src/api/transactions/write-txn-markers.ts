@@ -19,9 +19,10 @@ import {
 } from '@moldau/protocol/generated/write-txn-markers.ts';
 import { GROUP_METADATA_TOPIC } from '../../config/internal-topics.ts';
 import type { TransactionMarker } from '../../partition/transaction-marker.ts';
+import { defineApi } from '../define-api.ts';
 import { writeTxnMarkersGuard } from './guards.ts';
 import { findLeaderPartition } from '../leader-partition.ts';
-import { defineApi, type Services } from '../services.ts';
+import type { BrokerContext } from '../context.ts';
 
 export const writeTxnMarkers = defineApi<WriteTxnMarkersRequest, WriteTxnMarkersResponse>({
   request: writeTxnMarkersRequest,
@@ -46,14 +47,14 @@ export const writeTxnMarkers = defineApi<WriteTxnMarkersRequest, WriteTxnMarkers
     ],
     size: 100,
   },
-  async handle(services, _context, request) {
-    const markers = await Promise.all(request.markers.map((marker) => writeMarker(services, marker)));
+  async handle(broker, _context, request) {
+    const markers = await Promise.all(request.markers.map((marker) => writeMarker(broker, marker)));
     return newWriteTxnMarkersResponse({ markers: mergeByProducer(markers) });
   },
 });
 
 async function writeMarker(
-  services: Services,
+  broker: BrokerContext,
   requested: WritableTxnMarker,
 ): Promise<WritableTxnMarkerResult> {
   const marker: TransactionMarker = {
@@ -65,7 +66,7 @@ async function writeMarker(
   };
   const topics = requested.topics.map(async ({ name, partitionIndexes }) => {
     const partitions = partitionIndexes.map(async (partitionIndex) => {
-      const errorCode = await appendMarker(services, name, partitionIndex, marker);
+      const errorCode = await appendMarker(broker, name, partitionIndex, marker);
       return newWritableTxnMarkerPartitionResult({ partitionIndex, errorCode });
     });
     return newWritableTxnMarkerTopicResult({ name, partitions: await Promise.all(partitions) });
@@ -74,15 +75,15 @@ async function writeMarker(
 }
 
 function appendMarker(
-  services: Services,
+  broker: BrokerContext,
   topic: string,
   index: number,
   marker: TransactionMarker,
 ): Promise<ErrorCode> {
-  const resolved = findLeaderPartition(services, topic, index);
+  const resolved = findLeaderPartition(broker, topic, index);
   if (resolved.partition === undefined) return Promise.resolve(toMarkerError(resolved.error));
   if (topic === GROUP_METADATA_TOPIC)
-    return services.groups.completeTransaction(index, marker).then(toMarkerError);
+    return broker.groups.completeTransaction(index, marker).then(toMarkerError);
   const { partition, image } = resolved;
   return new Promise((resolve) => {
     partition.appendMarker(marker, image.leaderEpoch, ({ error }) => resolve(error));

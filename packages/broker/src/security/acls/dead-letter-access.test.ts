@@ -41,7 +41,7 @@ async function setUp(cluster: SimulatedCluster) {
   const [admin, alice] = [await cluster.connect(), await cluster.connect(1)];
   await handshake(alice, 'PLAIN');
   await authenticate(alice, '\0alice\0pw');
-  const metadata = () => cluster.running.brokers[0]!.services.metadata;
+  const metadata = () => cluster.running.brokers[0]!.context.metadata;
   const commit = (change: MetadataChange) => metadata().propose(() => ({ changes: [change], response: 0 }));
   const grant = (...added: AclBinding[]) => commit({ kind: 'acls-changed', added, removed: [] });
   const revoke = (...removed: AclBinding[]) => commit({ kind: 'acls-changed', added: [], removed });

@@ -5,7 +5,7 @@ import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/generate
 import { updateFeaturesRequest, updateFeaturesResponse } from '@moldau/protocol/generated/update-features.ts';
 import { sendRequest } from '../../test-support/requests/send-request.ts';
 import { simulate } from '../../test-support/simulation/simulated-cluster.ts';
-import { MAX_UNCHUNKED_ELEMENTS } from './services.ts';
+import { MAX_UNCHUNKED_ELEMENTS } from './define-api.ts';
 
 test('a request that cannot be chunked is accepted up to the array limit and rejected above it', () =>
   simulate({}, async (cluster) => {

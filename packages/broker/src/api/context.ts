@@ -1,10 +1,7 @@
-// The interface between the dispatcher and the API handlers. A handler receives a decoded request, calls the
-// services and builds the response.
+// The state that an API handler receives, by scope: the process, one broker, one connection and one request.
 import type { Codec } from '@moldau/protocol';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock, Random } from '@moldau/runtime';
 import type { BrokerConfig } from '../config/broker-config.ts';
-import { errorOutcome, type Outcome } from '../config/outcome.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import type { PartitionVerifier } from '../coordinator/transaction/partition-verifier.ts';
 import type { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts';
@@ -23,30 +20,10 @@ import type { SaslAuthenticator } from '../security/sasl/authenticator.ts';
 import type { ShareGroupServices } from '../share/share-group-services.ts';
 import type { PooledBuffer } from '../storage/buffer-pool.ts';
 import type { LogStore } from '../storage/partition-log.ts';
-import { type ChunkSpec, withChunking } from './chunking.ts';
 import type { DelayedFetches } from './fetch/delayed-fetches.ts';
 import type { FetchSessionCache } from './fetch/fetch-session.ts';
-import { type Guard, withGuard } from './guard.ts';
 
-// Some requests must be processed atomically, such as a subscription, an assignment or a filter. They cannot
-// be split into chunks, so their arrays are limited to a length far above what any client sends.
-
-/** Sorting this many names takes about 10 ms. */
-export const MAX_UNCHUNKED_ELEMENTS = 20_000;
-
-/** Returns an error if a top-level array of the request is too long, else undefined. */
-export function checkArrayLengths(request: object): Outcome | undefined {
-  for (const [name, list] of Object.entries(request)) {
-    if (Array.isArray(list) && list.length > MAX_UNCHUNKED_ELEMENTS)
-      return errorOutcome(
-        ErrorCode.INVALID_REQUEST,
-        `The request has ${list.length} ${name}; the limit is ${MAX_UNCHUNKED_ELEMENTS}.`,
-      );
-  }
-  return undefined;
-}
-
-export interface Services {
+export interface BrokerContext {
   readonly brokerId: number;
   readonly clock: Clock;
   readonly random: Random;
@@ -140,44 +117,20 @@ export interface RequestContext {
   onSent(callback: () => void): void;
 }
 
-/** The definition of one API: its codecs, ACL check and handler. */
-export interface Api<Request, Response> {
+/** An API's codecs and handler. */
+export interface ApiHandler<Request, Response> {
   readonly request: Codec<Request>;
   readonly response: Codec<Response>;
-  /**
-   * The ACL check, which runs if an authorizer is configured. Without a guard, the handler must do any checks
-   * itself.
-   */
-  readonly guard?: Guard<Request, Response>;
-  /** How to split a large request into chunks. The guard and the handler run once per chunk. */
-  readonly chunking?: ChunkSpec | readonly ChunkSpec[];
-  /** For a request that cannot be chunked: builds the error response if one of its arrays is too long. */
-  readonly onArrayTooLong?: (error: Outcome) => Response;
   /**
    * Handles the request. Returns undefined if the client expects no response. Kafka errors belong in the
    * response. An exception is treated as a bug and closes the connection.
    */
   handle(
-    services: Services,
+    broker: BrokerContext,
     context: RequestContext,
     request: Request,
   ): Response | undefined | Promise<Response | undefined>;
 }
 
-/** An Api with its types erased, as the dispatcher uses it. */
-export type AnyApi = Omit<Api<unknown, unknown>, 'guard' | 'chunking' | 'onArrayTooLong'>;
-
-/** Wraps an API's handler with its guard and its chunking or length check, and erases its types. */
-export function defineApi<Request, Response>(api: Api<Request, Response>): AnyApi {
-  const { guard, chunking, onArrayTooLong } = api;
-  const guardedApi: AnyApi = guard === undefined ? api : withGuard(api, guard);
-  if (chunking !== undefined) return withChunking(guardedApi, [chunking].flat());
-  if (onArrayTooLong === undefined) return guardedApi;
-  return {
-    ...guardedApi,
-    handle(services, context, request) {
-      const error = checkArrayLengths(request as object);
-      return error === undefined ? guardedApi.handle(services, context, request) : onArrayTooLong(error);
-    },
-  };
-}
+/** An API with its types erased, as the dispatcher uses it. */
+export type AnyApi = ApiHandler<unknown, unknown>;

@@ -1,0 +1,54 @@
+// Defines an API: its codecs, ACL check, audit entries and handler. `defineApi` composes them:
+//
+//   dispatcher -> audit -> chunking or length check -> guard -> handler
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { errorOutcome, type Outcome } from '../config/outcome.ts';
+import { type ChunkSpec, withChunking } from './chunking.ts';
+import type { AnyApi, ApiHandler } from './context.ts';
+import { type Guard, withGuard } from './guard.ts';
+
+// Some requests must be processed atomically, such as a subscription, an assignment or a filter. They cannot
+// be split into chunks, so their arrays are limited to a length far above what any client sends.
+
+/** Sorting this many names takes about 10 ms. */
+export const MAX_UNCHUNKED_ELEMENTS = 20_000;
+
+/** Returns an error if a top-level array of the request is too long, else undefined. */
+export function checkArrayLengths(request: object): Outcome | undefined {
+  for (const [name, list] of Object.entries(request)) {
+    if (Array.isArray(list) && list.length > MAX_UNCHUNKED_ELEMENTS)
+      return errorOutcome(
+        ErrorCode.INVALID_REQUEST,
+        `The request has ${list.length} ${name}; the limit is ${MAX_UNCHUNKED_ELEMENTS}.`,
+      );
+  }
+  return undefined;
+}
+
+/** The definition of one API. */
+export interface Api<Request, Response> extends ApiHandler<Request, Response> {
+  /**
+   * The ACL check, which runs if an authorizer is configured. Without a guard, the handler must do any checks
+   * itself.
+   */
+  readonly guard?: Guard<Request, Response>;
+  /** How to split a large request into chunks. The guard and the handler run once per chunk. */
+  readonly chunking?: ChunkSpec | readonly ChunkSpec[];
+  /** For a request that cannot be chunked: builds the error response if one of its arrays is too long. */
+  readonly onArrayTooLong?: (error: Outcome) => Response;
+}
+
+/** Wraps an API's handler with its guard and its chunking or length check, and erases its types. */
+export function defineApi<Request, Response>(api: Api<Request, Response>): AnyApi {
+  const { guard, chunking, onArrayTooLong } = api;
+  const guardedApi: AnyApi = guard === undefined ? api : withGuard(api, guard);
+  if (chunking !== undefined) return withChunking(guardedApi, [chunking].flat());
+  if (onArrayTooLong === undefined) return guardedApi;
+  return {
+    ...guardedApi,
+    handle(broker, context, request) {
+      const error = checkArrayLengths(request as object);
+      return error === undefined ? guardedApi.handle(broker, context, request) : onArrayTooLong(error);
+    },
+  };
+}
