@@ -15,7 +15,7 @@ export type NewTopic =
  * @internal
  * @throws Error with Kafka's message if the topic is invalid
  */
-export async function createTopic({ services }: Broker, name: string, topic: NewTopic): Promise<void> {
+export async function createTopic({ context: broker }: Broker, name: string, topic: NewTopic): Promise<void> {
   const { partitions = 1, configs = {} } = typeof topic === 'number' ? { partitions: topic } : topic;
   const spec = {
     name,
@@ -24,10 +24,10 @@ export async function createTopic({ services }: Broker, name: string, topic: New
     assignments: [],
     configs: Object.entries(configs).map(([key, value]) => ({ name: key, value: String(value) })),
   };
-  const { config, random } = services;
+  const { config, random } = broker;
   const context = { config, random, validateOnly: false };
-  const [created] = await services.metadata.propose((image) => createTopics(image, [spec], context));
+  const [created] = await broker.metadata.propose((image) => createTopics(image, [spec], context));
   if (created === undefined || created.errorCode !== 0)
     throw new Error(`cannot create topic ${name}: ${created?.errorMessage ?? `error ${created?.errorCode}`}`);
-  await services.partitions.whenIdle();
+  await broker.partitions.whenIdle();
 }

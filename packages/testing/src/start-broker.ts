@@ -208,7 +208,7 @@ export class TestBroker {
     target: { readonly group: string } | { readonly transactionalId: string },
     to?: number,
   ): Promise<number> {
-    const { groups, transactions } = this.#firstBroker;
+    const { groups, transactions } = this.#firstBroker.context;
     return 'group' in target
       ? this.moveLeader('__consumer_offsets', groups.partitionFor(target.group), to)
       : this.moveLeader('__transaction_state', transactions.partitionFor(target.transactionalId), to);

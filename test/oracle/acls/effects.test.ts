@@ -10,7 +10,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ensureInternalTopic } from '@moldau/broker/api/auto-create-topic.ts';
-import type { Services } from '@moldau/broker/api/services.ts';
+import type { BrokerContext } from '@moldau/broker/api/context.ts';
 import {
   AclOperation,
   PatternType,
@@ -254,7 +254,7 @@ const SHARE_ACTIONS: readonly Action[] = [
 ];
 
 /** The metadata and the extent of every topic's first partition, as comparable text by key. */
-function snapshot({ metadata: { image }, partitions }: Services): Map<string, string> {
+function snapshot({ metadata: { image }, partitions }: BrokerContext): Map<string, string> {
   const state = new Map<string, string>();
   const text = (value: unknown): string =>
     JSON.stringify(value, (_, each: unknown) => (each instanceof Map ? [...each] : each));
@@ -302,7 +302,7 @@ function withPrefix<Value>(value: Value, prefix: string): Value {
 
 /** Returns the requests whose effects differ from the expected ones. */
 async function runRound(cluster: SimulatedCluster, acls: readonly Acl[]): Promise<string[]> {
-  const { services } = cluster.running.brokers[0]!;
+  const { context: broker } = cluster.running.brokers[0]!;
   const everything = [
     ResourceType.TOPIC,
     ResourceType.GROUP,
@@ -322,7 +322,7 @@ async function runRound(cluster: SimulatedCluster, acls: readonly Acl[]): Promis
     host: 'client',
   }));
   const added = [...everything, ...roundAcls].map((acl) => ({ ...acl, principal: 'User:ANONYMOUS' }));
-  await services.metadata.propose(() => ({
+  await broker.metadata.propose(() => ({
     changes: [{ kind: 'acls-changed', added, removed: [] }],
     response: 0,
   }));
@@ -341,10 +341,10 @@ async function runRound(cluster: SimulatedCluster, acls: readonly Acl[]): Promis
     prefix: string,
     ignored = '',
   ): Promise<void> => {
-    const before = snapshot(services);
+    const before = snapshot(broker);
     await requestByName(client, api, withPrefix(fields, prefix), version);
     await cluster.sleep(PROPAGATION_MS);
-    const after = snapshot(services);
+    const after = snapshot(broker);
     const changed = [...new Set([...before.keys(), ...after.keys()])].filter(
       (key) => key !== ignored && before.get(key) !== after.get(key),
     );
@@ -358,7 +358,7 @@ async function runRound(cluster: SimulatedCluster, acls: readonly Acl[]): Promis
   for (const each of CLUSTER_ACTIONS) await runAction(each, PREFIX);
   // As in Kafka, READ on the group alone is enough to create the empty share group in __consumer_offsets.
   const mayCreateGroup = isGranted(acls, 'GROUP READ') ? OFFSETS : '';
-  await ensureInternalTopic(services, '__share_group_state');
+  await ensureInternalTopic(broker, '__share_group_state');
   await cluster.sleep(PROPAGATION_MS);
   for (const each of SHARE_ACTIONS)
     for (const prefix of [FORBIDDEN, PREFIX]) await runAction(each, prefix, mayCreateGroup);

@@ -17,27 +17,52 @@ import type { AccessControl } from '../security/acls/access-control.ts';
 import type { ClientQuotas } from '../security/quotas/client-quotas.ts';
 import type { MutationQuotas } from '../security/quotas/mutation-quotas.ts';
 import type { SaslAuthenticator } from '../security/sasl/authenticator.ts';
+import type { Membership } from '../security/sasl/peer-authentication.ts';
 import type { ShareGroupServices } from '../share/share-group-services.ts';
 import type { PooledBuffer } from '../storage/buffer-pool.ts';
 import type { LogStore } from '../storage/partition-log.ts';
 import type { DelayedFetches } from './fetch/delayed-fetches.ts';
 import type { FetchSessionCache } from './fetch/fetch-session.ts';
 
-export interface BrokerContext {
-  readonly brokerId: number;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly config: BrokerConfig;
-  readonly metadata: MetadataStore;
-  readonly partitions: PartitionManager;
-  readonly logs: LogStore;
-  /** The data directory, as shown to administrators. */
-  readonly dataDirectory: string;
+/** The part of the process's state that the storage engine provides. */
+export interface StorageContext {
   /**
-   * Returns false if the broker's lease may have expired. Another broker may then lead its partitions and
+   * The clock for everything above the storage layer. It is guarded against jumps, and follows PostgreSQL's
+   * clock in a cluster.
+   */
+  readonly clock: Clock;
+  readonly metadata: MetadataStore;
+  readonly logs: LogStore;
+  /** The log directory that DescribeLogDirs reports. */
+  readonly logDir: string;
+  /** Authenticates the processes of a cluster to each other. Undefined for the local engine. */
+  readonly membership: Membership | undefined;
+  /**
+   * Returns false if the process's lease may have expired. Another process may then lead its partitions and
    * have appended to them.
    */
   readonly holdsLease: () => boolean;
+}
+
+/** The state that all brokers of a process share. */
+export interface ProcessContext extends StorageContext {
+  readonly random: Random;
+  readonly logger: Logger;
+  /** The config from startup, without dynamic configs. */
+  readonly staticConfig: BrokerConfig;
+  readonly partitions: PartitionManager;
+  readonly mutationQuotas: MutationQuotas;
+  readonly telemetry: ClientTelemetry;
+  /** A long-running handler yields through it, with `context.connection` as the owner. */
+  readonly scheduler: CooperativeScheduler;
+  readonly decompression: Decompressor;
+}
+
+/** The state of one broker. The inherited fields are shared with the other brokers of the process. */
+export interface BrokerContext extends ProcessContext {
+  readonly brokerId: number;
+  /** The current config, including this broker's dynamic configs. */
+  readonly config: BrokerConfig;
   readonly groups: GroupCoordinator;
   readonly transactions: TransactionCoordinator;
   /** Share partitions, share sessions and the share coordinator. */
@@ -52,19 +77,11 @@ export interface BrokerContext {
   readonly access: AccessControl;
   readonly audit: AuditLog;
   readonly quotas: ClientQuotas;
-  /** Shared by all brokers of the process. */
-  readonly mutationQuotas: MutationQuotas;
-  /** Shared by all brokers of the process. */
-  readonly telemetry: ClientTelemetry;
-  /**
-   * Shared by all brokers of the process. A long-running handler yields through it, with `context.connection`
-   * as the owner.
-   */
-  readonly scheduler: CooperativeScheduler;
-  /** Shared by all brokers of the process. */
-  readonly decompression: Decompressor;
-  readonly logger: Logger;
 }
+
+/** The part of a BrokerContext that exists before the coordinators, which are built from it. */
+export type BaseBrokerContext = ProcessContext &
+  Pick<BrokerContext, 'brokerId' | 'peers' | 'access' | 'audit'>;
 
 /** Per-connection state. All requests of a connection see the same object. */
 export interface ClientConnection {

@@ -5,21 +5,28 @@
 // - Closing a connection releases everything it held.
 // - No client can make the broker exceed its memory limits.
 import { ApiKey } from '@moldau/protocol';
-import type { Address, Connection, ConnectionHandler, Timer } from '@moldau/runtime';
-import type { ClientConnection } from '../api/context.ts';
-import type { PooledBuffer } from '../storage/buffer-pool.ts';
+import type { Address, Connection, ConnectionHandler, Dialer, Network, Timer } from '@moldau/runtime';
+import type { BrokerContext, ClientConnection } from '../api/context.ts';
+import type { InProcessConnections } from '../peers/peers.ts';
+import type { BufferPool, PooledBuffer } from '../storage/buffer-pool.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
 import { ANONYMOUS, SaslAuthenticator } from '../security/sasl/authenticator.ts';
-import type { ConnectionServerOptions } from './connection-server.ts';
 import {
-  encodeRawSaslResponse,
-  createFrameLimits,
   checkUnauthenticatedRequest,
+  createFrameLimits,
+  encodeRawSaslResponse,
   type ListenerContext,
+  type ListenerTlsContext,
 } from './listener-context.ts';
-import { InvalidRequestError, type Fail, type RequestChannel } from './dispatcher.ts';
+import {
+  type Dispatcher,
+  type Fail,
+  InvalidRequestError,
+  type RequestChannel,
+  type RequestInterceptor,
+} from './dispatcher.ts';
 import { FrameReader } from './frame-reader.ts';
-import { RequestMemory } from './connection-memory-pools.ts';
+import { type ConnectionMemoryPools, RequestMemory } from './connection-memory-pools.ts';
 import { RequestPipeline, isProduce, type EncodedResponse, type ReceivedFrame } from './request-pipeline.ts';
 import { UnsentResponses } from './unsent-responses.ts';
 
@@ -38,6 +45,35 @@ const NO_CHANNEL_BINDING = Buffer.alloc(0);
 /** Prefers OpenSSL's `reason`, because its full message is cluttered with source locations. */
 const tlsErrorReason = (error: Error & { readonly reason?: string }): string => error.reason ?? error.message;
 
+/** The listeners' state that all brokers of a process share. */
+export interface NetworkContext {
+  readonly network: Network;
+  /** Opens connections to other brokers. */
+  readonly peerDialer: Dialer;
+  /** The connections between brokers of this process. */
+  readonly inProcessConnections: InProcessConnections;
+  /** The inter-broker addresses of this process's brokers, keyed by broker ID. Filled once they listen. */
+  readonly localAddresses: Map<number, Address>;
+  readonly memoryPools: ConnectionMemoryPools;
+  /** Buffers for Produce requests. */
+  readonly bufferPool: BufferPool;
+  readonly maxSocketsPerBroker: number;
+  /** Keyed by listener name. */
+  readonly tls: ReadonlyMap<string, ListenerTlsContext>;
+  /** Fetches the text at a URL. Used for the JWKS. */
+  readonly readUrl: (url: string) => Promise<string>;
+  /** If false, passwords are hashed on the event loop. */
+  readonly useThreads: boolean;
+  /** For tests. */
+  readonly interceptor: RequestInterceptor | undefined;
+}
+
+/** What the connections of one broker need. */
+export interface ConnectionContext extends NetworkContext {
+  readonly broker: BrokerContext;
+  readonly dispatcher: Dispatcher;
+}
+
 /** A connection's entry in the connection limits. */
 export interface ConnectionSlot {
   /**
@@ -54,7 +90,7 @@ export interface ConnectionSlot {
 
 export class ClientSession implements ConnectionHandler, RequestChannel {
   readonly #connection: Connection;
-  readonly #options: ConnectionServerOptions;
+  readonly #context: ConnectionContext;
   readonly #frames: FrameReader;
   readonly #pipeline: RequestPipeline;
   readonly #onClosed = new Set<() => void>();
@@ -99,12 +135,12 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   constructor(
     connection: Connection,
     listenerContext: ListenerContext,
-    options: ConnectionServerOptions,
+    context: ConnectionContext,
     slot: ConnectionSlot,
   ) {
     this.#connection = connection;
     this.#listenerContext = listenerContext;
-    this.#options = options;
+    this.#context = context;
     this.#slot = slot;
     this.clientHost = `/${connection.remote.host}`;
     const binding = (): Uint8Array => connection.tlsPeer?.channelBinding() ?? NO_CHANNEL_BINDING;
@@ -118,19 +154,19 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
       authenticator,
       software: undefined,
     };
-    this.#lastAuthenticatedMs = options.clock.monotonic();
+    this.#lastAuthenticatedMs = context.broker.clock.monotonic();
     this.lastActiveMs = this.#lastAuthenticatedMs;
     const evict = (): void => this.#evict();
-    this.#responses = new UnsentResponses(connection, options.clock, options.memoryPools, evict);
+    this.#responses = new UnsentResponses(connection, context.broker.clock, context.memoryPools, evict);
     const owner = { transferredBytes: () => this.#transferredBytes(), evict };
-    this.#requests = new RequestMemory(options.memoryPools, owner, () => this.updateFlowControl());
+    this.#requests = new RequestMemory(context.memoryPools, owner, () => this.updateFlowControl());
     this.#frames = new FrameReader(
-      createFrameLimits(authenticator, options.config()),
-      options.memory,
+      createFrameLimits(authenticator, context.broker.config),
+      context.bufferPool,
       (frame, memory) => this.#received(frame, memory),
     );
     this.#pipeline = new RequestPipeline({
-      yieldIfNeeded: () => options.scheduler.yieldIfNeeded(this),
+      yieldIfNeeded: () => context.broker.scheduler.yieldIfNeeded(this),
       start: (received, respond) => {
         const fail = (error: Error): void => {
           this.#fail(error);
@@ -141,10 +177,10 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
         if (!authenticator.isAuthenticated || !authenticator.allowsApi(ApiKey.Produce))
           this.#handleUnauthenticated(received, respond, fail);
         else if (this.#user !== undefined || this.#assignPrincipal(fail))
-          options.dispatcher.dispatch(received, this, respond, fail);
+          context.dispatcher.dispatch(received, this, respond, fail);
       },
       send: (response) => {
-        this.lastActiveMs = options.clock.monotonic();
+        this.lastActiveMs = context.broker.clock.monotonic();
         this.#responses.send(response);
       },
       defer: (callback) => queueMicrotask(callback),
@@ -160,7 +196,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
    * connection.
    */
   get principal(): string {
-    this.#isInProcess ??= this.#options.ownConnections.has(this.#connection);
+    this.#isInProcess ??= this.#context.inProcessConnections.has(this.#connection);
     if (this.#isInProcess) return BROKER_PRINCIPAL;
     const { user = ANONYMOUS } = this.connection.authenticator;
     return user === ANONYMOUS ? this.#certificatePrincipal : user;
@@ -195,14 +231,14 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   isIdleSince(oldestMs: number): boolean {
     const { sentBytes, isBackedUp } = this.#responses;
     if (sentBytes > this.#sentBytes && this.#connection.unsentBytes > 0)
-      this.lastActiveMs = this.#options.clock.monotonic();
+      this.lastActiveMs = this.#context.broker.clock.monotonic();
     this.#sentBytes = sentBytes;
     const waitsForBroker = (this.#pipeline.depth > 0 && !isBackedUp) || this.#muted !== undefined;
     return !waitsForBroker && this.lastActiveMs < oldestMs;
   }
 
   mute(ms: number): void {
-    const { clock } = this.#options;
+    const { clock } = this.#context.broker;
     const untilMs = clock.monotonic() + ms;
     if (this.#closed || (this.#muted !== undefined && untilMs <= this.#mutedUntilMs)) return;
     this.#muted?.cancel();
@@ -224,7 +260,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
     if (this.#closed) {
       // The connection closed while the caller was working. Defer the callback so that the caller can finish
       // recording what it must release.
-      const timer = this.#options.clock.setTimer(0, callback);
+      const timer = this.#context.broker.clock.setTimer(0, callback);
       return () => timer.cancel();
     }
     this.#onClosed.add(callback);
@@ -233,7 +269,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
 
   end(): void {
     if (this.#closed) return;
-    this.#lingerTimer ??= this.#options.clock.setTimer(LINGER_MS, () => this.#connection.destroy());
+    this.#lingerTimer ??= this.#context.broker.clock.setTimer(LINGER_MS, () => this.#connection.destroy());
     this.#connection.end();
   }
 
@@ -253,7 +289,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
    */
   checkCredential(): void {
     if (this.#closed) return;
-    const { audit, clock } = this.#options;
+    const { audit, clock } = this.#context.broker;
     const { authenticator, listener } = this.connection;
     const validUntilMs = authenticator.credentialValidUntilMs();
     const remainingMs = validUntilMs - clock.now();
@@ -277,7 +313,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
 
   data(bytes: Uint8Array): void {
     if (this.#closed) return;
-    const nowMs = this.#options.clock.monotonic();
+    const nowMs = this.#context.broker.clock.monotonic();
     this.lastActiveMs = nowMs;
     this.#receivedBytes += bytes.length;
     this.#pipeline.onData();
@@ -308,7 +344,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
       this.#listenerContext.tls !== undefined &&
       this.#connection.tlsPeer === undefined
     )
-      this.#options.logger.warn(
+      this.#context.broker.logger.warn(
         {
           event: 'connection.tls_handshake_failed',
           remote: this.remote,
@@ -318,7 +354,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
         'TLS handshake failed',
       );
     else if (error !== undefined)
-      this.#options.logger.debug(
+      this.#context.broker.logger.debug(
         { event: 'connection.error', remote: this.remote, err: error },
         'connection failed',
       );
@@ -362,7 +398,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
     fail: Fail,
   ): void {
     const { authenticator } = this.connection;
-    const { dispatcher } = this.#options;
+    const { dispatcher } = this.#context;
     if (this.principal === BROKER_PRINCIPAL) return dispatcher.dispatch(received, this, respond, fail);
     this.#unauthenticatedRequests += 1;
     const complete = (response: EncodedResponse | undefined): void => {
@@ -386,7 +422,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
 
   #failAuthentication(): void {
     const anonymous = { principal: ANONYMOUS, clientHost: this.clientHost };
-    this.#options.audit.authenticationFailed(anonymous, `listener ${this.connection.listener}`);
+    this.#context.broker.audit.authenticationFailed(anonymous, `listener ${this.connection.listener}`);
     this.stop();
   }
 
@@ -396,7 +432,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
     const responsesBackedUp = this.#responses.isBackedUp;
     const isMuted = this.#muted !== undefined;
     this.#pipeline.setPaused(responsesBackedUp || isMuted);
-    const storageBackedUp = this.#hasProduced && this.#options.logs.pressure;
+    const storageBackedUp = this.#hasProduced && this.#context.broker.logs.pressure;
     const shouldPause =
       responsesBackedUp ||
       isMuted ||
@@ -404,7 +440,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
       this.#pipeline.depth > MAX_QUEUED_REQUESTS ||
       this.#requests.mustWait(this.#frames.partialFrameSize);
     if (shouldPause === (this.#pausedAtMs !== undefined)) return;
-    const nowMs = this.#options.clock.monotonic();
+    const nowMs = this.#context.broker.clock.monotonic();
     if (shouldPause) {
       this.#pausedAtMs = nowMs;
       this.#connection.pause();
@@ -446,7 +482,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   }
 
   #evict(): void {
-    this.#options.logger.warn(
+    this.#context.broker.logger.warn(
       { event: 'connection.evicted', remote: this.remote },
       'stalled connection closed to free memory (moldau.memory.max.bytes)',
     );
@@ -455,7 +491,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   }
 
   #fail(error: Error): void {
-    const { logger } = this.#options;
+    const { logger } = this.#context.broker;
     if (this.#closed) return;
     if (error instanceof InvalidRequestError)
       logger.warn(

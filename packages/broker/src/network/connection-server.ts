@@ -13,27 +13,9 @@
 // Invariants:
 // - Closing a connection releases everything it held.
 // - No client can make the broker exceed its memory limits.
-import type {
-  Address,
-  Clock,
-  Connection,
-  ConnectionHandler,
-  Listener,
-  Network,
-  Timer,
-} from '@moldau/runtime';
-import type { BrokerConfig } from '../config/broker-config.ts';
-import type { AuditLog } from '../observability/audit-log.ts';
-import type { Logger } from '../observability/logger.ts';
-import type { InProcessConnections } from '../peers/peers.ts';
-import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
-import type { ClientQuotas } from '../security/quotas/client-quotas.ts';
-import type { BufferPool } from '../storage/buffer-pool.ts';
-import type { LogStore } from '../storage/partition-log.ts';
-import { ClientSession } from './client-session.ts';
+import type { Address, Clock, Connection, ConnectionHandler, Listener, Timer } from '@moldau/runtime';
+import { ClientSession, type ConnectionContext } from './client-session.ts';
 import { ConnectionLimits } from './connection-limits.ts';
-import type { ConnectionMemoryPools } from './connection-memory-pools.ts';
-import type { Dispatcher } from './dispatcher.ts';
 import type { ListenerContext } from './listener-context.ts';
 
 // A connection that exceeded its address's connection creation rate (KIP-612). It is never served. It stays
@@ -74,29 +56,8 @@ export class ThrottledConnection implements ConnectionHandler {
 
 const IDLE_CHECK_INTERVAL_MS = 10_000;
 
-export interface ConnectionServerOptions {
-  readonly network: Network;
-  /** Connections opened by brokers in this process. */
-  readonly ownConnections: InProcessConnections;
-  readonly clock: Clock;
-  /** Time-slices connections that send many requests in a burst. */
-  readonly scheduler: CooperativeScheduler;
-  /** Returns the current broker config. */
-  readonly config: () => BrokerConfig;
-  readonly dispatcher: Dispatcher;
-  readonly quotas: ClientQuotas;
-  readonly memoryPools: ConnectionMemoryPools;
-  readonly memory: BufferPool;
-  /** The number of sockets that this broker may use. */
-  readonly maxSockets: number;
-  /** The source of storage backpressure for producers. */
-  readonly logs: Pick<LogStore, 'pressure' | 'onPressure'>;
-  readonly logger: Logger;
-  readonly audit: AuditLog;
-}
-
 export class ConnectionServer {
-  readonly #options: ConnectionServerOptions;
+  readonly #context: ConnectionContext;
   readonly #limits: ConnectionLimits;
   readonly #sessions = new Set<ClientSession>();
   readonly #throttled = new Set<ThrottledConnection>();
@@ -105,9 +66,9 @@ export class ConnectionServer {
   #unsubscribePressure: () => void = () => {};
   #idleTimer: Timer | undefined;
 
-  constructor(options: ConnectionServerOptions) {
-    this.#options = options;
-    this.#limits = new ConnectionLimits(options.config, options.maxSockets);
+  constructor(context: ConnectionContext) {
+    this.#context = context;
+    this.#limits = new ConnectionLimits(() => context.broker.config, context.maxSocketsPerBroker);
   }
 
   get connections(): number {
@@ -121,11 +82,11 @@ export class ConnectionServer {
     for (const { listenerContext, address } of endpoints) {
       const accept = (connection: Connection) => this.#accept(connection, listenerContext);
       this.#listeners.push(
-        await this.#options.network.listen(address, accept, listenerContext.tls?.listener),
+        await this.#context.network.listen(address, accept, listenerContext.tls?.listener),
       );
     }
     this.#scheduleIdleCheck();
-    this.#unsubscribePressure = this.#options.logs.onPressure(() => {
+    this.#unsubscribePressure = this.#context.broker.logs.onPressure(() => {
       for (const session of this.#sessions) session.updateFlowControl();
     });
     return this.#listeners.map(({ address }) => address);
@@ -171,7 +132,7 @@ export class ConnectionServer {
     const origin = { address: connection.remote.host, listener: listenerContext.name };
     const exceededLimit = this.#limits.findExceededLimit(origin);
     if (exceededLimit !== undefined) {
-      this.#options.logger.warn(
+      this.#context.broker.logger.warn(
         { event: 'connection.limit_reached', remote: connection.remote, limit: exceededLimit },
         'connection rejected, connection limit reached',
       );
@@ -179,11 +140,11 @@ export class ConnectionServer {
     }
     this.#limits.opened(origin);
     const release = (): void => this.#limits.closed(origin);
-    const { clock, quotas } = this.#options;
+    const { clock, quotas } = this.#context.broker;
     const delayMs = quotas.active ? quotas.recordConnection(origin.address, clock.monotonic()) : 0;
     if (delayMs > 0) return this.#throttle(connection, delayMs, release);
     if (this.#limits.exceeded) this.#closeLeastRecentlyActive(listenerContext);
-    const session: ClientSession = new ClientSession(connection, listenerContext, this.#options, {
+    const session: ClientSession = new ClientSession(connection, listenerContext, this.#context, {
       assignPrincipal: (user) => this.#limits.addUserConnection(user),
       release: (user) => {
         this.#sessions.delete(session);
@@ -208,7 +169,7 @@ export class ConnectionServer {
       if (oldest === undefined || session.lastActiveMs < oldest.lastActiveMs) oldest = session;
     }
     if (oldest === undefined) return;
-    this.#options.logger.warn(
+    this.#context.broker.logger.warn(
       { event: 'connection.displaced', remote: oldest.remote },
       'connection closed to admit an inter-broker connection (max.connections)',
     );
@@ -216,7 +177,7 @@ export class ConnectionServer {
   }
 
   #throttle(connection: Connection, delayMs: number, release: () => void): ConnectionHandler {
-    const { clock, logger } = this.#options;
+    const { clock, logger } = this.#context.broker;
     logger.debug(
       { event: 'connection.throttled', remote: connection.remote, delayMs },
       'connection throttled (connection_creation_rate)',
@@ -230,9 +191,9 @@ export class ConnectionServer {
   }
 
   #scheduleIdleCheck(): void {
-    const { clock, logger } = this.#options;
+    const { clock, logger } = this.#context.broker;
     this.#idleTimer = clock.setTimer(IDLE_CHECK_INTERVAL_MS, () => {
-      const { connectionsMaxIdleMs } = this.#options.config();
+      const { connectionsMaxIdleMs } = this.#context.broker.config;
       const nowMs = clock.monotonic();
       const oldest = nowMs - connectionsMaxIdleMs;
       for (const session of this.#sessions) {

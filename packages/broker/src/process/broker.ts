@@ -1,17 +1,22 @@
-// One broker: its listeners, API handlers and coordinators. Partitions and metadata are shared by all brokers
-// of the process.
+// One broker: its listeners, API handlers and coordinators. The ProcessContext and the NetworkContext are
+// shared by all brokers of the process.
 import {
   metadataRequest,
   metadataResponse,
   newMetadataRequest,
 } from '@moldau/protocol/generated/metadata.ts';
-import type { Address, Clock, Dialer, Network, Random } from '@moldau/runtime';
+import type { Address } from '@moldau/runtime';
 import { allApis } from '../api/all-apis.ts';
-import { createDeadLetterTopic, ensureInternalTopic } from '../api/auto-create-topic.ts';
 import { DELAYED_FETCH_PARTITION_BYTES, DelayedFetches } from '../api/fetch/delayed-fetches.ts';
 import { FetchSessionCache } from '../api/fetch/fetch-session.ts';
 import { TARGET_BYTES } from '../api/fetch/fetch-targets.ts';
-import type { AnyApi, RequestContext, BrokerContext } from '../api/context.ts';
+import type {
+  AnyApi,
+  BaseBrokerContext,
+  BrokerContext,
+  ProcessContext,
+  RequestContext,
+} from '../api/context.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
 import { consumerGroupConfig } from '../config/consumer-group-config.ts';
 import { DynamicBrokerConfig } from '../config/dynamic-broker-config.ts';
@@ -21,31 +26,19 @@ import { streamsGroupConfig } from '../config/streams-group-config.ts';
 import { createGroupCoordinatorConfig } from '../coordinator/group/group-coordinator-config.ts';
 import { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import { ImageTopicCatalog } from '../coordinator/group/topic-catalog.ts';
-import type { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
-import type { MetadataStore } from '../metadata/metadata-store.ts';
-import type { ConnectionMemoryPools } from '../network/connection-memory-pools.ts';
+import type { NetworkContext } from '../network/client-session.ts';
 import { ConnectionServer } from '../network/connection-server.ts';
-import { Dispatcher, type RequestInterceptor } from '../network/dispatcher.ts';
-import type { ListenerContext, ListenerTlsContext } from '../network/listener-context.ts';
+import { Dispatcher } from '../network/dispatcher.ts';
+import type { ListenerContext } from '../network/listener-context.ts';
 import { AuditLog } from '../observability/audit-log.ts';
-import type { ClientTelemetry } from '../observability/client-metrics/client-telemetry.ts';
-import type { Logger } from '../observability/logger.ts';
-import type { PartitionManager } from '../partition/partition-manager.ts';
 import { PeerConnections } from '../peers/peer-connections.ts';
-import type { InProcessConnections } from '../peers/peers.ts';
-import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
-import type { Decompressor } from '../resources/decompressor.ts';
 import type { MemoryBudget } from '../resources/memory-budget.ts';
 import { AccessControl, BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
 import { ClientQuotas, QUOTA_TYPE_COUNT } from '../security/quotas/client-quotas.ts';
-import type { MutationQuotas } from '../security/quotas/mutation-quotas.ts';
 import { createAuthenticationPolicy } from '../security/sasl/authentication-policy.ts';
 import { createAnonymousAuthenticator } from '../security/sasl/authenticator.ts';
-import type { Membership } from '../security/sasl/peer-authentication.ts';
-import type { ShareGroupServices } from '../share/share-group-services.ts';
-import type { BufferPool } from '../storage/buffer-pool.ts';
-import type { LogStore } from '../storage/partition-log.ts';
+import { findPeerAddress } from './broker-addresses.ts';
 import { createShareServices } from './share-services.ts';
 import { createPartitionVerifier, createTransactionCoordinator } from './transaction-services.ts';
 
@@ -85,89 +78,30 @@ const createLocalContext = (broker: BrokerContext, apiVersion: number): RequestC
   onSent: (callback) => callback(),
 });
 
-export interface BrokerOptions {
-  readonly brokerId: number;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly network: Network;
-  readonly config: BrokerConfig;
-  readonly metadata: MetadataStore;
-  readonly partitions: PartitionManager;
-  readonly logs: LogStore;
-  readonly dataDirectory: string;
-  readonly holdsLease: BrokerContext['holdsLease'];
-  /** The number of sockets that this broker may use. */
-  readonly maxSockets: number;
-  /** Shared by all brokers of the process. */
-  readonly mutationQuotas: MutationQuotas;
-  /** Shared by all brokers of the process. */
-  readonly memoryPools: ConnectionMemoryPools;
-  /** This broker's part of the process's memory budget. */
-  readonly memoryBudget: MemoryBudget;
-  /** Buffers for Produce requests. Shared by all brokers of the process. */
-  readonly bufferPool: BufferPool;
-  /** Shared by all brokers of the process. */
-  readonly scheduler: CooperativeScheduler;
-  /** Shared by all brokers of the process. */
-  readonly decompression: Decompressor;
-  /** Shared by all brokers of the process. */
-  readonly telemetry: ClientTelemetry;
-  /** Opens connections to other brokers. */
-  readonly peerDialer: Dialer;
-  /** Fetches the text at a URL. */
-  readonly readUrl: (url: string) => Promise<string>;
-  /** See `Storage.membership`. */
-  readonly membership: Membership | undefined;
-  isInThisProcess(brokerId: number): boolean;
-  /** Returns a broker's inter-broker address, or undefined if the broker is unknown. */
-  findAddress(brokerId: number): Address | undefined;
-  /** The connections between brokers of this process. */
-  readonly ownConnections: InProcessConnections;
-  /** Keyed by listener name. */
-  readonly tls: ReadonlyMap<string, ListenerTlsContext>;
-  /** If false, all work runs on the event loop. */
-  readonly useThreads: boolean;
-  readonly logger: Logger;
-  /** For tests. */
-  readonly interceptor?: RequestInterceptor | undefined;
-}
-
 const METADATA = { request: metadataRequest, response: metadataResponse };
 
 export class Broker {
   readonly id: number;
-  readonly groups: GroupCoordinator;
-  readonly transactions: TransactionCoordinator;
-  readonly shares: ShareGroupServices;
   readonly context: BrokerContext;
   readonly #peers: PeerConnections;
   readonly #unsubscribe: () => void;
   readonly #server: ConnectionServer;
   readonly #listenerContexts: readonly ListenerContext[];
 
-  constructor(options: BrokerOptions) {
-    const {
-      brokerId,
-      clock,
-      random,
-      config,
-      memoryBudget,
-      metadata,
-      partitions,
-      logs,
-      dataDirectory,
-      logger,
-    } = options;
+  /** @param memoryBudget this broker's part of the process's memory budget */
+  constructor(brokerId: number, memoryBudget: MemoryBudget, shared: ProcessContext, network: NetworkContext) {
+    const { clock, random, staticConfig: config, metadata, logger } = shared;
+    const { localAddresses } = network;
     this.id = brokerId;
     const apis = allApis();
     this.#peers = new PeerConnections({
       brokerId,
-      network: options.peerDialer,
+      network: network.peerDialer,
       clock,
       random,
-      inProcessConnections: options.ownConnections,
-      findAddress: (id) => options.findAddress(id),
-      members: (id) => (options.isInThisProcess(id) ? undefined : options.membership),
+      inProcessConnections: network.inProcessConnections,
+      findAddress: (id) => localAddresses.get(id) ?? findPeerAddress(metadata.image, id, config),
+      members: (id) => (localAddresses.has(id) ? undefined : shared.membership),
       handleLocally: (apiKey, request) => handleLocalRequest(this.context, apis, apiKey, request),
     });
     this.#unsubscribe = metadata.subscribe((now, before) => {
@@ -178,29 +112,26 @@ export class Broker {
       )
         this.#server.checkCredentials();
     });
-    const partitionVerifier = createPartitionVerifier({ ...options, peers: this.#peers });
-    const access = new AccessControl(config, () => metadata.image.acls);
-    const audit = new AuditLog(logger, clock);
-    this.shares = createShareServices({
-      ...options,
-      access,
-      audit,
+    const base: BaseBrokerContext = {
+      ...shared,
+      brokerId,
       peers: this.#peers,
-      ensureTopic: (name) => ensureInternalTopic(this.context, name),
-      createDeadLetterTopic: (name) => createDeadLetterTopic(this.context, name),
-      currentConfig: () => this.context.config,
-    });
+      access: new AccessControl(config, () => metadata.image.acls),
+      audit: new AuditLog(logger, clock),
+    };
+    const partitionVerifier = createPartitionVerifier(base);
+    const shares = createShareServices(base, memoryBudget, () => this.context);
     const image = () => metadata.image;
     const consumerConfigs = new GroupConfigs(image, config, brokerId, consumerGroupConfig);
     const streamsConfigs = new GroupConfigs(image, config, brokerId, streamsGroupConfig);
-    this.groups = new GroupCoordinator({
+    const groups = new GroupCoordinator({
       clock,
       random,
       config: {
         ...createGroupCoordinatorConfig(config, memoryBudget, consumerConfigs, streamsConfigs),
-        share: { maxSize: config.share.maxGroupSize, forGroup: (groupId) => this.shares.getConfig(groupId) },
+        share: { maxSize: config.share.maxGroupSize, forGroup: (groupId) => shares.getConfig(groupId) },
       },
-      persister: this.shares.persister,
+      persister: shares.persister,
       partitions: () => offsetsPartitionCount(metadata.image, config),
       topics: new ImageTopicCatalog(image),
       verifier: partitionVerifier,
@@ -210,29 +141,17 @@ export class Broker {
           'group coordinator failed to store its state',
         ),
     });
-    this.transactions = createTransactionCoordinator({
-      ...options,
-      peers: this.#peers,
-      groupPartition: (groupId) => this.groups.partitionFor(groupId),
-    });
+    const transactions = createTransactionCoordinator(base, (groupId) => groups.partitionFor(groupId));
     const effective = new DynamicBrokerConfig(config, () => metadata.image, brokerId);
     this.context = {
-      brokerId,
-      clock,
-      random,
+      ...base,
       get config() {
         return effective.current;
       },
-      metadata,
-      partitions,
-      logs,
-      dataDirectory,
-      holdsLease: options.holdsLease,
-      groups: this.groups,
-      transactions: this.transactions,
-      shares: this.shares,
+      groups,
+      transactions,
+      shares,
       partitionVerifier,
-      peers: this.#peers,
       fetchSessions: new FetchSessionCache(
         {
           slots: config.maxIncrementalFetchSessionCacheSlots,
@@ -244,41 +163,20 @@ export class Broker {
         maxFetches: config.maxWaitingFetches,
         maxPartitions: memoryBudget.fetches / 2 / DELAYED_FETCH_PARTITION_BYTES,
       }),
-      access,
-      audit,
       quotas: new ClientQuotas(
         () => metadata.image,
         { count: config.quotaWindowNum, sizeMs: config.quotaWindowSizeSeconds * 1000 },
         memoryBudget.rates / QUOTA_TYPE_COUNT,
       ),
-      mutationQuotas: options.mutationQuotas,
-      telemetry: options.telemetry,
-      scheduler: options.scheduler,
-      decompression: options.decompression,
-      logger,
     };
-    this.#listenerContexts = createListenerContexts(options, () => effective.current);
+    this.#listenerContexts = createListenerContexts(this.context, network);
     const dispatcher = new Dispatcher(
       this.context,
       apis,
-      options.memoryPools.largeRequests,
-      options.interceptor,
+      network.memoryPools.largeRequests,
+      network.interceptor,
     );
-    this.#server = new ConnectionServer({
-      network: options.network,
-      ownConnections: options.ownConnections,
-      clock,
-      scheduler: options.scheduler,
-      config: () => effective.current,
-      dispatcher,
-      quotas: this.context.quotas,
-      memoryPools: options.memoryPools,
-      memory: options.bufferPool,
-      maxSockets: options.maxSockets,
-      logs,
-      logger,
-      audit: this.context.audit,
-    });
+    this.#server = new ConnectionServer({ ...network, broker: this.context, dispatcher });
   }
 
   /**
@@ -321,38 +219,32 @@ export class Broker {
   /** Stops serving and completes delayed requests. Records that were already appended are still committed. */
   async close(): Promise<void> {
     await this.#server.stopListening();
-    this.context.delayedFetches.close();
-    this.groups.close();
-    this.transactions.close();
-    this.shares.partitions.close();
-    this.shares.coordinator.close();
+    const { delayedFetches, groups, transactions, shares } = this.context;
+    delayedFetches.close();
+    groups.close();
+    transactions.close();
+    shares.partitions.close();
+    shares.coordinator.close();
     this.#unsubscribe();
     this.#peers.close();
     this.#server.close();
   }
 }
 
-function createListenerContexts(
-  { config, clock, random, metadata, membership, useThreads, tls, readUrl, logger }: BrokerOptions,
-  current: () => BrokerConfig,
-): ListenerContext[] {
+function createListenerContexts(broker: BrokerContext, network: NetworkContext): ListenerContext[] {
   const deps = {
-    clock,
-    random,
-    image: () => metadata.image,
-    failureDelayMs: () => current().connectionFailedAuthenticationDelayMs,
-    membership,
-    useThreads,
-    readUrl,
-    logger,
-    tokenKey: config.tokens.secretKey,
+    ...broker,
+    ...network,
+    image: () => broker.metadata.image,
+    failureDelayMs: () => broker.config.connectionFailedAuthenticationDelayMs,
+    tokenKey: broker.staticConfig.tokens.secretKey,
   };
   // As in Kafka, dynamic SASL configs take effect when a listener starts.
-  const dynamic = new Map(current().listeners.map(({ name, sasl }) => [name, sasl]));
-  return config.listeners.map(({ name, sasl }) => ({
+  const dynamic = new Map(broker.config.listeners.map(({ name, sasl }) => [name, sasl]));
+  return broker.staticConfig.listeners.map(({ name, sasl }) => ({
     name,
     authentication: createAuthenticationPolicy(sasl && (dynamic.get(name) ?? sasl), deps),
-    tls: tls.get(name),
+    tls: network.tls.get(name),
   }));
 }
 

@@ -34,9 +34,9 @@ interface CoordinatorType {
 }
 
 const COORDINATOR_TYPES: readonly CoordinatorType[] = [
-  { topic: GROUP_METADATA_TOPIC, getCoordinator: (broker) => broker.groups },
-  { topic: TRANSACTION_STATE_TOPIC, getCoordinator: (broker) => broker.transactions },
-  { topic: SHARE_STATE_TOPIC, getCoordinator: (broker) => broker.shares.coordinator },
+  { topic: GROUP_METADATA_TOPIC, getCoordinator: (broker) => broker.context.groups },
+  { topic: TRANSACTION_STATE_TOPIC, getCoordinator: (broker) => broker.context.transactions },
+  { topic: SHARE_STATE_TOPIC, getCoordinator: (broker) => broker.context.shares.coordinator },
 ];
 
 /** The leadership of one coordinator partition. */
@@ -90,7 +90,7 @@ export class CoordinatorPlacement {
     });
     if (deleted.length === 0) return;
     for (const broker of this.#brokers.values())
-      void broker.groups.onTopicsDeleted(deleted.map(({ name, id }) => ({ name, id })));
+      void broker.context.groups.onTopicsDeleted(deleted.map(({ name, id }) => ({ name, id })));
   }
 
   #updateLeadership(type: CoordinatorType, image: MetadataImage): void {

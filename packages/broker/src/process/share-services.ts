@@ -8,73 +8,39 @@ import {
 } from '@moldau/protocol/generated/list-offsets.ts';
 import { newProduceRequest, produceRequest, produceResponse } from '@moldau/protocol/generated/produce.ts';
 import { uuidFromString } from '@moldau/protocol/uuid.ts';
-import type { Clock, Random } from '@moldau/runtime';
+import { createDeadLetterTopic, ensureInternalTopic } from '../api/auto-create-topic.ts';
+import type { BaseBrokerContext, BrokerContext } from '../api/context.ts';
 import { TARGET_BYTES } from '../api/fetch/fetch-targets.ts';
-import type { BrokerConfig } from '../config/broker-config.ts';
 import { SHARE_STATE_TOPIC } from '../config/internal-topics.ts';
-import { type ShareGroupConfig, ShareGroupConfigs } from '../config/share-group-config.ts';
+import { ShareGroupConfigs } from '../config/share-group-config.ts';
 import { getTopicConfig } from '../config/topic-config.ts';
 import { coordinatorPartition } from '../coordinator/runtime/coordinator-partition.ts';
 import { DEFAULT_SHARE_COORDINATOR_CONFIG } from '../coordinator/share/share-coordinator-shard.ts';
 import { ShareCoordinator } from '../coordinator/share/share-coordinator.ts';
 import type { SharePartitionId } from '../coordinator/share/share-records.ts';
-import type { MetadataStore } from '../metadata/metadata-store.ts';
-import type { AuditLog } from '../observability/audit-log.ts';
-import type { Logger } from '../observability/logger.ts';
 import { LATEST_TIMESTAMP } from '../partition/find-offset.ts';
-import { PeerError, type Peers } from '../peers/peers.ts';
-import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
-import type { Decompressor } from '../resources/decompressor.ts';
+import { PeerError } from '../peers/peers.ts';
 import { coordinatorStateLimits, type MemoryBudget } from '../resources/memory-budget.ts';
-import type { AccessControl } from '../security/acls/access-control.ts';
 import { findGrantors, findMissingDeadLetterPermission } from '../security/acls/dead-letter-access.ts';
-import {
-  type DeadLetterTopic,
-  DeadLetterWriter,
-  type DeadLetterWriterOptions,
-} from '../share/dead-letter-writer.ts';
+import { type DeadLetterTopic, DeadLetterWriter } from '../share/dead-letter-writer.ts';
 import type { OffsetRange } from '../share/delivery.ts';
 import type { ShareGroupServices } from '../share/share-group-services.ts';
 import { SharePartitionManager } from '../share/share-partition-manager.ts';
 import { type ShareSession, ShareSessionCache } from '../share/share-session-cache.ts';
 import { RemoteShareStateStore } from '../share/share-state-store.ts';
 
-// Connects the dead-letter writer to the broker. Validates the dead-letter topic (KIP-1191) and produces to
-// its leaders.
-
-export interface DeadLetterDeps extends Pick<DeadLetterWriterOptions, 'onLost' | 'random'> {
-  readonly clock: Clock;
-  readonly decompression: Decompressor;
-  readonly metadata: MetadataStore;
-  readonly peers: Peers;
-  readonly access: AccessControl;
-  readonly audit: AuditLog;
-  /** Returns the current broker config. */
-  config(): BrokerConfig;
-  getGroupConfig(groupId: string): ShareGroupConfig;
-  createTopic(name: string): Promise<ErrorCode>;
-}
-
 const PRODUCE = { request: produceRequest, response: produceResponse };
 const ALL_REPLICAS = -1;
 const TIMEOUT_MS = 10_000;
 
-export function createDeadLetters(options: DeadLetterDeps): DeadLetterWriter {
-  return new DeadLetterWriter({
-    ...options,
-    findTopic: (groupId, sourceTopic) => resolveDeadLetterTopic(options, groupId, sourceTopic),
-    produce: (topic, partition, records) => produceToLeader(options, topic, partition, records),
-  });
-}
-
+/** Returns the dead-letter topic (KIP-1191), the reason why it is unusable, or undefined if none is set. */
 async function resolveDeadLetterTopic(
-  options: DeadLetterDeps,
+  broker: BrokerContext,
   groupId: string,
   sourceTopic: string,
 ): Promise<DeadLetterTopic | string | undefined> {
-  const { metadata, access, audit } = options;
-  const config = options.config();
-  const { deadLetterTopic: name, copiesToDeadLetters: copiesRecords } = options.getGroupConfig(groupId);
+  const { metadata, access, audit, config, shares } = broker;
+  const { deadLetterTopic: name, copiesToDeadLetters: copiesRecords } = shares.getConfig(groupId);
   if (name === '') return undefined;
   const { deadLetterPrefix, createsDeadLetterTopics } = config.share;
   if (name.startsWith('__') || !name.startsWith(deadLetterPrefix))
@@ -87,7 +53,7 @@ async function resolveDeadLetterTopic(
     audit.denied(grantor, missing.operation, `topic ${missing.topic}`);
     return `User:${grantor.principal} has no ${missing.operation.toUpperCase()} permission on topic ${missing.topic}. Grant it, or set the group's errors.deadletterqueue.topic.name again as a principal that has it`;
   }
-  if (createsTopic) await options.createTopic(name);
+  if (createsTopic) await createDeadLetterTopic(broker, name);
   const topic = metadata.image.topics.get(name);
   if (topic === undefined) return `topic ${name} does not exist`;
   return getTopicConfig(metadata.image, config, name).acceptsDeadLetters
@@ -96,7 +62,7 @@ async function resolveDeadLetterTopic(
 }
 
 async function produceToLeader(
-  { metadata, peers }: DeadLetterDeps,
+  { metadata, peers }: BaseBrokerContext,
   name: string,
   index: number,
   records: Uint8Array,
@@ -118,28 +84,13 @@ async function produceToLeader(
 
 const LIST_OFFSETS = { request: listOffsetsRequest, response: listOffsetsResponse };
 
-export interface SharesOptions {
-  readonly brokerId: number;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly config: BrokerConfig;
-  readonly metadata: MetadataStore;
-  readonly memoryBudget: MemoryBudget;
-  readonly peers: Peers;
-  readonly access: AccessControl;
-  readonly audit: AuditLog;
-  readonly scheduler: CooperativeScheduler;
-  readonly decompression: Decompressor;
-  readonly logger: Logger;
-  /** Creates an internal topic if it does not exist. */
-  ensureTopic(name: string): Promise<ErrorCode>;
-  createDeadLetterTopic(name: string): Promise<ErrorCode>;
-  /** Returns the current broker config. `config` is the one from startup. */
-  currentConfig(): BrokerConfig;
-}
-
-export function createShareServices(options: SharesOptions): ShareGroupServices {
-  const { brokerId, clock, random, config, metadata, memoryBudget, peers, logger } = options;
+/** @param getBroker returns the complete context. It is called only after this function has returned. */
+export function createShareServices(
+  base: BaseBrokerContext,
+  memoryBudget: MemoryBudget,
+  getBroker: () => BrokerContext,
+): ShareGroupServices {
+  const { brokerId, clock, random, staticConfig: config, metadata, peers, scheduler, logger } = base;
   const statePartitionCount = (): number =>
     metadata.image.topics.get(SHARE_STATE_TOPIC)?.partitions.length ?? config.share.topicNumPartitions;
   const configs = new ShareGroupConfigs(() => metadata.image, config, brokerId);
@@ -149,17 +100,17 @@ export function createShareServices(options: SharesOptions): ShareGroupServices 
     random,
     peers,
     findCoordinator: async (key) => {
-      if ((await options.ensureTopic(SHARE_STATE_TOPIC)) !== ErrorCode.NONE) return undefined;
+      if ((await ensureInternalTopic(getBroker(), SHARE_STATE_TOPIC)) !== ErrorCode.NONE) return undefined;
       const { topics, brokers } = metadata.image;
       const index = coordinatorPartition(key, statePartitionCount());
       const leader = topics.get(SHARE_STATE_TOPIC)?.partitions[index]?.leader;
       return leader === undefined || !brokers.has(leader) ? undefined : leader;
     },
   });
-  const partitions = createSharePartitions(options, getGroupConfig, store);
+  const partitions = createSharePartitions(base, getBroker, getGroupConfig, store);
   // An administrator may request thousands of partitions in one call.
   const afterYield = async <Result>(call: () => Promise<Result>): Promise<Result> => {
-    await options.scheduler.yieldIfNeeded(store);
+    await scheduler.yieldIfNeeded(store);
     return call();
   };
   const sessions: ShareSessionCache = new ShareSessionCache(
@@ -169,7 +120,7 @@ export function createShareServices(options: SharesOptions): ShareGroupServices 
   const release = async (session: ShareSession): Promise<void> => {
     const { groupId, memberId } = session;
     const released: Promise<void>[] = [];
-    await options.scheduler.forEach(session, session.partitions.values(), (id) => {
+    await scheduler.forEach(session, session.partitions.values(), (id) => {
       const share = partitions.find({ groupId, ...id });
       if (share !== undefined) released.push(share.release(memberId));
     });
@@ -184,7 +135,7 @@ export function createShareServices(options: SharesOptions): ShareGroupServices 
       initializeState: (beginning) => afterYield(() => store.initializeState(beginning)),
       deleteState: (id) => afterYield(() => store.deleteState(id)),
       readSummary: (id) => afterYield(() => store.readSummary(id)),
-      getEndOffset: (topicId, partition) => fetchEndOffset(options, topicId, partition),
+      getEndOffset: (topicId, partition) => fetchEndOffset(base, topicId, partition),
     },
     coordinator: new ShareCoordinator({
       clock,
@@ -210,11 +161,12 @@ export function createShareServices(options: SharesOptions): ShareGroupServices 
 }
 
 function createSharePartitions(
-  options: SharesOptions,
+  base: BaseBrokerContext,
+  getBroker: () => BrokerContext,
   getGroupConfig: ShareGroupServices['getConfig'],
   store: RemoteShareStateStore,
 ): SharePartitionManager {
-  const { metadata, logger } = options;
+  const { metadata, logger } = base;
   const logFields = ({ groupId, topicId, partition }: SharePartitionId, ranges: readonly OffsetRange[]) => ({
     group: groupId,
     topic: metadata.image.topicNamesById.get(topicId),
@@ -222,14 +174,13 @@ function createSharePartitions(
     offsets: formatRanges(ranges),
   });
   return new SharePartitionManager({
-    ...options,
+    ...base,
     getConfig: getGroupConfig,
     store,
-    deadLetters: createDeadLetters({
-      ...options,
-      config: () => options.currentConfig(),
-      getGroupConfig,
-      createTopic: (name) => options.createDeadLetterTopic(name),
+    deadLetters: new DeadLetterWriter({
+      ...base,
+      findTopic: (groupId, sourceTopic) => resolveDeadLetterTopic(getBroker(), groupId, sourceTopic),
+      produce: (topic, partition, records) => produceToLeader(base, topic, partition, records),
       onLost: (id, archived, reason) =>
         logger.error(
           { event: 'share.dead_letter_failed', ...logFields(id, archived), reason },
@@ -246,7 +197,7 @@ function createSharePartitions(
 
 /** Queries the partition's leader for its end offset. */
 async function fetchEndOffset(
-  { metadata, peers }: SharesOptions,
+  { metadata, peers }: BaseBrokerContext,
   topicId: string,
   partitionIndex: number,
 ): Promise<number | undefined> {

@@ -8,16 +8,16 @@
 // - No request is served before recovery is complete.
 // - A failed startup releases everything that it had acquired.
 import type { Address, Clock, Disk, Network, Random } from '@moldau/runtime';
+import type { ProcessContext } from '../api/context.ts';
 import { applyDynamicConfigs, type BrokerConfig } from '../config/broker-config.ts';
 import { ClientMetricsSubscriptions, defaultPushIntervalMs } from '../config/client-metrics-config.ts';
 import { DynamicBrokerConfig, isSaslError } from '../config/dynamic-broker-config.ts';
 import { ReplicaHealer } from '../metadata/controller/replica-healer.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
 import { logLeaderChanges } from '../metadata/leader-change-log.ts';
-import type { MetadataStore } from '../metadata/metadata-store.ts';
+import type { NetworkContext } from '../network/client-session.ts';
 import { ConnectionMemoryPools } from '../network/connection-memory-pools.ts';
 import type { RequestInterceptor } from '../network/dispatcher.ts';
-import type { ListenerTlsContext } from '../network/listener-context.ts';
 import type { ClientMetrics } from '../observability/client-metrics/client-metrics.ts';
 import { ClientTelemetry } from '../observability/client-metrics/client-telemetry.ts';
 import type { Logger } from '../observability/logger.ts';
@@ -27,14 +27,13 @@ import { ProducerMemory } from '../partition/producer-state-manager.ts';
 import { InProcessConnections } from '../peers/peers.ts';
 import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { Decompressor } from '../resources/decompressor.ts';
-import { createMemoryBudget, perBrokerBudget } from '../resources/memory-budget.ts';
+import { createMemoryBudget, type MemoryBudget, perBrokerBudget } from '../resources/memory-budget.ts';
 import { QUOTA_TYPE_COUNT } from '../security/quotas/client-quotas.ts';
 import { MutationQuotas } from '../security/quotas/mutation-quotas.ts';
 import { BufferPool } from '../storage/buffer-pool.ts';
 import {
   addressForBroker,
   buildBrokerRegistrations,
-  findPeerAddress,
   toBindAddress,
   toLocalAddress,
 } from './broker-addresses.ts';
@@ -47,15 +46,12 @@ import { localStorageEngine } from './local-storage.ts';
 import { StepDown } from './step-down.ts';
 import type { OpenStorage, Storage } from './storage.ts';
 
-// Checks that this process can apply the stored dynamic broker configs. Another process may have accepted
-// them, with different environment variables and files.
-//
-// Invariants: an unresolved placeholder or an invalid SASL config stops startup. While the broker is running,
-// an unresolved placeholder is logged and the config keeps its weaker (static or default) value.
-
 /**
- * Returns a function that stops watching.
- * @throws Error if the current dynamic configs cannot be applied
+ * Checks that this process can apply the stored dynamic broker configs. Another process may have accepted
+ * them, with different environment variables and files. After startup, an unresolved placeholder is logged
+ * and the config keeps its static or default value. Returns a function that stops watching.
+ *
+ * @throws Error if a current dynamic config has an unresolved placeholder or is an invalid SASL config
  */
 export function watchDynamicConfigs(
   { metadata, brokerIds }: Pick<Storage, 'metadata' | 'brokerIds'>,
@@ -144,68 +140,52 @@ export interface RunningBrokers {
  * @throws DataDirectoryError, MetadataError, LogError, DiskError, or an error from binding a port. Nothing is
  *   left running.
  */
-export async function startBrokers(startOptions: StartOptions): Promise<RunningBrokers> {
-  const { config, logger } = startOptions;
+export async function startBrokers(options: StartOptions): Promise<RunningBrokers> {
+  const { config, logger } = options;
   const cleanup = new CleanupStack(logger);
-  const fileBudget = allocateFileDescriptors(startOptions.runtime.openFiles, startOptions.brokers);
+  const fileBudget = allocateFileDescriptors(options.runtime.openFiles, options.brokers);
   return cleanup.cleanUpOnError(async () => {
-    const open = startOptions.storage ?? localStorageEngine(startOptions.durability);
+    const open = options.storage ?? localStorageEngine(options.durability);
     const storage = await open({
-      ...startOptions.runtime,
-      ...startOptions,
+      ...options.runtime,
+      ...options,
       maxOpenFiles: fileBudget.segments,
     });
     cleanup.push(() => storage.close());
-    const { metadata, logs } = storage;
-    const runtime = { ...startOptions.runtime, clock: storage.clock };
-    const options = { ...startOptions, runtime };
+    const { clock, metadata } = storage;
     cleanup.push(watchDynamicConfigs(storage, config, logger));
-    const scheduler = new CooperativeScheduler(runtime.clock);
-    const maxInlineBytes = runtime.threads === false ? Infinity : undefined;
-    const decompression = new Decompressor(maxInlineBytes);
-    const partitions = new PartitionManager({
-      metadata,
-      logs,
-      shared: storage.shared && { logs: storage.shared, brokerIds: new Set(storage.brokerIds) },
-      config,
-      clock: runtime.clock,
-      preparer: new BatchPreparer(scheduler, maxInlineBytes, decompression),
-      producerMemory: new ProducerMemory(runtime.clock, createMemoryBudget(config).producers),
-      logger,
-    });
+    const memoryBudget = createMemoryBudget(config);
+    const shared = createProcessContext(options, storage, memoryBudget);
+    const { partitions } = shared;
     cleanup.push(async () => partitions.close());
     storage.reportUnopened?.(() => partitions.unopened());
     const effective = new DynamicBrokerConfig(config, () => metadata.image, storage.brokerIds[0] as number);
     const tls = config.listeners.some((listener) => listener.tls !== undefined)
-      ? await openTls(config, () => effective.current, { ...runtime, logger })
+      ? await openTls(config, () => effective.current, { ...options.runtime, clock, logger })
       : undefined;
     cleanup.push(async () => tls?.close());
-    const telemetry = createClientTelemetry(options, metadata, decompression);
-    const localAddresses = new Map<number, Address>();
-    const brokers = createBrokers(
+    const network = createNetworkContext(
       options,
+      clock,
+      memoryBudget,
       fileBudget.connections,
-      storage,
-      partitions,
-      scheduler,
-      decompression,
-      telemetry,
-      localAddresses,
-      tls?.byListener ?? new Map<string, ListenerTlsContext>(),
+      tls?.byListener,
     );
+    const brokerBudget = perBrokerBudget(memoryBudget, options.brokers);
+    const brokers = storage.brokerIds.map((id) => new Broker(id, brokerBudget, shared, network));
     const listeners = await listen(brokers, options, cleanup);
     const addresses = listeners.map(([first]) => first as Address);
     const peerListenerIndex = config.listeners.indexOf(config.peerListener);
     for (const [i, broker] of brokers.entries())
-      localAddresses.set(broker.id, toLocalAddress(listeners[i]![peerListenerIndex] as Address));
+      network.localAddresses.set(broker.id, toLocalAddress(listeners[i]![peerListenerIndex] as Address));
     const stopLeaderLog = logLeaderChanges(metadata, storage.brokerIds, logger);
     cleanup.push(async () => stopLeaderLog());
     await storage.join(buildBrokerRegistrations(config, brokers, listeners));
     await partitions.start();
-    const placement = new CoordinatorPlacement(brokers, metadata, partitions, runtime.clock, logger);
+    const placement = new CoordinatorPlacement(brokers, metadata, partitions, clock, logger);
     cleanup.push(async () => placement.close());
     for (const broker of brokers) broker.open();
-    const stepDown = new StepDown(brokers, runtime.clock, logger);
+    const stepDown = new StepDown(brokers, clock, logger);
     cleanup.push(async () => stepDown.close());
     storage.onClusterUnreachable((unreachable) => stepDown.setUnreachable(unreachable));
     // This runs first at shutdown, so that clients are redirected to the new leaders.
@@ -213,13 +193,13 @@ export async function startBrokers(startOptions: StartOptions): Promise<RunningB
     await storage.ready();
     const healer = new ReplicaHealer({
       metadata,
-      clock: runtime.clock,
+      clock,
       logger,
       delayMs: config.replicaReplaceDelayMs,
     });
     cleanup.push(async () => healer.close());
     await partitions.whenIdle();
-    return { addresses, brokers, clientMetrics: telemetry.metrics, stop: () => cleanup.run() };
+    return { addresses, brokers, clientMetrics: shared.telemetry.metrics, stop: () => cleanup.run() };
   });
 }
 
@@ -229,84 +209,72 @@ async function openTls(...options: Parameters<typeof openListenersTls>): ReturnT
   return await tls.openListenersTls(...options);
 }
 
-function createBrokers(
-  options: StartOptions,
-  maxSockets: number,
-  { metadata, logs, brokerIds, logDir, membership, holdsLease }: Storage,
-  partitions: PartitionManager,
-  scheduler: CooperativeScheduler,
-  decompression: Decompressor,
-  telemetry: ClientTelemetry,
-  localAddresses: ReadonlyMap<number, Address>,
-  tls: ReadonlyMap<string, ListenerTlsContext>,
-): Broker[] {
-  const { clock, random, network } = options.runtime;
-  const { config, logger } = options;
-  const peerTls = tls.get(config.peerListener.name)?.listener;
-  const peerDialer = peerTls === undefined ? network : (network.tlsDialer?.(peerTls.context) ?? network);
-  const memoryBudget = createMemoryBudget(config);
-  const memoryPools = new ConnectionMemoryPools(clock, memoryBudget);
-  const bufferPool = new BufferPool(MAX_IDLE_BUFFER_BYTES);
-  const mutationWindows = {
-    count: config.controllerQuotaWindowNum,
-    sizeMs: config.controllerQuotaWindowSizeSeconds * 1000,
+function createProcessContext(
+  { runtime, config, logger }: StartOptions,
+  storage: Storage,
+  memoryBudget: MemoryBudget,
+): ProcessContext {
+  const { clock, metadata, logs } = storage;
+  const image = (): MetadataImage => metadata.image;
+  const scheduler = new CooperativeScheduler(clock);
+  const maxInlineBytes = runtime.threads === false ? Infinity : undefined;
+  const decompression = new Decompressor(maxInlineBytes);
+  const subscriptions = new ClientMetricsSubscriptions(image);
+  return {
+    ...storage,
+    random: runtime.random,
+    logger,
+    staticConfig: config,
+    scheduler,
+    decompression,
+    partitions: new PartitionManager({
+      metadata,
+      logs,
+      shared: storage.shared && { logs: storage.shared, brokerIds: new Set(storage.brokerIds) },
+      config,
+      clock,
+      preparer: new BatchPreparer(scheduler, maxInlineBytes, decompression),
+      producerMemory: new ProducerMemory(clock, memoryBudget.producers),
+      logger,
+    }),
+    mutationQuotas: new MutationQuotas(
+      image,
+      { count: config.controllerQuotaWindowNum, sizeMs: config.controllerQuotaWindowSizeSeconds * 1000 },
+      clock,
+      memoryBudget.rates / QUOTA_TYPE_COUNT,
+    ),
+    telemetry: new ClientTelemetry({
+      clock,
+      logger,
+      subscriptions: () => subscriptions.current,
+      defaultIntervalMs: defaultPushIntervalMs(),
+      decompression,
+      maxBytes: memoryBudget.metrics,
+    }),
   };
-  const ownConnections = new InProcessConnections();
-  const mutationQuotas = new MutationQuotas(
-    () => metadata.image,
-    mutationWindows,
-    clock,
-    memoryBudget.rates / QUOTA_TYPE_COUNT,
-  );
-  return brokerIds.map(
-    (brokerId) =>
-      new Broker({
-        brokerId,
-        clock,
-        random,
-        network,
-        config,
-        metadata,
-        partitions,
-        logs,
-        dataDirectory: logDir,
-        maxSockets,
-        mutationQuotas,
-        ownConnections,
-        memoryPools,
-        memoryBudget: perBrokerBudget(memoryBudget, options.brokers),
-        bufferPool,
-        scheduler,
-        decompression,
-        telemetry,
-        peerDialer,
-        readUrl: options.runtime.readUrl ?? rejectUrlRead,
-        membership,
-        holdsLease,
-        isInThisProcess: (id) => localAddresses.has(id),
-        findAddress: (id) => localAddresses.get(id) ?? findPeerAddress(metadata.image, id, config),
-        tls,
-        useThreads: options.runtime.threads !== false,
-        logger,
-        interceptor: options.interceptor,
-      }),
-  );
 }
 
-function createClientTelemetry(
-  { runtime, config, logger }: StartOptions,
-  metadata: MetadataStore,
-  decompression: Decompressor,
-): ClientTelemetry {
-  const subscriptions = new ClientMetricsSubscriptions(() => metadata.image);
-  return new ClientTelemetry({
-    clock: runtime.clock,
-    logger,
-    subscriptions: () => subscriptions.current,
-    defaultIntervalMs: defaultPushIntervalMs(),
-    decompression,
-    maxBytes: createMemoryBudget(config).metrics,
-  });
+function createNetworkContext(
+  { runtime: { network, readUrl = rejectUrlRead, threads }, config, interceptor }: StartOptions,
+  clock: Clock,
+  memoryBudget: MemoryBudget,
+  maxSocketsPerBroker: number,
+  tls: NetworkContext['tls'] = new Map(),
+): NetworkContext {
+  const peerTls = tls.get(config.peerListener.name)?.listener;
+  return {
+    network,
+    peerDialer: peerTls === undefined ? network : (network.tlsDialer?.(peerTls.context) ?? network),
+    inProcessConnections: new InProcessConnections(),
+    localAddresses: new Map(),
+    memoryPools: new ConnectionMemoryPools(clock, memoryBudget),
+    bufferPool: new BufferPool(MAX_IDLE_BUFFER_BYTES),
+    maxSocketsPerBroker,
+    tls,
+    readUrl,
+    useThreads: threads !== false,
+    interceptor,
+  };
 }
 
 const rejectUrlRead = (url: string): Promise<never> =>

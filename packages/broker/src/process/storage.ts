@@ -1,29 +1,17 @@
 // The interface between a broker process and its storage engine: metadata, logs and cluster membership. Code
 // above this interface is the same for the local and cluster engines.
 import type { Clock, Disk, Random } from '@moldau/runtime';
+import type { StorageContext } from '../api/context.ts';
 import type { BrokerImage } from '../metadata/image/image.ts';
-import type { LogStore, SharedLogStore } from '../storage/partition-log.ts';
-import type { MetadataStore } from '../metadata/metadata-store.ts';
-import type { Membership } from '../security/sasl/peer-authentication.ts';
+import type { SharedLogStore } from '../storage/partition-log.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
 import type { Logger } from '../observability/logger.ts';
 
-export interface Storage {
-  /**
-   * The clock for everything above the storage layer. It is guarded against jumps, and follows PostgreSQL's
-   * clock in a cluster.
-   */
-  readonly clock: Clock;
-  readonly metadata: MetadataStore;
-  readonly logs: LogStore;
+export interface Storage extends StorageContext {
   /** The same log store with its cluster-only operations. Undefined for the local engine. */
   readonly shared: SharedLogStore | undefined;
-  /** Authenticates the processes of a cluster to each other. Undefined for the local engine. */
-  readonly membership: Membership | undefined;
   /** The IDs of this process's brokers. */
   readonly brokerIds: readonly number[];
-  /** The log directory that DescribeLogDirs reports. */
-  readonly logDir: string;
   /**
    * Registers the brokers in the metadata once they are listening. They take over any leaderless partitions.
    */
@@ -35,8 +23,6 @@ export interface Storage {
    * metadata is current again. The local engine never calls back.
    */
   onClusterUnreachable(callback: (unreachable: boolean) => void): void;
-  /** Returns true if the process's lease is valid now, so it cannot have been replaced. */
-  readonly holdsLease: () => boolean;
   /**
    * Registers a function that is polled for the partitions which this process leads but has not opened. They
    * appear in the cluster status.

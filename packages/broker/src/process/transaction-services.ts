@@ -7,7 +7,7 @@ import {
   writeTxnMarkersRequest,
   writeTxnMarkersResponse,
 } from '@moldau/protocol/generated/write-txn-markers.ts';
-import type { Clock, Random } from '@moldau/runtime';
+import type { BaseBrokerContext } from '../api/context.ts';
 import { coordinatorPartition } from '../coordinator/runtime/coordinator-partition.ts';
 import type { MarkerLeader } from '../coordinator/transaction/marker-sender.ts';
 import { AddPartitionsToTxnManager } from '../coordinator/transaction/add-partitions-to-txn-manager.ts';
@@ -17,29 +17,17 @@ import { createTransactionCoordinatorConfig } from '../coordinator/transaction/t
 import { TRANSACTION_VERSION } from '../metadata/image/features.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
 import { GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC } from '../config/internal-topics.ts';
-import type { MetadataStore } from '../metadata/metadata-store.ts';
 import { ProducerIdManager } from '../metadata/controller/producer-ids.ts';
-import type { Peers } from '../peers/peers.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
-import type { Logger } from '../observability/logger.ts';
 
 const WRITE_MARKERS = { request: writeTxnMarkersRequest, response: writeTxnMarkersResponse };
 const ADD_PARTITIONS = { request: addPartitionsToTxnRequest, response: addPartitionsToTxnResponse };
 
-export interface TransactionsOptions {
-  readonly brokerId: number;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly config: BrokerConfig;
-  readonly metadata: MetadataStore;
-  readonly peers: Peers;
-  /** Returns the group's partition of `__consumer_offsets`. */
-  groupPartition(groupId: string): number;
-  readonly logger: Logger;
-}
-
-export function createTransactionCoordinator(options: TransactionsOptions): TransactionCoordinator {
-  const { clock, random, config, metadata, peers, logger } = options;
+/** @param groupPartition returns a group's partition of `__consumer_offsets` */
+export function createTransactionCoordinator(
+  { clock, random, staticConfig: config, metadata, peers, logger }: BaseBrokerContext,
+  groupPartition: (groupId: string) => number,
+): TransactionCoordinator {
   return new TransactionCoordinator({
     clock,
     random,
@@ -51,7 +39,7 @@ export function createTransactionCoordinator(options: TransactionsOptions): Tran
         metadata.image.topics.get(topic)?.partitions[partition] !== undefined,
       groupPartition: (groupId) => ({
         name: GROUP_METADATA_TOPIC,
-        partitions: [options.groupPartition(groupId)],
+        partitions: [groupPartition(groupId)],
       }),
     },
     producerIds: new ProducerIdManager(metadata),
@@ -70,10 +58,8 @@ export function createTransactionCoordinator(options: TransactionsOptions): Tran
   });
 }
 
-export function createPartitionVerifier(
-  options: Pick<TransactionsOptions, 'brokerId' | 'clock' | 'config' | 'metadata' | 'peers'>,
-): PartitionVerifier {
-  const { clock, brokerId, config, metadata, peers } = options;
+export function createPartitionVerifier(broker: BaseBrokerContext): PartitionVerifier {
+  const { clock, brokerId, staticConfig: config, metadata, peers } = broker;
   return new AddPartitionsToTxnManager({
     clock,
     brokerId,

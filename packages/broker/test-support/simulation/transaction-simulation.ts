@@ -261,12 +261,12 @@ class TransactionSimulation {
 
   /** Records the stable offsets that a consumer could see now. They must not go backwards after a fault. */
   #recordStableOffsets(): void {
-    for (const { services } of this.#engine.current()) {
-      const { topics } = services.metadata.image;
+    for (const { context } of this.#engine.current()) {
+      const { topics } = context.metadata.image;
       for (const { topic, partition } of this.#targets()) {
         const image = topics.get(topic);
-        if (image?.partitions[partition]?.leader !== services.brokerId) continue;
-        const leaderPartition = services.partitions.get(image.id, partition);
+        if (image?.partitions[partition]?.leader !== context.brokerId) continue;
+        const leaderPartition = context.partitions.get(image.id, partition);
         // An offline partition reports no offsets.
         if (
           leaderPartition === undefined ||

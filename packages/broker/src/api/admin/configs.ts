@@ -136,7 +136,7 @@ function getDerivedConfigs(broker: BrokerContext): ReadonlyMap<string, string> {
   const derived = new Map([
     ['node.id', String(broker.brokerId)],
     ['broker.id', String(broker.brokerId)],
-    ['log.dirs', broker.dataDirectory],
+    ['log.dirs', broker.logDir],
   ]);
   if (registration !== undefined) {
     const address = `PLAINTEXT://${registration.host}:${registration.port}`;

@@ -17,7 +17,7 @@ async function alterLogDirs(topics: { readonly name: string; readonly partitions
   let pauses = 0;
   const broker = {
     access: { enabled: false },
-    dataDirectory: '/data',
+    logDir: '/data',
     scheduler: {
       yieldIfNeeded(owner: object) {
         assert.equal(owner, connection);

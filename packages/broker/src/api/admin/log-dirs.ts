@@ -76,7 +76,7 @@ function* buildAlterLogDirsResponse(
 }
 
 function checkReplicaMove(broker: BrokerContext, path: string, topic: string, partition: number): ErrorCode {
-  if (path !== broker.dataDirectory) return ErrorCode.LOG_DIR_NOT_FOUND;
+  if (path !== broker.logDir) return ErrorCode.LOG_DIR_NOT_FOUND;
   const image = broker.metadata.image.topics.get(topic)?.partitions[partition];
   if (image === undefined) return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
   return image.replicas.includes(broker.brokerId) ? ErrorCode.NONE : ErrorCode.REPLICA_NOT_AVAILABLE;
@@ -95,7 +95,7 @@ export const describeLogDirs = defineApi<DescribeLogDirsRequest, DescribeLogDirs
       await broker.scheduler.forEach(connection, partitions, (index) => indexes.add(index));
     }
     const space = await getDiskSpace(broker);
-    const logDir = broker.dataDirectory;
+    const logDir = broker.logDir;
     const result =
       space === undefined
         ? newDescribeLogDirsResult({ logDir, errorCode: ErrorCode.KAFKA_STORAGE_ERROR })

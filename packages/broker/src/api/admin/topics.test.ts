@@ -193,7 +193,7 @@ test('a topic deletion interrupted by a power failure is completed at the next s
       cluster.powerCut();
       await deleted;
       await cluster.start();
-      const { broker } = cluster.running.brokers[0]!;
+      const { context: broker } = cluster.running.brokers[0]!;
       const known = broker.metadata.image.topics.has('topic');
       assert.equal((await broker.logs.listPartitions()).length, known ? 3 : 0, `seed ${seed}`);
       if (!known) interrupted += 1;

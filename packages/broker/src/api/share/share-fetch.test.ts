@@ -175,7 +175,7 @@ test('a read_committed group waits for transactions to end and skips aborted rec
     await write('committed');
     await endTransaction(coordinator, producer, true);
     assert.equal(await first.fetchSummary([], { maxWaitMs: 60_000 }), 'committed x1');
-    const state = cluster.running.brokers[0]?.shares.partitions.find({
+    const state = cluster.running.brokers[0]?.context.shares.partitions.find({
       groupId: first.groupId,
       topicId: uuidToString(first.topicId),
       partition: 0,
