@@ -2,10 +2,11 @@
 // its shard.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock, Random } from '@moldau/runtime';
-import { CoordinatorError, toKafkaError } from '../runtime/coordinator-error.ts';
+import { toKafkaError } from '../runtime/coordinator-error.ts';
 import type { CoordinatorLog } from '../runtime/coordinator-log.ts';
 import { coordinatorPartition } from '../runtime/coordinator-partition.ts';
 import { CoordinatorRuntime, type DecisionContext } from '../runtime/coordinator-runtime.ts';
+import { ShardRegistry } from '../runtime/shard-registry.ts';
 import type { GroupCoordinatorConfig } from './group-coordinator-config.ts';
 import {
   type GroupChange,
@@ -35,7 +36,7 @@ export type DecideFunction = (state: GroupMetadataManager, context: DecisionCont
 export class GroupShards {
   readonly config: GroupCoordinatorConfig;
   readonly #options: GroupShardsOptions;
-  readonly #shards = new Map<number, { readonly epoch: number; readonly shard: GroupShard }>();
+  readonly #shards = new ShardRegistry<GroupShard>('__consumer_offsets');
 
   constructor(options: GroupShardsOptions) {
     this.#options = options;
@@ -51,31 +52,28 @@ export class GroupShards {
    * Loads the partition for leader epoch `epoch`. Meanwhile, requests may fail with
    * COORDINATOR_LOAD_IN_PROGRESS.
    */
-  async onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
-    const before = this.#shards.get(partition);
-    if (before !== undefined) {
-      if (before.epoch >= epoch) return;
-      before.shard.close();
-    }
+  onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
     const { clock, random, config, topics, onError } = this.#options;
     const { maxPendingRequests, retryDelayMs, loadWaitMs } = config;
-    const shard: GroupShard = new CoordinatorRuntime(
-      { log, clock, random, maxPendingRequests, retryDelayMs, loadWaitMs, onError },
-      (undo) =>
-        new GroupMetadataManager(config, undo, {
-          topics,
-          totalStoredBytes: () => this.#storedBytes(),
-          totalMemberMemory: () => this.#memberMemory(),
-        }),
+    return this.#shards.load(
+      partition,
+      epoch,
+      () =>
+        new CoordinatorRuntime(
+          { log, clock, random, maxPendingRequests, retryDelayMs, loadWaitMs, onError },
+          (undo) =>
+            new GroupMetadataManager(config, undo, {
+              topics,
+              totalStoredBytes: () => this.#shards.storedBytes,
+              totalMemberMemory: () => this.#memberMemory(),
+            }),
+        ),
     );
-    this.#shards.set(partition, { epoch, shard });
-    await shard.load();
   }
 
   /** Unloads a partition that this broker no longer leads. */
   onResignation(partition: number): void {
-    this.#shards.get(partition)?.shard.close();
-    this.#shards.delete(partition);
+    this.#shards.unload(partition);
   }
 
   /**
@@ -85,21 +83,15 @@ export class GroupShards {
    */
   latestState(groupId: string): GroupMetadataManager {
     const partition = this.partitionFor(groupId);
-    const shard = this.#shards.get(partition)?.shard;
-    if (shard === undefined) throw notCoordinatorError(partition);
+    const shard = this.#shards.get(partition);
+    if (shard === undefined) throw this.#shards.notCoordinatorError(partition);
     shard.assertActive();
     return shard.state;
   }
 
-  #storedBytes(): number {
-    let bytes = 0;
-    for (const { shard } of this.#shards.values()) bytes += shard.state.storedBytes;
-    return bytes;
-  }
-
   #memberMemory(): MemberMemory {
     const total = { members: 0, bytes: 0 };
-    for (const { shard } of this.#shards.values()) {
+    for (const shard of this.#shards) {
       const { memberMemory } = shard.state;
       total.members += memberMemory.members;
       total.bytes += memberMemory.bytes;
@@ -119,14 +111,14 @@ export class GroupShards {
    * it.
    */
   decideIn<Response>(partition: number, decide: DecideFunction): Promise<Response> {
-    const entry = this.#shards.get(partition);
-    if (entry !== undefined) return entry.shard.request<Response>(decide);
-    return Promise.reject(notCoordinatorError(partition));
+    const shard = this.#shards.get(partition);
+    if (shard !== undefined) return shard.request<Response>(decide);
+    return Promise.reject(this.#shards.notCoordinatorError(partition));
   }
 
   /** Runs the same decision on every shard. */
   decideInAll<Response>(decide: DecideFunction): Promise<PromiseSettledResult<Response>[]> {
-    return Promise.allSettled([...this.#shards.values()].map(({ shard }) => shard.request<Response>(decide)));
+    return Promise.allSettled([...this.#shards].map((shard) => shard.request<Response>(decide)));
   }
 
   /** Groups the distinct group IDs by partition. */
@@ -135,15 +127,9 @@ export class GroupShards {
   }
 
   close(): void {
-    for (const partition of this.#shards.keys()) this.onResignation(partition);
+    this.#shards.close();
   }
 }
-
-const notCoordinatorError = (partition: number): CoordinatorError =>
-  new CoordinatorError(
-    'NOT_COORDINATOR',
-    `this broker does not lead partition ${partition} of __consumer_offsets`,
-  );
 
 /** Describes each distinct group on its shard. If a shard fails, all of its groups get that shard's error. */
 export async function describeGroupsByShard<Described extends { readonly groupId: string }>(

@@ -32,6 +32,7 @@ import { toKafkaError } from '../runtime/coordinator-error.ts';
 import type { CoordinatorLog } from '../runtime/coordinator-log.ts';
 import { coordinatorPartition } from '../runtime/coordinator-partition.ts';
 import { CoordinatorRuntime, type DecisionContext } from '../runtime/coordinator-runtime.ts';
+import { ShardRegistry } from '../runtime/shard-registry.ts';
 import {
   deleteState,
   initializeState,
@@ -65,14 +66,11 @@ export interface ShareShardsOptions {
 
 export type DecideShare = (state: ShareCoordinatorShard, context: DecisionContext) => ShareDecision;
 
-interface ShardEntry {
-  readonly epoch: number;
-  readonly shard: CoordinatorRuntime<ShareChange, ShareCoordinatorShard>;
-}
-
 export class ShareShards {
   readonly #options: ShareShardsOptions;
-  readonly #shards = new Map<number, ShardEntry>();
+  readonly #shards = new ShardRegistry<CoordinatorRuntime<ShareChange, ShareCoordinatorShard>>(
+    '__share_group_state',
+  );
 
   constructor(options: ShareShardsOptions) {
     this.#options = options;
@@ -86,37 +84,34 @@ export class ShareShards {
    * Loads the partition for leader epoch `epoch`. Meanwhile, requests may fail with
    * COORDINATOR_LOAD_IN_PROGRESS.
    */
-  async onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
-    const before = this.#shards.get(partition);
-    if (before !== undefined && before.epoch >= epoch) return;
-    this.onResignation(partition);
+  onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
     const { clock, random, config, onError } = this.#options;
     const { maxPendingRequests, retryDelayMs, loadWaitMs } = config;
     const onEffect = (effect: unknown): void => {
       // If this fails, a later prune deletes the records.
       log.deleteBefore?.((effect as PruneLog).beforeOffset).catch(onError);
     };
-    const shard: ShardEntry['shard'] = new CoordinatorRuntime(
-      { log, clock, random, maxPendingRequests, retryDelayMs, loadWaitMs, onError, onEffect },
-      (undo) =>
-        new ShareCoordinatorShard(config, undo, (topicId, partition) =>
-          this.#options.hasPartition(topicId, partition),
+    return this.#shards.load(
+      partition,
+      epoch,
+      () =>
+        new CoordinatorRuntime(
+          { log, clock, random, maxPendingRequests, retryDelayMs, loadWaitMs, onError, onEffect },
+          (undo) =>
+            new ShareCoordinatorShard(config, undo, (topicId, partition) =>
+              this.#options.hasPartition(topicId, partition),
+            ),
         ),
     );
-    this.#shards.set(partition, { epoch, shard });
-    await shard.load();
   }
 
   onResignation(partition: number): void {
-    this.#shards.get(partition)?.shard.close();
-    this.#shards.delete(partition);
+    this.#shards.unload(partition);
   }
 
   /** Whether the stored state is below the memory limit. */
   get hasCapacity(): boolean {
-    let bytes = 0;
-    for (const { shard } of this.#shards.values()) bytes += shard.state.storedBytes;
-    return bytes < this.#options.config.maxStoredBytes;
+    return this.#shards.storedBytes < this.#options.config.maxStoredBytes;
   }
 
   /**
@@ -124,11 +119,11 @@ export class ShareShards {
    * Rejects with a CoordinatorError if the shard cannot complete the decision.
    */
   decide<Response>(id: SharePartitionId, decide: DecideShare): Promise<Response> | undefined {
-    return this.#shards.get(this.partitionFor(shareKey(id)))?.shard.request<Response>(decide);
+    return this.#shards.get(this.partitionFor(shareKey(id)))?.request<Response>(decide);
   }
 
   close(): void {
-    for (const partition of this.#shards.keys()) this.onResignation(partition);
+    this.#shards.close();
   }
 }
 

@@ -10,6 +10,7 @@ import { CoordinatorError } from '../runtime/coordinator-error.ts';
 import type { CoordinatorLog } from '../runtime/coordinator-log.ts';
 import { coordinatorPartition } from '../runtime/coordinator-partition.ts';
 import { CoordinatorRuntime, type DecisionContext } from '../runtime/coordinator-runtime.ts';
+import { ShardRegistry } from '../runtime/shard-registry.ts';
 import type { MarkerSender } from './marker-sender.ts';
 import { completeTransaction } from './transaction-decisions.ts';
 import { isPrepared, type TransactionMetadata } from './transaction-metadata.ts';
@@ -98,14 +99,11 @@ export type DecideFunction = (
   context: DecisionContext,
 ) => TransactionDecision;
 
-interface ShardEntry {
-  readonly epoch: number;
-  readonly shard: TransactionShard;
-}
-
 export class TransactionShards {
   readonly #options: TransactionShardsOptions;
-  readonly #shards = new Map<number, ShardEntry>();
+  readonly #shards = new ShardRegistry<TransactionShard>('__transaction_state', (shard) =>
+    this.#options.markers.cancel(shard),
+  );
   readonly #completions: CompletionWaiters;
   #isEvicting = false;
 
@@ -120,33 +118,25 @@ export class TransactionShards {
   }
 
   /** Loads the partition for leader epoch `epoch` and resumes its prepared transactions. */
-  async onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
-    const before = this.#shards.get(partition);
-    if (before !== undefined) {
-      if (before.epoch >= epoch) return;
-      this.onResignation(partition);
-    }
+  onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
     const { clock, random, config, onError } = this.#options;
     const { maxPendingRequests, retryDelayMs, loadWaitMs } = config;
-    const onEffect = (effect: unknown): void => this.#sendMarkers(partition, entry, effect as MarkersNeeded);
-    const shard: TransactionShard = new CoordinatorRuntime(
-      { log, clock, random, maxPendingRequests, retryDelayMs, loadWaitMs, onError, onEffect },
-      (undo) => new TransactionStateManager(this.#options, undo, () => this.#storedBytes()),
-    );
-    const entry: ShardEntry = { epoch, shard };
-    this.#shards.set(partition, entry);
-    await shard.load();
+    return this.#shards.load(partition, epoch, () => {
+      const onEffect = (effect: unknown): void =>
+        this.#sendMarkers(partition, epoch, shard, effect as MarkersNeeded);
+      const shard: TransactionShard = new CoordinatorRuntime(
+        { log, clock, random, maxPendingRequests, retryDelayMs, loadWaitMs, onError, onEffect },
+        (undo) => new TransactionStateManager(this.#options, undo, () => this.#storedBytes()),
+      );
+      return shard;
+    });
   }
 
   /**
    * Unloads a partition that this broker no longer leads. The new leader completes its prepared transactions.
    */
   onResignation(partition: number): void {
-    const entry = this.#shards.get(partition);
-    if (entry === undefined) return;
-    this.#shards.delete(partition);
-    entry.shard.close();
-    this.#options.markers.cancel(entry);
+    this.#shards.unload(partition);
   }
 
   /**
@@ -154,8 +144,7 @@ export class TransactionShards {
    * grows.
    */
   #storedBytes(): number {
-    let bytes = 0;
-    for (const { shard } of this.#shards.values()) bytes += shard.state.storedBytes;
+    const bytes = this.#shards.storedBytes;
     if (bytes > this.#options.config.maxStoredBytes * EVICTION_THRESHOLD && !this.#isEvicting)
       void this.#evict();
     return bytes;
@@ -169,7 +158,7 @@ export class TransactionShards {
     await new Promise<void>((resolve) => clock.defer(resolve));
     const targetBytes = (config.maxStoredBytes * EVICTION_TARGET) / this.#shards.size;
     try {
-      for (const { shard } of this.#shards.values()) {
+      for (const shard of this.#shards) {
         while (shard.status === 'active' && shard.state.storedBytes > targetBytes) {
           const evicted = await shard.request<number>((state, context) =>
             evictIdleIds(state, context, targetBytes),
@@ -188,14 +177,9 @@ export class TransactionShards {
   /** Runs a decision on the ID's shard. Rejects with a CoordinatorError if the shard cannot complete it. */
   decide<Response>(transactionalId: string, decide: DecideFunction): Promise<Response> {
     const partition = this.partitionFor(transactionalId);
-    const entry = this.#shards.get(partition);
-    if (entry !== undefined) return entry.shard.request<Response>(decide);
-    return Promise.reject(
-      new CoordinatorError(
-        'NOT_COORDINATOR',
-        `this broker does not lead partition ${partition} of __transaction_state`,
-      ),
-    );
+    const shard = this.#shards.get(partition);
+    if (shard !== undefined) return shard.request<Response>(decide);
+    return Promise.reject(this.#shards.notCoordinatorError(partition));
   }
 
   /**
@@ -228,38 +212,43 @@ export class TransactionShards {
    * Runs the same decision on every shard. Rejects with a CoordinatorError if any shard cannot complete it.
    */
   decideInAll<Response>(decide: DecideFunction): Promise<Response[]> {
-    return Promise.all([...this.#shards.values()].map(({ shard }) => shard.request<Response>(decide)));
+    return Promise.all([...this.#shards].map((shard) => shard.request<Response>(decide)));
   }
 
   close(): void {
-    for (const partition of this.#shards.keys()) this.onResignation(partition);
+    this.#shards.close();
   }
 
   /** Reads the latest state, which may not be durable. Use it only to decide whether to wait. */
   #isCompleting(transactionalId: string): boolean {
-    const entry = this.#shards.get(this.partitionFor(transactionalId));
-    const transaction = entry?.shard.state.transaction(transactionalId);
+    const shard = this.#shards.get(this.partitionFor(transactionalId));
+    const transaction = shard?.state.transaction(transactionalId);
     return transaction !== undefined && isPrepared(transaction.status);
   }
 
-  #sendMarkers(partition: number, entry: ShardEntry, { transaction }: MarkersNeeded): void {
+  #sendMarkers(
+    partition: number,
+    epoch: number,
+    shard: TransactionShard,
+    { transaction }: MarkersNeeded,
+  ): void {
     this.#options.markers.send({
-      owner: entry,
+      owner: shard,
       transaction,
-      coordinatorEpoch: entry.epoch,
-      onWritten: () => this.#complete(partition, entry, transaction),
+      coordinatorEpoch: epoch,
+      onWritten: () => this.#complete(partition, shard, transaction),
     });
   }
 
-  #complete(partition: number, entry: ShardEntry, transaction: TransactionMetadata): void {
-    if (this.#shards.get(partition) !== entry) return;
-    entry.shard
+  #complete(partition: number, shard: TransactionShard, transaction: TransactionMetadata): void {
+    if (this.#shards.get(partition) !== shard) return;
+    shard
       .request<void>((state, context) => completeTransaction(state, context, transaction))
       .catch((error: unknown) => {
-        if (this.#shards.get(partition) !== entry) return;
+        if (this.#shards.get(partition) !== shard) return;
         this.#options.onError(error);
         const { clock, config } = this.#options;
-        clock.setTimer(config.retryDelayMs, () => this.#complete(partition, entry, transaction));
+        clock.setTimer(config.retryDelayMs, () => this.#complete(partition, shard, transaction));
       });
     // The completion has been decided, so the waiters' records will follow it in the log.
     this.#completions.notifyCompleted(transaction.transactionalId);

@@ -1,0 +1,72 @@
+// Holds one shard for each partition of a coordinator's internal topic that this broker leads.
+//
+// Invariants: a partition has at most one shard. Only a higher leader epoch replaces it, and the old shard is
+// closed first.
+import { CoordinatorError } from './coordinator-error.ts';
+
+interface Shard {
+  load(): Promise<void>;
+  close(): void;
+  readonly state: { readonly storedBytes: number };
+}
+
+export class ShardRegistry<S extends Shard> {
+  readonly #topic: string;
+  readonly #onUnloaded: ((shard: S) => void) | undefined;
+  readonly #entries = new Map<number, { readonly epoch: number; readonly shard: S }>();
+
+  /** @param onUnloaded called after a shard has been closed */
+  constructor(topic: string, onUnloaded?: (shard: S) => void) {
+    this.#topic = topic;
+    this.#onUnloaded = onUnloaded;
+  }
+
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  /** Total size of the state of all shards. */
+  get storedBytes(): number {
+    let bytes = 0;
+    for (const { shard } of this.#entries.values()) bytes += shard.state.storedBytes;
+    return bytes;
+  }
+
+  get(partition: number): S | undefined {
+    return this.#entries.get(partition)?.shard;
+  }
+
+  *[Symbol.iterator](): Iterator<S> {
+    for (const { shard } of this.#entries.values()) yield shard;
+  }
+
+  /** Creates and loads the partition's shard, unless it has one for this or a later leader epoch. */
+  async load(partition: number, epoch: number, create: () => S): Promise<void> {
+    const previous = this.#entries.get(partition);
+    if (previous !== undefined && previous.epoch >= epoch) return;
+    this.unload(partition);
+    const shard = create();
+    this.#entries.set(partition, { epoch, shard });
+    await shard.load();
+  }
+
+  unload(partition: number): void {
+    const shard = this.get(partition);
+    if (shard === undefined) return;
+    this.#entries.delete(partition);
+    shard.close();
+    this.#onUnloaded?.(shard);
+  }
+
+  close(): void {
+    for (const partition of this.#entries.keys()) this.unload(partition);
+  }
+
+  /** Returns the error for a request to a partition that has no shard. */
+  notCoordinatorError(partition: number): CoordinatorError {
+    return new CoordinatorError(
+      'NOT_COORDINATOR',
+      `this broker does not lead partition ${partition} of ${this.#topic}`,
+    );
+  }
+}
