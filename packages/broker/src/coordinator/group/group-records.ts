@@ -32,7 +32,7 @@ import {
   memberMetadata,
 } from './classic/classic-group.ts';
 import type { OffsetAndMetadata } from './offsets/committed-offsets.ts';
-import { decodeValue, encode } from './record-codec.ts';
+import { decodeValue, encode } from '../runtime/record-codec.ts';
 
 /** The key type of offsets written before Kafka 0.8.2. The layout is the same. */
 const LEGACY_OFFSET_COMMIT_TYPE = 0;

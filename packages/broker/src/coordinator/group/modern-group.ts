@@ -13,7 +13,7 @@ import {
 } from './member-memory.ts';
 import type { TargetPartitions } from './member-partitions.ts';
 import { MemberTimers, type TimerStart } from './member-timers.ts';
-import { decodeValue, encode } from './record-codec.ts';
+import { decodeValue, encode } from '../runtime/record-codec.ts';
 
 export interface ModernGroup<Member> {
   readonly groupId: string;

@@ -19,8 +19,8 @@ import {
 } from '@moldau/protocol/generated/records/share-update.ts';
 import { Reader } from '@moldau/protocol/reader.ts';
 import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
-import { Writer } from '@moldau/protocol/writer.ts';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
+import { encode } from '../runtime/record-codec.ts';
 import type { StateBatch } from './state-batches.ts';
 
 /** Identifies a share partition: one topic partition as consumed by one share group. */
@@ -58,7 +58,6 @@ export type ShareRecord = SharePartitionId &
 const SNAPSHOT = 0;
 const UPDATE = 1;
 const VERSION = 0;
-const INITIAL_BYTES = 128;
 
 export const snapshotRecord = (id: SharePartitionId, snapshot: ShareSnapshot): CoordinatorRecord => {
   const { batches, createdMs, writtenMs, ...fields } = snapshot;
@@ -70,7 +69,7 @@ export const snapshotRecord = (id: SharePartitionId, snapshot: ShareSnapshot): C
   });
   return {
     key: encodeKey(shareSnapshotKey, SNAPSHOT, id),
-    value: encode(shareSnapshotValue, VERSION, value),
+    value: encode(shareSnapshotValue, VERSION, VERSION, value),
   };
 };
 
@@ -79,7 +78,12 @@ export const updateRecord = (
   { batches, ...fields }: ShareUpdate,
 ): CoordinatorRecord => ({
   key: encodeKey(shareUpdateKey, UPDATE, id),
-  value: encode(shareUpdateValue, VERSION, newShareUpdateValue({ ...fields, stateBatches: [...batches] })),
+  value: encode(
+    shareUpdateValue,
+    VERSION,
+    VERSION,
+    newShareUpdateValue({ ...fields, stateBatches: [...batches] }),
+  ),
 });
 
 export const shareTombstone = (id: SharePartitionId): CoordinatorRecord => ({
@@ -88,14 +92,7 @@ export const shareTombstone = (id: SharePartitionId): CoordinatorRecord => ({
 });
 
 const encodeKey = <Key>(codec: Codec<Key>, type: number, { topicId, ...id }: SharePartitionId): Uint8Array =>
-  encode(codec, type, { ...id, topicId: uuidFromString(topicId) } as Key);
-
-function encode<Message>(codec: Codec<Message>, prefix: number, message: Message): Uint8Array {
-  const writer = new Writer(INITIAL_BYTES);
-  writer.int16(prefix, 'version');
-  codec.encode(writer, message, VERSION);
-  return writer.toBytes();
-}
+  encode(codec, type, VERSION, { ...id, topicId: uuidFromString(topicId) } as Key);
 
 /**
  * Decodes a record. Returns undefined for an unknown record type.

@@ -5,7 +5,6 @@
 //   value   version int16     | TransactionLogValue     version 0 if `transaction.version` is 0, else 1
 //
 // A null value is a tombstone. Records with other key versions are ignored.
-import type { Codec } from '@moldau/protocol/codec.ts';
 import {
   newTransactionLogValue,
   transactionLogKey,
@@ -14,8 +13,8 @@ import {
 } from '@moldau/protocol/generated/records/transaction-log.ts';
 import { DecodeError } from '@moldau/protocol/protocol-error.ts';
 import { Reader } from '@moldau/protocol/reader.ts';
-import { Writer } from '@moldau/protocol/writer.ts';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
+import { encode } from '../runtime/record-codec.ts';
 import {
   NO_PRODUCER_EPOCH,
   statusNumber,
@@ -24,7 +23,6 @@ import {
 } from './transaction-metadata.ts';
 
 const KEY_VERSION = 0;
-const INITIAL_BYTES = 128;
 
 export type TransactionRecord =
   /** `transaction` is undefined for a tombstone. */
@@ -39,14 +37,13 @@ export type TransactionRecord =
 export const transactionRecord = (
   transaction: TransactionMetadata,
   transactionVersion: number,
-): CoordinatorRecord => ({
-  key: encodeKey(transaction.transactionalId),
-  value: encode(
-    transactionLogValue,
-    transactionVersion >= 1 ? 1 : 0,
-    toLogValue(transaction, transactionVersion),
-  ),
-});
+): CoordinatorRecord => {
+  const version = transactionVersion >= 1 ? 1 : 0;
+  return {
+    key: encodeKey(transaction.transactionalId),
+    value: encode(transactionLogValue, version, version, toLogValue(transaction, transactionVersion)),
+  };
+};
 
 export const transactionTombstone = (transactionalId: string): CoordinatorRecord => ({
   key: encodeKey(transactionalId),
@@ -54,14 +51,7 @@ export const transactionTombstone = (transactionalId: string): CoordinatorRecord
 });
 
 const encodeKey = (transactionalId: string): Uint8Array =>
-  encode(transactionLogKey, KEY_VERSION, { transactionalId });
-
-function encode<Message>(codec: Codec<Message>, version: number, message: Message): Uint8Array {
-  const writer = new Writer(INITIAL_BYTES);
-  writer.int16(version, 'version');
-  codec.encode(writer, message, version);
-  return writer.toBytes();
-}
+  encode(transactionLogKey, KEY_VERSION, KEY_VERSION, { transactionalId });
 
 function toLogValue(transaction: TransactionMetadata, transactionVersion: number): TransactionLogValue {
   const { partitions, previousProducerId, nextProducerId, clientTransactionVersion } = transaction;

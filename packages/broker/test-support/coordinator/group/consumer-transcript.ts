@@ -22,7 +22,7 @@ import { newSyncGroupRequest } from '@moldau/protocol/generated/sync-group.ts';
 import { uuidToString } from '@moldau/protocol/uuid.ts';
 import { readAssignment } from '../../../src/coordinator/group/consumer/online-migration.ts';
 import type { GroupCoordinator } from '../../../src/coordinator/group/group-coordinator.ts';
-import { encode } from '../../../src/coordinator/group/record-codec.ts';
+import { encode } from '../../../src/coordinator/runtime/record-codec.ts';
 import { type ModernGroupEnv, ModernGroupTranscript } from './modern-group-transcript.ts';
 
 export type ConsumerGroupApi = Pick<

@@ -50,7 +50,7 @@ import { Reader } from '@moldau/protocol/reader.ts';
 import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
 import type { CoordinatorRecord } from '../../runtime/coordinator-log.ts';
 import type { OwnedPartitions, TargetPartitions } from '../member-partitions.ts';
-import { decodeValue, encode } from '../record-codec.ts';
+import { decodeValue, encode } from '../../runtime/record-codec.ts';
 import type { ConsumerGroup, GroupEpochs, ResolvedPattern } from './consumer-group.ts';
 import type { ConsumerMember, MemberState } from './consumer-member.ts';
 

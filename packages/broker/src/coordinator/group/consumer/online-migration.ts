@@ -42,7 +42,7 @@ import type { SyncRequest } from '../classic/sync-group.ts';
 import { type GroupError, groupError, isGroupError } from '../group-error.ts';
 import { groupTombstone } from '../group-records.ts';
 import { eachPartition, hasPartition, type TargetPartitions } from '../member-partitions.ts';
-import { encode } from '../record-codec.ts';
+import { encode } from '../../runtime/record-codec.ts';
 import type { TopicCatalog } from '../topic-catalog.ts';
 import type { ConsumerGroupTransition } from './consumer-group-transition.ts';
 import {
