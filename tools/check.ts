@@ -55,6 +55,7 @@ const checks: readonly Check[] = [
   { name: 'layers', run: () => findLayerViolations(imports).join('\n') || undefined },
   { name: 'import cycles', run: () => findImportCycles(imports).join('\n') || undefined },
   { name: 'directory sizes', run: () => findOversizedDirectories(imports.keys()).join('\n') || undefined },
+  { name: 'vocabulary and line width', run: program(process.execPath, 'tools/vocabulary.ts') },
   {
     name: 'generated code (fix with npm run gen)',
     run: program(process.execPath, 'packages/protocol/gen/main.ts', '--check'),

@@ -1,0 +1,119 @@
+// Checks file names, identifiers, comments, messages and Markdown for non-standard terms, and comments and
+// Markdown for overlong lines. Part of `npm run check`; `node tools/vocabulary.ts PATH...` checks some paths.
+//
+// Only unambiguous words are listed. CONTRIBUTING.md has the writing rules.
+import { execFileSync } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+
+const MAX_COLUMNS = 110;
+
+/** Pairs of a regular expression and its replacement. */
+const TERMS: readonly (readonly [string, string])[] = [
+  ['he|his|him|himself', 'the actor (client, broker, caller), "it" or "they"'],
+  ['whoever|somebody|everybody|anybody|nobody', 'the actor (a client, no reader, all connections)'],
+  ['anew', '"again", "reconnect" or "rejoin"'],
+  ['log-ins?', '"authentication" or "credentials"'],
+  ['time-outs?', '"timeout"'],
+  ['take-overs?', '"failover"'],
+  ['access rules?', '"ACL"'],
+  ['mend(?:s|ed|ing)?', '"repair" or "fix"'],
+  ['doors?', '"listener"'],
+  ['bell', '"notification listener"'],
+  ['patience', '"retry policy" or "deadline"'],
+  ['surroundings', '"dependencies" or "options"'],
+  ['upkeep', '"maintenance"'],
+  ['worn', '"near expiry"'],
+  ['honoured', '"supported"'],
+  ['doomed', '"marked for deletion"'],
+  ['folders?', '"directory"'],
+  ['under way', '"in flight" or "in progress"'],
+  ['(?:try|tries|tried|trying) again', '"retry"'],
+  ['must stay true', '"Invariants"'],
+  ['refusals?', '"rejection" or "error"'],
+  ['trouble', '"error"'],
+  ['fates?', '"outcome"'],
+  ['deaf', '"non-reading"'],
+  ['drippers?', '"slowloris"'],
+  ['deserters?', '"abrupt disconnects"'],
+];
+
+/** Names that cannot change. Each entry allows `text` in the files that match `paths`. */
+const ALLOWED: readonly { readonly paths: RegExp; readonly text: RegExp }[] = [
+  // A word that is quoted as code, and the conventional name of a user that does not exist.
+  { paths: /./, text: /`[\w-]+`|['`:=]nobody\b/g },
+  // The value of objects.state, and SQL names derived from it.
+  { paths: /./, text: /'doomed'|'log_doomed'|(?:with|from) doomed/g },
+  // A column of `sessions` and `broker_ids`, and a key in cluster.json.
+  { paths: /^packages\/broker\/src\/(?:metadata|storage)\/postgres\//, text: /\bfolder\b/g },
+  // Names in the recorded responses of Apache Kafka.
+  { paths: /^test\/oracle\/(?:acls|authentication|tokens)\/.*\.ts$/, text: /doomed|nobody|somebody|log-in/g },
+  // The xxHash test vector.
+  { paths: /lz4-frame\.test\.ts$/, text: /Nobody inspects/g },
+];
+
+const CHECKED = /\.(?:[jt]sx?|mjs|md|java|py|go|c|sh|awk|ya?ml|html|css)$|(?:^|\/)(?:run|kafka-foreground)$/;
+const SKIPPED = /\/generated\/|^bench\/results\/\d|^tools\/vocabulary\./;
+
+// A phrase may be split by a line break and a comment marker.
+const TERM = new RegExp(
+  `\\b(?:${TERMS.map(([words]) => `(${words.replaceAll(' ', '[\\s/*#-]+')})`).join('|')})\\b`,
+  'gi',
+);
+const COMMENT = /^\s*(?:\/\/|\/\*|\* |# |-- )/;
+/** A line that consists of one token, such as a URL or a link, cannot be wrapped. */
+const UNBREAKABLE = /^[\s/*#>-]*(?:\S*\[[^\]]*\])?\S+$/;
+
+/** Splits camelCase and snake_case into words. Preserves line breaks. */
+function splitIdentifiers(text: string): string {
+  return text.replaceAll(/(?<=[a-z])(?=[A-Z])|_/g, ' ');
+}
+
+function findTerms(text: string): { line: number; message: string }[] {
+  const words = splitIdentifiers(text);
+  return [...words.matchAll(TERM)].map((match) => {
+    const [, replacement] = TERMS[match.slice(1).findIndex((group) => group !== undefined)]!;
+    return {
+      line: words.slice(0, match.index).split('\n').length,
+      message: `replace "${match[0].replaceAll(/\s[\s/*#-]*/g, ' ')}" with ${replacement}`,
+    };
+  });
+}
+
+/** Returns the line numbers of overlong prose. Markdown tables, headings, HTML and code blocks are exempt. */
+function findLongLines(path: string, text: string): number[] {
+  const isMarkdown = path.endsWith('.md');
+  let inCodeBlock = false;
+  return text.split('\n').flatMap((line, index) => {
+    if (isMarkdown && /^\s*```/.test(line)) inCodeBlock = !inCodeBlock;
+    if (line.length <= MAX_COLUMNS || inCodeBlock || UNBREAKABLE.test(line)) return [];
+    const isProse = isMarkdown ? !/^(?: {4}|\s*[|<#])/.test(line) : COMMENT.test(line);
+    return isProse ? [index + 1] : [];
+  });
+}
+
+/** Returns one message per violation. `path` is relative to the repository root. */
+export function checkText(path: string, text: string): string[] {
+  if (SKIPPED.test(path)) return [];
+  const inName = findTerms(path).map(({ message }) => `${path}: in the file name, ${message}`);
+  if (!CHECKED.test(path)) return inName;
+  let remaining = text;
+  for (const allowed of ALLOWED)
+    if (allowed.paths.test(path)) remaining = remaining.replaceAll(allowed.text, '?');
+  return [
+    ...inName,
+    ...findTerms(remaining).map(({ line, message }) => `${path}:${line}: ${message}`),
+    ...findLongLines(path, text).map((line) => `${path}:${line}: wrap this line at ${MAX_COLUMNS} columns`),
+  ];
+}
+
+if (import.meta.main) {
+  const root = dirname(import.meta.dirname);
+  const args = ['ls-files', '-z', '--cached', '--others', '--exclude-standard', ...process.argv.slice(2)];
+  const violations = execFileSync('git', args, { cwd: root, encoding: 'utf8', maxBuffer: 64 << 20 })
+    .split('\0')
+    .filter((path) => path !== '' && existsSync(join(root, path)))
+    .flatMap((path) => checkText(path, CHECKED.test(path) ? readFileSync(join(root, path), 'utf8') : ''));
+  for (const violation of violations) process.stdout.write(`${violation}\n`);
+  process.exitCode = violations.length === 0 ? 0 : 1;
+}
