@@ -1,4 +1,4 @@
-// `node bench/micro/log.ts [--folder DIR] [--mb N] [--durability fsync|os] [--set name=value]...`
+// `node bench/micro/log.ts [--dir DIR] [--mb N] [--durability fsync|os] [--set name=value]...`
 //
 // Benchmarks the local log store in isolation on a real disk. One loop appends prebuilt batches as fast as
 // backpressure allows, and the timer stops when all are durable. CPU time covers the whole process, including
@@ -25,7 +25,7 @@ const BYTES_PER_ITERATION = 1 * MB;
 
 const { values } = parseArgs({
   options: {
-    folder: { type: 'string', default: 'data-bench-log' },
+    dir: { type: 'string', default: 'data-bench-log' },
     mb: { type: 'string', default: '1024' },
     durability: { type: 'string', default: 'fsync' },
     only: { type: 'string' },
@@ -106,7 +106,7 @@ function diskBytes(): number {
 }
 
 async function run(batchBytes: number, partitions: number): Promise<string> {
-  rmSync(values.folder, { recursive: true, force: true });
+  rmSync(values.dir, { recursive: true, force: true });
   const overrides: Record<string, unknown> = { durability: values.durability };
   for (const override of values.set)
     overrides[override.slice(0, override.indexOf('='))] = Number(override.slice(override.indexOf('=') + 1));
@@ -114,7 +114,7 @@ async function run(batchBytes: number, partitions: number): Promise<string> {
   const store = await openLocalLogStore({
     disk: new NodeDisk(),
     clock,
-    directory: values.folder,
+    directory: values.dir,
     config: overrides,
     onFatal: (reason) => {
       throw reason;
@@ -179,7 +179,7 @@ async function run(batchBytes: number, partitions: number): Promise<string> {
     `${(process.memoryUsage.rss() / MB - RING_BYTES / MB).toFixed(0)} MB`.padStart(9),
   ].join(' ');
   await store.close();
-  rmSync(values.folder, { recursive: true, force: true });
+  rmSync(values.dir, { recursive: true, force: true });
   return row;
 }
 

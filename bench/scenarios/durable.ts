@@ -27,7 +27,7 @@ export const durableScenario: Scenario = {
         const measurements: Measurement[] = [
           {
             group: 'durable',
-            row: `${ROW}: before anybody reads`,
+            row: `${ROW}: before any consumer reads`,
             metric: 'peakMegabytes',
             value: producing,
           },

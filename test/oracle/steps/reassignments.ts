@@ -103,7 +103,7 @@ export const reassignments: Step[] = [
   moveLogs('to the current directory', (currentDir) => [currentDir], [0, 1, 44, -1]),
   moveLogs('to the current directory, first version', (currentDir) => [currentDir], [0, 0], 1),
   moveLogs('with a trailing slash', (currentDir) => [`${currentDir}/`], [0]),
-  moveLogs('elsewhere', () => ['/no/such/folder'], [0, 44]),
+  moveLogs('elsewhere', () => ['/no/such/directory'], [0, 44]),
   moveLogs('to a relative path', () => ['data'], [0]),
   moveLogs('nowhere', () => [], []),
 ];

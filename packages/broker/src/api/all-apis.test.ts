@@ -155,7 +155,7 @@ const REQUESTS: Readonly<Record<string, RequestBuilder>> = {
     deletions: [{ name: 'nobody', mechanism: 1 }],
     upsertions: [
       {
-        name: 'somebody',
+        name: 'alice',
         mechanism: 1,
         iterations: 4096,
         salt: new Uint8Array(8),

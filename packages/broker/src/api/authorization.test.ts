@@ -146,7 +146,7 @@ test('Produce and Fetch fail for a denied topic and succeed for others', () =>
 
 test('Metadata denies named topics, omits them from the full list, and reports only allowed operations', () =>
   withAuthorizer(async (client, cluster) => {
-    await createAcl(client, TOPIC, 'closed', AclOperation.ALL, PermissionType.ALLOW, 'User:somebody');
+    await createAcl(client, TOPIC, 'closed', AclOperation.ALL, PermissionType.ALLOW, 'User:other');
     await createAcl(client, TOPIC, 'open', AclOperation.READ);
     const describe = (topics: Fields<MetadataRequestTopic>[]) =>
       sendRequest(client, metadataRequest, metadataResponse, {

@@ -91,7 +91,7 @@ const PROCESSES: Statement = {
     select host, program, broker_ids as "brokerIds",
       (extract(epoch from lease_end - clock_timestamp()) * 1000)::bigint as "leaseMs",
       (select version from metadata) - seen_version as behind,
-      -- The tables may be older than this program, and lack the columns.
+      -- An older schema may lack these columns.
       (to_jsonb(sessions) ->> 'unopened')::integer as unopened,
       array(select jsonb_array_elements_text(nullif(to_jsonb(sessions) -> 'unopened_names', 'null'))) as "unopenedNames"
     from sessions order by broker_ids`,
@@ -102,7 +102,7 @@ const STORAGE: Statement = {
   text: `
     select (select coalesce(sum(bytes), 0)::bigint from partitions) + j.bytes as bytes, b.rows + j.rows as rows, b."inlineBytes" + j.bytes as "inlineBytes", o.objects, o."endedObjects",
       pg_database_size(current_database()) as "databaseBytes",
-      -- Ids are noted ahead of their use.
+      -- Object IDs are registered before they are used.
       greatest(0, coalesce((select n_tup_ins from pg_stat_user_tables where relid = 'objects'::regclass), 0) - o.intents) as "objectsWritten",
       (select (extract(epoch from stats_reset) * 1000)::bigint from pg_stat_database where datname = current_database()) as "countedSinceMs"
     from (

@@ -37,21 +37,21 @@
 export const FENCED_TOKEN = 'turn + 1 + floor(random() * 1e9)::bigint';
 
 export const JOURNAL_SCHEMA = `
-  -- Processes, each from its start on.
+  -- One row per broker process incarnation. The column turn is its fencing token.
   create table writers (
     id    uuid primary key,
     turn  bigint not null default floor(random() * 1e15)
   ) with (fillfactor = 50);
 
-  -- The process that may write, and may have commits in the journal.
+  -- The process that may write to the partition and may have journal entries for it.
   alter table partitions add column writer uuid;
 
   create table journal (
     writer   uuid   not null,
     turn     bigint not null,
-    -- Those that entries name.
+    -- The objects that the entries reference.
     objects  uuid[] not null,
-    -- What the commit has of each partition, and the bytes that are in no object: cluster/sequencer/journal.ts.
+    -- One entry per partition of the commit, and the inline batches. See sequencer/journal.ts.
     entries  bytea  not null,
     bytes    bytea  not null,
     primary key (writer, turn)
@@ -61,7 +61,7 @@ export const JOURNAL_SCHEMA = `
   );
   alter table journal alter column entries set storage external, alter column bytes set storage external;
 
-  -- Whatever changes who leads a partition, or deletes it, ends the turn of the one who writes.
+  -- A leader change or the deletion of a partition fences its writer.
   create function end_turn() returns trigger language plpgsql as $$
   begin
     -- Once in a transaction is enough.
@@ -129,11 +129,11 @@ export const MIGRATIONS: readonly Migration[] = [
         id            integer generated always as identity primary key,
         topic_id      text    not null,
         partition     integer not null,
-        -- As in the metadata: raised in the transaction that changes the leader there.
+        -- Updated in the same transaction as the leader in the metadata.
         leader_epoch  integer not null,
         start_offset  bigint  not null default 0,
         next_offset   bigint  not null default 0,
-        -- The topic was deleted: what the partition has is taken away, then the row.
+        -- The topic was deleted. Garbage collection removes the partition's data, then this row.
         deleted       boolean not null default false,
         unique (topic_id, partition)
       ) with (fillfactor = 50);
@@ -145,15 +145,15 @@ export const MIGRATIONS: readonly Migration[] = [
     needs: 1,
     sql: `
       alter table partitions
-        -- Raised by whoever opens the partition or asks what became of a commit: commits with an older one do not count.
+        -- Incremented when a broker opens the partition or resolves a commit. Fences older commits.
         add column claim integer not null default 0,
-        -- Of all batches, as they are stored.
+        -- Total stored size of the batches.
         add column bytes bigint  not null default 0;
 
       create table objects (
         id     uuid primary key,
-        -- intent: may be committed once; used: rows name it, or did; doomed: does not count and is about to be removed; removed: it was, and will be once more,
-        -- since an upload may still have been under way.
+        -- 'intent': may be committed once. 'used': is or was referenced. 'doomed': marked for deletion.
+        -- 'removed': deleted, and will be deleted again in case an upload was still in flight.
         state  text        not null default 'intent' check (state in ('intent', 'used', 'doomed', 'removed')),
         since  timestamptz not null default now()
       ) with (fillfactor = 70);
@@ -162,38 +162,38 @@ export const MIGRATIONS: readonly Migration[] = [
         partition_id   integer not null,
         base_offset    bigint  not null,
         next_offset    bigint  not null,
-        -- -1: no record has one.
+        -- -1 if no record has a timestamp.
         max_timestamp  bigint  not null,
         length         integer not null,
-        -- Where the batches are, or the batches themselves.
+        -- Either the location of the batches in an object, or the batches inline.
         object_id      uuid,
         position       integer not null,
         bytes          bytea,
-        -- 0: as it was committed; 1: merged of several; 2: compacted.
+        -- 0: as committed; 1: merged; 2: compacted.
         level          smallint not null default 0,
-        -- Of a long one: where its parts begin.
+        -- For a large row, an index of its parts.
         parts          bytea,
         primary key (partition_id, base_offset),
         check ((object_id is null) <> (bytes is null))
       ) with (
-        -- Rows come and go all the time: what they took has to be free again soon.
+        -- Rows are short-lived, so vacuum must reclaim their space quickly.
         autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 5000, autovacuum_vacuum_cost_delay = 0,
         toast.autovacuum_vacuum_scale_factor = 0.02, toast.autovacuum_vacuum_threshold = 5000, toast.autovacuum_vacuum_cost_delay = 0
       );
-      -- What producers sent is compressed already, or not worth it.
+      -- Batches are either compressed already or not worth compressing.
       alter table batches alter column bytes set storage external;
       create index batches_by_object on batches (object_id) where object_id is not null;
 
       create table snapshots (
         partition_id  integer primary key,
-        -- It follows from all batches below.
+        -- The snapshot covers all batches before this offset.
         next_offset   bigint not null,
         epochs        text   not null,
         content       bytea
       );
       alter table snapshots alter column content set storage external;
 
-      -- For readers that read what is committed only. Of those behind the snapshot there may be none yet.
+      -- For read_committed fetches. Transactions aborted after the snapshot may not have a row yet.
       create table aborted_transactions (
         partition_id        integer not null,
         last_offset         bigint  not null,
@@ -209,27 +209,27 @@ export const MIGRATIONS: readonly Migration[] = [
     name: 'the metadata and the processes that share it',
     needs: 1,
     sql: `
-      -- One row: where the metadata has got to. Whoever changes them moves it on from what he decided on, or does nothing.
+      -- One row with the current metadata version. Writers advance it with compare-and-set.
       create table metadata (
         only_row       boolean primary key default true check (only_row),
         version        bigint not null,
         change_id      text   not null,
-        -- Characters of the changes since the snapshot, and of the snapshot.
+        -- Size in characters of the changes since the snapshot, and of the snapshot.
         change_size    bigint not null,
         snapshot_size  bigint not null
       ) with (fillfactor = 50);
       insert into metadata (version, change_id, change_size, snapshot_size) values (0, '', 0, 0);
 
-      -- What was decided together, as JSON, and the version that it leads to.
+      -- One row per atomic set of changes, as JSON, with the resulting version.
       create table changes (
         version      bigint primary key,
         change_id    text   not null,
-        -- The one before, so that changes of another history are noticed: a standby that took over may lack some.
+        -- The previous change. Detects a diverged history, such as a promoted standby that lacks changes.
         previous_id  text   not null,
         changes      text   not null
       );
 
-      -- One row, once there is a snapshot: all up to a version. Changes from before the snapshot that it replaced are gone.
+      -- At most one row: the metadata image at a version. Changes before the previous snapshot are deleted.
       create table metadata_snapshot (
         only_row   boolean primary key default true check (only_row),
         version    bigint not null,
@@ -237,23 +237,23 @@ export const MIGRATIONS: readonly Migration[] = [
         image      text   not null
       );
 
-      -- The processes that take part. Each renews its lease; one whose lease has ended may be sent away by any other.
+      -- The cluster's processes. Each renews its lease. Any process may evict one whose lease has expired.
       create table sessions (
         id              text        primary key,
-        -- The data folder's own id, and for people: where the process runs.
+        -- The ID of the data directory. The host is informational.
         folder          text        not null,
         host            text        not null,
         program         text        not null,
-        -- The newest version of these tables that the program knows.
+        -- The newest schema version that the process supports.
         schema_version  integer     not null,
         broker_ids      integer[]   not null,
-        -- With it a process shows the others that it is one of them.
+        -- Authenticates the process to its peers.
         secret          text        not null,
         lease_end       timestamptz not null,
         renewals        bigint      not null default 0
       ) with (fillfactor = 50);
 
-      -- Which data folder has which id, also while it does not take part.
+      -- Maps broker IDs to data directories, including those without a running process.
       create table broker_ids (
         id      integer primary key,
         folder  text    not null
@@ -265,7 +265,7 @@ export const MIGRATIONS: readonly Migration[] = [
     name: 'how far the processes follow the metadata',
     needs: 1,
     sql: `
-      -- The version that the process had when it renewed its lease.
+      -- The process's metadata version at its last lease renewal.
       alter table sessions add column seen_version bigint;
     `,
   },
@@ -292,7 +292,7 @@ export const MIGRATIONS: readonly Migration[] = [
     name: 'the journal keeps its space',
     needs: 6,
     sql: `
-      -- To give it back, vacuum would lock all commits out; and it is needed again at once.
+      -- Truncation would block all commits, and the space is reused immediately.
       alter table journal set (vacuum_truncate = false, toast.vacuum_truncate = false);
     `,
   },
@@ -301,7 +301,7 @@ export const MIGRATIONS: readonly Migration[] = [
     name: 'what the processes lead and do not serve',
     needs: 6,
     sql: `
-      -- How many partitions the process had not open when it renewed its lease, and a few of them.
+      -- The number of unopened partitions at the last lease renewal, and some of their names.
       alter table sessions add column unopened integer, add column unopened_names text[];
     `,
   },

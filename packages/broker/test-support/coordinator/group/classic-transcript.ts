@@ -464,7 +464,7 @@ export class GroupTranscript {
   }
 
   #findName(memberId: string): string {
-    return this.#names.get(memberId) ?? (memberId === '' ? '-' : 'somebody');
+    return this.#names.get(memberId) ?? (memberId === '' ? '-' : 'unnamed');
   }
 
   async #logRequest<Response>(

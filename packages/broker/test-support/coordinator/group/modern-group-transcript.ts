@@ -84,7 +84,7 @@ export abstract class ModernGroupTranscript<Coordinator extends OffsetCoordinato
       groups: [{ groupId: this.groupId, memberId: name, memberEpoch: epoch, topics: null }],
     });
     await this.logRequest(
-      `${name ?? 'somebody'} fetches offsets`,
+      `${name ?? 'unnamed'} fetches offsets`,
       this.env.coordinator.offsetFetch(request, this.client(9)),
       ({ groups }) => {
         const offsets = (groups[0]?.topics ?? []).flatMap((topic) =>
