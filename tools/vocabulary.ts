@@ -61,8 +61,8 @@ const TERM = new RegExp(
   'gi',
 );
 const COMMENT = /^\s*(?:\/\/|\/\*|\* |# |-- )/;
-/** A line that consists of one token, such as a URL or a link, cannot be wrapped. */
-const UNBREAKABLE = /^[\s/*#>-]*(?:\S*\[[^\]]*\])?\S+$/;
+/** A lint directive cannot be wrapped. Neither can a line with a single token, such as a URL or a link. */
+const UNBREAKABLE = /^\s*\/\/ oxlint-|^[\s/*#>-]*(?:\S*\[[^\]]*\])?\S+$/;
 
 /** Splits camelCase and snake_case into words. Preserves line breaks. */
 function splitIdentifiers(text: string): string {

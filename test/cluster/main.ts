@@ -1,5 +1,5 @@
-// `npm run suite -- cluster`: verifies that brokers on PostgreSQL and S3 lose no data and stay available under
-// injected faults. See README.md.
+// `npm run suite -- cluster`: verifies that brokers on PostgreSQL and S3 lose no data and stay available
+// under injected faults. See README.md.
 import { parseArgs } from 'node:util';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { isSkippable } from '../harness/missing-tool.ts';

@@ -1,6 +1,6 @@
-// `npm run suite -- connect`: a Kafka Connect worker in distributed mode, with compacted internal topics, copies
-// a file through a topic into another file. During the copy, the broker and then the worker are killed with
-// SIGKILL. See README.md.
+// `npm run suite -- connect`: a Kafka Connect worker in distributed mode, with compacted internal topics,
+// copies a file through a topic into another file. During the copy, the broker and then the worker are killed
+// with SIGKILL. See README.md.
 import { parseArgs } from 'node:util';
 import { JavaPrograms } from '../crash/java-programs.ts';
 import { startBrokerUnderTest } from '../harness/broker-under-test.ts';

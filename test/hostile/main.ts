@@ -1,5 +1,5 @@
-// `npm run suite -- hostile`: attacks a broker with expensive but well-formed requests while normal clients use
-// it. See README.md.
+// `npm run suite -- hostile`: attacks a broker with expensive but well-formed requests while normal clients
+// use it. See README.md.
 import { dirname, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';

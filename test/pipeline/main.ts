@@ -1,5 +1,5 @@
-// `npm run suite -- pipeline`: streams clicks into a search engine, HDFS, a bucket and a database, and kills each
-// component once. See README.md.
+// `npm run suite -- pipeline`: streams clicks into a search engine, HDFS, a bucket and a database, and kills
+// each component once. See README.md.
 import { parseArgs } from 'node:util';
 import { startBrokerUnderTest } from '../harness/broker-under-test.ts';
 import { isSkippable } from '../harness/missing-tool.ts';

@@ -1,4 +1,4 @@
-# Functions shared by the service scripts. Sets `name`, `here`, `dir` (the data directory), `log` and `pidfile`.
+# Functions shared by the service scripts. Sets `name`, `here`, `dir`, `log` and `pidfile`.
 set -euo pipefail
 name=$(basename "$0" .sh)
 here=$(cd "$(dirname "$0")" && pwd)
@@ -39,8 +39,8 @@ require_free_ports() {
   done
 }
 
-# Prints the start time of a process in clock ticks, or nothing if it has exited. Unlike `kill -0`, this treats
-# a zombie as exited. Some containers never reap zombies.
+# Prints the start time of a process in clock ticks, or nothing if it has exited. Unlike `kill -0`, this
+# treats a zombie as exited. Some containers never reap zombies.
 start_time() { sed -n 's/.*) //; /^[ZX]/!p' "/proc/$1/stat" 2>/dev/null | cut -d' ' -f20; }
 
 # Prints the PID of the service, or fails if it is not running. The start time guards against PID reuse.

@@ -13,7 +13,7 @@ url=http://127.0.0.1:$S3_PORT
 stop_seconds=0
 
 signed() { http -u "$S3_ACCESS_KEY:$S3_SECRET_KEY" --aws-sigv4 aws:amz:us-east-1:s3 "$@"; }
-# The server responds with 500 for several seconds after its port opens, so readiness requires a stored object.
+# The server responds with 500 for a few seconds after its port opens, so check for a stored object.
 is_ready() { signed "$url/$S3_BUCKET/.ready"; }
 prepare_bucket() {
   { signed -I "$url/$S3_BUCKET" || signed -X PUT "$url/$S3_BUCKET"; } &&

@@ -1,5 +1,5 @@
-// Creates a separate database for a test file, in the PostgreSQL server of `test/services/postgres.sh`. If that
-// server is not running, the tests are skipped. With CI=true, the server is started and must come up.
+// Creates a separate database for a test file, in the PostgreSQL server of `test/services/postgres.sh`. If
+// that server is not running, the tests are skipped. With CI=true, the server is started and must come up.
 //
 //     const database = await testDatabase('feed');
 //     describe('the feed', { skip: database.missing }, () => { ... });

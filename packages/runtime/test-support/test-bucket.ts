@@ -1,5 +1,5 @@
-// Gives a test file its own prefix in a bucket on the S3 server of `test/services/s3.sh`. If that server is not
-// running, the tests are skipped. With CI=true, the server is started and must come up.
+// Gives a test file its own prefix in a bucket on the S3 server of `test/services/s3.sh`. If that server is
+// not running, the tests are skipped. With CI=true, the server is started and must come up.
 //
 //     const bucket = await testBucket('merges');
 //     describe('merging', { skip: bucket.missing }, () => { ... });

@@ -1,5 +1,5 @@
-// `npm run suite -- operations`: routine operations and operator mistakes against a real PostgreSQL and a real
-// object store. See README.md.
+// `npm run suite -- operations`: routine operations and operator mistakes against a real PostgreSQL and a
+// real object store. See README.md.
 import { inspect, parseArgs } from 'node:util';
 import { isSkippable } from '../../harness/missing-tool.ts';
 import { Services } from '../services.ts';

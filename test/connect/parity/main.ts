@@ -1,5 +1,5 @@
-// `npm run suite -- connect-parity`: compares our converters and transforms with Kafka Connect's own classes on
-// generated records. See ../README.md.
+// `npm run suite -- connect-parity`: compares our converters and transforms with Kafka Connect's own classes
+// on generated records. See ../README.md.
 //
 // Invariants: the suite fails on any difference that intended.ts does not explain.
 
