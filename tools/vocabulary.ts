@@ -47,7 +47,10 @@ const ALLOWED: readonly { readonly paths: RegExp; readonly text: RegExp }[] = [
   // A column of `sessions` and `broker_ids`, and a key in cluster.json.
   { paths: /^packages\/broker\/src\/(?:metadata|storage)\/postgres\//, text: /\bfolder\b/g },
   // Names in the recorded responses of Apache Kafka.
-  { paths: /^test\/oracle\/(?:acls|authentication|tokens)\/.*\.ts$/, text: /doomed|nobody|somebody|himself|log-in/g },
+  {
+    paths: /^test\/oracle\/(?:acls|authentication|tokens)\/.*\.ts$/,
+    text: /doomed|nobody|somebody|himself|log-in/g,
+  },
   // The xxHash test vector.
   { paths: /lz4-frame\.test\.ts$/, text: /Nobody inspects/g },
 ];
