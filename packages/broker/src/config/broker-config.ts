@@ -7,66 +7,21 @@
 import type { Environment } from '@moldau/primitives/config-providers.ts';
 import { parseProperties } from '@moldau/primitives/properties.ts';
 import type { ConfigOverrides } from '../metadata/image/image.ts';
-import type { CleanerConfig } from '../storage/compaction/compactor.ts';
-import type { JumpLimits } from '../storage/time/jump-guard.ts';
-import type { ConfigValue } from './config-definition.ts';
-import { ConfigValues, findBrokerDefinition } from './config-lookup.ts';
+import type { ConfigOf, ConfigValue } from './config-definition.ts';
+import { type ConfigError, ConfigValues, findBrokerDefinition, unprefixedName } from './config-lookup.ts';
 import { ConfigPlaceholders, isProviderConfig } from './config-placeholders.ts';
 import { parseConfigValue } from './config-value.ts';
-import { consumerBrokerConfig, type ConsumerBrokerConfig } from './consumer-group-config.ts';
+import { GENERAL_CONFIGS, NODE_CONFIGS } from './definitions/broker-configs.ts';
+import { COORDINATOR_CONFIGS, IN_MEMORY_DESCRIPTION_PLUGIN } from './definitions/coordinator-configs.ts';
+import { OTHER_GROUP_CONFIGS, STICKY_ASSIGNOR, STREAMS_GROUP_CONFIGS } from './definitions/group-configs.ts';
+import { AUTHORIZER_CONFIGS, DELEGATION_TOKEN_CONFIGS } from './definitions/security-configs.ts';
+import { TOPIC_CONFIGS } from './definitions/topic-configs.ts';
 import { type ListenerConfig, parseListeners, selectInterBrokerListener } from './listeners.ts';
-import { streamsBrokerConfig, type StreamsBrokerConfig } from './streams-group-config.ts';
 
-// The broker-wide share group configs (KIP-932), which a group cannot override.
+const BROKER_CONFIGS = { ...GENERAL_CONFIGS, ...COORDINATOR_CONFIGS, tokens: DELEGATION_TOKEN_CONFIGS };
 
-export interface ShareBrokerConfig {
-  /** `group.share.max.share.sessions` */
-  readonly maxSessions: number;
-  /** `group.share.max.size`: the maximum number of members per group. */
-  readonly maxGroupSize: number;
-  readonly updatesPerSnapshot: number;
-  readonly pruneIntervalMs: number;
-  readonly topicNumPartitions: number;
-  readonly topicReplicationFactor: number;
-  readonly topicMinIsr: number;
-  readonly topicSegmentBytes: number;
-  /** `errors.deadletterqueue.topic.name.prefix` */
-  readonly deadLetterPrefix: string;
-  /** `errors.deadletterqueue.auto.create.topics.enable` */
-  readonly createsDeadLetterTopics: boolean;
-}
-
-export const shareBrokerConfig = (values: ConfigValues): ShareBrokerConfig => ({
-  maxSessions: values.number('group.share.max.share.sessions'),
-  maxGroupSize: values.number('group.share.max.size'),
-  updatesPerSnapshot: values.number('share.coordinator.snapshot.update.records.per.snapshot'),
-  pruneIntervalMs: values.number('share.coordinator.state.topic.prune.interval.ms'),
-  topicNumPartitions: values.number('share.coordinator.state.topic.num.partitions'),
-  topicReplicationFactor: values.number('share.coordinator.state.topic.replication.factor'),
-  topicMinIsr: values.number('share.coordinator.state.topic.min.isr'),
-  topicSegmentBytes: values.number('share.coordinator.state.topic.segment.bytes'),
-  deadLetterPrefix: values.text('errors.deadletterqueue.topic.name.prefix') ?? '',
-  createsDeadLetterTopics: values.boolean('errors.deadletterqueue.auto.create.topics.enable'),
-});
-
-// The configs of delegation tokens (KIP-48).
-
-export interface DelegationTokenConfig {
-  /** `delegation.token.secret.key`. Undefined disables delegation tokens. */
-  readonly secretKey: string | undefined;
-  /** The maximum lifetime of a token, regardless of renewals. */
-  readonly maxLifetimeMs: number;
-  /** The time after which a token expires unless it is renewed. */
-  readonly expiryMs: number;
-}
-
-export const delegationTokenConfig = (values: ConfigValues): DelegationTokenConfig => ({
-  secretKey: values.text('delegation.token.secret.key') ?? undefined,
-  maxLifetimeMs: values.number('delegation.token.max.lifetime.ms'),
-  expiryMs: values.number('delegation.token.expiry.time.ms'),
-});
-
-export interface BrokerConfig {
+/** One field for each key of the tables, and the fields that need further parsing. */
+export interface BrokerConfig extends ConfigOf<typeof BROKER_CONFIGS> {
   /** The static configs as text, with placeholders resolved. */
   readonly originals: ReadonlyMap<string, string>;
   /** Resolves placeholders in dynamic configs. */
@@ -75,104 +30,19 @@ export interface BrokerConfig {
   readonly nodeId: number;
   /** True if the operator set the id. Cluster mode then does not assign a different one. */
   readonly nodeIdIsSet: boolean;
-  readonly brokerRack: string | null;
   /** The client and inter-broker listeners, in the order of `listeners`. Never empty. */
   readonly listeners: readonly ListenerConfig[];
   /** The inter-broker listener. */
   readonly peerListener: ListenerConfig;
   /** The value of `log.dirs` or `log.dir`, or undefined if neither is set. */
   readonly logDir: string | undefined;
-
-  readonly autoCreateTopicsEnable: boolean;
-  readonly autoLeaderRebalanceEnable: boolean;
-  readonly deleteTopicEnable: boolean;
-  readonly numPartitions: number;
-  readonly defaultReplicationFactor: number;
-  readonly maxPartitions: number;
-  readonly maxPartitionsPerRequest: number;
-
-  readonly logRetentionCheckIntervalMs: number;
-  readonly cleaner: CleanerConfig;
-  readonly producerIdExpirationMs: number;
-  readonly transactionPartitionVerification: boolean;
-  readonly producerIdExpirationCheckIntervalMs: number;
-  readonly metadataSnapshotAfterBytes: number;
-  readonly clockJump: JumpLimits;
-  readonly replicaReplaceDelayMs: number;
-  readonly clusterDeletionGraceMs: number;
-  readonly clusterGcIntervalMs: number;
-
-  readonly quotaWindowNum: number;
-  readonly quotaWindowSizeSeconds: number;
-  readonly controllerQuotaWindowNum: number;
-  readonly controllerQuotaWindowSizeSeconds: number;
-
-  readonly maxConnections: number;
-  readonly maxConnectionsPerIp: number;
   /** Overrides `maxConnectionsPerIp` for individual addresses. */
   readonly maxConnectionsPerIpOverrides: ReadonlyMap<string, number>;
-  readonly maxConnectionsPerUser: number;
-  /** New connections per second. */
-  readonly maxConnectionCreationRate: number;
-  /** -1 disables the idle timeout. */
-  readonly connectionsMaxIdleMs: number;
-  readonly socketRequestMaxBytes: number;
-  /** The maximum request size before the client has authenticated. */
-  readonly saslServerMaxReceiveSize: number;
-  readonly connectionFailedAuthenticationDelayMs: number;
-  readonly telemetryMaxBytes: number;
-  /** -1 derives the limit from `memoryMaxBytes`. */
-  readonly queuedMaxRequestBytes: number;
-  /** -1 derives the limit from the machine's memory. See resources/memory-budget.ts. */
-  readonly memoryMaxBytes: number;
-  readonly maxArrayLength: number;
-  readonly maxDescribedConfigBytes: number;
-
-  readonly fetchMaxBytes: number;
-  readonly maxIncrementalFetchSessionCacheSlots: number;
-  readonly maxWaitingFetches: number;
-  readonly maxRequestPartitionSizeLimit: number;
-
-  readonly groupInitialRebalanceDelayMs: number;
-  readonly groupMinSessionTimeoutMs: number;
-  readonly groupMaxSessionTimeoutMs: number;
-  readonly groupMaxSize: number;
-  readonly groupRebalanceProtocols: readonly string[];
-  readonly groupMaxGroupsPerPartition: number;
-  readonly groupMaxMemberMetadataBytes: number;
-  readonly groupMaxPendingMembers: number;
-  readonly groupMaxPendingRequests: number;
-
-  readonly offsetMetadataMaxBytes: number;
-  readonly offsetsRetentionMs: number;
-  readonly offsetsRetentionCheckIntervalMs: number;
-  readonly offsetsTopicNumPartitions: number;
-  readonly offsetsTopicReplicationFactor: number;
-  readonly offsetsTopicSegmentBytes: number;
-
   /** True if an authorizer is configured, so that ACLs are enforced. */
   readonly authorizerEnabled: boolean;
   /** Principals in the form `User:name`. */
   readonly superUsers: ReadonlySet<string>;
   readonly allowEveryoneIfNoAclFound: boolean;
-
-  readonly tokens: DelegationTokenConfig;
-
-  readonly transactionMaxTimeoutMs: number;
-  readonly transactionAbortTimedOutIntervalMs: number;
-  readonly transactionalIdExpirationMs: number;
-  readonly transactionRemoveExpiredIntervalMs: number;
-  readonly transactionTwoPhaseCommitEnable: boolean;
-  readonly transactionTopicNumPartitions: number;
-  readonly transactionTopicReplicationFactor: number;
-  readonly transactionTopicMinIsr: number;
-  readonly transactionTopicSegmentBytes: number;
-  readonly transactionMaxIdsPerPartition: number;
-  readonly transactionMaxPendingRequests: number;
-
-  readonly share: ShareBrokerConfig;
-  readonly consumer: ConsumerBrokerConfig;
-  readonly streams: StreamsBrokerConfig;
 }
 
 export interface BrokerConfigResult {
@@ -210,17 +80,13 @@ export function parseBrokerConfig(
   originals.delete('');
   const placeholders = new ConfigPlaceholders(originals, environment);
   const resolved = placeholders.resolve(originals);
-  errors.push(...placeholders.errors, ...resolved.errors);
-  return brokerConfigFromMap(resolved.configs, errors, placeholders);
+  const parsed = parseResolvedConfigs(resolved.configs, placeholders);
+  errors.push(...placeholders.errors, ...resolved.errors, ...parsed.errors.map(({ message }) => message));
+  return { ...parsed, errors };
 }
 
-/** Like `parseBrokerConfig`, for a map of configs whose placeholders are already resolved. */
-export function brokerConfigFromMap(
-  originals: ReadonlyMap<string, string>,
-  earlierErrors: readonly string[] = [],
-  placeholders = new ConfigPlaceholders(new Map(), {}),
-): BrokerConfigResult {
-  const errors = [...earlierErrors];
+function parseResolvedConfigs(originals: ReadonlyMap<string, string>, placeholders: ConfigPlaceholders) {
+  const errors: ConfigError[] = [];
   const warnings: string[] = [];
   const values = new Map<string, ConfigValue>();
   for (const [name, text] of originals) {
@@ -232,7 +98,7 @@ export function brokerConfigFromMap(
     }
     const parsed = parseConfigValue(definition, text);
     if ('error' in parsed) {
-      errors.push(parsed.error);
+      errors.push({ name: unprefixedName(name) ?? name, message: parsed.error });
       continue;
     }
     values.set(name, parsed.value);
@@ -262,113 +128,44 @@ export function withDynamicConfigs(
     : config;
 }
 
-/** Like `withDynamicConfigs`, but also returns the errors of the resulting configuration. */
+/**
+ * Like `withDynamicConfigs`, but also returns the errors of the resulting configuration. It skips a config
+ * whose placeholders cannot be resolved.
+ */
 export function applyDynamicConfigs(
   { originals, placeholders }: BrokerConfig,
   overrides: readonly (ConfigOverrides | undefined)[],
-): Omit<BrokerConfigResult, 'warnings'> {
-  const resolved = overrides
-    .filter((configs) => configs !== undefined)
-    .map((configs) => placeholders.resolve(configs));
-  const dynamic = resolved
-    .flatMap(({ configs }) => [...configs])
+): { readonly config: BrokerConfig; readonly errors: readonly ConfigError[] } {
+  const dynamic = overrides
+    .flatMap((configs) => (configs === undefined ? [] : [...placeholders.resolve(configs).configs]))
     .filter(([name]) => (findBrokerDefinition(name)?.dynamic ?? 'read-only') !== 'read-only');
-  const unresolved = resolved.flatMap(({ errors }) => errors);
-  const { config, errors } = brokerConfigFromMap(
-    new Map([...originals, ...dynamic]),
-    unresolved,
-    placeholders,
-  );
+  const { config, errors } = parseResolvedConfigs(new Map([...originals, ...dynamic]), placeholders);
   return { config: { ...config, originals }, errors };
 }
 
 function toTypedConfig(values: ConfigValues): Omit<BrokerConfig, 'originals' | 'placeholders'> {
-  validateCombinations(values);
-  return {
-    ...identityAndListeners(values),
-    autoCreateTopicsEnable: values.boolean('auto.create.topics.enable'),
-    autoLeaderRebalanceEnable: values.boolean('auto.leader.rebalance.enable'),
-    deleteTopicEnable: values.boolean('delete.topic.enable'),
-    numPartitions: values.number('num.partitions'),
-    defaultReplicationFactor: values.number('default.replication.factor'),
-    maxPartitions: values.number('moldau.max.partitions'),
-    maxPartitionsPerRequest: values.number('moldau.max.partitions.per.request'),
-    logRetentionCheckIntervalMs: values.number('log.retention.check.interval.ms'),
-    cleaner: {
-      enabled: values.boolean('log.cleaner.enable'),
-      dedupeBufferBytes: values.number('log.cleaner.dedupe.buffer.size'),
-      dedupeLoadFactor: values.number('log.cleaner.io.buffer.load.factor'),
-      ioBytesPerSecond: values.number('log.cleaner.io.max.bytes.per.second'),
-      backoffMs: values.number('log.cleaner.backoff.ms'),
-    },
-    producerIdExpirationMs: values.number('producer.id.expiration.ms'),
-    transactionPartitionVerification: values.boolean('transaction.partition.verification.enable'),
-    producerIdExpirationCheckIntervalMs: values.number('producer.id.expiration.check.interval.ms'),
-    metadataSnapshotAfterBytes: values.number('moldau.metadata.snapshot.after.bytes'),
-    clockJump: {
-      thresholdMs: values.number('moldau.clock.jump.threshold.ms'),
-      delayMs: values.number('moldau.clock.jump.delay.ms'),
-    },
-    replicaReplaceDelayMs: values.number('moldau.replica.replace.delay.ms'),
-    clusterDeletionGraceMs: values.number('moldau.cluster.deletion.grace.ms'),
-    clusterGcIntervalMs: values.number('moldau.cluster.gc.interval.ms'),
-    quotaWindowNum: values.number('quota.window.num'),
-    quotaWindowSizeSeconds: values.number('quota.window.size.seconds'),
-    controllerQuotaWindowNum: values.number('controller.quota.window.num'),
-    controllerQuotaWindowSizeSeconds: values.number('controller.quota.window.size.seconds'),
-    maxConnections: values.number('max.connections'),
-    maxConnectionsPerIp: values.number('max.connections.per.ip'),
-    maxConnectionsPerIpOverrides: connectionOverrides(values),
-    maxConnectionsPerUser: values.number('moldau.max.connections.per.user'),
-    maxConnectionCreationRate: values.number('max.connection.creation.rate'),
-    connectionsMaxIdleMs: values.number('connections.max.idle.ms'),
-    socketRequestMaxBytes: values.number('socket.request.max.bytes'),
-    saslServerMaxReceiveSize: values.number('sasl.server.max.receive.size'),
-    connectionFailedAuthenticationDelayMs: values.number('connection.failed.authentication.delay.ms'),
-    telemetryMaxBytes: values.number('telemetry.max.bytes'),
-    queuedMaxRequestBytes: values.number('queued.max.request.bytes'),
-    memoryMaxBytes: values.number('moldau.memory.max.bytes'),
-    maxArrayLength: values.number('moldau.max.array.length'),
-    maxDescribedConfigBytes: values.number('moldau.max.described.config.bytes'),
-    fetchMaxBytes: values.number('fetch.max.bytes'),
-    maxIncrementalFetchSessionCacheSlots: values.number('max.incremental.fetch.session.cache.slots'),
-    maxWaitingFetches: values.number('moldau.max.waiting.fetches'),
-    maxRequestPartitionSizeLimit: values.number('max.request.partition.size.limit'),
-    groupInitialRebalanceDelayMs: values.number('group.initial.rebalance.delay.ms'),
-    groupMinSessionTimeoutMs: values.number('group.min.session.timeout.ms'),
-    groupMaxSessionTimeoutMs: values.number('group.max.session.timeout.ms'),
-    groupRebalanceProtocols: values.list('group.coordinator.rebalance.protocols'),
-    groupMaxSize: values.number('group.max.size'),
-    groupMaxGroupsPerPartition: values.number('moldau.group.max.groups.per.partition'),
-    groupMaxMemberMetadataBytes: values.number('moldau.group.max.member.metadata.bytes'),
-    groupMaxPendingMembers: values.number('moldau.group.max.pending.members'),
-    groupMaxPendingRequests: values.number('moldau.group.max.pending.requests'),
-    offsetMetadataMaxBytes: values.number('offset.metadata.max.bytes'),
-    offsetsRetentionMs: values.number('offsets.retention.minutes') * 60_000,
-    offsetsRetentionCheckIntervalMs: values.number('offsets.retention.check.interval.ms'),
-    offsetsTopicNumPartitions: values.number('offsets.topic.num.partitions'),
-    offsetsTopicReplicationFactor: values.number('offsets.topic.replication.factor'),
-    offsetsTopicSegmentBytes: values.number('offsets.topic.segment.bytes'),
-    share: shareBrokerConfig(values),
-    consumer: consumerBrokerConfig(values),
-    tokens: delegationTokenConfig(values),
-    streams: streamsBrokerConfig(values),
-    ...authorization(values),
-    ...transactions(values),
-  };
+  const config = values.getAll(BROKER_CONFIGS);
+  validateCombinations(config, values);
+  const identity = identityAndListeners(values);
+  const maxConnectionsPerIpOverrides = connectionOverrides(values);
+  validateStreamsConfigs(values);
+  return { ...config, ...identity, maxConnectionsPerIpOverrides, ...authorization(values) };
 }
 
 /** Parses comma-separated ADDRESS:NUMBER pairs. */
 function connectionOverrides(values: ConfigValues): ReadonlyMap<string, number> {
-  const pairs = (values.text('max.connections.per.ip.overrides') ?? '')
+  const key = NODE_CONFIGS.maxConnectionsPerIpOverrides;
+  const pairs = values
+    .get(key)
     .split(',')
     .filter((pair) => pair.trim() !== '');
   return new Map(
     pairs.map((pair) => {
       const [, address = '', count = ''] = /^\s*(.+):\s*(\d+)\s*$/.exec(pair) ?? [];
       values.require(
+        key,
         address !== '',
-        `max.connections.per.ip.overrides: ${pair.trim()} must have the form address:number, separated by commas.`,
+        `${key.name}: ${pair.trim()} must have the form address:number, separated by commas.`,
       );
       return [address.trim(), Number(count)];
     }),
@@ -382,103 +179,126 @@ const AUTHORIZERS: readonly string[] = [
 ];
 
 function authorization(values: ConfigValues) {
-  const name = values.text('authorizer.class.name') ?? '';
+  const { className: name, superUsers: users, allowEveryoneIfNoAclFound } = values.getAll(AUTHORIZER_CONFIGS);
   values.require(
+    AUTHORIZER_CONFIGS.className,
     name === '' || AUTHORIZERS.includes(name),
     `authorizer.class.name ${name} is not supported. Set it to ${AUTHORIZERS[0]}, or leave it ` +
       'empty to disable authorization.',
   );
-  const superUsers = (values.text('super.users') ?? '')
+  const superUsers = users
     .split(';')
     .map((user) => user.trim())
     .filter((user) => user !== '');
   for (const user of superUsers)
     values.require(
+      AUTHORIZER_CONFIGS.superUsers,
       user.includes(':'),
       `super.users: ${user} must have the form User:name, separated by semicolons.`,
     );
-  return {
-    authorizerEnabled: name !== '',
-    superUsers: new Set(superUsers),
-    allowEveryoneIfNoAclFound: values.boolean('allow.everyone.if.no.acl.found'),
-  };
+  return { authorizerEnabled: name !== '', superUsers: new Set(superUsers), allowEveryoneIfNoAclFound };
 }
 
-function transactions(values: ConfigValues) {
-  return {
-    transactionMaxTimeoutMs: values.number('transaction.max.timeout.ms'),
-    transactionAbortTimedOutIntervalMs: values.number(
-      'transaction.abort.timed.out.transaction.cleanup.interval.ms',
-    ),
-    transactionalIdExpirationMs: values.number('transactional.id.expiration.ms'),
-    transactionRemoveExpiredIntervalMs: values.number(
-      'transaction.remove.expired.transaction.cleanup.interval.ms',
-    ),
-    transactionTwoPhaseCommitEnable: values.boolean('transaction.two.phase.commit.enable'),
-    transactionTopicNumPartitions: values.number('transaction.state.log.num.partitions'),
-    transactionTopicReplicationFactor: values.number('transaction.state.log.replication.factor'),
-    transactionTopicMinIsr: values.number('transaction.state.log.min.isr'),
-    transactionTopicSegmentBytes: values.number('transaction.state.log.segment.bytes'),
-    transactionMaxIdsPerPartition: values.number('moldau.transaction.max.ids.per.partition'),
-    transactionMaxPendingRequests: values.number('moldau.transaction.max.pending.requests'),
-  };
-}
-
-/** Parses the broker's id, rack, listeners and log dir. */
-function identityAndListeners(
-  values: ConfigValues,
-): Pick<BrokerConfig, 'nodeId' | 'nodeIdIsSet' | 'brokerRack' | 'listeners' | 'peerListener' | 'logDir'> {
+/** Parses the broker's id, listeners and log dir. */
+function identityAndListeners(values: ConfigValues) {
+  const { nodeId, brokerId, logDir, logDirs } = NODE_CONFIGS;
   const listeners = parseListeners(values);
-  const logDirs = values.list(values.isSet('log.dirs') ? 'log.dirs' : 'log.dir');
+  const directories = values.get(logDirs) ?? values.get(logDir);
   values.require(
-    logDirs.length === 1,
-    `log.dirs lists ${logDirs.length} directories, but only one is supported.`,
+    logDirs,
+    directories.length === 1,
+    `log.dirs lists ${directories.length} directories, but only one is supported.`,
   );
-  const usesBrokerId = values.isSet('broker.id') && !values.isSet('node.id');
   return {
-    nodeId: values.number(usesBrokerId ? 'broker.id' : 'node.id'),
-    nodeIdIsSet: values.isSet('node.id') || values.isSet('broker.id'),
-    brokerRack: values.text('broker.rack'),
+    nodeId: values.get(values.isSet(brokerId) && !values.isSet(nodeId) ? brokerId : nodeId),
+    nodeIdIsSet: values.isSet(nodeId) || values.isSet(brokerId),
     listeners,
     peerListener: selectInterBrokerListener(listeners, values),
-    logDir: values.isSet('log.dirs') || values.isSet('log.dir') ? logDirs[0] : undefined,
+    logDir: values.isSet(logDirs) || values.isSet(logDir) ? directories[0] : undefined,
   };
 }
 
 /** Applies Kafka's checks of config combinations. */
-function validateCombinations(values: ConfigValues): void {
-  const number = (name: string): number => values.number(name);
-  if (values.isSet('broker.id') && values.isSet('node.id')) {
-    values.require(number('broker.id') === number('node.id'), 'broker.id and node.id must be the same.');
-  } else if (values.isSet('broker.id')) {
+function validateCombinations(config: ConfigOf<typeof BROKER_CONFIGS>, values: ConfigValues): void {
+  const { nodeId, brokerId, maxConnectionsPerIpOverrides } = NODE_CONFIGS;
+  if (values.isSet(brokerId) && values.isSet(nodeId)) {
     values.require(
-      number('broker.id') >= 0,
+      brokerId,
+      values.get(brokerId) === values.get(nodeId),
+      'broker.id and node.id must be the same.',
+    );
+  } else if (values.isSet(brokerId)) {
+    values.require(
+      brokerId,
+      values.get(brokerId) >= 0,
       'Invalid value for configuration broker.id: Value must be at least 0',
     );
   }
-  for (const name of ['log.retention.ms', 'log.retention.minutes', 'log.retention.hours']) {
-    values.require(number(name) !== 0, `${name} must be unlimited (-1) or, equal or greater than 1`);
+  for (const retention of TOPIC_CONFIGS.log.retentionMs.definition.synonyms ?? []) {
+    values.require(
+      retention,
+      values.lookup(retention) !== 0,
+      `${retention.name} must be unlimited (-1) or, equal or greater than 1`,
+    );
   }
+  const minLagMs = values.getSynonym(TOPIC_CONFIGS.log.minCompactionLagMs);
+  const maxLagMs = values.getSynonym(TOPIC_CONFIGS.log.maxCompactionLagMs);
   values.require(
-    number('log.cleaner.min.compaction.lag.ms') <= number('log.cleaner.max.compaction.lag.ms'),
-    `conflict topic config setting log.cleaner.min.compaction.lag.ms (${number('log.cleaner.min.compaction.lag.ms')}) > log.cleaner.max.compaction.lag.ms (${number('log.cleaner.max.compaction.lag.ms')})`,
+    TOPIC_CONFIGS.log.minCompactionLagMs,
+    minLagMs <= maxLagMs,
+    `conflict topic config setting log.cleaner.min.compaction.lag.ms (${minLagMs}) > log.cleaner.max.compaction.lag.ms (${maxLagMs})`,
   );
   values.require(
-    number('group.min.session.timeout.ms') <= number('group.max.session.timeout.ms'),
+    BROKER_CONFIGS.groupMinSessionTimeoutMs,
+    config.groupMinSessionTimeoutMs <= config.groupMaxSessionTimeoutMs,
     'group.min.session.timeout.ms must be less than or equal to group.max.session.timeout.ms',
   );
   values.require(
-    values.list('group.coordinator.rebalance.protocols').includes('classic'),
+    BROKER_CONFIGS.groupRebalanceProtocols,
+    config.groupRebalanceProtocols.includes('classic'),
     "group.coordinator.rebalance.protocols must include 'classic'. Disabling the classic protocol is not supported.",
   );
-  const queued = number('queued.max.request.bytes');
   values.require(
-    queued <= 0 || queued >= number('socket.request.max.bytes'),
+    BROKER_CONFIGS.queuedMaxRequestBytes,
+    config.queuedMaxRequestBytes <= 0 || config.queuedMaxRequestBytes >= config.socketRequestMaxBytes,
     'queued.max.request.bytes must be larger or equal to socket.request.max.bytes',
   );
   values.require(
-    number('max.connections.per.ip') > 0 || values.text('max.connections.per.ip.overrides') !== '',
+    BROKER_CONFIGS.maxConnectionsPerIp,
+    config.maxConnectionsPerIp > 0 || values.get(maxConnectionsPerIpOverrides) !== '',
     'max.connections.per.ip can be set to zero only if max.connections.per.ip.overrides property is set.',
   );
-  values.require(number('default.replication.factor') >= 1, 'default.replication.factor must be at least 1');
+  values.require(
+    BROKER_CONFIGS.defaultReplicationFactor,
+    config.defaultReplicationFactor >= 1,
+    'default.replication.factor must be at least 1',
+  );
+}
+
+const STICKY_ASSIGNOR_CLASS = 'org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor';
+
+function validateStreamsConfigs(values: ConfigValues): void {
+  const { streamsAssignorName } = OTHER_GROUP_CONFIGS;
+  // The group config is one name, but its synonym is a list.
+  const assignors = [values.getSynonym(streamsAssignorName)].flat();
+  values.require(
+    streamsAssignorName,
+    assignors.length > 0 &&
+      assignors.every((name) => name === STICKY_ASSIGNOR || name === STICKY_ASSIGNOR_CLASS),
+    `group.streams.assignors is "${assignors.join(',')}", but Moldau cannot load Java classes. Set it to ${STICKY_ASSIGNOR}.`,
+  );
+  const pluginClass = BROKER_CONFIGS.streams.storesDescriptions.definition;
+  const plugin = String(values.lookup(pluginClass) ?? '');
+  values.require(
+    pluginClass,
+    plugin === '' || plugin === IN_MEMORY_DESCRIPTION_PLUGIN,
+    `${pluginClass.name} is "${plugin}", but Moldau cannot load Java classes. Remove it, or set it to ${IN_MEMORY_DESCRIPTION_PLUGIN}.`,
+  );
+  const { taskOffsetIntervalMs } = STREAMS_GROUP_CONFIGS;
+  values.require(
+    taskOffsetIntervalMs,
+    values.getSynonym(taskOffsetIntervalMs) >=
+      taskOffsetIntervalMs.read(({ min }) => min && values.lookup(min)),
+    'group.streams.task.offset.interval.ms must be greater than or equal to group.streams.min.task.offset.interval.ms',
+  );
 }

@@ -6,9 +6,9 @@ import {
   type AlterConfigsResource,
   AlterOperation,
   ConfigSource,
+  type DescribedConfig,
   validateChangeStructure,
 } from './config-resource.ts';
-import type { DescribedConfig } from './describe-configs.ts';
 import { errorOutcome, type Outcome } from './outcome.ts';
 
 const ROOT = 'root';

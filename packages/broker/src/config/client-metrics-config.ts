@@ -11,9 +11,10 @@ import {
   type TextPattern,
 } from '../observability/client-metrics/subscription.ts';
 import { CLIENT_METRICS_CONFIG_DEFS } from './definitions/all-configs.ts';
+import { CLIENT_METRICS_CONFIGS } from './definitions/client-metrics-configs.ts';
 import { errorOutcome, type Outcome } from './outcome.ts';
-import { parseConfigValue } from './config-value.ts';
-import type { ConfigDefinition, ConfigValue } from './config-definition.ts';
+import { parseConfigValue, parseIfValid } from './config-value.ts';
+import { readTable } from './config-definition.ts';
 
 const MIN_INTERVAL_MS = 100;
 const MAX_INTERVAL_MS = 3_600_000;
@@ -32,15 +33,14 @@ export function validateClientMetricsConfig(configs: ConfigOverrides): Outcome |
       return errorOutcome(ErrorCode.INVALID_CONFIG, parsed.error);
     }
   }
-  const intervalMs = getParsedValue(configs, 'interval.ms') as number;
+  const { intervalMs, match } = readConfigs(configs);
   if (intervalMs < MIN_INTERVAL_MS || intervalMs > MAX_INTERVAL_MS) {
     return errorOutcome(
       ErrorCode.INVALID_REQUEST,
       `Invalid value ${intervalMs} for interval.ms, interval must be between ${MIN_INTERVAL_MS} and ${MAX_INTERVAL_MS} (1 hour)`,
     );
   }
-  const patterns = getParsedValue(configs, 'match') as readonly string[];
-  const illegal = patterns.find((pattern) => parsePattern(pattern) === undefined);
+  const illegal = match.find((pattern) => parsePattern(pattern) === undefined);
   return illegal === undefined
     ? undefined
     : errorOutcome(ErrorCode.INVALID_CONFIG, `Illegal client matching pattern: ${illegal}`);
@@ -54,19 +54,18 @@ function clientMetricsSubscription(configs: ConfigOverrides): ClientMetricsSubsc
   if (validateClientMetricsConfig(configs) !== undefined) {
     return { metrics: [], intervalMs: MAX_INTERVAL_MS, match: new Map() };
   }
-  const patterns = getParsedValue(configs, 'match') as readonly string[];
+  const config = readConfigs(configs);
   return {
-    metrics: getParsedValue(configs, 'metrics') as readonly string[],
-    intervalMs: getParsedValue(configs, 'interval.ms') as number,
+    ...config,
     match: new Map(
-      patterns.map((pattern) => parsePattern(pattern) as readonly [ClientSelector, TextPattern]),
+      config.match.map((pattern) => parsePattern(pattern) as readonly [ClientSelector, TextPattern]),
     ),
   };
 }
 
 /** Returns the push interval of clients that match no subscription. */
 export function defaultPushIntervalMs(): number {
-  return getParsedValue(new Map(), 'interval.ms') as number;
+  return readConfigs(new Map()).intervalMs;
 }
 
 /** Caches the parsed subscriptions. `current` returns the same array until a subscription changes. */
@@ -96,10 +95,11 @@ export class ClientMetricsSubscriptions {
   }
 }
 
-function getParsedValue(configs: ConfigOverrides, name: string): ConfigValue | undefined {
-  const definition = CLIENT_METRICS_CONFIG_DEFS.get(name) as ConfigDefinition;
-  const parsed = parseConfigValue(definition, configs.get(name) ?? definition.default ?? '');
-  return 'error' in parsed ? undefined : parsed.value;
+function readConfigs(configs: ConfigOverrides) {
+  return readTable(
+    CLIENT_METRICS_CONFIGS,
+    (definition) => parseIfValid(definition, configs.get(definition.name) ?? definition.default)?.value,
+  );
 }
 
 /** Parses `selector=regular expression`. The cost of matching is bounded for any pattern. */

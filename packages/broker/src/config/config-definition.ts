@@ -1,5 +1,13 @@
-// The type of the config definitions in `definitions/`. They were converted from Kafka's tables of names,
-// types, defaults and valid values. All code that parses, validates, describes or alters configs uses them.
+// Declares config keys, and derives typed config objects from tables of keys. The tables are in
+// `definitions/`. A table maps each field of a config object to its key, and may contain nested tables:
+//
+//     const CONFIGS = { numPartitions: int('num.partitions', 1, { valid: '[1,...]', doc: '...' }) };
+//     type Config = ConfigOf<typeof CONFIGS>;      // { readonly numPartitions: number }
+//     const config = readTable(CONFIGS, lookup);
+//
+// Invariants: each config name is declared once per resource type. Other code refers to the key, not to its
+// name, so the compiler checks the spelling and the type.
+import assert from 'node:assert/strict';
 
 export type ConfigType =
   | 'BOOLEAN'
@@ -21,6 +29,7 @@ export type ConfigValue = boolean | number | string | readonly string[];
 /** The update mode of a config (KIP-226). A `cluster-wide` config can also be set per broker. */
 export type DynamicScope = 'read-only' | 'per-broker' | 'cluster-wide';
 
+/** The untyped form of a key, for the code that parses, describes and alters configs by name. */
 export interface ConfigDefinition {
   readonly name: string;
   readonly type: ConfigType;
@@ -30,7 +39,7 @@ export interface ConfigDefinition {
    * The valid values in the notation of Kafka's documentation (see `config-value.ts`). Undefined allows any
    * value of the type.
    */
-  readonly valid?: string;
+  readonly valid?: string | undefined;
   /**
    * True if the broker applies the config. Other configs are stored, described and validated, and cause a
    * warning at startup.
@@ -38,20 +47,178 @@ export interface ConfigDefinition {
   readonly supported: boolean;
   readonly dynamic: DynamicScope;
   /** An internal config, for tests and emergencies. It is described only if it is set. */
-  readonly internal?: true;
+  readonly internal: boolean;
   /** The description for users. May be empty for a config that has no effect. */
   readonly documentation: string;
+  /** The broker configs that a topic or group config falls back to, in order of precedence. */
+  readonly synonyms?: readonly Synonym[];
+  /** The broker config that holds the lower bound of a group config. */
+  readonly min?: ConfigDefinition | undefined;
+  /** The broker config that holds the upper bound of a group config. */
+  readonly max?: ConfigDefinition | undefined;
 }
+
+export interface Synonym extends ConfigDefinition {
+  /** Converts the broker config's unit to the topic config's unit. Default: 1. */
+  readonly factor?: number | undefined;
+}
+
+export type ConfigDefinitions = ReadonlyMap<string, ConfigDefinition>;
 
 /** Returns true for a password or a key, whose value is never shown. */
 export function isSensitive(definition: ConfigDefinition): boolean {
   return definition.type === 'PASSWORD';
 }
 
-export type ConfigDefinitions = ReadonlyMap<string, ConfigDefinition>;
+/** Returns the parsed value of a config, or undefined if it has neither a value nor a default. */
+export type ConfigLookup = (definition: ConfigDefinition) => ConfigValue | undefined;
+
+/** A config whose value has the type `T`. */
+export class ConfigKey<T> {
+  readonly definition: ConfigDefinition;
+  readonly read: (lookup: ConfigLookup) => T;
+
+  constructor(definition: ConfigDefinition, read = (lookup: ConfigLookup) => lookup(definition) as T) {
+    this.definition = definition;
+    this.read = read;
+  }
+
+  get name(): string {
+    return this.definition.name;
+  }
+
+  /** Returns a key for the same config that converts the value, for example to another unit. */
+  map<U>(convert: (value: T) => U): ConfigKey<U> {
+    return new ConfigKey(this.definition, (lookup) => convert(this.read(lookup)));
+  }
+}
+
+export interface ConfigTable {
+  readonly [field: string]: ConfigKey<unknown> | ConfigTable;
+}
+
+/** The config object that a table describes. */
+export type ConfigOf<Table> = {
+  readonly [Field in keyof Table]: Table[Field] extends ConfigKey<infer T> ? T : ConfigOf<Table[Field]>;
+};
+
+export function readTable<Table extends ConfigTable>(table: Table, lookup: ConfigLookup): ConfigOf<Table> {
+  return Object.fromEntries(
+    Object.entries(table).map(([field, entry]) => [
+      field,
+      entry instanceof ConfigKey ? entry.read(lookup) : readTable(entry, lookup),
+    ]),
+  ) as ConfigOf<Table>;
+}
+
+/** Returns the definitions of all keys in the tables. */
+export function listDefinitions(...tables: readonly ConfigTable[]): ConfigDefinition[] {
+  return tables
+    .flatMap((table) => Object.values(table))
+    .flatMap((entry) => (entry instanceof ConfigKey ? entry.definition : listDefinitions(entry)));
+}
 
 /** Indexes definitions by name, in sorted order. */
-export function indexByName(...lists: readonly (readonly ConfigDefinition[])[]): ConfigDefinitions {
-  const all = lists.flat().sort((a, b) => (a.name < b.name ? -1 : 1));
-  return new Map(all.map((definition) => [definition.name, definition]));
+export function indexByName(definitions: readonly ConfigDefinition[]): ConfigDefinitions {
+  const index = new Map<string, ConfigDefinition>();
+  for (const definition of definitions.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
+    assert(!index.has(definition.name), `the config ${definition.name} is declared twice`);
+    index.set(definition.name, definition);
+  }
+  return index;
+}
+
+// The functions that declare keys. Each takes the name, the default (null for none) and the options.
+
+interface KeyOptions<Default, Valid> {
+  readonly doc: string;
+  readonly valid?: Valid | undefined;
+  /** The update mode of a broker config. Default: `read-only`. */
+  readonly dynamic?: DynamicScope;
+  readonly internal?: boolean;
+  /** Default: true. */
+  readonly supported?: boolean;
+  /** Declares the broker configs that a topic or group config falls back to, in order of precedence. */
+  readonly synonyms?: readonly RelatedConfig<Default, Valid>[];
+  /** Declares the broker config that holds the lower bound of a group config. */
+  readonly min?: RelatedConfig<Default, Valid>;
+  /** Declares the broker config that holds the upper bound of a group config. */
+  readonly max?: RelatedConfig<Default, Valid>;
+}
+
+/** A broker config that belongs to a topic or group config. It inherits every property that it omits. */
+interface RelatedConfig<Default, Valid> extends Partial<
+  Omit<KeyOptions<Default, Valid>, 'synonyms' | 'min' | 'max'>
+> {
+  readonly name: string;
+  readonly type?: ConfigType;
+  readonly default?: Default | null;
+  /** Converts the broker config's unit to the topic config's unit. */
+  readonly factor?: number;
+}
+
+type DefaultValue = boolean | number | string;
+
+function define(
+  own: Required<Pick<RelatedConfig<DefaultValue, string>, 'name' | 'type' | 'default'>>,
+  { synonyms = [], min, max, ...options }: KeyOptions<DefaultValue, string>,
+): ConfigDefinition {
+  const derive = (overrides: Partial<RelatedConfig<DefaultValue, string>>): Synonym => {
+    const { doc, default: defaultValue, ...rest } = { ...own, ...options, ...overrides };
+    const text = defaultValue === null ? null : String(defaultValue);
+    return {
+      supported: true,
+      dynamic: 'read-only',
+      internal: false,
+      ...rest,
+      default: text,
+      documentation: doc,
+    };
+  };
+  return {
+    ...derive({}),
+    synonyms: synonyms.map(derive),
+    min: min && derive({ doc: `The minimum value of the group config ${own.name}.`, ...min }),
+    max: max && derive({ doc: `The maximum value of the group config ${own.name}.`, ...max }),
+  };
+}
+
+/** The value of a key without a default may be undefined. */
+type DeclareKey<T, Default, Valid = never> = <D extends Default | null>(
+  name: string,
+  defaultValue: D,
+  options: KeyOptions<Default, Valid>,
+) => ConfigKey<D extends null ? T | undefined : T>;
+
+const keyOfType =
+  (type: ConfigType): DeclareKey<never, DefaultValue, string> =>
+  (name, defaultValue, options) =>
+    new ConfigKey(define({ name, type, default: defaultValue }, options));
+
+/** A string states a number that JavaScript would round, or format differently from Java. */
+type Numeric = number | `${number}`;
+type Range = `[${number},...]` | `[${number},...,${number}]` | `[${number},...,${number}] or -1`;
+
+export const MAX_INT = 2_147_483_647;
+export const MAX_LONG = '9223372036854775807';
+
+export const boolean: DeclareKey<boolean, boolean> = keyOfType('BOOLEAN');
+export const short: DeclareKey<number, Numeric, Range> = keyOfType('SHORT');
+export const int: DeclareKey<number, Numeric, Range> = keyOfType('INT');
+export const long: DeclareKey<number, Numeric, Range> = keyOfType('LONG');
+export const double: DeclareKey<number, Numeric, Range> = keyOfType('DOUBLE');
+export const string: DeclareKey<string, string, string> = keyOfType('STRING');
+export const password: DeclareKey<string, string> = keyOfType('PASSWORD');
+export const className: DeclareKey<string, string> = keyOfType('CLASS');
+/** The default is a comma-separated string. */
+export const list: DeclareKey<readonly string[], string, string> = keyOfType('LIST');
+
+/** Declares a STRING whose value has the union type of `choices`. */
+export function oneOf<const Choice extends string>(
+  name: string,
+  defaultValue: NoInfer<Choice>,
+  { choices, ...options }: KeyOptions<NoInfer<Choice>, never> & { readonly choices: readonly Choice[] },
+): ConfigKey<Choice> {
+  const valid = `[${choices.join(', ')}]`;
+  return new ConfigKey(define({ name, type: 'STRING', default: defaultValue }, { ...options, valid }));
 }

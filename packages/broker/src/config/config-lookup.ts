@@ -1,4 +1,4 @@
-// Looks up parsed broker config values by name, and falls back to their defaults.
+// Looks up parsed broker config values, and falls back to their defaults.
 //
 // Security configs can be overridden for one listener, and for one SASL mechanism of that listener:
 //
@@ -6,8 +6,16 @@
 //     listener.name.clients.sasl.enabled.mechanisms     overrides it for the listener CLIENTS
 //     listener.name.clients.plain.sasl.jaas.config      applies to the PLAIN mechanism of that listener
 import { BROKER_CONFIG_DEFS } from './definitions/all-configs.ts';
-import { parseConfigValue } from './config-value.ts';
-import type { ConfigDefinition, ConfigValue } from './config-definition.ts';
+import { parseIfValid } from './config-value.ts';
+import {
+  type ConfigDefinition,
+  type ConfigKey,
+  type ConfigLookup,
+  type ConfigOf,
+  type ConfigTable,
+  type ConfigValue,
+  readTable,
+} from './config-definition.ts';
 
 const LISTENER_PREFIXED = /^listener\.name\.[^.]+\.(.+)$/;
 const MECHANISM_PREFIXED = /^(?:plain|scram-sha-256|scram-sha-512|oauthbearer|gssapi)\.(.+)$/;
@@ -33,13 +41,23 @@ export function findBrokerDefinition(name: string): ConfigDefinition | undefined
   return definition === undefined ? undefined : { ...definition, name };
 }
 
+export interface ConfigError {
+  /** The config that the failed check belongs to, without a listener prefix. */
+  readonly name: string;
+  readonly message: string;
+}
+
 export class ConfigValues {
   readonly #values: ReadonlyMap<string, ConfigValue>;
-  readonly #errors: string[];
+  readonly #errors: ConfigError[];
   readonly #prefixes: readonly string[];
 
   /** @param prefixes tried in order before the unprefixed name */
-  constructor(values: ReadonlyMap<string, ConfigValue>, errors: string[], prefixes: readonly string[] = []) {
+  constructor(
+    values: ReadonlyMap<string, ConfigValue>,
+    errors: ConfigError[],
+    prefixes: readonly string[] = [],
+  ) {
     this.#values = values;
     this.#errors = errors;
     this.#prefixes = prefixes;
@@ -59,33 +77,34 @@ export class ConfigValues {
     ]);
   }
 
-  isSet(name: string): boolean {
+  isSet({ name }: ConfigKey<unknown>): boolean {
     return this.#configured(name) !== undefined;
   }
 
   /** Returns true if the config is set with this view's listener prefix. */
-  isSetForListener(name: string): boolean {
+  isSetForListener({ name }: ConfigKey<unknown>): boolean {
     return this.#prefixes.some((prefix) => this.#values.has(prefix + name));
   }
 
-  number(name: string): number {
-    return this.#value(name) as number;
+  readonly lookup: ConfigLookup = (definition) =>
+    this.#configured(definition.name) ?? parseIfValid(definition, definition.default)?.value;
+
+  get<T>(key: ConfigKey<T>): T {
+    return key.read(this.lookup);
   }
 
-  boolean(name: string): boolean {
-    return this.#value(name) as boolean;
+  /** Returns the value of the first broker config that a topic or group config falls back to. */
+  getSynonym<T>(key: ConfigKey<T>): T {
+    return key.read(({ synonyms: [first] = [] }) => first && this.lookup(first));
   }
 
-  text(name: string): string | null {
-    return this.#value(name) as string | null;
+  getAll<Table extends ConfigTable>(table: Table): ConfigOf<Table> {
+    return readTable(table, this.lookup);
   }
 
-  list(name: string): readonly string[] {
-    return (this.#value(name) ?? []) as readonly string[];
-  }
-
-  require(condition: boolean, error: string): void {
-    if (!condition) this.#errors.push(error);
+  /** Reports an error for the config unless the condition holds. */
+  require({ name }: { readonly name: string }, condition: boolean, message: string): void {
+    if (!condition) this.#errors.push({ name, message });
   }
 
   #configured(name: string): ConfigValue | undefined {
@@ -94,14 +113,5 @@ export class ConfigValues {
       if (value !== undefined) return value;
     }
     return this.#values.get(name);
-  }
-
-  #value(name: string): ConfigValue | null {
-    const definition = BROKER_CONFIG_DEFS.get(name);
-    if (definition === undefined) throw new TypeError(`unknown config ${name}`);
-    const configured = this.#configured(name);
-    if (configured !== undefined || definition.default === null) return configured ?? null;
-    const parsed = parseConfigValue(definition, definition.default);
-    return 'error' in parsed ? null : parsed.value;
   }
 }

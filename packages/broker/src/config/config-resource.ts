@@ -41,6 +41,26 @@ export const ConfigSource = {
 } as const;
 export type ConfigSource = (typeof ConfigSource)[keyof typeof ConfigSource];
 
+export interface DescribedSynonym {
+  readonly name: string;
+  readonly value: string | null;
+  readonly source: ConfigSource;
+}
+
+/** One config, with the field names of the protocol. */
+export interface DescribedConfig {
+  readonly name: string;
+  /** Null if the config has no value or is sensitive. */
+  readonly value: string | null;
+  readonly readOnly: boolean;
+  readonly configSource: ConfigSource;
+  readonly isSensitive: boolean;
+  readonly synonyms: readonly DescribedSynonym[];
+  /** The protocol's type code, or 0 for an unknown config. */
+  readonly configType: number;
+  readonly documentation: string;
+}
+
 /** One level in the precedence order of broker configs. */
 export interface BrokerConfigLayer {
   readonly source: ConfigSource;

@@ -157,6 +157,16 @@ export function parseConfigValue(
   return parsed;
 }
 
+/** Returns undefined if there is no text, or if it is invalid. */
+export function parseIfValid(
+  definition: ConfigDefinition,
+  text: string | null | undefined,
+): ParsedConfigValue | undefined {
+  if (text === undefined || text === null) return undefined;
+  const parsed = parseConfigValue(definition, text);
+  return 'error' in parsed ? undefined : parsed;
+}
+
 function invalid(name: string, displayValue: string, error: string): string {
   return `Invalid value ${displayValue} for configuration ${name}: ${error}`;
 }

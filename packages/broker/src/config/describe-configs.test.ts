@@ -3,9 +3,9 @@ import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
 import { parseBrokerConfig } from './broker-config.ts';
-import { ConfigResourceType, ConfigSource } from './config-resource.ts';
+import { ConfigResourceType, ConfigSource, type DescribedConfig } from './config-resource.ts';
 import { BROKER_CONFIG_DEFS } from './definitions/all-configs.ts';
-import { describeConfigs, type DescribedConfig, type DescribedResource } from './describe-configs.ts';
+import { describeConfigs, type DescribedResource } from './describe-configs.ts';
 
 /**
  * Kafka 4.4.0's description of a topic with retention.ms=1000 and cleanup.policy=compact,delete. Each row has
@@ -148,10 +148,7 @@ describe('DescribeConfigs', () => {
 
   it('describes every config of the receiving broker, including its id', () => {
     const { configs } = describeResource('BROKER', '0');
-    assert.equal(
-      configs.length,
-      [...BROKER_CONFIG_DEFS.values()].filter(({ internal }) => internal === undefined).length,
-    );
+    assert.equal(configs.length, [...BROKER_CONFIG_DEFS.values()].filter(({ internal }) => !internal).length);
     assert.equal(configs.find(({ name }) => name === 'node.id')?.value, '0');
     assert.deepEqual(
       configs.map(({ name }) => name),

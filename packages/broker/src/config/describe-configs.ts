@@ -16,6 +16,8 @@ import {
   type BrokerConfigLayer,
   ConfigResourceType,
   ConfigSource,
+  type DescribedConfig,
+  type DescribedSynonym,
   toConfigResource,
 } from './config-resource.ts';
 import {
@@ -24,14 +26,15 @@ import {
   GROUP_CONFIG_DEFS,
   TOPIC_CONFIG_DEFS,
 } from './definitions/all-configs.ts';
-import { groupSynonym, resolveGroupConfig } from './group-config.ts';
+import { NODE_CONFIGS } from './definitions/broker-configs.ts';
+import { resolveGroupConfig } from './group-config.ts';
 import { errorOutcome, type Outcome, SUCCESS } from './outcome.ts';
 import {
   brokerLayers,
   brokerSynonyms,
+  resolveBrokerConfig,
   resolveConfig,
   type ResolvedConfig,
-  TOPIC_SYNONYMS,
 } from './resolve-config.ts';
 import { resolveTopicConfig } from './topic-config.ts';
 
@@ -50,26 +53,6 @@ const UNKNOWN_TYPE = 0;
 
 /** Appended to the documentation of configs that are accepted but ignored. */
 const IGNORED_NOTE = 'Moldau validates, stores and describes this config, but it has no effect.';
-
-export interface DescribedSynonym {
-  readonly name: string;
-  readonly value: string | null;
-  readonly source: ConfigSource;
-}
-
-/** One config, with the field names of the protocol. */
-export interface DescribedConfig {
-  readonly name: string;
-  /** Null if the config has no value or is sensitive. */
-  readonly value: string | null;
-  readonly readOnly: boolean;
-  readonly configSource: ConfigSource;
-  readonly isSensitive: boolean;
-  readonly synonyms: readonly DescribedSynonym[];
-  /** The protocol's type code, or 0 for an unknown config. */
-  readonly configType: number;
-  readonly documentation: string;
-}
 
 export interface DescribeContext {
   readonly config: BrokerConfig;
@@ -158,12 +141,7 @@ export function describeTopic(
       overrides,
       ConfigSource.DYNAMIC_TOPIC_CONFIG,
     );
-    return describe(
-      definition,
-      resolved,
-      [...overrideSynonyms, ...topicSynonyms(definition.name, layers)],
-      false,
-    );
+    return describe(definition, resolved, [...overrideSynonyms, ...topicSynonyms(definition, layers)], false);
   });
 }
 
@@ -172,7 +150,7 @@ function describeGroup(
   layers: readonly BrokerConfigLayer[],
 ): DescribedConfig[] {
   return visibleDefinitions(GROUP_CONFIG_DEFS.values(), overrides).map((definition) => {
-    const synonym = groupSynonym(definition.name);
+    const synonym = definition.synonyms?.[0]?.name;
     const overrideSynonyms = overrideSynonym(definition, overrides, ConfigSource.GROUP_CONFIG);
     const others =
       synonym === undefined
@@ -191,7 +169,7 @@ function describeGroup(
 function describeClientMetrics(overrides: ConfigOverrides | undefined): DescribedConfig[] {
   return [...CLIENT_METRICS_CONFIG_DEFS.values()].map((definition) => {
     const subscription = { configs: overrides, source: ConfigSource.CLIENT_METRICS_CONFIG };
-    const resolved = resolveConfig(definition, subscription, [], []);
+    const resolved = resolveConfig(definition, subscription, []);
     const set = resolved?.source === subscription.source;
     const synonyms = set
       ? [{ name: definition.name, value: resolved.text, source: subscription.source }]
@@ -205,11 +183,9 @@ function describeBroker(layers: readonly BrokerConfigLayer[]): DescribedConfig[]
   const others = [...set.keys()].filter((name) => !BROKER_CONFIG_DEFS.has(name));
   const prefixed = others.flatMap((name) => findBrokerDefinition(name) ?? []);
   const known = [...visibleDefinitions(BROKER_CONFIG_DEFS.values(), set), ...prefixed].map((definition) => {
-    const none = { configs: undefined, source: ConfigSource.UNKNOWN };
-    const resolved = resolveConfig(definition, none, [{ name: definition.name, factor: 1 }], layers);
     return describe(
       definition,
-      resolved,
+      resolveBrokerConfig(definition, layers),
       listSynonyms(definition.name, layers),
       // Kafka reports the JAAS config of a listener's mechanism as read-only.
       definition.dynamic === 'read-only' || definition.name.endsWith('.sasl.jaas.config'),
@@ -302,8 +278,11 @@ function overrideSynonym(
  * Returns the broker synonyms of a topic config. Kafka reports none if only a variant in another unit, such
  * as `log.retention.hours`, is set. Moldau reports that variant, so that the source of the value is visible.
  */
-function topicSynonyms(topicConfigName: string, layers: readonly BrokerConfigLayer[]): DescribedSynonym[] {
-  const [first] = TOPIC_SYNONYMS.get(topicConfigName) ?? [];
+function topicSynonyms(
+  { synonyms = [] }: ConfigDefinition,
+  layers: readonly BrokerConfigLayer[],
+): DescribedSynonym[] {
+  const [first] = synonyms;
   if (first === undefined) {
     return [];
   }
@@ -339,7 +318,7 @@ function visibleDefinitions(
   definitions: Iterable<ConfigDefinition>,
   set: ConfigOverrides | undefined,
 ): ConfigDefinition[] {
-  return [...definitions].filter(({ name, internal }) => internal === undefined || set?.has(name) === true);
+  return [...definitions].filter(({ name, internal }) => !internal || set?.has(name) === true);
 }
 
 function buildLayers(
@@ -348,8 +327,8 @@ function buildLayers(
 ): readonly BrokerConfigLayer[] {
   const originals = new Map([
     ...config.originals,
-    ['node.id', String(brokerId)],
-    ['broker.id', String(brokerId)],
+    [NODE_CONFIGS.nodeId.name, String(brokerId)],
+    [NODE_CONFIGS.brokerId.name, String(brokerId)],
     ...(derivedConfigs ?? []),
   ] as [string, string][]);
   return brokerLayers(image, { ...config, originals }, brokerId);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { applyChange, emptyImage } from '../metadata/image/apply-change.ts';
 import { parseBrokerConfig } from './broker-config.ts';
-import { DynamicBrokerConfig } from './dynamic-broker-config.ts';
+import { DynamicBrokerConfig, findSaslErrors } from './dynamic-broker-config.ts';
 
 test('applies dynamic configs immediately, and prefers per-broker values to cluster-wide ones', () => {
   const metadata = { image: emptyImage() };
@@ -37,4 +37,14 @@ test('applies listener-prefixed dynamic configs', () => {
   });
   const [listener] = new DynamicBrokerConfig(config, () => image, 1).current.listeners;
   assert.deepEqual([listener?.tls?.keys.location, listener?.maxConnections], ['/new', 7]);
+});
+
+test('classifies SASL errors by config name, not by message text', () => {
+  const { config } = parseBrokerConfig('', [
+    'listeners=SASL_PLAINTEXT://:0',
+    'sasl.enabled.mechanisms=PLAIN',
+  ]);
+  const count = (name: string, value: string) => findSaslErrors(config, [new Map([[name, value]])]).length;
+  assert.equal(count('listener.name.sasl_plaintext.plain.sasl.jaas.config', 'malformed'), 1);
+  assert.equal(count('max.connections.per.ip.overrides', 'sasl.example.com'), 0);
 });

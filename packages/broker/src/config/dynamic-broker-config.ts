@@ -30,9 +30,7 @@ export function validateDynamicBrokerConfig(
     ) ?? errors[0];
   if (unresolved !== undefined) return unresolved;
   const isDefault = resourceName === '';
-  const error =
-    validateBrokerConfig(configs, isDefault) ??
-    applyDynamicConfigs(config, [defaults, next]).errors.find(isSaslError);
+  const error = validateBrokerConfig(configs, isDefault) ?? findSaslErrors(config, [defaults, next])[0];
   const names = [...(defaults ?? []), ...next]
     .filter(([, text]) => hasPlaceholder(text))
     .map(([name]) => name);
@@ -42,7 +40,9 @@ export function validateDynamicBrokerConfig(
   const safe = [
     validateBrokerConfig(next, isDefault),
     validateBrokerConfig(withoutPlaceholders(next), isDefault),
-    ...applyDynamicConfigs(config, [withoutPlaceholders(defaults), withoutPlaceholders(next)]).errors,
+    ...applyDynamicConfigs(config, [withoutPlaceholders(defaults), withoutPlaceholders(next)]).errors.map(
+      ({ message }) => message,
+    ),
   ];
   return safe.includes(error)
     ? error
@@ -53,8 +53,17 @@ function withoutPlaceholders(configs: ConfigOverrides = new Map()): ConfigOverri
   return new Map([...configs].filter(([, text]) => !hasPlaceholder(text)));
 }
 
-/** SASL configs take effect at the next startup, where an invalid one would stop the broker. */
-export const isSaslError = (error: string): boolean => error.includes('sasl.');
+/**
+ * Returns the errors in the SASL configs that result from `overrides`. SASL configs take effect at the next
+ * startup, where an invalid one would stop the broker.
+ */
+export function findSaslErrors(
+  config: BrokerConfig,
+  overrides: readonly (ConfigOverrides | undefined)[],
+): string[] {
+  const { errors } = applyDynamicConfigs(config, overrides);
+  return errors.filter(({ name }) => name.startsWith('sasl.')).map(({ message }) => message);
+}
 
 /** Returns Kafka's error message for invalid dynamic broker configs, or undefined if they are valid. */
 export function validateBrokerConfig(

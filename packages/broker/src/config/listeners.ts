@@ -4,7 +4,9 @@
 //     advertised.listeners             CLIENTS://broker.example:9092       the address that clients receive
 //     listener.security.protocol.map   CLIENTS:SASL_SSL,INSIDE:PLAINTEXT   a protocol name maps to itself
 //     listener.name.clients.…          overrides a config for one listener
+import type { ConfigKey } from './config-definition.ts';
 import type { ConfigValues } from './config-lookup.ts';
+import { GENERAL_CONFIGS, NODE_CONFIGS } from './definitions/broker-configs.ts';
 import { parseSaslConfig, type SaslConfig } from './sasl-config.ts';
 import { parseTlsConfig, type TlsConfig } from './tls-config.ts';
 
@@ -53,15 +55,21 @@ export interface ListenerConfig {
   readonly connectionCreationRate: number | undefined;
 }
 
+type AddressesKey = ConfigKey<readonly string[] | undefined>;
+
 const DEFAULT_LISTENER: NamedAddress = { name: 'PLAINTEXT', host: '', port: 0 };
 
 /** Parses the listeners. The result is never empty. */
 export function parseListeners(values: ConfigValues): readonly ListenerConfig[] {
-  const controllers = new Set(values.list('controller.listener.names').map((name) => name.toUpperCase()));
-  const named = (key: string): readonly NamedAddress[] =>
+  const controllers = new Set(
+    values.get(NODE_CONFIGS.controllerListenerNames).map((name) => name.toUpperCase()),
+  );
+  const named = (key: AddressesKey): readonly NamedAddress[] =>
     parseAddresses(key, values).filter(({ name }) => !controllers.has(name));
-  const configured = named('listeners');
-  const advertised = new Map(named('advertised.listeners').map((address) => [address.name, address]));
+  const configured = named(NODE_CONFIGS.listeners);
+  const advertised = new Map(
+    named(NODE_CONFIGS.advertisedListeners).map((address) => [address.name, address]),
+  );
   // If `listeners` is not set, there is one listener, named after the first advertised listener.
   const listeners =
     configured.length > 0
@@ -72,8 +80,8 @@ export function parseListeners(values: ConfigValues): readonly ListenerConfig[] 
     const protocol = resolveProtocol(name, values);
     const advertisedAddress = advertised.get(name);
     const listenerValues = values.forListener(name);
-    const limit = (key: string): number | undefined =>
-      listenerValues.isSetForListener(key) ? listenerValues.number(key) : undefined;
+    const limit = (key: ConfigKey<number>): number | undefined =>
+      listenerValues.isSetForListener(key) ? listenerValues.get(key) : undefined;
     return {
       name,
       protocol,
@@ -81,8 +89,8 @@ export function parseListeners(values: ConfigValues): readonly ListenerConfig[] 
       advertised: advertisedAddress && { host: advertisedAddress.host, port: advertisedAddress.port },
       sasl: protocol.startsWith('SASL_') ? parseSaslConfig(name, values) : undefined,
       tls: protocol.endsWith('SSL') ? parseTlsConfig(name, protocol === 'SASL_SSL', values) : undefined,
-      maxConnections: limit('max.connections'),
-      connectionCreationRate: limit('max.connection.creation.rate'),
+      maxConnections: limit(GENERAL_CONFIGS.maxConnections),
+      connectionCreationRate: limit(GENERAL_CONFIGS.maxConnectionCreationRate),
     };
   });
 }
@@ -95,12 +103,11 @@ export function selectInterBrokerListener(
   listeners: readonly ListenerConfig[],
   values: ConfigValues,
 ): ListenerConfig {
-  const name = values.text('inter.broker.listener.name')?.toUpperCase();
-  const protocol = values.isSet('security.inter.broker.protocol')
-    ? (values.text('security.inter.broker.protocol') as string)
-    : 'PLAINTEXT';
+  const name = values.get(NODE_CONFIGS.interBrokerListenerName)?.toUpperCase();
+  const protocol = values.get(NODE_CONFIGS.interBrokerProtocol);
   const named = listeners.find((listener) => listener.name === name);
   values.require(
+    NODE_CONFIGS.interBrokerListenerName,
     name === undefined || named !== undefined,
     `inter.broker.listener.name: there is no listener ${name} in listeners.`,
   );
@@ -109,13 +116,14 @@ export function selectInterBrokerListener(
   );
 }
 
-function parseAddresses(key: string, values: ConfigValues): readonly NamedAddress[] {
+function parseAddresses(key: AddressesKey, values: ConfigValues): readonly NamedAddress[] {
   return values.isSet(key)
-    ? values.list(key).flatMap((text) => {
+    ? (values.get(key) ?? []).flatMap((text) => {
         const address = parseListener(text);
         values.require(
+          key,
           address !== undefined,
-          `Invalid value ${text} for configuration ${key}: a listener has the form PLAINTEXT://host:port`,
+          `Invalid value ${text} for configuration ${key.name}: a listener has the form PLAINTEXT://host:port`,
         );
         return address ?? [];
       })
@@ -129,14 +137,24 @@ function validateListeners(
 ): void {
   const names = listeners.map(({ name }) => name);
   const ports = listeners.map(({ port }) => port).filter((port) => port !== 0);
-  values.require(new Set(names).size === names.length, 'listeners: Each listener must have a different name');
-  values.require(new Set(ports).size === ports.length, 'listeners: Each listener must have a different port');
+  values.require(
+    NODE_CONFIGS.listeners,
+    new Set(names).size === names.length,
+    'listeners: Each listener must have a different name',
+  );
+  values.require(
+    NODE_CONFIGS.listeners,
+    new Set(ports).size === ports.length,
+    'listeners: Each listener must have a different port',
+  );
   for (const { name, host } of advertised.values()) {
     values.require(
+      NODE_CONFIGS.advertisedListeners,
       names.includes(name),
       `advertised.listeners: there is no listener ${name} in listeners, which has ${names.join(', ')}.`,
     );
     values.require(
+      NODE_CONFIGS.advertisedListeners,
       host !== '' && host !== '0.0.0.0',
       'advertised.listeners must name a host that clients can reach.',
     );
@@ -144,7 +162,7 @@ function validateListeners(
 }
 
 function resolveProtocol(name: string, values: ConfigValues): SecurityProtocol {
-  const pairs = (values.text('listener.security.protocol.map') ?? '').split(',');
+  const pairs = values.get(NODE_CONFIGS.securityProtocolMap).split(',');
   const mapped = new Map(
     pairs.map((pair) =>
       pair
@@ -156,6 +174,7 @@ function resolveProtocol(name: string, values: ConfigValues): SecurityProtocol {
   const protocol = mapped.get(name) ?? name;
   const known = PROTOCOLS.find((item) => item === protocol);
   values.require(
+    NODE_CONFIGS.securityProtocolMap,
     known !== undefined,
     mapped.has(name)
       ? `listener.security.protocol.map: ${protocol} is not a security protocol. Use one of ` +

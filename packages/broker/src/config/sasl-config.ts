@@ -1,5 +1,7 @@
 // The SASL configs of a listener: the enabled mechanisms, and the configs of each.
+import type { ConfigOf } from './config-definition.ts';
 import type { ConfigValues } from './config-lookup.ts';
+import { SASL_CONFIGS } from './definitions/security-configs.ts';
 
 // Parses `sasl.jaas.config`:
 //
@@ -91,47 +93,31 @@ function unescape(quoted: string): string {
 
 // The OAUTHBEARER configs of a listener: the source of the signing keys, and the claims that a JWT must have.
 
-export interface OauthConfig {
-  /** The JWKS endpoint, as an https, http or file URL. */
-  readonly keysUrl: string;
-  readonly refreshMs: number;
-  readonly retryMs: number;
-  readonly expectedIssuer: string | undefined;
-  /** A JWT must have one of these audiences. An empty list accepts any. */
-  readonly expectedAudience: readonly string[];
-  readonly clockSkewSeconds: number;
-  /** The claim that holds the principal name. */
-  readonly userClaim: string;
-}
+export type OauthConfig = ConfigOf<typeof SASL_CONFIGS.oauth>;
 
 const JWKS_URL = /^(?:https?|file):\/\//;
 
-export function parseOauthConfig(listener: string, brokerValues: ConfigValues): OauthConfig {
+function parseOauthConfig(listener: string, brokerValues: ConfigValues): OauthConfig {
   const values = brokerValues.forMechanism(listener, 'OAUTHBEARER');
-  const keysUrl = values.text('sasl.oauthbearer.jwks.endpoint.url') ?? '';
+  const config = values.getAll(SASL_CONFIGS.oauth);
   values.require(
-    JWKS_URL.test(keysUrl),
+    SASL_CONFIGS.oauth.keysUrl,
+    JWKS_URL.test(config.keysUrl),
     `sasl.oauthbearer.jwks.endpoint.url of the listener ${listener}: OAUTHBEARER requires the URL ` +
       'of the JWKS, as https://... or file://...',
   );
-  const expectedIssuer = values.text('sasl.oauthbearer.expected.issuer') || undefined;
-  const expectedAudience = values.list('sasl.oauthbearer.expected.audience');
   // Without these checks, a JWT that the same provider issued for another service would authenticate here.
-  const verified = { issuer: expectedIssuer !== undefined, audience: expectedAudience.length > 0 };
-  for (const [claim, isVerified] of Object.entries(verified))
+  const verified = {
+    issuer: config.expectedIssuer !== undefined,
+    audience: config.expectedAudience.length > 0,
+  };
+  for (const claim of ['issuer', 'audience'] as const)
     values.require(
-      isVerified || values.boolean(`sasl.oauthbearer.allow.unverified.${claim}`),
+      SASL_CONFIGS.allowUnverified[claim],
+      verified[claim] || values.get(SASL_CONFIGS.allowUnverified[claim]),
       `Listener ${listener} would accept a JWT with any ${claim}. Set sasl.oauthbearer.expected.${claim}, or opt out with sasl.oauthbearer.allow.unverified.${claim}=true.`,
     );
-  return {
-    keysUrl,
-    refreshMs: values.number('sasl.oauthbearer.jwks.endpoint.refresh.ms'),
-    retryMs: values.number('sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms'),
-    expectedIssuer,
-    expectedAudience,
-    clockSkewSeconds: values.number('sasl.oauthbearer.clock.skew.seconds'),
-    userClaim: values.text('sasl.oauthbearer.sub.claim.name') as string,
-  };
+  return config;
 }
 
 export const SASL_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const;
@@ -155,9 +141,10 @@ export interface SaslConfig {
 }
 
 export function parseSaslConfig(listener: string, values: ConfigValues): SaslConfig {
-  const names = values.forListener(listener).list('sasl.enabled.mechanisms');
+  const names = values.forListener(listener).get(SASL_CONFIGS.mechanisms);
   const known = SASL_MECHANISMS.filter((mechanism) => names.includes(mechanism));
   values.require(
+    SASL_CONFIGS.mechanisms,
     known.length === names.length && known.length > 0,
     `sasl.enabled.mechanisms of the listener ${listener} is ${names.join(',') || 'empty'}. The ` +
       `supported mechanisms are ${SASL_MECHANISMS.join(', ')}.`,
@@ -165,7 +152,7 @@ export function parseSaslConfig(listener: string, values: ConfigValues): SaslCon
   return {
     mechanisms: known.map((name) => ({
       name,
-      maxReauthMs: values.forMechanism(listener, name).number('connections.max.reauth.ms'),
+      maxReauthMs: values.forMechanism(listener, name).get(SASL_CONFIGS.maxReauthMs),
     })),
     plainUsers: known.includes('PLAIN') ? plainUsers(values.forMechanism(listener, 'PLAIN')) : undefined,
     oauth: known.includes('OAUTHBEARER') ? parseOauthConfig(listener, values) : undefined,
@@ -175,14 +162,15 @@ export function parseSaslConfig(listener: string, values: ConfigValues): SaslCon
 const USER_PREFIX = 'user_';
 
 function plainUsers(values: ConfigValues): ReadonlyMap<string, string> | undefined {
-  const text = values.text('sasl.jaas.config');
-  if (text === null) return undefined;
+  const text = values.get(SASL_CONFIGS.jaasConfig);
+  if (text === undefined) return undefined;
   let options: ReadonlyMap<string, string>;
   try {
     options = parseJaasOptions(text);
   } catch (error) {
     if (!(error instanceof JaasError)) throw error;
     values.require(
+      SASL_CONFIGS.jaasConfig,
       false,
       `Invalid sasl.jaas.config: ${error.message}. It has the form: org.apache.kafka.common.security.plain.PlainLoginModule required user_NAME="PASSWORD" ...;`,
     );

@@ -2,12 +2,13 @@
 import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
 import type { LogConfig } from '../storage/partition-log.ts';
 import type { BrokerConfig } from './broker-config.ts';
-import type { ConfigDefinition, ConfigValue } from './config-definition.ts';
+import { type ConfigDefinition, type ConfigLookup, type ConfigOf, readTable } from './config-definition.ts';
 import { type BrokerConfigLayer, ConfigSource } from './config-resource.ts';
 import { parseConfigValue } from './config-value.ts';
 import { TOPIC_CONFIG_DEFS } from './definitions/all-configs.ts';
+import { OTHER_TOPIC_CONFIGS, TOPIC_CONFIGS } from './definitions/topic-configs.ts';
 import { INTERNAL_TOPICS, SHARE_STATE_TOPIC } from './internal-topics.ts';
-import { brokerLayers, resolveConfig, type ResolvedConfig, TOPIC_SYNONYMS } from './resolve-config.ts';
+import { brokerLayers, resolveConfig, type ResolvedConfig } from './resolve-config.ts';
 
 // Forces safe values for the configs of internal topics, regardless of topic and broker configs. These topics
 // hold the state of all groups and transactions. A wrong `retention.ms` would lose offsets, and a wrong
@@ -20,7 +21,7 @@ const MIN_BATCH_BYTES = 1_048_588;
  * @param compacts false for a topic whose records depend on earlier ones. Its coordinator deletes obsolete
  *   records.
  */
-export function internalTopicConfig(config: TopicConfig, compacts: boolean): TopicConfig {
+function internalTopicConfig(config: TopicConfig, compacts: boolean): TopicConfig {
   return {
     ...config,
     log: { ...config.log, deletes: false, compacts },
@@ -29,25 +30,9 @@ export function internalTopicConfig(config: TopicConfig, compacts: boolean): Top
   };
 }
 
-export interface TopicConfig {
+export interface TopicConfig extends ConfigOf<typeof TOPIC_CONFIGS> {
   /** The configs that the log storage needs. */
   readonly log: LogConfig;
-  readonly maxMessageBytes: number;
-  /** Limit on one record of a compressed batch, after decompression. */
-  readonly maxDecompressedMessageBytes: number;
-  readonly messageTimestampType: 'CreateTime' | 'LogAppendTime';
-  /** `Number.MAX_SAFE_INTEGER` means unlimited. */
-  readonly messageTimestampBeforeMaxMs: number;
-  /** `Number.MAX_SAFE_INTEGER` means unlimited. */
-  readonly messageTimestampAfterMaxMs: number;
-  readonly minInsyncReplicas: number;
-  readonly compressionType: 'producer' | 'uncompressed' | 'gzip' | 'snappy' | 'lz4' | 'zstd';
-  readonly compressionGzipLevel: number;
-  readonly compressionLz4Level: number;
-  readonly compressionZstdLevel: number;
-  readonly cleanupPolicy: ReadonlySet<'delete' | 'compact'>;
-  readonly uncleanLeaderElectionEnable: boolean;
-  readonly acceptsDeadLetters: boolean;
 }
 
 /**
@@ -86,51 +71,17 @@ export function buildTopicConfig(
   overrides: ConfigOverrides | undefined,
   layers: readonly BrokerConfigLayer[],
 ): TopicConfig {
-  const value = (name: string): ConfigValue => getTopicConfigValue(name, overrides, layers);
-  const number = (name: string): number => value(name) as number;
-  const policy = new Set(value('cleanup.policy') as readonly ('delete' | 'compact')[]);
+  const lookup: ConfigLookup = (definition) => resolveTopicConfig(definition, overrides, layers)?.value;
+  const config = readTable(TOPIC_CONFIGS, lookup);
   return {
+    ...config,
     log: {
-      segmentBytes: segmentBytes(overrides, layers, number('segment.bytes')),
-      segmentMs: number('segment.ms'),
-      segmentJitterMs: number('segment.jitter.ms'),
-      segmentIndexBytes: number('segment.index.bytes'),
-      indexIntervalBytes: number('index.interval.bytes'),
-      // In the broker configs, any negative number means unlimited.
-      retentionMs: Math.max(-1, number('retention.ms')),
-      retentionBytes: Math.max(-1, number('retention.bytes')),
-      fileDeleteDelayMs: number('file.delete.delay.ms'),
-      deletes: policy.has('delete'),
-      compacts: policy.has('compact'),
-      deleteRetentionMs: number('delete.retention.ms'),
-      minCompactionLagMs: number('min.compaction.lag.ms'),
-      maxCompactionLagMs: number('max.compaction.lag.ms'),
-      minCleanableDirtyRatio: number('min.cleanable.dirty.ratio'),
+      ...config.log,
+      segmentBytes: OTHER_TOPIC_CONFIGS.internalSegmentBytes.read(lookup) ?? config.log.segmentBytes,
+      deletes: config.cleanupPolicy.has('delete'),
+      compacts: config.cleanupPolicy.has('compact'),
     },
-    maxMessageBytes: number('max.message.bytes'),
-    maxDecompressedMessageBytes: number('max.decompressed.message.bytes'),
-    messageTimestampType: value('message.timestamp.type') as TopicConfig['messageTimestampType'],
-    messageTimestampBeforeMaxMs: number('message.timestamp.before.max.ms'),
-    messageTimestampAfterMaxMs: number('message.timestamp.after.max.ms'),
-    minInsyncReplicas: number('min.insync.replicas'),
-    compressionType: value('compression.type') as TopicConfig['compressionType'],
-    compressionGzipLevel: number('compression.gzip.level'),
-    compressionLz4Level: number('compression.lz4.level'),
-    compressionZstdLevel: number('compression.zstd.level'),
-    cleanupPolicy: policy,
-    uncleanLeaderElectionEnable: value('unclean.leader.election.enable') as boolean,
-    acceptsDeadLetters: value('errors.deadletterqueue.group.enable') as boolean,
   };
-}
-
-/** Resolves a single topic config, which is cheaper than resolving all of them. */
-export function getTopicConfigValue(
-  name: string,
-  overrides: ConfigOverrides | undefined,
-  layers: readonly BrokerConfigLayer[],
-): ConfigValue {
-  const definition = TOPIC_CONFIG_DEFS.get(name) as ConfigDefinition;
-  return (resolveTopicConfig(definition, overrides, layers) as ResolvedConfig).value;
 }
 
 export function resolveTopicConfig(
@@ -139,24 +90,7 @@ export function resolveTopicConfig(
   layers: readonly BrokerConfigLayer[],
 ): ResolvedConfig | undefined {
   const topicOverrides = { configs: overrides, source: ConfigSource.DYNAMIC_TOPIC_CONFIG };
-  return resolveConfig(definition, topicOverrides, TOPIC_SYNONYMS.get(definition.name) ?? [], layers);
-}
-
-/**
- * As in Kafka, `internal.segment.bytes` overrides `segment.bytes` and has a lower minimum. Tests use it to
- * roll segments quickly.
- */
-function segmentBytes(
-  overrides: ConfigOverrides | undefined,
-  layers: readonly BrokerConfigLayer[],
-  fallback: number,
-): number {
-  const internal = resolveTopicConfig(
-    TOPIC_CONFIG_DEFS.get('internal.segment.bytes') as ConfigDefinition,
-    overrides,
-    layers,
-  );
-  return internal === undefined ? fallback : (internal.value as number);
+  return resolveConfig(definition, topicOverrides, layers);
 }
 
 /**
@@ -179,15 +113,14 @@ export function validateTopicConfigs(
     const parsed = parseConfigValue(definition, text);
     if ('error' in parsed) {
       errors.push(parsed.error);
-    } else if (name === 'remote.storage.enable' && parsed.value === true) {
+    } else if (name === OTHER_TOPIC_CONFIGS.remoteStorageEnable.name && parsed.value === true) {
       errors.push(
         'Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.',
       );
     }
   }
   if (errors.length === 0) {
-    const minCompactionLagMs = getTopicConfigValue('min.compaction.lag.ms', configs, layers) as number;
-    const maxCompactionLagMs = getTopicConfigValue('max.compaction.lag.ms', configs, layers) as number;
+    const { minCompactionLagMs, maxCompactionLagMs } = buildTopicConfig(configs, layers).log;
     if (minCompactionLagMs > maxCompactionLagMs) {
       errors.push(
         `conflict topic config setting min.compaction.lag.ms (${minCompactionLagMs}) > max.compaction.lag.ms (${maxCompactionLagMs})`,

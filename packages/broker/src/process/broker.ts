@@ -18,11 +18,10 @@ import type {
   RequestContext,
 } from '../api/context.ts';
 import type { BrokerConfig } from '../config/broker-config.ts';
-import { consumerGroupConfig } from '../config/consumer-group-config.ts';
+import { CONSUMER_GROUP_CONFIGS, STREAMS_GROUP_CONFIGS } from '../config/definitions/group-configs.ts';
 import { DynamicBrokerConfig } from '../config/dynamic-broker-config.ts';
 import { GroupConfigs } from '../config/group-config.ts';
 import { GROUP_METADATA_TOPIC } from '../config/internal-topics.ts';
-import { streamsGroupConfig } from '../config/streams-group-config.ts';
 import { createGroupCoordinatorConfig } from '../coordinator/group/group-coordinator-config.ts';
 import { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import { ImageTopicCatalog } from '../coordinator/group/topic-catalog.ts';
@@ -122,8 +121,8 @@ export class Broker {
     const partitionVerifier = createPartitionVerifier(base);
     const shares = createShareServices(base, memoryBudget, () => this.context);
     const image = () => metadata.image;
-    const consumerConfigs = new GroupConfigs(image, config, brokerId, consumerGroupConfig);
-    const streamsConfigs = new GroupConfigs(image, config, brokerId, streamsGroupConfig);
+    const consumerConfigs = new GroupConfigs(image, config, brokerId, CONSUMER_GROUP_CONFIGS);
+    const streamsConfigs = new GroupConfigs(image, config, brokerId, STREAMS_GROUP_CONFIGS);
     const groups = new GroupCoordinator({
       clock,
       random,

@@ -12,7 +12,8 @@ import { createDeadLetterTopic, ensureInternalTopic } from '../api/auto-create-t
 import type { BaseBrokerContext, BrokerContext } from '../api/context.ts';
 import { TARGET_BYTES } from '../api/fetch/fetch-targets.ts';
 import { SHARE_STATE_TOPIC } from '../config/internal-topics.ts';
-import { ShareGroupConfigs } from '../config/share-group-config.ts';
+import { SHARE_GROUP_CONFIGS } from '../config/definitions/group-configs.ts';
+import { GroupConfigs } from '../config/group-config.ts';
 import { getTopicConfig } from '../config/topic-config.ts';
 import { coordinatorPartition } from '../coordinator/runtime/coordinator-partition.ts';
 import { DEFAULT_SHARE_COORDINATOR_CONFIG } from '../coordinator/share/share-coordinator-shard.ts';
@@ -93,7 +94,7 @@ export function createShareServices(
   const { brokerId, clock, random, staticConfig: config, metadata, peers, scheduler, logger } = base;
   const statePartitionCount = (): number =>
     metadata.image.topics.get(SHARE_STATE_TOPIC)?.partitions.length ?? config.share.topicNumPartitions;
-  const configs = new ShareGroupConfigs(() => metadata.image, config, brokerId);
+  const configs = new GroupConfigs(() => metadata.image, config, brokerId, SHARE_GROUP_CONFIGS);
   const getGroupConfig: ShareGroupServices['getConfig'] = (groupId) => configs.get(groupId);
   const store = new RemoteShareStateStore({
     clock,

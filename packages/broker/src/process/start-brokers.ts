@@ -9,9 +9,9 @@
 // - A failed startup releases everything that it had acquired.
 import type { Address, Clock, Disk, Network, Random } from '@moldau/runtime';
 import type { ProcessContext } from '../api/context.ts';
-import { applyDynamicConfigs, type BrokerConfig } from '../config/broker-config.ts';
+import type { BrokerConfig } from '../config/broker-config.ts';
 import { ClientMetricsSubscriptions, defaultPushIntervalMs } from '../config/client-metrics-config.ts';
-import { DynamicBrokerConfig, isSaslError } from '../config/dynamic-broker-config.ts';
+import { DynamicBrokerConfig, findSaslErrors } from '../config/dynamic-broker-config.ts';
 import { ReplicaHealer } from '../metadata/controller/replica-healer.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
 import { logLeaderChanges } from '../metadata/leader-change-log.ts';
@@ -66,7 +66,7 @@ export function watchDynamicConfigs(
       if (layers.length === 0) return [];
       return [
         ...layers.flatMap((layer) => config.placeholders.resolve(layer).errors),
-        ...applyDynamicConfigs(config, layers).errors.filter(isSaslError),
+        ...findSaslErrors(config, layers),
       ];
     });
     return [...new Set(problems)];

@@ -1,6 +1,6 @@
 import type { Persister } from '../coordinator/group/share/persister.ts';
 import type { ShareCoordinator } from '../coordinator/share/share-coordinator.ts';
-import type { ShareGroupConfig } from '../config/share-group-config.ts';
+import type { ShareGroupConfig } from '../config/definitions/group-configs.ts';
 import type { SharePartitionManager } from './share-partition-manager.ts';
 import type { ShareSessionCache } from './share-session-cache.ts';
 

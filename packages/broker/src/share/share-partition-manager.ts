@@ -5,7 +5,7 @@
 // while it is closed.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock } from '@moldau/runtime';
-import type { ShareGroupConfig } from '../config/share-group-config.ts';
+import type { ShareGroupConfig } from '../config/definitions/group-configs.ts';
 import { shareKey, type SharePartitionId } from '../coordinator/share/share-records.ts';
 import { EARLIEST_TIMESTAMP, findOffset, LATEST_TIMESTAMP } from '../partition/find-offset.ts';
 import type { Partition } from '../partition/partition.ts';

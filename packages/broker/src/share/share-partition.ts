@@ -21,7 +21,7 @@ import type { SharePartitionId } from '../coordinator/share/share-records.ts';
 import type { StateBatch } from '../coordinator/share/state-batches.ts';
 import type { Partition } from '../partition/partition.ts';
 import type { PartitionWaiter } from '../partition/partition-observer.ts';
-import type { ShareGroupConfig } from '../config/share-group-config.ts';
+import type { ShareGroupConfig } from '../config/definitions/group-configs.ts';
 import type { DeadLetterWriter } from './dead-letter-writer.ts';
 import {
   AcknowledgeType,

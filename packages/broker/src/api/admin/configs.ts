@@ -39,10 +39,9 @@ import {
 } from '@moldau/protocol/generated/list-config-resources.ts';
 import { alterConfigs as decideAlterConfigs } from '../../config/alter-configs.ts';
 import { alterBrokerLogger } from '../../config/broker-logger-config.ts';
-import { ConfigResourceType } from '../../config/config-resource.ts';
+import { ConfigResourceType, type DescribedConfig } from '../../config/config-resource.ts';
 import {
   describeConfigs as describeResourceConfigs,
-  type DescribedConfig,
   type DescribedResource,
 } from '../../config/describe-configs.ts';
 import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';

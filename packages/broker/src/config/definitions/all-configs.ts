@@ -1,32 +1,39 @@
-// All config definitions, by resource type.
+// Indexes the definitions of all tables by resource type and config name.
+import { type ConfigDefinition, indexByName, listDefinitions } from '../config-definition.ts';
+import { GENERAL_CONFIGS, NODE_CONFIGS } from './broker-configs.ts';
+import { CLIENT_METRICS_CONFIGS } from './client-metrics-configs.ts';
+import { COORDINATOR_CONFIGS } from './coordinator-configs.ts';
+import {
+  CONSUMER_GROUP_CONFIGS,
+  OTHER_GROUP_CONFIGS,
+  SHARE_GROUP_CONFIGS,
+  STREAMS_GROUP_CONFIGS,
+} from './group-configs.ts';
 import { IGNORED_BROKER_CONFIGS } from './ignored-broker-configs.ts';
-import { CLIENT_METRICS_CONFIGS as CLIENT_METRICS_ROWS } from './client-metrics-configs.ts';
-import { GROUP_CONFIGS as GROUP_ROWS } from './group-configs.ts';
-import { GENERAL_BROKER_CONFIGS } from './general-broker-configs.ts';
-import { CONSUMER_BROKER_CONFIGS } from './consumer-broker-configs.ts';
-import { COORDINATOR_BROKER_CONFIGS } from './coordinator-broker-configs.ts';
-import { LOG_BROKER_CONFIGS } from './log-broker-configs.ts';
-import { SECURITY_BROKER_CONFIGS } from './security-broker-configs.ts';
-import { TLS_BROKER_CONFIGS } from './tls-broker-configs.ts';
-import { SHARE_BROKER_CONFIGS } from './share-broker-configs.ts';
-import { STREAMS_BROKER_CONFIGS } from './streams-broker-configs.ts';
-import { MOLDAU_CONFIGS } from './moldau-configs.ts';
-import { TOPIC_CONFIGS as TOPIC_ROWS } from './topic-configs.ts';
-import { indexByName, type ConfigDefinitions } from '../config-definition.ts';
+import {
+  AUTHORIZER_CONFIGS,
+  DELEGATION_TOKEN_CONFIGS,
+  SASL_CONFIGS,
+  TLS_CONFIGS,
+} from './security-configs.ts';
+import { OTHER_TOPIC_CONFIGS, TOPIC_CONFIGS } from './topic-configs.ts';
+
+/** Only broker configs have update modes. All other configs can be changed at run time. */
+const indexAsDynamic = (definitions: readonly ConfigDefinition[]) =>
+  indexByName(definitions.map((definition) => ({ ...definition, dynamic: 'cluster-wide' })));
+
+export const TOPIC_CONFIG_DEFS = indexAsDynamic(listDefinitions(TOPIC_CONFIGS, OTHER_TOPIC_CONFIGS));
+export const CLIENT_METRICS_CONFIG_DEFS = indexAsDynamic(listDefinitions(CLIENT_METRICS_CONFIGS));
+export const GROUP_CONFIG_DEFS = indexAsDynamic(
+  listDefinitions(CONSUMER_GROUP_CONFIGS, SHARE_GROUP_CONFIGS, STREAMS_GROUP_CONFIGS, OTHER_GROUP_CONFIGS),
+);
 
 /** Kafka's broker configs, and Moldau's additions. */
-export const BROKER_CONFIG_DEFS: ConfigDefinitions = indexByName(
-  GENERAL_BROKER_CONFIGS,
-  CONSUMER_BROKER_CONFIGS,
-  COORDINATOR_BROKER_CONFIGS,
-  LOG_BROKER_CONFIGS,
-  SECURITY_BROKER_CONFIGS,
-  TLS_BROKER_CONFIGS,
-  SHARE_BROKER_CONFIGS,
-  STREAMS_BROKER_CONFIGS,
-  IGNORED_BROKER_CONFIGS,
-  MOLDAU_CONFIGS,
-);
-export const TOPIC_CONFIG_DEFS: ConfigDefinitions = indexByName(TOPIC_ROWS);
-export const CLIENT_METRICS_CONFIG_DEFS: ConfigDefinitions = indexByName(CLIENT_METRICS_ROWS);
-export const GROUP_CONFIG_DEFS: ConfigDefinitions = indexByName(GROUP_ROWS);
+export const BROKER_CONFIG_DEFS = indexByName([
+  ...listDefinitions(GENERAL_CONFIGS, NODE_CONFIGS, COORDINATOR_CONFIGS),
+  ...listDefinitions(AUTHORIZER_CONFIGS, DELEGATION_TOKEN_CONFIGS, SASL_CONFIGS, TLS_CONFIGS),
+  ...[...TOPIC_CONFIG_DEFS.values(), ...GROUP_CONFIG_DEFS.values()]
+    .flatMap(({ synonyms = [], min, max }) => [...synonyms, min, max])
+    .filter((definition) => definition !== undefined),
+  ...IGNORED_BROKER_CONFIGS,
+]);

@@ -1,258 +1,283 @@
-// The configs of a group (KIP-848, KIP-932, KIP-1071). Their bounds are broker configs.
-import type { ConfigDefinition } from '../config-definition.ts';
+// The group configs, and the broker configs that hold their defaults and bounds.
+import { boolean, type ConfigOf, int, list, long, oneOf, string } from '../config-definition.ts';
 
-export const GROUP_CONFIGS: readonly ConfigDefinition[] = [
-  {
-    name: 'consumer.assignment.interval.ms',
-    type: 'INT',
-    default: '1000',
+/** The only task assignor. Kafka's custom assignors are Java classes. */
+export const STICKY_ASSIGNOR = 'sticky';
+
+/** Groups that use the consumer protocol (KIP-848). */
+export const CONSUMER_GROUP_CONFIGS = {
+  sessionTimeoutMs: int('consumer.session.timeout.ms', 45_000, {
+    valid: '[1,...]',
+    doc: 'The time after which a member that sends no heartbeat is removed from the group, in ms (KIP-848).',
+    synonyms: [
+      {
+        name: 'group.consumer.session.timeout.ms',
+        doc:
+          'The time after which a member that sends no heartbeat is removed from a consumer group, in ms ' +
+          '(KIP-848).',
+      },
+    ],
+    min: { name: 'group.consumer.min.session.timeout.ms', default: 45_000 },
+    max: { name: 'group.consumer.max.session.timeout.ms', default: 60_000 },
+  }),
+  heartbeatIntervalMs: int('consumer.heartbeat.interval.ms', 5000, {
+    valid: '[1,...]',
+    doc: "The heartbeat interval of the group's members, in ms (KIP-848).",
+    synonyms: [
+      {
+        name: 'group.consumer.heartbeat.interval.ms',
+        doc: 'The heartbeat interval of consumer group members, in ms (KIP-848).',
+      },
+    ],
+    min: { name: 'group.consumer.min.heartbeat.interval.ms', default: 5000 },
+    max: { name: 'group.consumer.max.heartbeat.interval.ms', default: 15_000 },
+  }),
+  assignmentIntervalMs: int('consumer.assignment.interval.ms', 1000, {
     valid: '[0,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'The minimum time between two assignment computations for the group, in ms.',
-  },
-  {
-    name: 'consumer.assignor.offload.enable',
-    type: 'BOOLEAN',
-    default: 'true',
-    supported: false,
-    dynamic: 'cluster-wide',
-    internal: true,
-    documentation: 'Ignored: Moldau has no assignor threads.',
-  },
-  {
-    name: 'consumer.heartbeat.interval.ms',
-    type: 'INT',
-    default: '5000',
+    doc: 'The minimum time between two assignment computations for the group, in ms.',
+    synonyms: [
+      {
+        name: 'group.consumer.assignment.interval.ms',
+        dynamic: 'cluster-wide',
+        doc: 'The minimum time between two assignment computations for a consumer group, in ms (KIP-848).',
+      },
+    ],
+    min: { name: 'group.consumer.min.assignment.interval.ms', default: 0 },
+    max: { name: 'group.consumer.max.assignment.interval.ms', default: 15_000 },
+  }),
+};
+
+export type ConsumerGroupConfig = ConfigOf<typeof CONSUMER_GROUP_CONFIGS>;
+
+/** Share groups (KIP-932). */
+export const SHARE_GROUP_CONFIGS = {
+  sessionTimeoutMs: int('share.session.timeout.ms', 45_000, {
     valid: '[1,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: "The heartbeat interval of the group's members, in ms (KIP-848).",
-  },
-  {
-    name: 'consumer.session.timeout.ms',
-    type: 'INT',
-    default: '45000',
+    doc: 'The time after which a member that sends no heartbeat is removed from the group, in ms.',
+    synonyms: [
+      {
+        name: 'group.share.session.timeout.ms',
+        doc: 'The time after which a member that sends no heartbeat is removed from a share group, in ms.',
+      },
+    ],
+    min: { name: 'group.share.min.session.timeout.ms', default: 45_000 },
+    max: { name: 'group.share.max.session.timeout.ms', default: 60_000 },
+  }),
+  heartbeatIntervalMs: int('share.heartbeat.interval.ms', 5000, {
     valid: '[1,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation:
-      'The time after which a member that sends no heartbeat is removed from the group, in ms (KIP-848).',
-  },
-  {
-    name: 'errors.deadletterqueue.copy.record.enable',
-    type: 'BOOLEAN',
-    default: 'false',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation:
-      'Whether a dead letter contains the key, value and headers of the record (KIP-1191). Otherwise ' +
-      "it contains only the record's location.",
-  },
-  {
-    name: 'errors.deadletterqueue.topic.name',
-    type: 'STRING',
-    default: '',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation:
-      'The dead-letter topic for records that the share group rejects or that reach the delivery ' +
-      'count limit (KIP-1191, Kafka 4.4). Empty disables dead letters.',
-  },
-  {
-    name: 'share.assignment.interval.ms',
-    type: 'INT',
-    default: '1000',
+    doc: "The heartbeat interval of the group's members, in ms.",
+    synonyms: [
+      {
+        name: 'group.share.heartbeat.interval.ms',
+        doc: 'The heartbeat interval of share group members, in ms (KIP-932).',
+      },
+    ],
+    min: { name: 'group.share.min.heartbeat.interval.ms', default: 5000 },
+    max: { name: 'group.share.max.heartbeat.interval.ms', default: 15_000 },
+  }),
+  assignmentIntervalMs: int('share.assignment.interval.ms', 1000, {
     valid: '[0,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'The minimum time between two assignment computations for the group, in ms.',
-  },
-  {
-    name: 'share.assignor.offload.enable',
-    type: 'BOOLEAN',
-    default: 'true',
-    supported: false,
-    dynamic: 'cluster-wide',
-    internal: true,
-    documentation: 'Ignored: Moldau has no assignor threads.',
-  },
-  {
-    name: 'share.auto.offset.reset',
-    type: 'STRING',
-    default: 'latest',
-    valid: '[latest, earliest, by_duration:PnDTnHnMn.nS]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation:
-      'Where a share group starts reading a new partition: latest, earliest, or by_duration: ' +
-      'followed by an ISO 8601 duration before now.',
-  },
-  {
-    name: 'share.delivery.count.limit',
-    type: 'INT',
-    default: '5',
-    valid: '[2,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'The maximum number of delivery attempts before a record is archived.',
-  },
-  {
-    name: 'share.heartbeat.interval.ms',
-    type: 'INT',
-    default: '5000',
-    valid: '[1,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: "The heartbeat interval of the group's members, in ms.",
-  },
-  {
-    name: 'share.isolation.level',
-    type: 'STRING',
-    default: 'read_uncommitted',
-    valid: '[read_committed, read_uncommitted]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation:
-      'Whether the share group receives all records (read_uncommitted), or only committed ' +
-      'transactional records and non-transactional records (read_committed).',
-  },
-  {
-    name: 'share.partition.max.record.locks',
-    type: 'INT',
-    default: '2000',
-    valid: '[100,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'The maximum number of in-flight records per share partition.',
-  },
-  {
-    name: 'share.record.lock.duration.ms',
-    type: 'INT',
-    default: '30000',
+    doc: 'The minimum time between two assignment computations for the group, in ms.',
+    synonyms: [
+      {
+        name: 'group.share.assignment.interval.ms',
+        dynamic: 'cluster-wide',
+        doc: 'The minimum time between two assignment computations for a share group, in ms.',
+      },
+    ],
+    min: { name: 'group.share.min.assignment.interval.ms', default: 0 },
+    max: { name: 'group.share.max.assignment.interval.ms', default: 15_000 },
+  }),
+  recordLockDurationMs: int('share.record.lock.duration.ms', 30_000, {
     valid: '[1000,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'How long a member may hold an acquired record without acknowledging it, in ms.',
-  },
-  {
-    name: 'share.renew.acknowledge.enable',
-    type: 'BOOLEAN',
-    default: 'true',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'Whether members may extend the acquisition lock of a record by renewing it.',
-  },
-  {
-    name: 'share.session.timeout.ms',
-    type: 'INT',
-    default: '45000',
+    doc: 'How long a member may hold an acquired record without acknowledging it, in ms.',
+    synonyms: [
+      {
+        name: 'group.share.record.lock.duration.ms',
+        valid: '[1000,...,3600000]',
+        doc: 'How long a share group member may hold an acquired record without acknowledging it, in ms.',
+      },
+    ],
+    min: { name: 'group.share.min.record.lock.duration.ms', default: 15_000, valid: '[1000,...,30000]' },
+    max: { name: 'group.share.max.record.lock.duration.ms', default: 60_000, valid: '[30000,...,3600000]' },
+  }),
+  deliveryCountLimit: int('share.delivery.count.limit', 5, {
+    valid: '[2,...]',
+    doc: 'The maximum number of delivery attempts before a record is archived.',
+    synonyms: [
+      {
+        name: 'group.share.delivery.count.limit',
+        valid: '[2,...,10]',
+        doc: 'The maximum number of delivery attempts before a share group archives a record.',
+      },
+    ],
+    min: { name: 'group.share.min.delivery.count.limit', default: 2, valid: '[2,...,5]' },
+    max: { name: 'group.share.max.delivery.count.limit', default: 10, valid: '[5,...,25]' },
+  }),
+  maxRecordLocks: int('share.partition.max.record.locks', 2000, {
+    valid: '[100,...]',
+    doc: 'The maximum number of in-flight records per share partition.',
+    synonyms: [{ name: 'group.share.partition.max.record.locks', valid: '[100,...,10000]' }],
+    min: { name: 'group.share.min.partition.max.record.locks', default: 100, valid: '[100,...,2000]' },
+    max: { name: 'group.share.max.partition.max.record.locks', default: 4000, valid: '[2000,...,10000]' },
+  }),
+  autoOffsetReset: string('share.auto.offset.reset', 'latest', {
+    valid: '[latest, earliest, by_duration:PnDTnHnMn.nS]',
+    doc:
+      'Where a share group starts reading a new partition: latest, earliest, or by_duration: followed by ' +
+      'an ISO 8601 duration before now.',
+  }),
+  readCommitted: oneOf('share.isolation.level', 'read_uncommitted', {
+    choices: ['read_committed', 'read_uncommitted'],
+    doc:
+      'Whether the share group receives all records (read_uncommitted), or only committed transactional ' +
+      'records and non-transactional records (read_committed).',
+  }).map((level) => level === 'read_committed'),
+  renewsLocks: boolean('share.renew.acknowledge.enable', true, {
+    doc: 'Whether members may extend the acquisition lock of a record by renewing it.',
+  }),
+  deadLetterTopic: string('errors.deadletterqueue.topic.name', '', {
+    doc:
+      'The dead-letter topic for records that the share group rejects or that reach the delivery count ' +
+      'limit (KIP-1191, Kafka 4.4). Empty disables dead letters.',
+  }),
+  copiesToDeadLetters: boolean('errors.deadletterqueue.copy.record.enable', false, {
+    doc:
+      'Whether a dead letter contains the key, value and headers of the record (KIP-1191). Otherwise it ' +
+      "contains only the record's location.",
+  }),
+};
+
+export type ShareGroupConfig = ConfigOf<typeof SHARE_GROUP_CONFIGS>;
+
+/** Streams groups (KIP-1071). */
+export const STREAMS_GROUP_CONFIGS = {
+  sessionTimeoutMs: int('streams.session.timeout.ms', 45_000, {
     valid: '[1,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'The time after which a member that sends no heartbeat is removed from the group, in ms.',
-  },
-  {
-    name: 'streams.acceptable.recovery.lag',
-    type: 'LONG',
-    default: '10000',
+    doc: 'The time after which a member that sends no heartbeat is removed from the group, in ms.',
+    synonyms: [
+      {
+        name: 'group.streams.session.timeout.ms',
+        doc: 'The time after which a member that sends no heartbeat is removed from a streams group, in ms.',
+      },
+    ],
+    min: { name: 'group.streams.min.session.timeout.ms', default: 45_000 },
+    max: { name: 'group.streams.max.session.timeout.ms', default: 60_000 },
+  }),
+  heartbeatIntervalMs: int('streams.heartbeat.interval.ms', 5000, {
+    valid: '[1,...]',
+    doc: "The heartbeat interval of the group's members, in ms.",
+    synonyms: [
+      {
+        name: 'group.streams.heartbeat.interval.ms',
+        doc: 'The heartbeat interval of streams group members, in ms (KIP-1071).',
+      },
+    ],
+    min: { name: 'group.streams.min.heartbeat.interval.ms', default: 5000 },
+    max: { name: 'group.streams.max.heartbeat.interval.ms', default: 15_000 },
+  }),
+  assignmentIntervalMs: int('streams.assignment.interval.ms', 1000, {
     valid: '[0,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
+    doc: 'The minimum time between two assignment computations for the group, in ms.',
+    synonyms: [
+      {
+        name: 'group.streams.assignment.interval.ms',
+        dynamic: 'cluster-wide',
+        doc: 'The minimum time between two assignment computations for a streams group, in ms.',
+      },
+    ],
+    min: { name: 'group.streams.min.assignment.interval.ms', default: 0 },
+    max: { name: 'group.streams.max.assignment.interval.ms', default: 15_000 },
+  }),
+  initialRebalanceDelayMs: int('streams.initial.rebalance.delay.ms', 3000, {
+    valid: '[0,...]',
+    doc:
+      'How long the coordinator waits for more members to join an empty group before it assigns tasks, in ' +
+      'ms.',
+    synonyms: [
+      {
+        name: 'group.streams.initial.rebalance.delay.ms',
+        doc:
+          'How long the coordinator waits for more members to join an empty streams group before it ' +
+          'assigns tasks, in ms.',
+      },
+    ],
+  }),
+  standbyReplicas: int('streams.num.standby.replicas', 0, {
+    valid: '[0,...]',
+    doc: 'The number of standby replicas of each stateful task.',
+    synonyms: [
+      {
+        name: 'group.streams.num.standby.replicas',
+        doc: 'The number of standby replicas of each stateful task of a streams group.',
+      },
+    ],
+    max: { name: 'group.streams.max.standby.replicas', default: 2 },
+  }),
+  rackAwareTags: list('streams.rack.aware.assignment.tags', '', {
+    doc:
+      'Client tags that every member should set. A member that lacks one gets the status ' +
+      'MISSING_CLIENT_TAGS. As in Kafka 4.4, the sticky assignor does not use the tags.',
+    synonyms: [{ name: 'group.streams.rack.aware.assignment.tags' }],
+  }),
+  taskOffsetIntervalMs: int('streams.task.offset.interval.ms', 60_000, {
+    valid: '[1,...]',
     internal: true,
-    documentation:
-      'Changelog lag, in records, up to which a member considers a task caught up. Sent to members.',
-  },
-  {
-    name: 'streams.assignment.interval.ms',
-    type: 'INT',
-    default: '1000',
+    doc: 'How often members report their task offsets, in ms.',
+    synonyms: [
+      {
+        name: 'group.streams.task.offset.interval.ms',
+        doc: 'How often streams group members report their task offsets, in ms.',
+      },
+    ],
+    min: { name: 'group.streams.min.task.offset.interval.ms', default: 15_000 },
+  }),
+  acceptableRecoveryLag: long('streams.acceptable.recovery.lag', 10_000, {
     valid: '[0,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'The minimum time between two assignment computations for the group, in ms.',
-  },
-  {
-    name: 'streams.assignor.name',
-    type: 'STRING',
-    default: 'sticky',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'The task assignor of the group. Only sticky is supported.',
-  },
-  {
-    name: 'streams.assignor.offload.enable',
-    type: 'BOOLEAN',
-    default: 'true',
+    internal: true,
+    doc: 'Changelog lag, in records, up to which a member considers a task caught up. Sent to members.',
+    synonyms: [{ name: 'group.streams.acceptable.recovery.lag' }],
+  }),
+};
+
+export type StreamsGroupConfig = ConfigOf<typeof STREAMS_GROUP_CONFIGS>;
+
+/** The group configs that no coordinator reads. */
+export const OTHER_GROUP_CONFIGS = {
+  consumerAssignorOffloadEnable: boolean('consumer.assignor.offload.enable', true, {
+    internal: true,
     supported: false,
-    dynamic: 'cluster-wide',
+    doc: 'Ignored: Moldau has no assignor threads.',
+    synonyms: [{ name: 'group.consumer.assignor.offload.enable', dynamic: 'cluster-wide', doc: '' }],
+  }),
+  shareAssignorOffloadEnable: boolean('share.assignor.offload.enable', true, {
     internal: true,
-    documentation: 'Ignored: Moldau has no assignor threads.',
-  },
-  {
-    name: 'streams.heartbeat.interval.ms',
-    type: 'INT',
-    default: '5000',
-    valid: '[1,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: "The heartbeat interval of the group's members, in ms.",
-  },
-  {
-    name: 'streams.initial.rebalance.delay.ms',
-    type: 'INT',
-    default: '3000',
-    valid: '[0,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation:
-      'How long the coordinator waits for more members to join an empty group before it assigns tasks, in ms.',
-  },
-  {
-    name: 'streams.num.standby.replicas',
-    type: 'INT',
-    default: '0',
-    valid: '[0,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'The number of standby replicas of each stateful task.',
-  },
-  {
-    name: 'streams.num.warmup.replicas',
-    type: 'INT',
-    default: '2',
-    valid: '[0,...]',
     supported: false,
-    dynamic: 'cluster-wide',
+    doc: 'Ignored: Moldau has no assignor threads.',
+    synonyms: [{ name: 'group.share.assignor.offload.enable', dynamic: 'cluster-wide', doc: '' }],
+  }),
+  streamsAssignorName: string('streams.assignor.name', STICKY_ASSIGNOR, {
+    doc: 'The task assignor of the group. Only sticky is supported.',
+    synonyms: [
+      {
+        name: 'group.streams.assignors',
+        type: 'LIST',
+        doc: 'Task assignors of streams groups. Only sticky is supported.',
+      },
+    ],
+  }),
+  streamsAssignorOffloadEnable: boolean('streams.assignor.offload.enable', true, {
     internal: true,
-    documentation: 'Ignored: like Kafka 4.4, Moldau assigns no warm-up tasks.',
-  },
-  {
-    name: 'streams.rack.aware.assignment.tags',
-    type: 'LIST',
-    default: '',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation:
-      'Client tags that every member should set. A member that lacks one gets the status MISSING_CLIENT_TAGS. As in Kafka 4.4, the sticky assignor does not use the tags.',
-  },
-  {
-    name: 'streams.session.timeout.ms',
-    type: 'INT',
-    default: '45000',
-    valid: '[1,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'The time after which a member that sends no heartbeat is removed from the group, in ms.',
-  },
-  {
-    name: 'streams.task.offset.interval.ms',
-    type: 'INT',
-    default: '60000',
-    valid: '[1,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
+    supported: false,
+    doc: 'Ignored: Moldau has no assignor threads.',
+    synonyms: [{ name: 'group.streams.assignor.offload.enable', dynamic: 'cluster-wide', doc: '' }],
+  }),
+  streamsNumWarmupReplicas: int('streams.num.warmup.replicas', 2, {
+    valid: '[0,...]',
     internal: true,
-    documentation: 'How often members report their task offsets, in ms.',
-  },
-];
+    supported: false,
+    doc: 'Ignored: like Kafka 4.4, Moldau assigns no warm-up tasks.',
+    synonyms: [{ name: 'group.streams.num.warmup.replicas', doc: '' }],
+    max: { name: 'group.streams.max.warmup.replicas', default: 20, supported: true },
+  }),
+};

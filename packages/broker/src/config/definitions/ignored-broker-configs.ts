@@ -1,5 +1,6 @@
 // Kafka's broker configs that Moldau validates, stores and describes, but ignores. A server.properties
-// written for Kafka therefore works, with one warning per ignored config.
+// written for Kafka therefore works, with one warning per ignored config. To support one, replace its row
+// with a key in one of the other tables.
 //
 // Each row has the name, type, default, valid values, update mode ('' for read-only), and 'internal' if the
 // config is described only when it is set.
@@ -25,7 +26,6 @@ const ROWS: readonly Row[] = [
   ['broker.heartbeat.interval.ms', 'INT', '2000'],
   ['broker.session.timeout.ms', 'INT', '9000'],
   ['client.quota.callback.class', 'CLASS', null],
-  ['compression.lz4.level', 'INT', '9', '[1,...,17]', 'cluster-wide'],
   ['controlled.shutdown.enable', 'BOOLEAN', 'true'],
   ['controller.performance.always.log.threshold.ms', 'LONG', '2000', '[0,...]', '', 'internal'],
   ['controller.performance.sample.period.ms', 'LONG', '60000', '[100,...]', '', 'internal'],
@@ -48,18 +48,14 @@ const ROWS: readonly Row[] = [
   ['early.start.listeners', 'LIST', null],
   ['fetch.purgatory.purge.interval.requests', 'INT', '1000'],
   ['follower.fetch.last.tiered.offset.enable', 'BOOLEAN', 'false', '', 'cluster-wide'],
-  ['group.consumer.assignor.offload.enable', 'BOOLEAN', 'true', '', 'cluster-wide', 'internal'],
   ['group.coordinator.append.linger.ms', 'INT', '-1', '[-1,...]'],
   ['group.coordinator.background.threads', 'INT', '2', '[1,...]'],
   ['group.coordinator.cached.buffer.max.bytes', 'INT', '1048588', '[524288,...]', 'cluster-wide'],
   ['group.coordinator.threads', 'INT', '4', '[1,...]'],
-  ['group.share.assignor.offload.enable', 'BOOLEAN', 'true', '', 'cluster-wide', 'internal'],
   ['group.share.assignors', 'LIST', 'simple'],
   ['group.share.dlq.manager.class.name', 'STRING', 'org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager', '', '', 'internal'],
   ['group.share.initialize.retry.interval.ms', 'INT', '30000', '[1,...]', '', 'internal'],
   ['group.share.persister.class.name', 'STRING', 'org.apache.kafka.server.share.persister.DefaultStatePersister', '', '', 'internal'],
-  ['group.streams.assignor.offload.enable', 'BOOLEAN', 'true', '', 'cluster-wide', 'internal'],
-  ['group.streams.num.warmup.replicas', 'INT', '2', '[0,...]', '', 'internal'],
   ['initial.broker.registration.timeout.ms', 'INT', '60000'],
   ['internal.metadata.delete.delay.millis', 'LONG', '60000', '', '', 'internal'],
   ['internal.metadata.log.segment.bytes', 'INT', null, '', '', 'internal'],
@@ -70,17 +66,9 @@ const ROWS: readonly Row[] = [
   ['log.cleaner.io.buffer.size', 'INT', '524288', '[0,...]', 'cluster-wide'],
   ['log.cleaner.threads', 'INT', '1', '[0,...]', 'cluster-wide'],
   ['log.dir.failure.timeout.ms', 'LONG', '30000', '[1,...]'],
-  ['log.flush.interval.messages', 'LONG', '9223372036854775807', '[1,...]', 'cluster-wide'],
-  ['log.flush.interval.ms', 'LONG', null, '', 'cluster-wide'],
   ['log.flush.offset.checkpoint.interval.ms', 'INT', '60000', '[0,...]'],
-  ['log.flush.scheduler.interval.ms', 'LONG', '9223372036854775807'],
   ['log.flush.start.offset.checkpoint.interval.ms', 'INT', '60000', '[0,...]'],
   ['log.initial.task.delay.ms', 'LONG', '30000', '[0,...]', '', 'internal'],
-  ['log.local.retention.bytes', 'LONG', '-2', '[-2,...]', 'cluster-wide'],
-  ['log.local.retention.ms', 'LONG', '-2', '[-2,...]', 'cluster-wide'],
-  ['log.preallocate', 'BOOLEAN', 'false', '', 'cluster-wide'],
-  ['log.remote.copy.lag.bytes', 'LONG', '-1', '[-1,...]', 'cluster-wide'],
-  ['log.remote.copy.lag.ms', 'LONG', '0', '[-1,...]', 'cluster-wide'],
   ['metadata.log.dir', 'STRING', null],
   ['metadata.log.max.record.bytes.between.snapshots', 'LONG', '20971520', '[1,...]'],
   ['metadata.log.max.snapshot.interval.ms', 'LONG', '3600000', '[0,...]'],
@@ -221,10 +209,10 @@ export const IGNORED_BROKER_CONFIGS: readonly ConfigDefinition[] = ROWS.map(
     name,
     type,
     default: defaultText,
-    ...(valid === undefined || valid === '' ? {} : { valid }),
+    valid: valid || undefined,
     supported: false,
-    dynamic: dynamic === undefined || dynamic === '' ? 'read-only' : dynamic,
-    ...(internal === undefined ? {} : { internal: true as const }),
+    dynamic: dynamic || 'read-only',
+    internal: internal !== undefined,
     documentation: '',
   }),
 );

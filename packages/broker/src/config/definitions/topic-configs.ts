@@ -1,363 +1,338 @@
-// The topic configs.
-import type { ConfigDefinition } from '../config-definition.ts';
+// The topic configs, and the broker configs that they fall back to.
+import { boolean, double, int, list, long, MAX_LONG, oneOf } from '../config-definition.ts';
 
-export const TOPIC_CONFIGS: readonly ConfigDefinition[] = [
-  {
-    name: 'cleanup.policy',
-    type: 'LIST',
-    default: 'delete',
+const MINUTE_MS = 60_000;
+const HOUR_MS = 3_600_000;
+
+/** In a broker config, any negative retention means unlimited. */
+const normalizeUnlimited = (limit: number): number => Math.max(-1, limit);
+
+/** Each key is a field of `TopicConfig`. */
+export const TOPIC_CONFIGS = {
+  log: {
+    segmentBytes: int('segment.bytes', 1_073_741_824, {
+      valid: '[1048576,...]',
+      doc:
+        'The size at which the active segment is rolled, in bytes. Retention deletes only ' +
+        'entire segments.',
+      synonyms: [
+        {
+          name: 'log.segment.bytes',
+          dynamic: 'cluster-wide',
+          doc: 'The size at which the active segment is rolled, in bytes.',
+        },
+      ],
+    }),
+    segmentMs: long('segment.ms', 604_800_000, {
+      valid: '[1,...]',
+      doc: 'The age at which the active segment is rolled even if it is not full, in ms.',
+      synonyms: [
+        {
+          name: 'log.roll.ms',
+          default: null,
+          valid: undefined,
+          dynamic: 'cluster-wide',
+          doc: 'The age at which the active segment is rolled, in ms.',
+        },
+        {
+          name: 'log.roll.hours',
+          type: 'INT',
+          default: 168,
+          factor: HOUR_MS,
+          doc: 'The segment roll time in hours. log.roll.ms overrides it.',
+        },
+      ],
+    }),
+    segmentJitterMs: long('segment.jitter.ms', 0, {
+      valid: '[0,...]',
+      doc:
+        'The maximum random time subtracted from segment.ms, in ms, so that segments do not all roll ' +
+        'together.',
+      synonyms: [
+        {
+          name: 'log.roll.jitter.ms',
+          default: null,
+          valid: undefined,
+          dynamic: 'cluster-wide',
+          doc:
+            'The maximum random time subtracted from log.roll.ms, in ms, so that segments do not all roll ' +
+            'together.',
+        },
+        {
+          name: 'log.roll.jitter.hours',
+          type: 'INT',
+          factor: HOUR_MS,
+          doc: 'The segment roll jitter in hours. log.roll.jitter.ms overrides it.',
+        },
+      ],
+    }),
+    segmentIndexBytes: int('segment.index.bytes', 10_485_760, {
+      valid: '[4,...]',
+      doc: "The maximum size of a segment's index, in bytes. The segment is rolled when its index is full.",
+      synonyms: [{ name: 'log.index.size.max.bytes', dynamic: 'cluster-wide' }],
+    }),
+    indexIntervalBytes: int('index.interval.bytes', 4096, {
+      valid: '[0,...]',
+      doc: 'The number of bytes of records between two entries of the offset index.',
+      synonyms: [{ name: 'log.index.interval.bytes', dynamic: 'cluster-wide' }],
+    }),
+    retentionMs: long('retention.ms', 604_800_000, {
+      valid: '[-1,...]',
+      doc: 'The age at which segments are deleted, in ms. -1 means unlimited.',
+      synonyms: [
+        { name: 'log.retention.ms', default: null, valid: undefined, dynamic: 'cluster-wide' },
+        {
+          name: 'log.retention.minutes',
+          type: 'INT',
+          default: null,
+          factor: MINUTE_MS,
+          valid: undefined,
+          doc:
+            'The retention time in minutes. It overrides log.retention.hours, and log.retention.ms ' +
+            'overrides it.',
+        },
+        {
+          name: 'log.retention.hours',
+          type: 'INT',
+          default: 168,
+          factor: HOUR_MS,
+          valid: undefined,
+          doc: 'The retention time in hours. log.retention.minutes and log.retention.ms override it.',
+        },
+      ],
+    }).map(normalizeUnlimited),
+    retentionBytes: long('retention.bytes', -1, {
+      doc:
+        'The size of a partition above which its oldest segments are deleted, in bytes. -1 means ' +
+        'unlimited.',
+      synonyms: [{ name: 'log.retention.bytes', dynamic: 'cluster-wide' }],
+    }).map(normalizeUnlimited),
+    fileDeleteDelayMs: long('file.delete.delay.ms', 60_000, {
+      valid: '[0,...]',
+      doc: 'How long the files of a deleted segment remain on disk, in ms.',
+      synonyms: [{ name: 'log.segment.delete.delay.ms', dynamic: 'cluster-wide' }],
+    }),
+    deleteRetentionMs: long('delete.retention.ms', 86_400_000, {
+      valid: '[0,...]',
+      doc: 'How long compaction retains tombstones, in ms.',
+      synonyms: [{ name: 'log.cleaner.delete.retention.ms', dynamic: 'cluster-wide' }],
+    }),
+    minCompactionLagMs: long('min.compaction.lag.ms', 0, {
+      valid: '[0,...]',
+      doc: 'The minimum time that a record remains uncompacted, in ms.',
+      synonyms: [{ name: 'log.cleaner.min.compaction.lag.ms', dynamic: 'cluster-wide' }],
+    }),
+    maxCompactionLagMs: long('max.compaction.lag.ms', MAX_LONG, {
+      valid: '[1,...]',
+      doc: 'The maximum time that a record remains uncompacted, in ms.',
+      synonyms: [{ name: 'log.cleaner.max.compaction.lag.ms', dynamic: 'cluster-wide' }],
+    }),
+    minCleanableDirtyRatio: double('min.cleanable.dirty.ratio', 0.5, {
+      valid: '[0,...,1]',
+      doc: 'The fraction of the log that must be uncompacted before the log is compacted.',
+      synonyms: [
+        {
+          name: 'log.cleaner.min.cleanable.ratio',
+          dynamic: 'cluster-wide',
+          doc: 'The fraction of a log that must be uncompacted before the log is compacted.',
+        },
+      ],
+    }),
+  },
+  cleanupPolicy: list('cleanup.policy', 'delete', {
     valid: '[compact, delete]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation:
-      'The cleanup policy. delete removes old segments by age and size, and compact retains the ' +
-      'latest record of each key.',
-  },
-  {
-    name: 'compression.gzip.level',
-    type: 'INT',
-    default: '-1',
-    valid: '[1,...,9] or -1',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: "The gzip level for batches that the broker compresses. -1 uses the codec's default.",
-  },
-  {
-    name: 'compression.lz4.level',
-    type: 'INT',
-    default: '9',
-    valid: '[1,...,17]',
-    supported: false,
-    dynamic: 'cluster-wide',
-    documentation:
-      "The LZ4 level for batches that the broker compresses. Moldau's LZ4 library has no levels.",
-  },
-  {
-    name: 'compression.type',
-    type: 'STRING',
-    default: 'producer',
-    valid: '[uncompressed, zstd, lz4, snappy, gzip, producer]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation:
+    doc:
+      'The cleanup policy. delete removes old segments by age and size, and compact retains the latest ' +
+      'record of each key.',
+    synonyms: [
+      {
+        name: 'log.cleanup.policy',
+        dynamic: 'cluster-wide',
+        doc:
+          'The default cleanup policy. delete removes old segments, and compact retains the latest record ' +
+          'of each key.',
+      },
+    ],
+  }).map((policies): ReadonlySet<'delete' | 'compact'> => new Set(policies as ('delete' | 'compact')[])),
+  maxMessageBytes: int('max.message.bytes', 1_048_588, {
+    valid: '[0,...]',
+    doc: 'The maximum size of a record batch after compression, in bytes.',
+    synonyms: [{ name: 'message.max.bytes', dynamic: 'cluster-wide' }],
+  }),
+  maxDecompressedMessageBytes: int('max.decompressed.message.bytes', 2_147_483_639, {
+    valid: '[1,...,2147483639]',
+    doc:
+      'The largest record, in bytes after decompression, that a compressed batch may contain. Produce ' +
+      'rejects a batch with a larger one (INVALID_RECORD).',
+    synonyms: [{ name: 'max.decompressed.message.bytes', dynamic: 'cluster-wide' }],
+  }),
+  messageTimestampType: oneOf('message.timestamp.type', 'CreateTime', {
+    choices: ['CreateTime', 'LogAppendTime'],
+    doc:
+      "Whether records keep the producer's timestamp (CreateTime) or get the broker's time " +
+      '(LogAppendTime).',
+    synonyms: [{ name: 'log.message.timestamp.type', dynamic: 'cluster-wide' }],
+  }),
+  messageTimestampBeforeMaxMs: long('message.timestamp.before.max.ms', MAX_LONG, {
+    valid: '[0,...]',
+    doc:
+      "How far the timestamp of a produced record may be behind the broker's time, in ms. It does not " +
+      'apply with LogAppendTime.',
+    synonyms: [
+      {
+        name: 'log.message.timestamp.before.max.ms',
+        dynamic: 'cluster-wide',
+        doc: "How far the timestamp of a produced record may be behind the broker's time, in ms.",
+      },
+    ],
+  }),
+  messageTimestampAfterMaxMs: long('message.timestamp.after.max.ms', 3_600_000, {
+    valid: '[0,...]',
+    doc:
+      "How far the timestamp of a produced record may be ahead of the broker's time, in ms. It does not " +
+      'apply with LogAppendTime.',
+    synonyms: [
+      {
+        name: 'log.message.timestamp.after.max.ms',
+        dynamic: 'cluster-wide',
+        doc: "How far the timestamp of a produced record may be ahead of the broker's time, in ms.",
+      },
+    ],
+  }),
+  minInsyncReplicas: int('min.insync.replicas', 1, {
+    valid: '[1,...]',
+    doc:
+      'The minimum number of replicas that a partition needs for acks=all to succeed. Replicas share their ' +
+      'data, so they are always in sync, even while their brokers are unavailable.',
+    synonyms: [{ name: 'min.insync.replicas', dynamic: 'cluster-wide' }],
+  }),
+  compressionType: oneOf('compression.type', 'producer', {
+    choices: ['uncompressed', 'zstd', 'lz4', 'snappy', 'gzip', 'producer'],
+    doc:
       'The codec in which the topic stores batches. The broker recompresses batches that use another ' +
       'codec. producer keeps the codec that the producer used.',
-  },
-  {
-    name: 'compression.zstd.level',
-    type: 'INT',
-    default: '3',
+    synonyms: [
+      {
+        name: 'compression.type',
+        dynamic: 'cluster-wide',
+        doc:
+          'The default codec in which topics store batches. producer keeps the codec that the producer ' +
+          'used.',
+      },
+    ],
+  }),
+  compressionGzipLevel: int('compression.gzip.level', -1, {
+    valid: '[1,...,9] or -1',
+    doc: "The gzip level for batches that the broker compresses. -1 uses the codec's default.",
+    synonyms: [
+      {
+        name: 'compression.gzip.level',
+        dynamic: 'cluster-wide',
+        doc: "The default gzip level for batches that the broker compresses. -1 uses the codec's default.",
+      },
+    ],
+  }),
+  compressionLz4Level: int('compression.lz4.level', 9, {
+    valid: '[1,...,17]',
+    supported: false,
+    doc: "The LZ4 level for batches that the broker compresses. Moldau's LZ4 library has no levels.",
+    synonyms: [{ name: 'compression.lz4.level', dynamic: 'cluster-wide', doc: '' }],
+  }),
+  compressionZstdLevel: int('compression.zstd.level', 3, {
     valid: '[-131072,...,22]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'The zstd level for batches that the broker compresses.',
-  },
-  {
-    name: 'delete.retention.ms',
-    type: 'LONG',
-    default: '86400000',
-    valid: '[0,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'How long compaction retains tombstones, in ms.',
-  },
-  {
-    name: 'errors.deadletterqueue.group.enable',
-    type: 'BOOLEAN',
-    default: 'false',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'Whether share groups may use this topic as their dead-letter topic (KIP-1191).',
-  },
-  {
-    name: 'file.delete.delay.ms',
-    type: 'LONG',
-    default: '60000',
-    valid: '[0,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'How long the files of a deleted segment remain on disk, in ms.',
-  },
-  {
-    name: 'flush.messages',
-    type: 'LONG',
-    default: '9223372036854775807',
-    valid: '[1,...]',
-    supported: false,
-    dynamic: 'cluster-wide',
-    documentation:
-      'Kafka syncs the log after this many records. Moldau makes every record durable before acknowledging it.',
-  },
-  {
-    name: 'flush.ms',
-    type: 'LONG',
-    default: '9223372036854775807',
-    valid: '[0,...]',
-    supported: false,
-    dynamic: 'cluster-wide',
-    documentation:
-      'Kafka syncs the log after this many ms. Moldau makes every record durable before acknowledging it.',
-  },
-  {
-    name: 'follower.replication.throttled.replicas',
-    type: 'LIST',
-    default: '',
-    valid: '[partitionId]:[brokerId],[partitionId]:[brokerId],...',
-    supported: false,
-    dynamic: 'cluster-wide',
-    documentation:
-      "The replicas whose replication Kafka throttles on the follower. Moldau's replicas share their data.",
-  },
-  {
-    name: 'index.interval.bytes',
-    type: 'INT',
-    default: '4096',
-    valid: '[0,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'The number of bytes of records between two entries of the offset index.',
-  },
-  {
-    name: 'internal.segment.bytes',
-    type: 'INT',
-    default: null,
+    doc: 'The zstd level for batches that the broker compresses.',
+    synonyms: [
+      {
+        name: 'compression.zstd.level',
+        dynamic: 'cluster-wide',
+        doc: 'The default zstd level for batches that the broker compresses.',
+      },
+    ],
+  }),
+  uncleanLeaderElectionEnable: boolean('unclean.leader.election.enable', false, {
+    doc: 'Makes no difference in Moldau, because every replica has all acknowledged records.',
+    synonyms: [{ name: 'unclean.leader.election.enable', dynamic: 'cluster-wide' }],
+  }),
+  acceptsDeadLetters: boolean('errors.deadletterqueue.group.enable', false, {
+    doc: 'Whether share groups may use this topic as their dead-letter topic (KIP-1191).',
+  }),
+};
+
+/** The topic configs that are not fields of `TopicConfig`. */
+export const OTHER_TOPIC_CONFIGS = {
+  internalSegmentBytes: int('internal.segment.bytes', null, {
     valid: '[14,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
     internal: true,
-    documentation: 'Overrides segment.bytes and allows smaller values. It is intended for tests.',
-  },
-  {
-    name: 'leader.replication.throttled.replicas',
-    type: 'LIST',
-    default: '',
+    doc: 'Overrides segment.bytes and allows smaller values. It is intended for tests.',
+  }),
+  flushMessages: long('flush.messages', MAX_LONG, {
+    valid: '[1,...]',
+    supported: false,
+    doc:
+      'Kafka syncs the log after this many records. Moldau makes every record durable before acknowledging ' +
+      'it.',
+    synonyms: [{ name: 'log.flush.interval.messages', dynamic: 'cluster-wide', doc: '' }],
+  }),
+  flushMs: long('flush.ms', MAX_LONG, {
+    valid: '[0,...]',
+    supported: false,
+    doc: 'Kafka syncs the log after this many ms. Moldau makes every record durable before acknowledging it.',
+    synonyms: [
+      { name: 'log.flush.interval.ms', default: null, valid: undefined, dynamic: 'cluster-wide', doc: '' },
+      { name: 'log.flush.scheduler.interval.ms', valid: undefined, doc: '' },
+    ],
+  }),
+  followerReplicationThrottledReplicas: list('follower.replication.throttled.replicas', '', {
     valid: '[partitionId]:[brokerId],[partitionId]:[brokerId],...',
     supported: false,
-    dynamic: 'cluster-wide',
-    documentation:
-      "The replicas whose replication Kafka throttles on the leader. Moldau's replicas share their data.",
-  },
-  {
-    name: 'local.retention.bytes',
-    type: 'LONG',
-    default: '-2',
+    doc:
+      "The replicas whose replication Kafka throttles on the follower. Moldau's " +
+      'replicas share their data.',
+  }),
+  leaderReplicationThrottledReplicas: list('leader.replication.throttled.replicas', '', {
+    valid: '[partitionId]:[brokerId],[partitionId]:[brokerId],...',
+    supported: false,
+    doc: "The replicas whose replication Kafka throttles on the leader. Moldau's replicas share their data.",
+  }),
+  localRetentionBytes: long('local.retention.bytes', -2, {
     valid: '[-2,...]',
     supported: false,
-    dynamic: 'cluster-wide',
-    documentation:
-      'The size of a partition that tiered storage retains locally, in bytes. -2 uses retention.bytes.',
-  },
-  {
-    name: 'local.retention.ms',
-    type: 'LONG',
-    default: '-2',
+    doc: 'The size of a partition that tiered storage retains locally, in bytes. -2 uses retention.bytes.',
+    synonyms: [{ name: 'log.local.retention.bytes', dynamic: 'cluster-wide', doc: '' }],
+  }),
+  localRetentionMs: long('local.retention.ms', -2, {
     valid: '[-2,...]',
     supported: false,
-    dynamic: 'cluster-wide',
-    documentation: 'How long tiered storage retains records locally, in ms. -2 uses retention.ms.',
-  },
-  {
-    name: 'max.compaction.lag.ms',
-    type: 'LONG',
-    default: '9223372036854775807',
-    valid: '[1,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'The maximum time that a record remains uncompacted, in ms.',
-  },
-  {
-    name: 'max.decompressed.message.bytes',
-    type: 'INT',
-    default: '2147483639',
-    valid: '[1,...,2147483639]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation:
-      'The largest record, in bytes after decompression, that a compressed batch may contain. Produce rejects a batch with a larger one (INVALID_RECORD).',
-  },
-  {
-    name: 'max.message.bytes',
-    type: 'INT',
-    default: '1048588',
-    valid: '[0,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'The maximum size of a record batch after compression, in bytes.',
-  },
-  {
-    name: 'message.timestamp.after.max.ms',
-    type: 'LONG',
-    default: '3600000',
-    valid: '[0,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation:
-      "How far the timestamp of a produced record may be ahead of the broker's time, in ms. It does " +
-      'not apply with LogAppendTime.',
-  },
-  {
-    name: 'message.timestamp.before.max.ms',
-    type: 'LONG',
-    default: '9223372036854775807',
-    valid: '[0,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation:
-      "How far the timestamp of a produced record may be behind the broker's time, in ms. It does " +
-      'not apply with LogAppendTime.',
-  },
-  {
-    name: 'message.timestamp.type',
-    type: 'STRING',
-    default: 'CreateTime',
-    valid: '[CreateTime, LogAppendTime]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation:
-      "Whether records keep the producer's timestamp (CreateTime) or get the broker's time (LogAppendTime).",
-  },
-  {
-    name: 'min.cleanable.dirty.ratio',
-    type: 'DOUBLE',
-    default: '0.5',
-    valid: '[0,...,1]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'The fraction of the log that must be uncompacted before the log is compacted.',
-  },
-  {
-    name: 'min.compaction.lag.ms',
-    type: 'LONG',
-    default: '0',
-    valid: '[0,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'The minimum time that a record remains uncompacted, in ms.',
-  },
-  {
-    name: 'min.insync.replicas',
-    type: 'INT',
-    default: '1',
-    valid: '[1,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation:
-      'The minimum number of replicas that a partition needs for acks=all to succeed. Replicas share ' +
-      'their data, so they are always in sync, even while their brokers are unavailable.',
-  },
-  {
-    name: 'preallocate',
-    type: 'BOOLEAN',
-    default: 'false',
+    doc: 'How long tiered storage retains records locally, in ms. -2 uses retention.ms.',
+    synonyms: [{ name: 'log.local.retention.ms', dynamic: 'cluster-wide', doc: '' }],
+  }),
+  preallocate: boolean('preallocate', false, {
     supported: false,
-    dynamic: 'cluster-wide',
-    documentation: 'Whether Kafka preallocates the file of a new segment.',
-  },
-  {
-    name: 'remote.copy.lag.bytes',
-    type: 'LONG',
-    default: '-1',
+    doc: 'Whether Kafka preallocates the file of a new segment.',
+    synonyms: [{ name: 'log.preallocate', dynamic: 'cluster-wide', doc: '' }],
+  }),
+  remoteCopyLagBytes: long('remote.copy.lag.bytes', -1, {
     valid: '[-1,...]',
     supported: false,
-    dynamic: 'cluster-wide',
-    documentation: 'Delays the copy to tiered storage by this many bytes.',
-  },
-  {
-    name: 'remote.copy.lag.ms',
-    type: 'LONG',
-    default: '0',
+    doc: 'Delays the copy to tiered storage by this many bytes.',
+    synonyms: [{ name: 'log.remote.copy.lag.bytes', dynamic: 'cluster-wide', doc: '' }],
+  }),
+  remoteCopyLagMs: long('remote.copy.lag.ms', 0, {
     valid: '[-1,...]',
     supported: false,
-    dynamic: 'cluster-wide',
-    documentation: 'Delays the copy to tiered storage by this many ms.',
-  },
-  {
-    name: 'remote.log.copy.disable',
-    type: 'BOOLEAN',
-    default: 'false',
+    doc: 'Delays the copy to tiered storage by this many ms.',
+    synonyms: [{ name: 'log.remote.copy.lag.ms', dynamic: 'cluster-wide', doc: '' }],
+  }),
+  remoteLogCopyDisable: boolean('remote.log.copy.disable', false, {
     supported: false,
-    dynamic: 'cluster-wide',
-    documentation: 'Stops copying segments to tiered storage.',
-  },
-  {
-    name: 'remote.log.delete.on.disable',
-    type: 'BOOLEAN',
-    default: 'false',
+    doc: 'Stops copying segments to tiered storage.',
+  }),
+  remoteLogDeleteOnDisable: boolean('remote.log.delete.on.disable', false, {
     supported: false,
-    dynamic: 'cluster-wide',
-    documentation: 'Whether the data in tiered storage is deleted when tiered storage is disabled.',
-  },
-  {
-    name: 'remote.storage.enable',
-    type: 'BOOLEAN',
-    default: 'false',
+    doc: 'Whether the data in tiered storage is deleted when tiered storage is disabled.',
+  }),
+  remoteStorageEnable: boolean('remote.storage.enable', false, {
     supported: false,
-    dynamic: 'cluster-wide',
-    documentation: 'Enables tiered storage for the topic. Moldau has no tiered storage, so true is rejected.',
-  },
-  {
-    name: 'retention.bytes',
-    type: 'LONG',
-    default: '-1',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation:
-      'The size of a partition above which its oldest segments are deleted, in bytes. -1 means unlimited.',
-  },
-  {
-    name: 'retention.ms',
-    type: 'LONG',
-    default: '604800000',
-    valid: '[-1,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'The age at which segments are deleted, in ms. -1 means unlimited.',
-  },
-  {
-    name: 'segment.bytes',
-    type: 'INT',
-    default: '1073741824',
-    valid: '[1048576,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation:
-      'The size at which the active segment is rolled, in bytes. Retention deletes only entire segments.',
-  },
-  {
-    name: 'segment.index.bytes',
-    type: 'INT',
-    default: '10485760',
-    valid: '[4,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation:
-      "The maximum size of a segment's index, in bytes. The segment is rolled when its index is full.",
-  },
-  {
-    name: 'segment.jitter.ms',
-    type: 'LONG',
-    default: '0',
-    valid: '[0,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation:
-      'The maximum random time subtracted from segment.ms, in ms, so that segments do not all roll together.',
-  },
-  {
-    name: 'segment.ms',
-    type: 'LONG',
-    default: '604800000',
-    valid: '[1,...]',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'The age at which the active segment is rolled even if it is not full, in ms.',
-  },
-  {
-    name: 'unclean.leader.election.enable',
-    type: 'BOOLEAN',
-    default: 'false',
-    supported: true,
-    dynamic: 'cluster-wide',
-    documentation: 'Makes no difference in Moldau, because every replica has all acknowledged records.',
-  },
-];
+    doc: 'Enables tiered storage for the topic. Moldau has no tiered storage, so true is rejected.',
+  }),
+};

@@ -1,9 +1,13 @@
 // The group coordinator's config and limits.
 
 import type { BrokerConfig } from '../../config/broker-config.ts';
-import type { ConsumerBrokerConfig, ConsumerGroupConfig } from '../../config/consumer-group-config.ts';
+import type { ConsumerBrokerConfig } from '../../config/definitions/coordinator-configs.ts';
+import type {
+  CONSUMER_GROUP_CONFIGS,
+  ConsumerGroupConfig,
+  STREAMS_GROUP_CONFIGS,
+} from '../../config/definitions/group-configs.ts';
 import type { GroupConfigs } from '../../config/group-config.ts';
-import type { StreamsGroupConfig } from '../../config/streams-group-config.ts';
 import { coordinatorStateLimits, type MemoryBudget } from '../../resources/memory-budget.ts';
 import { type AssignorName, ASSIGNORS } from './consumer/assignors.ts';
 import {
@@ -110,8 +114,8 @@ export const DEFAULT_GROUP_COORDINATOR_CONFIG: GroupCoordinatorConfig = {
 export function createGroupCoordinatorConfig(
   config: BrokerConfig,
   memory: MemoryBudget,
-  consumers: GroupConfigs<ConsumerGroupConfig>,
-  streams: GroupConfigs<StreamsGroupConfig>,
+  consumers: GroupConfigs<typeof CONSUMER_GROUP_CONFIGS>,
+  streams: GroupConfigs<typeof STREAMS_GROUP_CONFIGS>,
 ): GroupCoordinatorConfig {
   const assignors = config.consumer.assignors.filter((name): name is AssignorName => name in ASSIGNORS);
   return {

@@ -4,8 +4,8 @@
 import { ErrorCode, errorMessage } from '@moldau/protocol/generated/errors.ts';
 import type { Random } from '@moldau/runtime';
 import type { BrokerConfig } from '../../config/broker-config.ts';
-import { MAX_CONFIGS_PER_RESOURCE } from '../../config/config-resource.ts';
-import { type DescribedConfig, describeTopic } from '../../config/describe-configs.ts';
+import { MAX_CONFIGS_PER_RESOURCE, type DescribedConfig } from '../../config/config-resource.ts';
+import { describeTopic } from '../../config/describe-configs.ts';
 import { INTERNAL_TOPICS, METADATA_TOPIC } from '../../config/internal-topics.ts';
 import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
 import { brokerLayers } from '../../config/resolve-config.ts';

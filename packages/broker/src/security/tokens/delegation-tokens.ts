@@ -10,7 +10,7 @@ import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { MetadataChange } from '../../metadata/image/change.ts';
 import type { DelegationToken } from '../../metadata/image/credentials.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';
-import type { DelegationTokenConfig } from '../../config/broker-config.ts';
+import type { DelegationTokenConfig } from '../../config/definitions/security-configs.ts';
 
 /** Size of the cluster's token pool, in slots. A token with names of usual length takes one slot. */
 export const MAX_TOKENS = 10_000;

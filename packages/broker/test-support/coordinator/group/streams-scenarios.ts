@@ -1,6 +1,6 @@
 // Streams group scenarios. The golden file holds the expected transcripts, which Apache Kafka 4.4.0 also
 // produces.
-import type { StreamsGroupConfig } from '../../../src/config/streams-group-config.ts';
+import type { StreamsGroupConfig } from '../../../src/config/definitions/group-configs.ts';
 import { MEMBER_SCENARIOS } from './modern-group-scenarios.ts';
 import type { StreamsTranscript } from './streams-transcript.ts';
 

@@ -36,7 +36,7 @@ import {
   streamsGroupTopologyType,
   streamsGroupTopologyValue,
 } from '@moldau/protocol/generated/records/streams-group-topology.ts';
-import type { StreamsGroupConfig } from '../../../config/streams-group-config.ts';
+import type { StreamsGroupConfig } from '../../../config/definitions/group-configs.ts';
 import type { UndoLog } from '../../runtime/undo-log.ts';
 import { type MemberState, partitionBytes } from '../consumer/consumer-member.ts';
 import { textBytes } from '../member-memory.ts';

@@ -17,7 +17,7 @@ import {
   type StreamsGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
 import { INTERNAL_TOPICS } from '../../../config/internal-topics.ts';
-import { STICKY_ASSIGNOR } from '../../../config/streams-group-config.ts';
+import { STICKY_ASSIGNOR } from '../../../config/definitions/group-configs.ts';
 import { validateTopicName } from '../../../metadata/image/topic-name.ts';
 import { toKafkaError } from '../../runtime/coordinator-error.ts';
 import type { ClientContext } from '../classic/classic-requests.ts';

@@ -1,0 +1,293 @@
+// The broker configs for the node, topics, storage, the network and quotas. Names that start with `moldau.`
+// do not exist in Kafka. The broker-wide defaults of topic configs are declared in topic-configs.ts.
+import { boolean, double, int, list, long, MAX_INT, oneOf, string } from '../config-definition.ts';
+
+/** Each key is a field of `BrokerConfig`. */
+export const GENERAL_CONFIGS = {
+  brokerRack: string('broker.rack', null, {
+    doc: 'The rack that the brokers of this process report to clients.',
+  }).map((rack) => rack ?? null),
+  autoCreateTopicsEnable: boolean('auto.create.topics.enable', true, {
+    doc: 'Whether a Metadata request for an unknown topic creates the topic, if the client allows that.',
+  }),
+  autoLeaderRebalanceEnable: boolean('auto.leader.rebalance.enable', true, {
+    doc:
+      'Whether leadership returns to the preferred leader of a partition when it is available, and whether ' +
+      'a new broker receives a share of the leaderships.',
+  }),
+  deleteTopicEnable: boolean('delete.topic.enable', true, {
+    doc: 'Whether DeleteTopics requests are allowed.',
+  }),
+  numPartitions: int('num.partitions', 1, {
+    valid: '[1,...]',
+    doc: 'The number of partitions of topics that are created without a partition count.',
+  }),
+  defaultReplicationFactor: int('default.replication.factor', 1, {
+    doc:
+      'The replication factor of topics that are created without one. It is capped at the number of ' +
+      'brokers.',
+  }),
+  maxPartitions: int('moldau.max.partitions', 200_000, {
+    valid: '[1,...]',
+    doc:
+      'The maximum total number of partitions. CreateTopics and CreatePartitions requests that exceed it ' +
+      'get POLICY_VIOLATION.',
+  }),
+  maxPartitionsPerRequest: int('moldau.max.partitions.per.request', 10_000, {
+    valid: '[1,...]',
+    doc: 'The maximum number of partitions that one CreateTopics or CreatePartitions request may add.',
+  }),
+  logRetentionCheckIntervalMs: long('log.retention.check.interval.ms', 300_000, {
+    valid: '[1,...]',
+    doc: 'How often the broker checks for segments to delete, in ms.',
+  }),
+  cleaner: {
+    enabled: boolean('log.cleaner.enable', true, {
+      doc: 'Whether the log cleaner compacts topics whose cleanup.policy includes compact.',
+    }),
+    dedupeBufferBytes: long('log.cleaner.dedupe.buffer.size', 134_217_728, {
+      dynamic: 'cluster-wide',
+      doc:
+        'The memory for the keys of one compaction pass, in bytes. Each key takes 24 bytes. A log with ' +
+        'more keys needs several passes.',
+    }),
+    dedupeLoadFactor: double('log.cleaner.io.buffer.load.factor', 0.9, {
+      dynamic: 'cluster-wide',
+      doc:
+        'The fraction of log.cleaner.dedupe.buffer.size that may be filled. A higher value fits more keys ' +
+        'into a pass, but makes lookups slower.',
+    }),
+    ioBytesPerSecond: double('log.cleaner.io.max.bytes.per.second', '1.7976931348623157E308', {
+      dynamic: 'cluster-wide',
+      doc: 'The maximum rate at which the log cleaner reads, in bytes per second.',
+    }),
+    backoffMs: long('log.cleaner.backoff.ms', 15_000, {
+      valid: '[0,...]',
+      dynamic: 'cluster-wide',
+      doc: 'How long the log cleaner sleeps when no log needs compaction, in ms.',
+    }),
+  },
+  producerIdExpirationMs: int('producer.id.expiration.ms', 86_400_000, {
+    valid: '[1,...]',
+    dynamic: 'cluster-wide',
+    doc: 'The time after which the state of an inactive idempotent producer expires, in ms.',
+  }),
+  transactionPartitionVerification: boolean('transaction.partition.verification.enable', true, {
+    dynamic: 'cluster-wide',
+    doc:
+      'Whether the partition leader verifies a transaction with its coordinator before it appends the ' +
+      'first batch (KIP-890). Without verification, transactions can hang.',
+  }),
+  producerIdExpirationCheckIntervalMs: int('producer.id.expiration.check.interval.ms', 600_000, {
+    valid: '[1,...]',
+    internal: true,
+    doc: 'How often the broker removes expired producer ids, in ms.',
+  }),
+  metadataSnapshotAfterBytes: int('moldau.metadata.snapshot.after.bytes', 1_048_576, {
+    valid: '[65536,...]',
+    doc:
+      'The size of the metadata changes after which a new metadata snapshot is written, in bytes. The ' +
+      'changes must also be at least as large as the snapshot.',
+  }),
+  clockJump: {
+    thresholdMs: long('moldau.clock.jump.threshold.ms', 3_600_000, {
+      valid: '[1000,...]',
+      doc:
+        'A forward step of the clock that is larger than this delays time-based deletion. On a single ' +
+        'node, downtime counts as a step.',
+    }),
+    delayMs: long('moldau.clock.jump.delay.ms', 86_400_000, {
+      valid: '[0,...]',
+      doc:
+        'Running time for which retention, compaction and expiry ignore a forward jump of the clock. 0 ' +
+        'trusts the clock immediately.',
+    }),
+  },
+  replicaReplaceDelayMs: long('moldau.replica.replace.delay.ms', 300_000, {
+    valid: '[0,...]',
+    doc:
+      'How long a broker may be absent before running brokers replace it in replica lists. No data is ' +
+      'moved.',
+  }),
+  clusterDeletionGraceMs: long('moldau.cluster.deletion.grace.ms', 86_400_000, {
+    valid: '[0,...,315360000000]',
+    dynamic: 'cluster-wide',
+    doc:
+      'Cluster mode: how long an unreferenced object stays in the bucket. A PostgreSQL backup that is ' +
+      'younger than this is a complete backup. The lowest value of any broker takes effect.',
+  }),
+  clusterGcIntervalMs: int('moldau.cluster.gc.interval.ms', 60_000, {
+    valid: '[100,...,86400000]',
+    doc: 'Cluster mode: the average time between two garbage collection runs of one broker.',
+  }),
+  quotaWindowNum: int('quota.window.num', 11, {
+    valid: '[1,...]',
+    doc: 'The number of windows of quota.window.size.seconds over which client rates are measured.',
+  }),
+  quotaWindowSizeSeconds: int('quota.window.size.seconds', 1, {
+    valid: '[1,...]',
+    doc: 'The length of one window for measuring client rates, in seconds.',
+  }),
+  controllerQuotaWindowNum: int('controller.quota.window.num', 11, {
+    valid: '[1,...]',
+    doc:
+      'The number of windows of controller.quota.window.size.seconds for which an idle client accumulates ' +
+      'its controller_mutation_rate as burst.',
+  }),
+  controllerQuotaWindowSizeSeconds: int('controller.quota.window.size.seconds', 1, {
+    valid: '[1,...]',
+    doc: 'The length of one window of the controller_mutation_rate quota, in seconds.',
+  }),
+  maxConnections: int('max.connections', MAX_INT, {
+    valid: '[0,...]',
+    dynamic: 'cluster-wide',
+    doc:
+      'The maximum number of connections to one broker. Further connections are closed immediately. To ' +
+      'limit one listener, set listener.name.NAME.max.connections.',
+  }),
+  maxConnectionsPerIp: int('max.connections.per.ip', MAX_INT, {
+    valid: '[0,...]',
+    dynamic: 'cluster-wide',
+    doc:
+      'The maximum number of connections to one broker from one IP address. Further connections are closed ' +
+      'immediately.',
+  }),
+  maxConnectionsPerUser: int('moldau.max.connections.per.user', MAX_INT, {
+    valid: '[1,...]',
+    doc:
+      'The maximum number of connections to one broker per principal that has authenticated with SASL or a ' +
+      'client certificate. Further connections are closed.',
+  }),
+  maxConnectionCreationRate: int('max.connection.creation.rate', MAX_INT, {
+    valid: '[0,...]',
+    dynamic: 'cluster-wide',
+    doc:
+      'The maximum number of new connections per second on one broker. Further connections are delayed. It ' +
+      'can also be set per listener.',
+  }),
+  connectionsMaxIdleMs: long('connections.max.idle.ms', 600_000, {
+    doc: 'The time after which an idle connection is closed, in ms. -1 disables the timeout.',
+  }),
+  socketRequestMaxBytes: int('socket.request.max.bytes', 104_857_600, {
+    valid: '[1,...]',
+    doc: 'The maximum size of a request, in bytes. The broker closes a connection that sends a larger one.',
+  }),
+  saslServerMaxReceiveSize: int('sasl.server.max.receive.size', 524_288, {
+    doc: 'The maximum size of a request before the client has authenticated, in bytes.',
+  }),
+  connectionFailedAuthenticationDelayMs: int('connection.failed.authentication.delay.ms', 100, {
+    valid: '[0,...]',
+    doc: 'The delay before the broker responds to a failed authentication, in ms.',
+  }),
+  telemetryMaxBytes: int('telemetry.max.bytes', 1_048_576, {
+    valid: '[1,...]',
+    doc: 'The maximum size of the metrics that a client may push in one request, in bytes as sent (KIP-714).',
+  }),
+  queuedMaxRequestBytes: long('queued.max.request.bytes', -1, {
+    doc:
+      'The maximum total size of the requests that the process buffers, in bytes. At the limit, the broker ' +
+      'stops reading from sockets. -1 means three eighths of moldau.memory.max.bytes.',
+  }),
+  memoryMaxBytes: long('moldau.memory.max.bytes', -1, {
+    valid: '[-1,...]',
+    doc:
+      'The maximum memory that the process uses on behalf of clients, in bytes. -1 means a quarter of the ' +
+      "machine's or container's memory or half of the heap, whichever is less, within 64 to 512 MB.",
+  }),
+  maxArrayLength: int('moldau.max.array.length', 500_000, {
+    valid: '[1,...]',
+    doc:
+      'The maximum total number of array elements in one request. The broker closes a connection that ' +
+      'exceeds it.',
+  }),
+  maxDescribedConfigBytes: int('moldau.max.described.config.bytes', 33_554_432, {
+    valid: '[1,...]',
+    doc:
+      'The maximum size of the configs in one DescribeConfigs response, in bytes. Resources that do not ' +
+      'fit get POLICY_VIOLATION.',
+  }),
+  fetchMaxBytes: int('fetch.max.bytes', 57_671_680, {
+    valid: '[1024,...]',
+    doc:
+      "The maximum size of a Fetch response, in bytes, regardless of the client's limit. The first batch " +
+      'is returned even if it is larger.',
+  }),
+  maxIncrementalFetchSessionCacheSlots: int('max.incremental.fetch.session.cache.slots', 1000, {
+    valid: '[0,...]',
+    doc:
+      'The maximum number of incremental fetch sessions (KIP-227). Further clients fetch without a ' +
+      'session.',
+  }),
+  maxWaitingFetches: int('moldau.max.waiting.fetches', 100_000, {
+    valid: '[1,...]',
+    doc:
+      'The maximum number of Fetch requests that wait for records on one broker. Further requests get an ' +
+      'immediate response.',
+  }),
+  maxRequestPartitionSizeLimit: int('max.request.partition.size.limit', 2000, {
+    valid: '[1,...]',
+    doc: 'The maximum number of partitions in a DescribeTopicPartitions response.',
+  }),
+};
+
+/** broker-config.ts and listeners.ts combine these keys into fields of `BrokerConfig`. */
+export const NODE_CONFIGS = {
+  nodeId: int('node.id', 0, {
+    valid: '[0,...]',
+    doc: 'The id of the first broker in this process. Additional brokers use the following ids.',
+  }),
+  brokerId: int('broker.id', -1, {
+    doc: 'The former name of node.id.',
+  }),
+  logDir: list('log.dir', './data', {
+    doc: 'The data directory, if log.dirs is not set. The --data flag overrides it.',
+  }),
+  logDirs: list('log.dirs', null, {
+    doc: 'The data directory. Only one is supported. The --data flag overrides it.',
+  }),
+  listeners: list('listeners', 'PLAINTEXT://:9092', {
+    doc:
+      'The listeners of the first broker, each as NAME://host:port. The --listen flag overrides the first ' +
+      'listener. Additional brokers in the process use the following ports.',
+  }),
+  advertisedListeners: list('advertised.listeners', null, {
+    doc:
+      'The addresses that clients use to reach the first broker, if they differ from the listeners. ' +
+      'Additional brokers in the process use the following ports.',
+  }),
+  controllerListenerNames: list('controller.listener.names', '', {
+    doc: "The names of Kafka's controller listeners. Moldau ignores these listeners.",
+  }),
+  securityProtocolMap: string(
+    'listener.security.protocol.map',
+    'SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT',
+    {
+      doc:
+        'The security protocol of each listener, as NAME:PROTOCOL. The protocols are PLAINTEXT, SSL, ' +
+        'SASL_PLAINTEXT and SASL_SSL.',
+    },
+  ),
+  interBrokerListenerName: string('inter.broker.listener.name', null, {
+    doc:
+      'The listener for requests between brokers. Default: the first listener that uses ' +
+      'security.inter.broker.protocol, or else the first listener.',
+  }),
+  interBrokerProtocol: oneOf('security.inter.broker.protocol', 'PLAINTEXT', {
+    choices: ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL'],
+    doc:
+      'The security protocol that selects the inter-broker listener if inter.broker.listener.name is not ' +
+      'set.',
+  }),
+  maxConnectionsPerIpOverrides: string('max.connections.per.ip.overrides', '', {
+    dynamic: 'cluster-wide',
+    doc:
+      'Overrides max.connections.per.ip for individual IP addresses, as comma-separated address:number ' +
+      'pairs. Host names are not supported.',
+  }),
+  configProviders: list('config.providers', '', {
+    dynamic: 'cluster-wide',
+    doc:
+      'Names of the providers (env, file, directory) that resolve placeholders in broker configs. Unlike ' +
+      'in Kafka, it can be set only in the static config.',
+  }),
+};
