@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { startCluster, startMoldau as startMoldauProcess } from '../harness/broker-under-test.ts';
-import { KafkaProcess } from '../interop/adopt/kafka-process.ts';
+import { KafkaProcess } from '../harness/kafka-process.ts';
 import { installKafka } from '../interop/java/tools.ts';
 import { installRelease, type KafkaRelease } from './kafka-versions/release.ts';
 import { ZookeeperKafka } from './kafka-versions/zookeeper-kafka.ts';

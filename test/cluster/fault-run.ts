@@ -5,13 +5,13 @@ import { connect, type Kafka } from '@moldau/client';
 import { listOffsetsOnce } from '@moldau/client/consumer/position/list-offsets.ts';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { poll, waitUntil } from '@moldau/runtime/test-support/poll.ts';
-import type { Brokers } from './brokers.ts';
+import type { Brokers } from '../harness/brokers.ts';
 import { type Fault, OUTAGE_MS } from './faults.ts';
 import { END, History, LATE } from './history/history.ts';
 import { type Pause, PauseTracker } from './history/pauses.ts';
 import type { Report } from './history/report.ts';
 import { type ClientName, type InstalledClients, Load, readAll, TOPICS } from './load/load.ts';
-import type { Services } from './services.ts';
+import type { Services } from '../harness/services.ts';
 
 // Polls high watermarks and committed offsets from the current leaders and records them in the history, which
 // checks that they never decrease.

@@ -4,8 +4,8 @@ import { availableParallelism } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import type { BrokerProcess } from '../harness/broker-process.ts';
-import type { Brokers } from './brokers.ts';
-import type { Services } from './services.ts';
+import type { Brokers } from '../harness/brokers.ts';
+import type { Services } from '../harness/services.ts';
 
 /** How long an unresponsive broker keeps its partitions. Matches the cluster's default lease. */
 const LEASE_MS = 6000;

@@ -3,7 +3,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { StoredObject } from '@moldau/runtime';
 import { poll } from '@moldau/runtime/test-support/poll.ts';
-import type { Services } from './services.ts';
+import type { Services } from '../harness/services.ts';
 
 const INTERVAL_MS = 15_000;
 /** Number of samples in the printed table. */

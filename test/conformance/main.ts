@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
-import { Services } from '../cluster/services.ts';
+import { Services } from '../harness/services.ts';
 import { isSkippable } from '../harness/missing-tool.ts';
 import { DIFFERENCES } from './differences.ts';
 import { installJars, JUnitProcess, PORTS_PER_JVM, type JUnitOptions } from './junit-process.ts';

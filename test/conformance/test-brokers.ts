@@ -4,7 +4,7 @@
 // the cluster engine, each test has its own database and bucket prefix.
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { BUCKET, serviceScripts, type Services } from '../cluster/services.ts';
+import { BUCKET, serviceScripts, type Services } from '../harness/services.ts';
 import { BrokerProcess } from '../harness/broker-process.ts';
 import { configFlags } from '../harness/serve-command.ts';
 

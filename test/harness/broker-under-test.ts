@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
 import { CLEAN_EXIT } from '@moldau/runtime/test-support/program-process.ts';
-import { Brokers } from '../cluster/brokers.ts';
-import { Services } from '../cluster/services.ts';
+import { Brokers } from './brokers.ts';
+import { Services } from './services.ts';
 import { BrokerProcess } from './broker-process.ts';
 import { configFlags } from './serve-command.ts';
 

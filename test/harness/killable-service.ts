@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { freePorts, isFree } from '@moldau/runtime/test-support/free-ports.ts';
 import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
-import { freeStorePort, serviceScripts } from '../cluster/services.ts';
+import { freeStorePort, serviceScripts } from './services.ts';
 
 const run = promisify(execFile);
 /** Includes installation time. */

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
 import { WireClient } from '../harness/wire-client.ts';
-import { KafkaProcess } from '../interop/adopt/kafka-process.ts';
+import { KafkaProcess } from '../harness/kafka-process.ts';
 import { installKafka } from '../interop/java/tools.ts';
 import { securedConfigs, type SecuredServer } from './secured-server.ts';
 

@@ -7,7 +7,7 @@ import type { OauthToken } from '@moldau/client/connection/sasl/sasl-options.ts'
 import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
 import { requireCommand } from '../../harness/missing-tool.ts';
 import { runCommand } from '../../harness/run-command.ts';
-import { KafkaProcess } from '../../interop/adopt/kafka-process.ts';
+import { KafkaProcess } from '../../harness/kafka-process.ts';
 import { installKafka } from '../../interop/java/tools.ts';
 
 // Generates the certificates for a test run: a CA, a valid and an expired broker certificate for `localhost`,

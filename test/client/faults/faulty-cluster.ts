@@ -6,10 +6,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
 import { BrokerProcess } from '../../harness/broker-process.ts';
-import { KafkaProcess } from '../../interop/adopt/kafka-process.ts';
+import { KafkaProcess } from '../../harness/kafka-process.ts';
 import { installKafka } from '../../interop/java/tools.ts';
 import { KAFKA_TEST_CONFIGS, TEST_CONFIGS } from '../test-configs.ts';
-import { DEFAULT_PLAN, FlakyProxy, NO_FAULTS_PLAN, type FaultPlan } from './flaky-proxy.ts';
+import { DEFAULT_PLAN, FlakyProxy, NO_FAULTS_PLAN, type FaultPlan } from '../../harness/flaky-proxy.ts';
 import { configFlags } from '../../harness/serve-command.ts';
 
 /** The broker process behind the proxies. */

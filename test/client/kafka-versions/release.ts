@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { cacheDirectory, installOnce } from '../../harness/install-cache.ts';
 import { requireCommand } from '../../harness/missing-tool.ts';
 import { runCommand } from '../../harness/run-command.ts';
-import type { KafkaInstallation } from '../../interop/adopt/kafka-process.ts';
+import type { KafkaInstallation } from '../../harness/kafka-process.ts';
 
 export interface KafkaRelease {
   readonly version: string;

@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
 import type { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
-import { startJavaServer, type KafkaInstallation, NODE_CONFIGS } from '../../interop/adopt/kafka-process.ts';
+import { startJavaServer, type KafkaInstallation, NODE_CONFIGS } from '../../harness/kafka-process.ts';
 
 const JVM = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Dorg.slf4j.simpleLogger.defaultLogLevel=error'];
 const logAtInfo = (logger: string): string => `-Dorg.slf4j.simpleLogger.log.${logger}=info`;

@@ -18,7 +18,7 @@ import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
 import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { BrokerProcess } from '../../harness/broker-process.ts';
 import { root } from '../../harness/install-cache.ts';
-import { BUCKET, Services } from '../services.ts';
+import { BUCKET, Services } from '../../harness/services.ts';
 
 const run = promisify(execFile);
 

@@ -2,7 +2,7 @@
 // real object store. See README.md.
 import { inspect, parseArgs } from 'node:util';
 import { isSkippable } from '../../harness/missing-tool.ts';
-import { Services } from '../services.ts';
+import { Services } from '../../harness/services.ts';
 import { CLOCK_CASES } from './clock-cases.ts';
 import { Deployment, type OperationsCase } from './deployment.ts';
 import { OWNERSHIP_CASES } from './ownership-cases.ts';

@@ -19,7 +19,7 @@ import { cacheDirectory, installOnce, root } from '../../harness/install-cache.t
 import { requireCommand } from '../../harness/missing-tool.ts';
 import { runCommand } from '../../harness/run-command.ts';
 import { installKafka, ToolRunner } from '../java/tools.ts';
-import { type KafkaInstallation, KafkaProcess } from './kafka-process.ts';
+import { type KafkaInstallation, KafkaProcess } from '../../harness/kafka-process.ts';
 
 // Runs Kafka's DumpLogSegments on log files and collects its errors and the records that it read.
 

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
 import { BrokerProcess } from '../../harness/broker-process.ts';
 import { JavaPrograms } from '../../crash/java-programs.ts';
-import { KafkaProcess, NODE_CONFIGS } from '../../interop/adopt/kafka-process.ts';
+import { KafkaProcess, NODE_CONFIGS } from '../../harness/kafka-process.ts';
 import { installKafka } from '../../interop/java/tools.ts';
 import { securedConfigs } from '../secured-server.ts';
 import { INTENDED, type IntendedDifference } from './intended.ts';

@@ -11,7 +11,7 @@ import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
-import { KafkaProcess, type KafkaInstallation } from '../../../interop/adopt/kafka-process.ts';
+import { KafkaProcess, type KafkaInstallation } from '../../../harness/kafka-process.ts';
 import { installKafka } from '../../../interop/java/tools.ts';
 
 interface Ports {

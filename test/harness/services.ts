@@ -15,8 +15,8 @@ import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
 import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
-import { cacheDirectory, installOnce, root } from '../harness/install-cache.ts';
-import { findCommand, MissingToolError } from '../harness/missing-tool.ts';
+import { cacheDirectory, installOnce, root } from './install-cache.ts';
+import { findCommand, MissingToolError } from './missing-tool.ts';
 
 const run = promisify(execFile);
 

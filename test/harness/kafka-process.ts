@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
 import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
-import { runCommand } from '../../harness/run-command.ts';
+import { runCommand } from './run-command.ts';
 
 /**
  * Runs a Java server, and resolves when a line of its log matches `readyPattern`.

@@ -4,8 +4,8 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
-import { DEFAULT_PLAN, type Fault, FlakyProxy, NO_FAULTS_PLAN } from '../client/faults/flaky-proxy.ts';
-import { BrokerProcess } from '../harness/broker-process.ts';
+import { DEFAULT_PLAN, type Fault, FlakyProxy, NO_FAULTS_PLAN } from './flaky-proxy.ts';
+import { BrokerProcess } from './broker-process.ts';
 import { BUCKET, type Services } from './services.ts';
 
 // Proxies between one broker and its services, so that each broker's network path can fail independently:
