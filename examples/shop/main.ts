@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { bytes, connect, json, type Kafka, nullable, string, topic } from '@moldau/client';
-import { runConnectors, type RunningConnectors } from '@moldau/connect';
+import { formatLogEvent, runConnectors, type RunningConnectors } from '@moldau/connect';
 import { startBroker } from './local-broker.ts';
 import { PageServer } from './page-server.ts';
 import { querySearchEngine } from './search-stats.ts';
@@ -51,7 +51,7 @@ if (!topicExists) {
 const connectors = await runConnectors({
   kafka,
   connectors: connectorConfigs(),
-  log: ({ connector, message }) => print(`${connector}: ${message}`),
+  log: (event) => print(formatLogEvent(event)),
 });
 const collector = connectors.status.find(({ name }) => name === 'collect')!.address!;
 const pages = new PageServer({ collector, prices: PRICES });

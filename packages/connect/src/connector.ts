@@ -26,6 +26,7 @@ import type { DataSchema } from './data/schema.ts';
 import type { RawConfig } from './config/parse-config.ts';
 import type { ConfigDef, ParsedConfig } from './config/config-def.ts';
 import type { SourceOffsets } from './source/source-offsets.ts';
+import type { ConnectorLogger } from './connector-log.ts';
 
 /** A record that a sink writes to its destination. */
 export interface SinkRecord extends TopicPartition {
@@ -109,8 +110,7 @@ export interface ConnectorContext<S extends ConfigDef> {
   readonly config: ParsedConfig<S>;
   readonly clock: Clock;
   readonly random: Random;
-  /** Writes to the log. The default level is `info`. */
-  readonly log: (message: string, level?: 'info' | 'warn') => void;
+  readonly logger: ConnectorLogger;
 }
 
 export interface SinkContext<S extends ConfigDef> extends ConnectorContext<S> {

@@ -39,7 +39,7 @@ void test('waits for an unavailable destination, and logs the config that holds 
   for (const [name, config] of Object.entries(sinks(`http://127.0.0.1:${port}`))) {
     const sink = await openSink({ 'connector.class': name, ...config });
     const logged = sink.logged.join();
-    assert.match(logged, /ECONNREFUSED.*Waiting for it to become available\.$/, name);
+    assert.match(logged, /^waiting for the destination to become available: .*ECONNREFUSED/, name);
     assert.match(logged, /"(connection\.url|hdfs\.url|store\.url)"/, name);
     assert.doesNotMatch(logged, /hidden/);
     await sink.close?.();

@@ -8,13 +8,13 @@
  *     });
  */
 
+export { checkConnectors, runConnectors, type RunningConnectors, type RunOptions } from './run-connectors.ts';
 export {
-  checkConnectors,
-  runConnectors,
+  formatLogEvent,
   type ConnectorLogEvent,
-  type RunningConnectors,
-  type RunOptions,
-} from './run-connectors.ts';
+  type ConnectorLogger,
+  type LogFields,
+} from './connector-log.ts';
 export type { ConnectorStatus } from './running-connector.ts';
 export {
   ConnectorFailure,

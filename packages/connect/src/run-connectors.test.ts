@@ -8,7 +8,8 @@ import { connect, json, string, topic } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { defineSink, type SinkWriter, RetriableError, type SinkRecord } from './connector.ts';
-import { type ConnectorLogEvent, runConnectors, type RunningConnectors } from './run-connectors.ts';
+import { runConnectors, type RunningConnectors } from './run-connectors.ts';
+import type { ConnectorLogEvent } from './connector-log.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<number>() });
 
@@ -67,8 +68,8 @@ void test('commits only stored records, and a restarted worker resumes after the
   assert.equal(two.running.status[0]!.lastError, 'the disk is full');
   await two.running.close();
   assert.deepEqual(
-    two.logEvents.map(({ message }) => message),
-    ['the disk is full. Retrying until it succeeds.'],
+    two.logEvents.map(({ level, event, fields }) => [level, event, fields]),
+    [['warn', 'sink.retrying', { reason: 'the disk is full' }]],
   );
 
   const last: unknown[] = [];
@@ -94,7 +95,8 @@ void test('reports a missing topic, and resumes once it is created', async () =>
   });
   await waitUntil(() => running.status[0]!.state === 'retrying');
   assert.match(running.status[0]!.lastError!, /clicks/);
-  assert.match(logEvents[0]!.message, /clicks.* Waiting for it to become available\.$/);
+  assert.equal(logEvents[0]!.event, 'sink.consumer_stalled');
+  assert.match(String(logEvents[0]!.fields.reason), /clicks/);
   await broker.createTopic('clicks');
   await send(broker, 1);
   await waitUntil(() => received.length === 1 && running.status[0]!.state === 'running');

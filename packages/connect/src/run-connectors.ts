@@ -10,17 +10,16 @@ import type { ConnectorDefinition } from './connector.ts';
 import { trustedAccess } from './connector-access.ts';
 import { pluginPath } from './connector-registry.ts';
 import { planConnectors, type PlannedSink, type PlannedSource } from './connector-plan.ts';
-import { type ConnectorStatus, openConnector, type RunningConnector } from './running-connector.ts';
+import {
+  type ConnectorStatus,
+  logConfigWarnings,
+  openConnector,
+  type RunningConnector,
+} from './running-connector.ts';
 import type { RawConfig } from './config/parse-config.ts';
 import { SourceOffsetStore } from './source/source-offsets.ts';
 import { CompactedTopic, OFFSETS_TOPIC } from './worker/compacted-topic.ts';
-
-/** A log message from a connector or from the worker. */
-export interface ConnectorLogEvent {
-  readonly level: 'info' | 'warn' | 'error';
-  readonly connector: string;
-  readonly message: string;
-}
+import { type ConnectorLogEvent, createConnectorLogger } from './connector-log.ts';
 
 export interface RunOptions {
   /** The config of each connector, by connector name. The keys are those of Kafka Connect. */
@@ -33,6 +32,7 @@ export interface RunOptions {
   readonly directory?: string;
   /** The variables for `${env:NAME}` placeholders. Default: `process.env`. */
   readonly environment?: Readonly<Record<string, string | undefined>>;
+  /** Receives log events. `formatLogEvent()` turns one into a line of text. */
   readonly log?: (event: ConnectorLogEvent) => void;
 }
 
@@ -43,7 +43,7 @@ export interface RunOptions {
  */
 export async function checkConnectors(options: Omit<RunOptions, 'kafka'>): Promise<void> {
   for (const { name, warnings } of await plan(options))
-    for (const message of warnings) options.log?.({ level: 'warn', connector: name, message });
+    logConfigWarnings(warnings, createConnectorLogger(name, options.log));
 }
 
 function plan(options: Omit<RunOptions, 'kafka'>): ReturnType<typeof planConnectors> {
@@ -125,7 +125,7 @@ export class RunningConnectors {
           const [offsetStore, topic] = await (this.#offsets ??= this.#openOffsets());
           return offsetStore.forConnector(connector, (record) => topic.write(record));
         },
-        log: (level, message) => this.#log({ level, connector, message }),
+        logger: createConnectorLogger(connector, this.#log),
       }),
     );
   }

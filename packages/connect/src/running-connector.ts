@@ -17,6 +17,7 @@ import { isRetriableKafkaError, errorMessage, asSentence } from './sink/retry.ts
 import { SinkTask } from './sink/sink-task.ts';
 import { serializeRecord } from './source/source-record.ts';
 import type { SourceOffsets } from './source/source-offsets.ts';
+import type { ConnectorLogger } from './connector-log.ts';
 
 export interface ConnectorStatus {
   readonly name: string;
@@ -35,8 +36,6 @@ export interface ConnectorStatus {
   readonly address?: string;
 }
 
-export type LogFunction = (level: 'info' | 'warn' | 'error', message: string) => void;
-
 export interface RunningConnector {
   readonly status: () => ConnectorStatus;
   /** Returns the topics that the connector has read or written since the previous call. */
@@ -52,7 +51,7 @@ export interface ConnectorDeps {
   readonly producer: () => Producer;
   /** Returns the offsets of a source. */
   readonly offsets: () => Promise<SourceOffsets>;
-  readonly log: LogFunction;
+  readonly logger: ConnectorLogger;
   /** The id of the connector's first task. Default: 0. */
   readonly firstTask?: number;
   /** The session timeout of a sink's consumers. See SinkTaskOptions. */
@@ -68,13 +67,17 @@ export function openConnector(
   planned: PlannedSink | PlannedSource,
   deps: ConnectorDeps,
 ): Promise<RunningConnector> {
-  for (const item of planned.warnings) deps.log('warn', item);
+  logConfigWarnings(planned.warnings, deps.logger);
   return planned.kind === 'sink' ? openSink(planned, deps) : openSource(planned, deps);
+}
+
+export function logConfigWarnings(warnings: readonly string[], logger: ConnectorLogger): void {
+  for (const reason of warnings) logger.warn({ event: 'connector.config_warning', reason }, 'config warning');
 }
 
 async function openSink(
   { name, definition, common, config, conversion }: PlannedSink,
-  { kafka, producer, log, firstTask = 0, sessionTimeout }: ConnectorDeps,
+  { kafka, producer, logger, firstTask = 0, sessionTimeout }: ConnectorDeps,
 ): Promise<RunningConnector> {
   const { clock, random } = kafka.cluster;
   const pipeline = conversion(clock);
@@ -84,7 +87,7 @@ async function openSink(
       config,
       clock,
       random,
-      log: (message, level = 'info') => log(level, message),
+      logger,
       async produce(topic, record) {
         try {
           await producer().send(topic, { key: null, ...record });
@@ -108,7 +111,7 @@ async function openSink(
         retryPolicy: definition.retryPolicy?.(config),
         writer,
         sessionTimeout,
-        log,
+        logger,
       }),
   );
   let failure: string | undefined;
@@ -117,7 +120,7 @@ async function openSink(
     tasks.map((task) =>
       task.run().catch((error: unknown) => {
         failure ??= describeFailure(error);
-        log('error', `connector failed: ${describeFailure(error)}`);
+        logger.error({ event: 'connector.failed', reason: describeFailure(error) }, 'connector failed');
         for (const item of tasks) item.close();
       }),
     ),
@@ -166,7 +169,7 @@ function describeFailure(error: unknown): string {
 
 async function openSource(
   { name, definition, common, config, conversion, allowedPaths }: PlannedSource,
-  { kafka, producer, offsets, log }: ConnectorDeps,
+  { kafka, producer, offsets, logger }: ConnectorDeps,
 ): Promise<RunningConnector> {
   const { clock, random } = kafka.cluster;
   const pipeline = conversion(clock);
@@ -181,7 +184,7 @@ async function openSource(
     allowedPaths,
     signal: abortController.signal,
     offsets,
-    log: (message, level = 'info') => log(level, message),
+    logger,
     send: async (record) => {
       const topic = record.topic ?? common.topic;
       if (topic === undefined)
@@ -198,7 +201,7 @@ async function openSource(
   let failure: string | undefined;
   source.ended?.then(resolve, (error: unknown) => {
     failure = errorMessage(error);
-    log('error', `connector failed: ${failure}`);
+    logger.error({ event: 'connector.failed', reason: failure }, 'connector failed');
     resolve();
   });
   return {

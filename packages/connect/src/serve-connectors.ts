@@ -18,7 +18,7 @@ import type { ConnectorDefinition } from './connector.ts';
 import { type Level, Loggers } from './rest/loggers.ts';
 import { type RestCredentials, RestServer } from './rest/rest-server.ts';
 import { createRoutes } from './rest/routes.ts';
-import type { ConnectorLogEvent } from './run-connectors.ts';
+import type { ConnectorLogEvent } from './connector-log.ts';
 import { ConnectWorker, type WorkerOptions } from './worker/worker.ts';
 
 export interface ServeOptions {
@@ -166,8 +166,8 @@ function workerOptions(
     plugins: options.plugins ?? [],
     converters: options.converters ?? {},
     access,
-    log: (connector, level, message) => {
-      if (loggers.allows(connector, level)) log?.({ level, connector, message });
+    log: (event) => {
+      if (loggers.allows(event.connector, event.level)) log?.(event);
     },
     logLevel: (logger, level) => loggers.set(logger, level as Level, clock.now()),
   };

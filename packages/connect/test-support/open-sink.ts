@@ -9,6 +9,7 @@ import { trustedAccess } from '../src/connector-access.ts';
 import { planConnectors } from '../src/connector-plan.ts';
 import { toBufferingWriter } from '../src/sink/direct-writer.ts';
 import type { RawConfig } from '../src/config/parse-config.ts';
+import { createConnectorLogger, formatLogEvent } from '../src/connector-log.ts';
 
 export interface TestSink extends BufferingSinkWriter {
   /** The messages that the sink has logged. */
@@ -36,7 +37,7 @@ export async function openSink(config: RawConfig): Promise<TestSink> {
     config: parsed,
     clock: new NodeClock(),
     random: new NodeRandom(),
-    log: (message: string) => void logged.push(message),
+    logger: createConnectorLogger('', (event) => logged.push(formatLogEvent(event))),
     produce: async (topic: string, { value, headers }: { value: Uint8Array; headers: unknown }) =>
       void produced.push({ topic, value: Buffer.from(value).toString(), headers }),
   };

@@ -24,11 +24,12 @@ export function addConnectRun(parent: Command): void {
     .action(
       commandAction<{ check?: boolean }>(async (context, options, file: string) => {
         const connectors = readConnectFile(file);
-        const { ConfigError, checkConnectors, runConnectors } = await import('@moldau/connect');
+        const { ConfigError, checkConnectors, formatLogEvent, runConnectors } =
+          await import('@moldau/connect');
         const runOptions = {
           connectors,
           directory: dirname(resolve(file)),
-          log: ({ connector, message }: ConnectorLogEvent) => context.note(`${connector}: ${message}`),
+          log: (event: ConnectorLogEvent) => context.note(formatLogEvent(event)),
         };
         let running: RunningConnectors;
         try {

@@ -84,7 +84,8 @@ export function addConnectServe(parent: Command): void {
     .option('--plugin <file>', 'a module that exports a custom connector; may be repeated', collect)
     .action(
       commandAction<ServeOptions>(async (context, options) => {
-        const { serveConnectors, loadConnector, ConfigError } = await import('@moldau/connect');
+        const { serveConnectors, loadConnector, ConfigError, formatLogEvent } =
+          await import('@moldau/connect');
         const plugins = await Promise.all(
           (options.plugin ?? []).map(async (file) => {
             const found = await loadConnector(resolve(file), process.cwd());
@@ -120,8 +121,7 @@ export function addConnectServe(parent: Command): void {
             (path) => path !== undefined,
           ),
           converters: options.converter ?? {},
-          log: ({ connector, message }) =>
-            context.note(connector === '' ? message : `${connector}: ${message}`),
+          log: (event) => context.note(formatLogEvent(event)),
         }).catch((error: unknown) => {
           throw error instanceof ConfigError ? usageFailure(error.message) : error;
         });

@@ -283,7 +283,7 @@ export const hdfs = defineSink({
         : [`"topics.dir" has the placeholder ${placeholder}, which is not supported.`]),
     ];
   },
-  async open({ config, clock, random, log }) {
+  async open({ config, clock, random, logger }) {
     const user = config['hadoop.user'];
     const token = config['delegation.token'];
     const baseUrl = webHdfsUrl(config['hdfs.url']);
@@ -301,7 +301,7 @@ export const hdfs = defineSink({
         headers: basicAuthHeader(config['connection.username'], config['connection.password']),
       },
     });
-    await probeDestination(() => store.list('_moldau'), log);
+    await probeDestination(() => store.list('_moldau'), logger);
     return new Archive({
       store: () => store,
       stagingParent: config['staging.dir'],

@@ -179,7 +179,7 @@ export const s3 = defineSink({
       errors.push('Set both "aws.access.key.id" and "aws.secret.access.key", or neither.');
     return errors;
   },
-  async open({ config, clock, random, log }) {
+  async open({ config, clock, random, logger }) {
     const { openBucket } = await import('@moldau/runtime/node/open-bucket.ts');
     const [accessKeyId, secretAccessKey] = [config['aws.access.key.id'], config['aws.secret.access.key']];
     const prefix = config['topics.dir'].replaceAll(/^\/+|\/+$/g, '');
@@ -202,7 +202,7 @@ export const s3 = defineSink({
         throw new ConnectorFailure(`${asSentence(error.message)} ${CONFIG_HINT}`, { cause: error });
       });
     let bucket: Promise<ObjectStore> | undefined;
-    await probeDestination(() => (bucket ??= connectToBucket()), log);
+    await probeDestination(() => (bucket ??= connectToBucket()), logger);
     const disk = new NodeDisk();
     const gzip = config.gzip || config['s3.compression.type'] === 'gzip';
     return new Archive({

@@ -14,6 +14,7 @@ import type { StoredConnector } from '../worker/config-store.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import type { ConnectorViews } from './connector-views.ts';
 import { RestError } from './rest-error.ts';
+import { createConnectorLogger } from '../connector-log.ts';
 
 interface SinkPosition {
   readonly topic: string;
@@ -112,7 +113,10 @@ export class ConnectorOffsets {
     if (sink?.resetOffsets === undefined) return;
     const { config: configs } = await this.#worker.plan(name, config);
     const { clock, random } = this.#worker.options.kafka.cluster;
-    await sink.resetOffsets({ name, config: configs, clock, random, log: () => {} }, partitions);
+    await sink.resetOffsets(
+      { name, config: configs, clock, random, logger: createConnectorLogger(name) },
+      partitions,
+    );
   }
 
   #sink({ config }: StoredConnector): SinkDefinition | undefined {

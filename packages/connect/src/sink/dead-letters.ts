@@ -12,6 +12,7 @@ import type { RawRecord } from '@moldau/client/consumer/record-source.ts';
 import { ConnectorFailure, RetriableError } from '../connector.ts';
 import { isRetriableKafkaError, errorMessage, type RetryOptions, asSentence, retry } from './retry.ts';
 import type { SinkConfig } from './sink-config.ts';
+import type { ConnectorLogger } from '../connector-log.ts';
 
 /** The stage that rejected a record, with Kafka Connect's names. */
 export type Stage = 'KEY_CONVERTER' | 'VALUE_CONVERTER' | 'TRANSFORMATION' | 'TASK_PUT';
@@ -28,7 +29,7 @@ export interface DeadLettersOptions {
   readonly task: number;
   readonly config: SinkConfig;
   readonly kafka: Kafka;
-  readonly warn: (message: string) => void;
+  readonly logger: ConnectorLogger;
 }
 
 type Header = readonly [string, Uint8Array | string | null];
@@ -108,8 +109,18 @@ export class DeadLetters {
       });
     }
     this.#count += rejected.length;
-    const others = rejected.length === 1 ? '' : ` and ${rejected.length - 1} more`;
-    this.#options.warn(`skipped the record of ${location(first.record)}${others}: ${message}`);
+    const { topic: sourceTopic, partition, offset } = first.record;
+    this.#options.logger.warn(
+      {
+        event: 'sink.records_skipped',
+        topic: sourceTopic,
+        partition,
+        offset,
+        count: rejected.length,
+        reason: message,
+      },
+      'records skipped',
+    );
   }
 
   /**

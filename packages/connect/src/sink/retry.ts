@@ -7,6 +7,7 @@ import { KafkaError } from '@moldau/client';
 import { backoff, sleep } from '@moldau/primitives';
 import type { Clock, Random } from '@moldau/runtime';
 import { ConnectorFailure, RetriableError, type RetryPolicy } from '../connector.ts';
+import type { ConnectorLogger } from '../connector-log.ts';
 
 export interface RetryOptions extends RetryPolicy {
   readonly clock: Clock;
@@ -115,12 +116,15 @@ export function asSentence(text: string): string {
  */
 export async function probeDestination(
   probe: () => Promise<unknown>,
-  log: (message: string) => void,
+  logger: ConnectorLogger,
 ): Promise<void> {
   try {
     await probe();
   } catch (error) {
     if (!(error instanceof RetriableError)) throw error;
-    log(`${asSentence(errorMessage(error))} Waiting for it to become available.`);
+    logger.info(
+      { event: 'sink.destination_unavailable', reason: errorMessage(error) },
+      'waiting for the destination to become available',
+    );
   }
 }

@@ -26,9 +26,10 @@ import {
 import type { Conversion } from '../conversion.ts';
 import { DeadLetters, type RejectedRecord } from './dead-letters.ts';
 import { PartitionPipeline } from './partition-pipeline.ts';
-import { Backoff, isRetriableKafkaError, errorMessage, type RetryOptions, asSentence } from './retry.ts';
+import { Backoff, isRetriableKafkaError, errorMessage, type RetryOptions } from './retry.ts';
 import { type RawConsumerRecord, convertRecords } from './convert-records.ts';
 import type { SinkConfig } from './sink-config.ts';
+import type { ConnectorLogger } from '../connector-log.ts';
 
 type RawConsumer = Consumer<RawConsumerRecord>;
 type FetchedBatch = FetchedRecords<RawConsumerRecord>;
@@ -44,7 +45,7 @@ export interface SinkTaskOptions {
   readonly writer: BufferingSinkWriter;
   /** Time after which the partitions of a killed process are reassigned, in ms. Default: 10,000. */
   readonly sessionTimeout?: number | undefined;
-  readonly log: (level: 'info' | 'warn', message: string) => void;
+  readonly logger: ConnectorLogger;
 }
 
 interface Rewind {
@@ -83,7 +84,7 @@ export class SinkTask {
   #timer: Timer | undefined;
 
   constructor(options: SinkTaskOptions) {
-    const { kafka, config, name, task, log, sessionTimeout = 10_000 } = options;
+    const { kafka, config, name, task, logger, sessionTimeout = 10_000 } = options;
     this.#options = options;
     const pattern = config['topics.regex'];
     const topics: readonly (string | RegExp)[] =
@@ -104,7 +105,7 @@ export class SinkTask {
       task,
       config,
       kafka,
-      warn: (message) => log('warn', message),
+      logger,
     });
   }
 
@@ -314,29 +315,34 @@ export class SinkTask {
   }
 
   #warnRetry(error: unknown): void {
-    this.#warn(
-      this.lastError === undefined,
-      `${asSentence(errorMessage(error))} Retrying until it succeeds.`,
-    );
+    if (this.#shouldWarn(this.lastError === undefined))
+      this.#options.logger.warn(
+        { event: 'sink.retrying', reason: errorMessage(error) },
+        'delivery failed, will retry',
+      );
   }
 
   #recovered(): void {
-    if (this.lastError === undefined) this.#options.log('info', 'the destination has recovered');
+    if (this.lastError === undefined)
+      this.#options.logger.info({ event: 'sink.recovered' }, 'the destination has recovered');
   }
 
-  /** Logs a warning, rate-limited across retries and partitions. */
-  #warn(isNew: boolean, message: string): void {
+  /** Rate-limits warnings across retries and partitions. */
+  #shouldWarn(isNew: boolean): boolean {
     const now = this.#options.kafka.cluster.clock.monotonic();
-    if (!isNew && now - this.#loggedAt < LOG_INTERVAL_MS) return;
-    this.#options.log('warn', message);
+    if (!isNew && now - this.#loggedAt < LOG_INTERVAL_MS) return false;
     this.#loggedAt = now;
+    return true;
   }
 
   #checkConsumer(): void {
     const { status } = this.#consumer;
     const reason = status.state === 'stalled' ? status.reason : undefined;
-    if (reason !== undefined)
-      this.#warn(this.#stalled === undefined, `${asSentence(reason)} Waiting for it to become available.`);
+    if (reason !== undefined && this.#shouldWarn(this.#stalled === undefined))
+      this.#options.logger.warn(
+        { event: 'sink.consumer_stalled', reason },
+        'consumer stalled, waiting for Kafka',
+      );
     this.#stalled = reason;
   }
 
@@ -368,9 +374,9 @@ export class SinkTask {
       });
     await Promise.all(pipelines.map(flush));
     await this.#commit(pipelines, deadline).catch((error: unknown) =>
-      this.#options.log(
-        'warn',
-        `offset commit failed, so records will be redelivered: ${errorMessage(error)}`,
+      this.#options.logger.warn(
+        { event: 'sink.commit_failed', reason: errorMessage(error) },
+        'offset commit failed, records will be redelivered',
       ),
     );
     for (const pipeline of pipelines) {

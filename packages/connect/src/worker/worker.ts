@@ -16,7 +16,7 @@ import type { ConnectorAccess } from '../connector-access.ts';
 import { getConfigDef, planConnectors } from '../connector-plan.ts';
 import { findRegisteredConnector } from '../connector-registry.ts';
 import type { ConnectorDefinition } from '../connector.ts';
-import { type LogFunction, openConnector, type RunningConnector } from '../running-connector.ts';
+import { openConnector, type RunningConnector } from '../running-connector.ts';
 import { changedDestination, maskConnectorConfig } from '../secrets.ts';
 import { errorMessage } from '../sink/retry.ts';
 import { SourceOffsetStore } from '../source/source-offsets.ts';
@@ -26,6 +26,7 @@ import { type State, type StoredState, StoredStates, taskKey, topicRecord } from
 import { type Leader, missingConfigRecords, missingStatusRecords, slotLoads } from './task-assignment.ts';
 import { WorkerGroup } from './worker-group.ts';
 import { type TaskSpec, type WorkerTask, WorkerTasks } from './worker-tasks.ts';
+import { type ConnectorLogEvent, createConnectorLogger } from '../connector-log.ts';
 
 export interface WorkerOptions {
   readonly kafka: Kafka;
@@ -45,8 +46,7 @@ export interface WorkerOptions {
    */
   readonly converters: RawConfig;
   readonly access: ConnectorAccess;
-  /** `connector` is empty for messages about the worker itself. */
-  readonly log: (connector: string, ...args: Parameters<LogFunction>) => void;
+  readonly log: (event: ConnectorLogEvent) => void;
   readonly logLevel: (logger: string, level: string) => void;
 }
 
@@ -66,6 +66,7 @@ export class ConnectWorker {
   readonly offsets = new SourceOffsetStore();
   /** Rejects when the worker fails permanently. */
   readonly ended: Promise<never>;
+  readonly #logger = createConnectorLogger('', (event) => this.options.log(event));
   readonly #fail: (error: Error) => void;
   readonly #producer: Producer;
   readonly #tasks: WorkerTasks;
@@ -187,7 +188,7 @@ export class ConnectWorker {
   }
 
   #join(): void {
-    const { kafka, group, worker, topics, sessionTimeout, log } = this.options;
+    const { kafka, group, worker, topics, sessionTimeout } = this.options;
     this.#group = new WorkerGroup({
       kafka,
       group,
@@ -199,7 +200,10 @@ export class ConnectWorker {
       stopSources: () => this.#tasks.stop((task) => task.kind !== 'sink'),
       onStable: () => this.#reconcile(),
       onDuplicateId: () =>
-        log('', 'warn', 'two workers advertise the same address, so one of them gets no tasks'),
+        this.#logger.warn(
+          { event: 'worker.duplicate_address' },
+          'two workers advertise the same address, so one of them gets no tasks',
+        ),
       onFailure: this.#fail,
     });
     this.#group.join();
@@ -282,7 +286,10 @@ export class ConnectWorker {
       this.#scheduleReconcile();
     } catch (error) {
       if (!this.#closing)
-        this.options.log('', 'warn', `write to ${topic.topic} failed, will retry: ${errorMessage(error)}`);
+        this.#logger.warn(
+          { event: 'worker.write_failed', topic: topic.topic, reason: errorMessage(error) },
+          'write to an internal topic failed, will retry',
+        );
     } finally {
       this.#writing.delete(name);
     }
@@ -307,7 +314,7 @@ export class ConnectWorker {
         await this.#topics.offsets.readToEnd();
         return this.offsets.forConnector(connector, (record) => this.writeOffsets(record));
       },
-      log: (level, message) => log(connector, level, message),
+      logger: createConnectorLogger(connector, log),
       firstTask: task,
       sessionTimeout,
     });

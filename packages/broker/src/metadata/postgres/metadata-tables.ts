@@ -122,7 +122,7 @@ const APPEND: Statement = {
       select a.topic_id, a.partition, a.epoch
       from moved, unnest($6::text[], $7::integer[], $8::integer[]) as a (topic_id, partition, epoch)
     ), writing as materialized (
-      -- Their turn ends with the epoch: a trigger does that, which would take them last.
+      -- Lock the writers first. The trigger that fences them would otherwise take these locks last.
       select id from writers
       where exists (select from moved) and id in (
         select p.writer from unnest($9::text[], $10::integer[]) as f (topic_id, partition) join partitions p using (topic_id, partition))

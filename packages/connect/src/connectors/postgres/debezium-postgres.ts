@@ -149,7 +149,7 @@ export const debeziumPostgres = defineSink({
       await database.close();
     }
   },
-  async open({ name, config, log }) {
+  async open({ name, config, logger }) {
     const rules = changeRules(config);
     const evolves = config['schema.evolution'] === 'basic';
     const hint = evolves ? undefined : 'Create it, or set "schema.evolution" to basic.';
@@ -165,7 +165,7 @@ export const debeziumPostgres = defineSink({
         creationHint: hint,
         evolutionHint: hint,
       },
-      log,
+      logger,
     );
   },
 });

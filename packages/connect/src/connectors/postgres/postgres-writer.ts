@@ -40,6 +40,7 @@ import {
   writeStatement,
 } from './rows.ts';
 import { quoteTable, readTable } from './table-definition.ts';
+import type { ConnectorLogger } from '../../connector-log.ts';
 
 export interface WriterOptions extends RowOptions {
   readonly connector: string;
@@ -354,11 +355,11 @@ export function urlWarnings(url: string): readonly string[] {
 /** Opens the sink. The sink takes ownership of `options.database` and closes it. */
 export async function openPostgresSink(
   options: WriterOptions & { readonly database: PostgresDatabase },
-  log: (message: string) => void,
+  logger: ConnectorLogger,
 ): Promise<BufferingSinkWriter> {
   const { database } = options;
   try {
-    await probeDestination(() => database.ping(), log);
+    await probeDestination(() => database.ping(), logger);
   } catch (error) {
     await database.close();
     throw error;

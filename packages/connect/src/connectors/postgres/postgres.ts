@@ -160,7 +160,7 @@ export const postgres = defineSink({
       await database.close();
     }
   },
-  async open({ name, config, log }) {
+  async open({ name, config, logger }) {
     const rules = changeRules(config);
     return openPostgresSink(
       {
@@ -176,7 +176,7 @@ export const postgres = defineSink({
           ? undefined
           : 'Add it, set "auto.evolve" to true, or select fields with "fields.whitelist".',
       },
-      log,
+      logger,
     );
   },
 });

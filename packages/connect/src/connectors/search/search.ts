@@ -22,6 +22,7 @@ import { RETRY_CONFIG_DEF, retryPolicy } from '../retry-config.ts';
 import type { BulkOptions } from './bulk-request.ts';
 import { IndexCatalog, SearchEngine } from './search-engine.ts';
 import { type Rejection, SearchWriter, type SearchWriterOptions } from './search-writer.ts';
+import type { ConnectorLogger } from '../../connector-log.ts';
 
 const CONFIG_DEF = {
   'connection.url': urls('the addresses of the search engine; the next one is used when one is unavailable'),
@@ -185,7 +186,7 @@ export const search = defineSink({
   },
   batchSize: (config) => config['batch.size'],
   retryPolicy,
-  async open({ name, config, log }) {
+  async open({ name, config, logger }) {
     const template = await readTemplate(config['template.file']);
     const endpoint = {
       displayName: 'The search engine',
@@ -194,7 +195,7 @@ export const search = defineSink({
       headers: basicAuthHeader(config['connection.username'], config['connection.password']),
     };
     const engine = new SearchEngine(endpoint, config['connection.url'], config['connection.compression']);
-    await probeDestination(() => engine.ping(), log);
+    await probeDestination(() => engine.ping(), logger);
     const bulk = bulkOptions(config);
     const mustExist = !['disabled', 'index'].includes(config['external.resource.usage']);
     const creates = mustExist ? 'nothing' : bulk.streams ? 'stream' : 'index';
@@ -210,7 +211,7 @@ export const search = defineSink({
       }),
       maxRequestBytes: config['bulk.size.bytes'] < 0 ? Number.MAX_SAFE_INTEGER : config['bulk.size.bytes'],
       overwrites: conflictBehavior(config) === 'overwrite',
-      reject: rejectionPolicy(config, (message) => log(message, 'warn')),
+      reject: rejectionPolicy(config, logger),
     });
   },
 });
@@ -255,10 +256,7 @@ function bulkOptions(config: SearchConfig): BulkOptions {
   };
 }
 
-function rejectionPolicy(
-  config: SearchConfig,
-  warn: (message: string) => void,
-): SearchWriterOptions['reject'] {
+function rejectionPolicy(config: SearchConfig, logger: ConnectorLogger): SearchWriterOptions['reject'] {
   const behaviors: Readonly<Record<Rejection, string>> = {
     null: 'fail',
     invalid: config['drop.invalid.message'] ? 'warn' : 'fail',
@@ -271,10 +269,13 @@ function rejectionPolicy(
     // Confluent's sink also sends skipped records to the dead-letter queue.
     if (behavior === 'fail' || behavior === 'report' || (hasDeadLetters && kind !== 'conflict'))
       reject(record, error);
-    else if (behavior === 'warn')
-      warn(
-        `Skipped the record of ${record.topic}-${record.partition} at offset ${record.offset}: ${error.message}`,
+    else if (behavior === 'warn') {
+      const { topic, partition, offset } = record;
+      logger.warn(
+        { event: 'sink.records_skipped', topic, partition, offset, count: 1, reason: error.message },
+        'records skipped',
       );
+    }
   };
 }
 

@@ -5,6 +5,7 @@ import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
 import type { SourceOffsets, SourceOffset } from '../../source/source-offsets.ts';
 import { LogFollower } from './log-follower.ts';
+import { createConnectorLogger, formatLogEvent } from '../../connector-log.ts';
 
 const LOG = '/logs/access.log';
 
@@ -51,7 +52,7 @@ class LogFixture {
         return Promise.resolve();
       },
       rejectLongLine: (path: string) => void this.logged.push(`long line in ${path}`),
-      log: (message: string) => void this.logged.push(message),
+      logger: createConnectorLogger('', (event) => this.logged.push(formatLogEvent(event))),
     };
     return new LogFollower({ reader, offsets, patterns: this.patterns, fromEnd });
   }
@@ -185,7 +186,10 @@ void test('logs a message if the old file was deleted before it was fully read',
   await fixture.disk.remove(LOG);
   await fixture.write(LOG, 'another file');
   assert.deepEqual(await fixture.pollAll(), ['another file']);
-  assert.match(fixture.logged.join(), /access.log was replaced.*after byte 4 were not read/);
+  assert.match(
+    fixture.logged.join(),
+    /rotated file not found.*were not read \(path=\S*access.log position=4\)/,
+  );
 });
 
 void test("resumes from an offset stored by Kafka Connect's file source", async () => {
@@ -200,7 +204,7 @@ void test('retries lines that could not be stored', async () => {
   await fixture.write(LOG, 'one');
   fixture.down = true;
   assert.deepEqual(await fixture.pollAll(), []);
-  assert.deepEqual(fixture.logged, ['no broker. The connector will retry.']);
+  assert.deepEqual(fixture.logged, [`following the file failed, will retry (path=${LOG}): no broker`]);
   fixture.down = false;
   assert.deepEqual(await fixture.pollAll(), ['one']);
 });

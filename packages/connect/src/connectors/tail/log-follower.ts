@@ -11,9 +11,10 @@ import { createHash } from 'node:crypto';
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import { ConnectorFailure } from '../../connector.ts';
-import { asSentence, errorMessage } from '../../sink/retry.ts';
+import { errorMessage } from '../../sink/retry.ts';
 import type { SourceOffsets } from '../../source/source-offsets.ts';
 import { findFiles, type LogFile, type LogFiles } from './log-files.ts';
+import type { ConnectorLogger } from '../../connector-log.ts';
 
 // Follows one log by its path. That covers the file currently at the path, and earlier files that may have
 // unread lines.
@@ -59,7 +60,7 @@ export interface LogReader {
   readonly store: (path: string, lines: Uint8Array) => Promise<void>;
   /** Receives the start of a line that does not fit the buffer. If it returns, the line is skipped. */
   readonly rejectLongLine: (path: string, start: Uint8Array) => void;
-  readonly log: (message: string) => void;
+  readonly logger: ConnectorLogger;
 }
 
 interface TrackedFile extends LogPosition {
@@ -185,9 +186,9 @@ export class FollowedLog {
     await tracked.file?.close();
     if (file !== undefined) return { ...tracked, file };
     if (tracked.position > 0)
-      this.#reader.log(
-        `${this.path} was replaced, and the old file is not in the same directory. Any lines after ` +
-          `byte ${tracked.position} were not read.`,
+      this.#reader.logger.info(
+        { event: 'tail.rotated_file_missing', path: this.path, position: tracked.position },
+        'rotated file not found, any lines after this byte position were not read',
       );
     return undefined;
   }
@@ -301,7 +302,10 @@ export class LogFollower {
       if (error instanceof ConnectorFailure) throw error;
       const message = errorMessage(error);
       if (signal?.aborted !== true && message !== this.#errors.get(path))
-        reader.log(`${asSentence(message)} The connector will retry.`);
+        reader.logger.info(
+          { event: 'tail.retrying', path, reason: message },
+          'following the file failed, will retry',
+        );
       errors.set(path, message);
     };
     for (const path of await findFiles(reader.files, patterns, onError))

@@ -57,7 +57,7 @@ export const tail = defineSource({
         files: nodeLogFiles({ roots: config['follow.symlinks'] ? undefined : roots, allowedPaths }),
         now: () => clock.monotonic(),
         buffer: new Uint8Array(config['max.line.bytes']),
-        log: context.log,
+        logger: context.logger,
         ...lineSender(context),
       },
       offsets: await context.offsets(),
@@ -77,14 +77,15 @@ const MAX_PENDING_SENDS = 10_000;
 function lineSender({
   config,
   send,
-  log,
+  logger,
 }: SourceContext<typeof CONFIG_DEF>): Pick<LogReader, 'store' | 'rejectLongLine'> {
   const reject = (path: string, line: string, error: unknown): void => {
     // JSON escapes the control characters with which a line could forge log entries or drive a terminal.
     const message = JSON.stringify(
       `${asSentence(errorMessage(error))} The line starts with: ${line.slice(0, MAX_SHOWN)}`,
     );
-    if (config['errors.tolerance'] === 'all') return log(`skipped a line of ${path}: ${message}`);
+    if (config['errors.tolerance'] === 'all')
+      return logger.info({ event: 'tail.line_skipped', path, reason: message }, 'line skipped');
     throw new ConnectorFailure(
       `Cannot send a line of ${path}: ${message}. To skip such lines, set errors.tolerance=all.`,
       { cause: error },

@@ -158,7 +158,7 @@ function urlPart(name: string, text: string | undefined): string {
   return encoded;
 }
 
-export interface WebhookWriterOptions extends Pick<SinkContext<never>, 'name' | 'produce' | 'log'> {
+export interface WebhookWriterOptions extends Pick<SinkContext<never>, 'name' | 'produce' | 'logger'> {
   readonly config: WebhookConfig;
   readonly clock: Clock;
   readonly endpoint: HttpEndpoint;
@@ -195,7 +195,7 @@ export class WebhookWriter implements SinkWriter {
   }
 
   async write(records: readonly SinkRecord[], { reject, signal }: WriteContext): Promise<void> {
-    const { requests, config, log } = this.#options;
+    const { requests, config, logger } = this.#options;
     const messages = records.flatMap((record) =>
       this.#outcomes.has(record) ? [] : (this.#toMessage(record) ?? []),
     );
@@ -210,19 +210,27 @@ export class WebhookWriter implements SinkWriter {
       const outcome = this.#outcomes.get(record);
       if (!(outcome instanceof Error)) continue;
       if (config['behavior.on.error'] === 'fail') reject(record, outcome);
-      else if (config['behavior.on.error'] === 'log')
-        log(`Skipped ${describe(record)}: ${outcome.message}`, 'warn');
+      else if (config['behavior.on.error'] === 'log') {
+        const { topic, partition, offset } = record;
+        logger.warn(
+          { event: 'sink.records_skipped', topic, partition, offset, count: 1, reason: outcome.message },
+          'records skipped',
+        );
+      }
     }
   }
 
   #toMessage(record: SinkRecord): Message | undefined {
-    const { requests, config, log } = this.#options;
+    const { requests, config, logger } = this.#options;
     const nulls = record.value === null ? config['behavior.on.null.values'] : undefined;
     try {
       if (nulls === 'fail')
         throw new RecordError('The value is null. Set "behavior.on.null.values" to ignore or delete.');
       if (nulls !== 'ignore' && nulls !== 'log') return requests.toMessage(record);
-      if (nulls === 'log') log(`Skipped ${describe(record)}: the value is null.`);
+      if (nulls === 'log') {
+        const { topic, partition, offset } = record;
+        logger.info({ event: 'sink.tombstone_skipped', topic, partition, offset }, 'tombstone skipped');
+      }
       this.#outcomes.set(record, null);
     } catch (error) {
       if (!(error instanceof RecordError || error instanceof DataError)) throw error;
@@ -340,8 +348,4 @@ const MAX_RESPONSE_BYTES = 65_536;
 
 function isTransient(status: number): boolean {
   return status >= 500 || status === 408 || status === 425 || status === 429;
-}
-
-function describe({ topic, partition, offset }: SinkRecord): string {
-  return `the record of ${topic}-${partition} at offset ${offset}`;
 }

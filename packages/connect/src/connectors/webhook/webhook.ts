@@ -59,7 +59,7 @@ export const webhook = defineSink({
   batchSize: ({ 'batch.max.size': size }) => size * Math.ceil(MIN_RECORDS_PER_WRITE / size),
   // The writer applies max.retries to each request, because behavior.on.error decides what follows.
   retryPolicy: (config) => ({ initialBackoffMs: config['retry.backoff.ms'] }),
-  async open({ name, config, clock, log, produce }) {
+  async open({ name, config, clock, logger, produce }) {
     const requests = new WebhookRequests(config);
     const endpoint = {
       displayName: 'The receiver',
@@ -70,9 +70,9 @@ export const webhook = defineSink({
     };
     // Any response shows that the receiver is reachable.
     const probed = requests.isTemplate ? new URL(requests.url).origin : requests.url;
-    await probeDestination(() => exchange(endpoint, probed, { method: 'HEAD', redirect: 'manual' }), log);
+    await probeDestination(() => exchange(endpoint, probed, { method: 'HEAD', redirect: 'manual' }), logger);
     const oauth = authType(config) === 'oauth2' ? createOAuthClient(config, endpoint) : undefined;
-    return new WebhookWriter({ name, config, clock, log, produce, endpoint, requests, oauth });
+    return new WebhookWriter({ name, config, clock, logger, produce, endpoint, requests, oauth });
   },
 });
 
