@@ -1,12 +1,13 @@
-/* Latency at a fixed pace, measured with librdkafka: a producer and a consumer in one process, one clock.
+/*
+ * Measures latency at a fixed rate with librdkafka. The producer and the consumer share a process and a
+ * clock.
  *
  *     paced-latency HOST:PORT TOPIC RECORDS_PER_SECOND RECORD_BYTES WARMUP_SECONDS SECONDS [KEYS]
  *
- * Every record carries the moment at which it was due. Latency counts from there, not from when it was really handed over,
- * so that a stall counts for every record it held up. Sends sleep until they are due and never spin: on a pinned core a
- * spinning producer would hold up the consumer. linger.ms=0, acks=all, partition 0; otherwise librdkafka's defaults.
- * With KEYS each record has one of that many keys, in an order that repeats no sooner than all have been used; without, none.
- * Prints one JSON object, milliseconds.
+ * Latency is measured from each record's scheduled send time, which avoids coordinated omission. The producer
+ * sleeps instead of spinning, because it shares a pinned core with the consumer. It writes to partition 0
+ * with linger.ms=0 and acks=all. With KEYS, records cycle through that many keys; otherwise they have no key.
+ * Prints one JSON object, with times in milliseconds.
  */
 #include <errno.h>
 #include <pthread.h>
@@ -19,7 +20,7 @@
 #include "rdkafka.h"
 
 #define DRAIN_SECONDS 30
-#define PRIMING INT64_MIN /* carried by the records that only show that the consumer is there */
+#define PRIMING INT64_MIN /* marks records that only check that the consumer is ready */
 
 struct series {
         int64_t *ns;
@@ -122,7 +123,7 @@ static void send_one(rd_kafka_t *rk, const char *topic, char *payload, size_t si
         char key[24];
         int key_size = 0;
         memcpy(payload, &due, sizeof(due));
-        if (keys > 0) /* a stride that is prime: neighbours in the log have keys far apart */
+        if (keys > 0) /* a prime stride gives adjacent records distant keys */
                 key_size = snprintf(key, sizeof(key), "key-%llu", (unsigned long long)(sent++ * 7919 % keys));
         rd_kafka_resp_err_t err = rd_kafka_producev(
             rk, RD_KAFKA_V_TOPIC(topic), RD_KAFKA_V_PARTITION(0), RD_KAFKA_V_VALUE(payload, size),
@@ -138,8 +139,10 @@ static void sleep_until(int64_t ns) {
                 ;
 }
 
-/* Sends `count` records at the pace and waits until all of them are back: what a warm-up left behind in the server is not
- * counted against what follows. */
+/*
+ * Sends `count` records at the configured rate and waits until all are consumed, so that a backlog from the
+ * warm-up does not affect the measurement.
+ */
 static void send_paced(rd_kafka_t *rk, const char *topic, char *payload, size_t size, int64_t per_second, size_t count) {
         int64_t start = now_ns() + 100000000;
         size_t expected = consumed + count;

@@ -1,10 +1,11 @@
-/* Small transactions one after the other, measured with librdkafka: how many a second, and how long a commit takes.
+/*
+ * Measures the rate and commit latency of small sequential transactions with librdkafka.
  *
  *     transaction-rate HOST:PORT TOPIC RECORDS_PER_TRANSACTION RECORD_BYTES WARMUP_SECONDS SECONDS
  *
- * begin, produce RECORDS_PER_TRANSACTION records to partitions in turn, commit (which flushes first), and again. The commit's time is that of
- * rd_kafka_commit_transaction alone: from the last produce to the coordinator's word that all of it counts. linger.ms=0; otherwise librdkafka's
- * defaults. Prints one JSON object, milliseconds.
+ * Each transaction produces its records round-robin over the partitions, with linger.ms=0. Commit latency is
+ * the duration of rd_kafka_commit_transaction, which includes flushing the records. Prints one JSON object,
+ * with times in milliseconds.
  */
 #include <stdint.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
-"""Compares stored records with their inputs. It shares no code with the connectors: the meaning of each logical
-type is defined here again, from its name.
+"""Compares stored records with their inputs. It shares no code with the connectors: the meaning of each
+logical type is defined here again, from its name.
 
-Usage: compare.py JOBS.json. A job is {location, inputs: [{id, field, schema, value}]}. The output has one list per
-job, with {id, type, difference, converted} for each stored record.
+Usage: compare.py JOBS.json. A job is {location, inputs: [{id, field, schema, value}]}. The output has one
+list per job, with {id, type, difference, converted} for each stored record.
 """
 import base64
 import decimal
@@ -38,7 +38,7 @@ def temporal_kind(name):
 
 
 def parse_temporal(text, kind):
-    """Parses ISO 8601 as our JSON, Debezium and PostgreSQL write it. Returns None if it is not of that kind."""
+    """Parses ISO 8601 as our JSON, Debezium and PostgreSQL write it. Returns None for another kind."""
 
     def clock(hours, minutes, seconds):
         return int((Decimal(hours or 0) * 3600 + Decimal(minutes or 0) * 60 + Decimal(seconds or 0)) * 10**9)
@@ -169,7 +169,7 @@ def same_indexed(stored, field):
 
 
 def converted_to_column(expected, actual, column):
-    """Checks a schemaless value whose type differs from its PostgreSQL column. See destinations.md, "Strings"."""
+    """Checks a schemaless value whose type differs from its column's. See destinations.md, "Strings"."""
     if column == "text":
         return same_json_or_text(expected, actual)
     if column == "boolean" and isinstance(expected, str):

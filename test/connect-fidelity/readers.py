@@ -163,7 +163,7 @@ def read_avro(path):
         return kind if isinstance(kind, str) else kind.get("logicalType") or type_name(kind["type"])
 
     def with_nano_times(kind, value):
-        """Avro has no time of day in nanoseconds. The file must name that type in the property `connect.name`."""
+        """Avro has no time of day in nanoseconds. The file must name that type in `connect.name`."""
         if value is None or isinstance(kind, str):
             return value
         if isinstance(kind, list):

@@ -1,5 +1,4 @@
-// Kafka Connect's own distributed worker, as its distribution starts it, that ends when its standard input does: it must not outlive
-// the test that started it.
+// Runs Kafka Connect's distributed worker, and exits when stdin closes so that it cannot outlive the test.
 //
 //   ConnectWorker WORKER.PROPERTIES
 import java.io.IOException;
@@ -11,7 +10,7 @@ public final class ConnectWorker {
       try {
         while (System.in.read() >= 0) {}
       } catch (IOException e) {
-        // The end, too.
+        // Treat a read error as EOF.
       }
       System.exit(0);
     });

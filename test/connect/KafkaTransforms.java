@@ -1,10 +1,14 @@
-// What Apache Kafka's own transforms make of records: writes the answers into
+// Records the results of Apache Kafka's transforms for
 // packages/connect/src/transforms/kafka-transforms.golden.jsonl.
 //
 //   java -cp 'KAFKA_LIBS/*' KafkaTransforms.java < kafka-transforms.golden.jsonl > new.jsonl
 //
-// Each line is a case, whose "kafka" is written anew: {"settings": {"transforms": "a", "transforms.a.type": ...}, "record": {...}}. Keys and
-// values are in Connect's envelope. {"class": ...} asks for the names and defaults of a transform's settings.
+// Each line is one case, and its "kafka" field is overwritten:
+//
+//   {"settings": {"transforms": "a", "transforms.a.type": ...}, "record": {...}}
+//
+// Keys and values use Connect's JSON envelope. A case of the form {"class": ...} records the names and
+// defaults of that transform's configs.
 
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.ArrayNode;

@@ -1,4 +1,7 @@
-"""Reads Parquet and Avro files, in the order given, and prints each record as a line of JSON: whole numbers as text, times as "time" and ms since 1970."""
+"""Prints each record of the given Parquet and Avro files as a line of JSON.
+
+Integers are printed as strings, and timestamps as "time" followed by milliseconds since the Unix epoch.
+"""
 import datetime
 import json
 import sys
@@ -8,7 +11,7 @@ EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
 
 def plain(value):
     if isinstance(value, datetime.datetime):
-        # Fails where the file does not say that its times are of UTC.
+        # Fails unless the file marks its timestamps as UTC.
         return f"time {(value - EPOCH) // datetime.timedelta(milliseconds=1)}"
     return str(value) if type(value) is int else value
 

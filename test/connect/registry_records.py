@@ -1,7 +1,7 @@
-"""Records with a schema registry by Confluent's client for Python, as lines "FORMAT BASE64".
+"""Writes and reads schema registry records with Confluent's Python client, as "FORMAT BASE64" lines.
 
-registry_records.py URL write            prints one record of each format
-registry_records.py URL read < records   prints what it reads in them, as JSON
+    registry_records.py URL write            prints one record in each format
+    registry_records.py URL read < records   prints the decoded records as JSON
 """
 import base64
 import datetime

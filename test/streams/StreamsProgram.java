@@ -1,13 +1,12 @@
-// What Kafka Streams programs mostly do, with processing.guarantee=exactly_once_v2 and several threads.
+// Two typical Kafka Streams applications, with processing.guarantee=exactly_once_v2 and several threads.
 //
-//   StreamsProgram word-count|join BOOTSTRAP NAME STATE_FOLDER classic|streams
+//   StreamsProgram word-count|join BOOTSTRAP NAME STATE_DIR classic|streams
 //
-//   word-count   topic NAME-lines: lines of words. Topic NAME-counts: after every word its count so far.
-//   join         topics NAME-left and NAME-right, joined by key where their times are at most a second apart. Topic NAME-pairs:
-//                "left|right".
+//   word-count   reads lines from NAME-lines, and writes each word's running count to NAME-counts
+//   join         joins NAME-left and NAME-right by key within one second; writes "left|right" to NAME-pairs
 //
-// Says "DONE n" now and then, n records more having gone through; ends when its standard input does, with a last line of figures.
-// State is kept in RocksDB; "rocksdb" or "in-memory" as the first line says which, where RocksDB's native library cannot be loaded.
+// The first output line names the state store: "rocksdb", or "in-memory" if RocksDB's native library cannot
+// be loaded. "DONE n" reports n more processed records. When stdin closes, it prints statistics and exits.
 import java.time.Duration;
 import java.util.List;
 import java.util.Properties;
@@ -25,9 +24,9 @@ import org.rocksdb.RocksDB;
 public final class StreamsProgram {
   private static final int THREADS = 3;
   private static final int TELL_EVERY_MS = 20;
-  /** As in the test that knows which pairs there must be. */
+  /** Must match the window with which the test computes the expected pairs. */
   private static final Duration APART = Duration.ofSeconds(1);
-  /** Longer than the times of all records together: none is ever late, whatever the order in which partitions are read. */
+  /** Exceeds the time span of the input, so no record is late in any partition read order. */
   private static final Duration GRACE = Duration.ofDays(1);
 
   public static void main(String[] args) throws Exception {
@@ -63,9 +62,9 @@ public final class StreamsProgram {
     settings.put(StreamsConfig.DEFAULT_KEY_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
     settings.put(StreamsConfig.DEFAULT_VALUE_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
     settings.put(StreamsConfig.GROUP_PROTOCOL_CONFIG, protocol);
-    // A program that was killed is missed sooner than after 45 s; in groups of the new protocol the broker says when.
+    // Detect a killed instance sooner than the default 45 s. Streams groups use the broker's timeout.
     if (protocol.equals("classic")) settings.put(StreamsConfig.consumerPrefix("session.timeout.ms"), 10_000);
-    // Every update is to be seen, not the last one of some time.
+    // Disable the cache, so that every update is emitted.
     settings.put(StreamsConfig.STATESTORE_CACHE_MAX_BYTES_CONFIG, 0);
     try {
       RocksDB.loadLibrary();
@@ -111,7 +110,7 @@ public final class StreamsProgram {
           told = now;
         }
       } catch (InterruptedException end) {
-        // Nothing more to tell.
+        // Stop reporting progress.
       }
     });
     teller.setDaemon(true);

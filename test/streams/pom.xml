@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Kafka Streams, with the RocksDB that it keeps its state in. -->
+<!-- Kafka Streams and RocksDB. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>moldau.streams</groupId>

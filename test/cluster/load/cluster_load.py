@@ -1,6 +1,8 @@
-"""Load by confluent-kafka (librdkafka): what java/ClusterLoad.java does, by another client.
+"""Generates load with confluent-kafka (librdkafka). It is the equivalent of java/ClusterLoad.java.
 
-    cluster_load.py BOOTSTRAP NAME PARTITIONS RATE    stdin: a line ends the writers, its end the reader
+    cluster_load.py BOOTSTRAP NAME PARTITIONS RATE
+
+A line on stdin stops the producers. Closing stdin stops the consumer.
 """
 
 import random
@@ -46,7 +48,7 @@ def value(number):
 
 def idempotent():
     settings = {"enable.idempotence": True, "message.timeout.ms": 120000, "linger.ms": 5}
-    # When and why it took a new epoch: what is unacknowledged then is sent as new, and may be there twice.
+    # Logs epoch bumps. After a bump, unacknowledged records are resent as new and may be duplicated.
     return Producer({**COMMON, **settings, "debug": "eos", "log_level": 7})
 
 
@@ -75,7 +77,7 @@ def write():
         try:
             producer.produce("plain", value(mine), f"{writer}/{mine}", mine % partitions, on_delivery=stored)
         except KafkaException as error:
-            # A producer that is dead for good: another one, which is another writer.
+            # Replace a producer that failed fatally. The new one reports under a new name.
             say("E", writer, error)
             waiting.release()
             producer.flush(PATIENCE_S)
@@ -95,7 +97,7 @@ def transactional():
 
 
 def until_in_time(call):
-    """These calls may be repeated after a time-out, and have to be: what they began goes on."""
+    """Retries a transactional call after a timeout. This is required, because the operation continues."""
     while True:
         try:
             return call(PATIENCE_S)
@@ -131,8 +133,9 @@ def write_in_transactions():
                 under_way += 1
                 producer.produce("moved", value(number), f"{writer}/{number}", number % partitions, on_delivery=stored)
             committing = chance.random() >= ABORTED
-            # An abort that overtakes the adding of partitions to a coordinator that has just moved is refused for good: INVALID_TXN_STATE.
-            # Not by flush(): librdkafka asks for answers without a pause then, and takes the processor from everybody.
+            # Wait for deliveries first. An abort that overtakes AddPartitionsToTxn after a coordinator change
+            # fails fatally with INVALID_TXN_STATE. Avoid flush(), which busy-polls and starves the other
+            # processes.
             while under_way > 0:
                 producer.poll(0.1)
             until_in_time(producer.commit_transaction if committing else producer.abort_transaction)
@@ -146,7 +149,7 @@ def write_in_transactions():
                 until_in_time(producer.abort_transaction)
                 say("X", writer, first, end - 1)
             except KafkaException as fatal:
-                # Nobody knows how a commit under way has ended.
+                # The outcome of an in-flight commit is unknown.
                 producer = transactional()
                 say(*(("U", writer, first, end - 1, fatal) if committing else ("X", writer, first, end - 1)))
         number = end
@@ -183,7 +186,7 @@ def consume():
                 say("C", name, f"{one.topic}-{one.partition}", one.offset)
         except KafkaException as error:
             say("E", name, error)
-        # After a failure, too: partitions may have gone, and come back to be read from an earlier offset.
+        # Also after a failure, because a reassigned partition may restart from an earlier offset.
         done = {}
         committed = time.monotonic()
     consumer.close()

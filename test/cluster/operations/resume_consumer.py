@@ -1,4 +1,4 @@
-"""Resumes partition 0 at OFFSET of leader EPOCH, and prints the first error or record that librdkafka returns."""
+"""Resumes partition 0 at OFFSET of leader EPOCH, and prints librdkafka's first error or record."""
 import sys
 
 from confluent_kafka import Consumer, TopicPartition

@@ -92,7 +92,7 @@ public final class BrokerView {
         return new KafkaConfig(all, false);
     }
 
-    /** A controller can only be asked for the topic ids; iterating over the controllers finds none to wait for. */
+    /** Supports only the topic id lookup. Iterating over the controllers yields none. */
     public static Map<Integer, ControllerServer> controllers(ClusterInstance cluster) {
         return new AbstractMap<>() {
             @Override

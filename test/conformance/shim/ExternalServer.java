@@ -43,7 +43,7 @@ public final class ExternalServer {
         return Stream.of(bootstrap.split(",")).map(a -> Integer.valueOf(a.substring(a.lastIndexOf(':') + 1))).toList();
     }
 
-    /** Fails the running test, even if it catches the exception: it needs something that no external broker has. */
+    /** Fails a test that needs a feature of an in-process broker, even if it catches the exception. */
     public static RuntimeException unsupported(String need) {
         if (unsupported == null) unsupported = need;
         return new org.opentest4j.TestAbortedException(need);

@@ -31,13 +31,13 @@ import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 
 /**
- * Replaces Apache's class of this name, so it must come first on the class path. A @ClusterTest then runs against
- * external brokers instead of brokers inside this JVM.
+ * Replaces Apache's class of this name, so it must come first on the class path. A @ClusterTest then runs
+ * against external brokers instead of brokers inside this JVM.
  */
 public class RaftClusterInvocationContext implements TestTemplateInvocationContext {
     private final String name;
     private final ClusterConfig config;
-    private final boolean duplicate;   // the same test again with another layout of the (invisible) controllers
+    private final boolean duplicate;   // a repeat of a test that differs only in the controller layout
 
     public RaftClusterInvocationContext(String name, ClusterConfig config, boolean isCombined) {
         this.name = name;
@@ -91,7 +91,7 @@ public class RaftClusterInvocationContext implements TestTemplateInvocationConte
             if (!config.features().isEmpty()) setFeatures();
         }
 
-        /** Per-server overrides (brokers from 0, controllers from 3000). Supported only if all servers agree. */
+        /** Per-server overrides (brokers from 0, controllers from 3000). All servers must agree. */
         private Map<String, String> perServerProperties() {
             Map<Integer, Map<String, String>> given = config.perServerOverrideProperties();
             Map<String, String> all = new HashMap<>(given.getOrDefault(0, Map.of()));
@@ -251,7 +251,7 @@ public class RaftClusterInvocationContext implements TestTemplateInvocationConte
 
         @Override
         public void ensureConsistentMetadata() throws InterruptedException {
-            Thread.sleep(300);   // nothing on the wire says that every broker has caught up
+            Thread.sleep(300);   // the protocol cannot confirm that all brokers have caught up
         }
 
         @Override

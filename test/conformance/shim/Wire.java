@@ -14,7 +14,7 @@ import java.util.concurrent.TimeUnit;
 public final class Wire {
     private static final short VERSION = 9;
 
-    /** The topic's partitions with a leader, as one broker sees them; empty: topic unknown. */
+    /** Returns the topic's partitions that have a leader, according to one broker. Empty if unknown. */
     static List<MetadataResponse.PartitionMetadata> ledPartitions(int port, String topic) throws IOException {
         RequestHeader header = new RequestHeader(ApiKeys.METADATA, VERSION, "conformance", 1);
         MetadataRequest request = new MetadataRequest(new MetadataRequestData().setAllowAutoTopicCreation(false)

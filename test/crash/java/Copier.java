@@ -1,10 +1,10 @@
-// A transactional copier, consume-transform-produce: every record of a topic goes into the same partition of another one, in
-// transactions that carry the offsets of what was read (KIP-447: fenced by the group's metadata, not by a transactional id that stays).
+// Copies every record to the same partition of another topic, in consume-transform-produce transactions.
+// Fencing relies on the group metadata (KIP-447), not on a stable transactional id.
 //
 //   Copier BOOTSTRAP GROUP FROM TO SEED
 //
-// Random batches, random aborts and, once, a transaction that is left open for the broker to time out. Says "COPIED n" after every
-// commit; ends when its standard input does, with a last line of figures.
+// Batch sizes and aborts are random, and one transaction is left open until the broker times it out. Prints
+// "COPIED n" after each commit. When stdin closes, it prints statistics and exits.
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
@@ -62,7 +62,7 @@ public final class Copier {
       try {
         while (System.in.read() >= 0) {}
       } catch (java.io.IOException e) {
-        // The end, too.
+        // Treat a read error as EOF.
       }
       stopped = true;
     });
@@ -77,7 +77,7 @@ public final class Copier {
         + " failed, " + copier.producers + " producers");
   }
 
-  /** A fresh transactional id each time: nothing but the group's metadata fences the one before. */
+  /** Uses a new transactional id, so only the group metadata fences the previous producer. */
   private void newProducer() {
     if (producer != null) producer.close(Duration.ZERO);
     producer = new KafkaProducer<>(
@@ -91,7 +91,7 @@ public final class Copier {
     untilInTime("init", producer::initTransactions);
   }
 
-  /** These calls may be repeated after a time-out, and have to be: what they began goes on. */
+  /** Retries a transactional call after a timeout. This is required, because the operation continues. */
   private static void untilInTime(String what, Runnable call) {
     while (true) {
       try {
@@ -121,7 +121,7 @@ public final class Copier {
     rewind();
   }
 
-  /** Whether the transaction was committed; false: it was aborted or abandoned, as chance would have it. */
+  /** Returns true if the transaction was committed, and false if it was randomly aborted or abandoned. */
   private boolean copy(ConsumerRecords<String, String> records) {
     producer.beginTransaction();
     Map<TopicPartition, OffsetAndMetadata> offsets = new HashMap<>();
@@ -148,7 +148,7 @@ public final class Copier {
     return true;
   }
 
-  /** An error of which the producer can recover ends with its transaction aborted; after any other, a new producer. */
+  /** Aborts the transaction after an abortable error. Replaces the producer after a fatal error. */
   private void recover() {
     try {
       untilInTime("abort", producer::abortTransaction);
@@ -157,7 +157,7 @@ public final class Copier {
     }
   }
 
-  /** Back to what the group has committed, which includes what a commit of unknown outcome turns out to have done. */
+  /** Seeks to the committed offsets, which reflect the outcome of any ambiguous commit. */
   private void rewind() {
     untilInTime("rewind", () -> {
       Map<TopicPartition, OffsetAndMetadata> committed = consumer.committed(consumer.assignment());

@@ -1,9 +1,10 @@
-// A member of a group that reads a topic: of a consumer group of the new protocol (KIP-848), or of a share group (KIP-932).
+// Reads a topic as a member of a consumer group (KIP-848) or a share group (KIP-932), until stdin closes.
 //
 //   GroupReader BOOTSTRAP consumer|share GROUP TOPIC SEED
 //
-// Says "GOT ms partition:offset ..." of what it was given, and "DONE ms partition:offset ..." once the broker has confirmed that these are done: committed, or accepted.
-// Now and then it gives a record back that it has for the first time. Ends when its standard input does.
+// Prints "GOT ms partition:offset ..." for received records, and "DONE ms partition:offset ..." once the
+// broker confirms their commit or acceptance. A share consumer occasionally releases a record on its first
+// delivery.
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -30,7 +31,7 @@ public final class GroupReader {
       try {
         while (System.in.read() >= 0) {}
       } catch (java.io.IOException e) {
-        // The end, too.
+        // Treat a read error as EOF.
       }
       stopped = true;
     });
@@ -57,7 +58,7 @@ public final class GroupReader {
           consumer.commitSync();
           say("DONE", places);
         } catch (KafkaException e) {
-          // Another member has the partition now, or the broker was away: what was read comes again.
+          // The partition was reassigned or the broker was unavailable. The records are redelivered.
           System.err.println("not committed: " + e);
         }
       }

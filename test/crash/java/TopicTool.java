@@ -1,12 +1,12 @@
-// Fills topics and reads them back with the official client, so that what a test believes of a topic does not come from our own code.
+// Writes and reads topics with the Java client, so that tests do not verify Moldau with Moldau's own code.
 //
-//   create BOOTSTRAP TOPIC PARTITIONS [SETTING=VALUE...]
-//   write BOOTSTRAP TOPIC                 stdin: partition, timestamp, key and value of a record, separated by tabs
+//   create BOOTSTRAP TOPIC PARTITIONS [CONFIG=VALUE...]
+//   write BOOTSTRAP TOPIC                 stdin: tab-separated partition, timestamp, key and value
 //   read BOOTSTRAP TOPIC COUNT SECONDS    read_committed; stdout: partition, offset, timestamp, key, value
 //   group BOOTSTRAP GROUP TOPIC SECONDS   waits until the group has committed the end of every partition
 //
-// `read` waits until there are COUNT records, then reads to the end as it then is, and fails while a transaction is open there: an end
-// that read_committed cannot reach means that a transaction hangs. Exit status 3: not within SECONDS.
+// `read` waits for COUNT records, then reads to the current log end offsets. A hanging transaction therefore
+// makes it time out. The exit status is 3 after a timeout.
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
@@ -63,7 +63,7 @@ public final class TopicTool {
     try (Admin admin = Admin.create(Map.of("bootstrap.servers", args[1]))) {
       admin.createTopics(List.of(topic.configs(settings))).all().get();
     } catch (ExecutionException e) {
-      // A broker that was killed before it could answer has made it all the same.
+      // The broker may have created the topic and been killed before it responded.
       if (!(e.getCause() instanceof TopicExistsException)) throw e;
     }
   }
@@ -108,7 +108,7 @@ public final class TopicTool {
       List<TopicPartition> partitions = partitions(consumer, topic);
       consumer.assign(partitions);
       consumer.seekToBeginning(partitions);
-      // Everything that was written, transactions still open included: what read_committed has to reach.
+      // The end offsets, including open transactions. The read_committed consumer must reach them.
       Map<TopicPartition, Long> last = null;
       for (;;) {
         for (var record : consumer.poll(Duration.ofMillis(PAUSE_MS))) records.add(record);

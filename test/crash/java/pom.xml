@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The official Java client: for the transactional copier, and for what writes and reads the topics of a test. -->
+<!-- The Java client, for the transactional copier and the topic tools. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>moldau.crash</groupId>

@@ -1,8 +1,8 @@
-"""The transactional copier with confluent-kafka (librdkafka): what java/Copier.java does, by another client.
+"""A transactional copier on confluent-kafka (librdkafka). It is the equivalent of java/Copier.java.
 
     copier.py BOOTSTRAP GROUP FROM TO SEED
 
-Says "COPIED n" after every commit; ends when its standard input does, with a last line of figures.
+Prints "COPIED n" after each commit. When stdin closes, it prints statistics and exits.
 """
 
 import random
@@ -14,8 +14,9 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaExcepti
 
 ABORTED = 0.1
 PATIENCE_S = 30
-# Both clients keep the brokers that they know while all of these are away. Else librdkafka 2.16 forgets them, and a request that waits
-# for the coordinator of the group waits forever: send_offsets_to_transaction never returns (librdkafka issue 5511), whoever the broker is.
+# Keep the known brokers while all of them are down. Otherwise librdkafka 2.16 discards them, and
+# send_offsets_to_transaction waits forever for the group coordinator, with any broker implementation
+# (librdkafka issue 5511).
 KEEP_BROKERS = {"metadata.recovery.strategy": "none", "log_level": 2}
 stopped = threading.Event()
 
@@ -42,7 +43,7 @@ class Copier:
         self.new_producer()
 
     def new_producer(self):
-        """A fresh transactional id each time: nothing but the group's metadata fences the one before."""
+        """Uses a new transactional id, so only the group metadata fences the previous producer."""
         self.producer = Producer(
             {
                 "bootstrap.servers": self.bootstrap,
@@ -71,7 +72,7 @@ class Copier:
         self.rewind()
 
     def copy(self, records):
-        """Whether the transaction was committed; False: it was aborted, as chance would have it."""
+        """Returns True if the transaction was committed, and False if it was randomly aborted."""
         self.producer.begin_transaction()
         offsets = {}
         for record in records:
@@ -92,7 +93,7 @@ class Copier:
         return True
 
     def recover(self, error):
-        """An error of which the producer can recover ends with its transaction aborted; after any other, a new producer."""
+        """Aborts the transaction after an abortable error. Replaces the producer after a fatal error."""
         if error.fatal():
             self.new_producer()
             return
@@ -102,7 +103,7 @@ class Copier:
             self.new_producer()
 
     def rewind(self):
-        """Back to what the group has committed, which includes what a commit of unknown outcome turns out to have done."""
+        """Seeks to the committed offsets, which reflect the outcome of any ambiguous commit."""
         while not stopped.is_set():
             try:
                 for partition in self.consumer.committed(self.consumer.assignment(), timeout=PATIENCE_S):
@@ -113,19 +114,19 @@ class Copier:
                     self.consumer.seek(partition)
                 return
             except KafkaException as error:
-                # The broker is away, a transaction is still open, or a rebalance has taken the partition meanwhile.
+                # The broker is unavailable, a transaction is still open, or the partition was reassigned.
                 print(f"rewind: {error}", file=sys.stderr, flush=True)
                 stopped.wait(0.1)
 
 
 def until_in_time(call, *arguments):
-    """These calls may be repeated after a time-out, and have to be: what they began goes on."""
+    """Retries a transactional call after a timeout. This is required, because the operation continues."""
     while True:
         try:
             return call(*arguments, PATIENCE_S)
         except KafkaException as error:
             print(f"{call.__name__}: {error}", file=sys.stderr, flush=True)
-            # A conflict: a call that was not brought to its end is in the way, and stays there.
+            # _CONFLICT means that an earlier call never completed. The producer cannot recover from that.
             failure = error.args[0]
             if stopped.is_set() or failure.code() == KafkaError._CONFLICT or not failure.retriable():
                 raise

@@ -25,11 +25,11 @@ import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /**
- * Fills a broker and says what is in it, for the adoption of a Kafka folder.
+ * Writes and dumps test data for the `moldau adopt` test.
  *
- *   fill BOOTSTRAP    topics, records in every codec, transactions, commits of groups, deleted records
- *   read BOOTSTRAP    everything that a client can see of it, one line each, in a fixed order
- *   more BOOTSTRAP    a few records more in every codec, by an idempotent producer and in a transaction
+ *   fill BOOTSTRAP    creates topics, records in every codec, transactions, group offsets and deletions
+ *   read BOOTSTRAP    prints everything that a client can see, one item per line, in a fixed order
+ *   more BOOTSTRAP    appends records in every codec, idempotently and in a transaction
  */
 public final class AdoptTool {
     private static final String[] CODECS = {"none", "gzip", "snappy", "lz4", "zstd"};
@@ -98,7 +98,7 @@ public final class AdoptTool {
         Properties properties = client(bootstrap);
         properties.put("compression.type", codec);
         properties.put("enable.idempotence", "true");
-        // A topic that was just made refuses its first batch at times; a second in flight would then overtake it.
+        // A new topic sometimes rejects the first batch. A second in-flight batch would then overtake it.
         properties.put("max.in.flight.requests.per.connection", "1");
         properties.put("linger.ms", "2");
         properties.put("batch.size", "4000");

@@ -1,4 +1,5 @@
-// The franz-go agent: `franz-go HOST:PORT[,HOST:PORT...] [SECURITY]`. What it says and hears is in ../agent/agent-messages.ts.
+// The franz-go agent: `franz-go HOST:PORT[,HOST:PORT...] [SECURITY]`. ../agent/agent-messages.ts defines its
+// protocol.
 package main
 
 import (
@@ -20,14 +21,14 @@ import (
 const requestTime = 30 * time.Second
 
 var (
-	common  []kgo.Opt // how every client of this process reaches the brokers
+	common  []kgo.Opt // connection options for every client in this process
 	admin   *kadm.Client
 	joined  *member
 	out     = bufio.NewWriter(os.Stdout)
 	outLock sync.Mutex
 )
 
-// order is any operation with any of its arguments.
+// request holds an operation and the arguments of all operations.
 type order struct {
 	ID               int64            `json:"id"`
 	Op               string           `json:"op"`
@@ -45,7 +46,7 @@ type order struct {
 	StartAt          map[string]int64 `json:"startAt"`
 }
 
-// say writes one line; the rebalance callbacks come from other goroutines.
+// emit writes one line. Rebalance callbacks call it from other goroutines.
 func say(message any) {
 	outLock.Lock()
 	defer outLock.Unlock()

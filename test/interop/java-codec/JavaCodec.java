@@ -27,14 +27,16 @@ import org.apache.kafka.common.record.internal.BaseRecords;
 import org.apache.kafka.common.record.internal.MemoryRecords;
 
 /**
- * Kafka's own codecs behind a pipe. Each request on stdin gets one answer on stdout, in order; sizes are int32.
+ * Exposes Kafka's message codecs over a pipe. Each request on stdin gets one response on stdout, in order.
+ * Sizes are int32.
  *
- *   request: size, op (1 byte), message name (writeUTF), version (int16), then
- *            'G' a seed (int64): encode a random message      'E' bytes: decode them and encode again
- *   answer:  size, 0 and the encoded bytes, or 1 and what went wrong
+ *   request:  size, op (1 byte), message name (writeUTF), version (int16), then
+ *             'G' and a seed (int64): encode a random message
+ *             'E' and bytes: decode and re-encode them
+ *   response: size, then 0 and the encoded bytes, or 1 and an error message
  *
- * Random messages are made by reflection over the generated classes, guided by their SCHEMAS: only fields that the
- * version carries are set, so every message can be written.
+ * Random messages are built by reflection from the SCHEMAS of the generated classes. Only fields that exist
+ * in the version are set, so every message can be encoded.
  */
 public final class JavaCodec {
     private static final String[] PACKAGES = {
@@ -101,7 +103,7 @@ public final class JavaCodec {
                     Class<?> type = Class.forName(prefix + name + suffix);
                     if (Message.class.isAssignableFrom(type)) return type;
                 } catch (ClassNotFoundException next) {
-                    // Another package.
+                    // Try the next package.
                 }
             }
         }
@@ -124,7 +126,7 @@ public final class JavaCodec {
         }
     }
 
-    /** A field whose default is null must be set in a version that cannot carry null. */
+    /** Sets a field that defaults to null, for a version in which it is not nullable. */
     private static void clearNull(Object target, String name) throws Exception {
         Field field = find(target.getClass(), name);
         if (field.get(target) != null) return;
@@ -188,7 +190,7 @@ public final class JavaCodec {
         return MemoryRecords.readableRecords(ByteBuffer.wrap(randomBytes(random, 2000)));
     }
 
-    /** Offsets, times and ids are safe integers in Moldau; a hash has all its bits. */
+    /** Moldau limits offsets, timestamps and ids to safe integers. A hash uses all 64 bits. */
     private static long randomLong(String name, Random random) {
         if (name.equals("metadata_hash")) return random.nextLong();
         return random.nextInt(4) == 0 ? -1 : random.nextLong() >> (11 + random.nextInt(50));

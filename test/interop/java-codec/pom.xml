@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The published jars that hold Kafka's own codecs. Their own dependencies are not needed for that, but for the logging API. -->
+<!-- Kafka's message codecs. Of their dependencies, only the logging API is needed. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>moldau</groupId>

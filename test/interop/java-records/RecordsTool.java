@@ -1,9 +1,9 @@
-// Kafka's own Java classes as the judge of record batches. Run from source: java -cp JARS RecordsTool.java COMMAND ...
+// Reads and writes record batches with Kafka's own classes, as an oracle.
 //
-//   read FILE     reads the batches in FILE, checks their CRC, decompresses and reads every record, and prints them
-//   write SEED    prints batches of random content in every codec and shape, each as hex and then as `read` would
+//   java -cp JARS RecordsTool.java read FILE     verifies, decompresses and prints the batches in FILE
+//   java -cp JARS RecordsTool.java write SEED    prints random batches in every codec, as hex and as text
 //
-// A batch is printed as lines that `batch-dump.ts` prints for what Moldau reads, so that both can be compared as text.
+// The text format matches that of batch-dump.ts, so that the two can be compared line by line.
 
 import java.nio.ByteBuffer;
 import java.nio.file.Files;

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The jars with which Kafka's own classes judge our record batches. -->
+<!-- Kafka's record batch classes, which verify Moldau's batches. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>moldau</groupId>

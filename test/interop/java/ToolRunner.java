@@ -15,14 +15,14 @@ import org.apache.kafka.common.utils.*;
 import org.apache.kafka.common.utils.internals.*;
 
 /**
- * Runs Kafka's command-line tools one after the other in one JVM, since starting a JVM for each costs more than all they do.
- * Only where the tool keeps no state of its own between runs, and never for one that should be killed.
+ * Runs Kafka's command-line tools sequentially in one JVM, because JVM startup would dominate their run time.
+ * Do not use it for a tool that keeps static state or that the test needs to kill.
  *
- * <p>An order a line on stdin, {@code {"tool":"class name","args":["..."],"input":"its stdin"}}; for each an answer a line on
- * stdout, {@code {"status":0,"output":"its stdout and stderr"}}.
+ * <p>Each line on stdin is a request, {@code {"tool":"class name","args":["..."],"input":"its stdin"}}. Each
+ * line on stdout is a response, {@code {"status":0,"output":"its stdout and stderr"}}.
  */
 public final class ToolRunner {
-    /** Ends a tool where it would have ended the JVM. An Error, so that the tools' own catch blocks let it pass. */
+    /** Thrown instead of exiting the JVM. It is an Error so that the tools' catch blocks ignore it. */
     private static final class Ended extends Error {}
 
     private static Integer status;
@@ -32,7 +32,7 @@ public final class ToolRunner {
         PrintStream answers = System.out;
         ObjectMapper json = new ObjectMapper();
         Exit.Procedure end = (code, message) -> {
-            if (status == null) status = code; // the first is meant; a later one may come from handling Ended
+            if (status == null) status = code; // keep the first status; handling ToolExit may exit again
             throw new Ended();
         };
         Exit.setExitProcedure(end);
@@ -74,7 +74,7 @@ public final class ToolRunner {
         try {
             body.run();
         } catch (Ended ended) {
-            // as wanted
+            // The tool exited.
         } catch (InvocationTargetException thrown) {
             if (!(thrown.getCause() instanceof Ended)) failed(output, thrown.getCause());
         } catch (Throwable thrown) {

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Kafka's own command-line tools, as its distribution has them; only their classpath is made here. -->
+<!-- Resolves the class path of Kafka's command-line tools. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>moldau.interop</groupId>

@@ -1,6 +1,7 @@
-"""What the Python agents share: orders in, answers out. See ../agent/agent-messages.ts.
+"""The request loop of the Python agents. ../agent/agent-messages.ts defines the protocol.
 
-The consumer is polled between two looks at standard input's queue, by the same thread: clients hand out rebalances only from poll.
+One thread alternates between polling the consumer and checking for requests, because the clients run
+rebalance callbacks only from poll().
 """
 
 import json
@@ -14,7 +15,7 @@ def say(message):
 
 
 def serve(version, new_member, operations):
-    """Until standard input ends. `new_member` makes the one consumer of this process, which has `poll` and `leave`."""
+    """Serves requests until stdin closes. `new_member` creates a consumer with `poll` and `leave`."""
     orders = queue.Queue()
 
     def read_orders():

@@ -1,6 +1,6 @@
-"""The agent of confluent-kafka, librdkafka's Python wheel: `python confluent_agent.py HOST:PORT [SECURITY]`.
+"""The confluent-kafka (librdkafka) agent: `python confluent_agent.py HOST:PORT [SECURITY]`.
 
-What it says and hears is in ../agent/agent-messages.ts.
+../agent/agent-messages.ts defines its protocol.
 """
 
 import json
@@ -17,7 +17,7 @@ REQUEST_SECONDS = 30
 
 
 def secured(ca, sasl=None, cert=None, key=None):
-    """What the second argument says, in librdkafka's words."""
+    """Converts the SECURITY argument to librdkafka configs."""
     config = {"security.protocol": "SSL" if sasl is None else "SASL_SSL", "ssl.ca.location": ca}
     if cert is not None:
         config |= {"ssl.certificate.location": cert, "ssl.key.location": key}

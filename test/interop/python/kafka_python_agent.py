@@ -1,6 +1,6 @@
-"""The agent of kafka-python, which is written in Python alone: `python kafka_python_agent.py HOST:PORT SECURITY`.
+"""The kafka-python agent: `python kafka_python_agent.py HOST:PORT SECURITY`.
 
-What it says and hears is in ../agent/agent-messages.ts. It writes and reads; topics are made by others.
+../agent/agent-messages.ts defines its protocol. It produces and consumes, but does not create topics.
 """
 
 import json
@@ -25,7 +25,7 @@ class Token(AbstractTokenProvider):
 
 
 def secured(ca, sasl=None, cert=None, key=None):
-    """What the second argument says, in the words of kafka-python."""
+    """Converts the SECURITY argument to kafka-python configs."""
     config = {"security_protocol": "SSL" if sasl is None else "SASL_SSL", "ssl_cafile": ca}
     if cert is not None:
         config |= {"ssl_certfile": cert, "ssl_keyfile": key}
@@ -54,8 +54,9 @@ class Member:
             heartbeat_interval_ms=500,
             **BASE,
         )
-        # kafka-python 3.0 may join before it knows the topic, assign itself nothing, and join again. If a poll times out between that
-        # second JoinGroup and its SyncGroup, it never looks at the answer and waits for good. So it learns of the topic first.
+        # Fetch the topic's metadata first. Otherwise kafka-python 3.0 may join with an empty assignment and
+        # rejoin. If a poll times out between that JoinGroup and its SyncGroup, it ignores the response and
+        # hangs.
         self.consumer.partitions_for_topic(topic)
 
     def poll(self):

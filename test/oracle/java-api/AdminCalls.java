@@ -19,7 +19,7 @@ import org.apache.kafka.common.quota.*;
 import org.apache.kafka.common.resource.*;
 import org.apache.kafka.common.security.auth.KafkaPrincipal;
 
-/** The methods of Admin that need no group. Most calls name one resource that exists and one that does not. */
+/** The methods of Admin that need no group. Most calls name one existing and one missing resource. */
 @SuppressWarnings({"deprecation", "removal"})
 final class AdminCalls {
     private static final TopicPartition FULL = new TopicPartition("orders", 0);

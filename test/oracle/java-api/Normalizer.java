@@ -22,11 +22,11 @@ import org.apache.kafka.common.Uuid;
 /**
  * Flattens a result into {@code path -> value} entries by calling every public getter, recursively.
  *
- * <p>Futures are awaited. An exception becomes its class name. Collections are compared as multisets. Values that
- * must differ between two servers are replaced by an alias or masked, see {@link #MASKED}.
+ * <p>Futures are awaited. An exception becomes its class name. Collections are compared as multisets. Values
+ * that must differ between two servers are replaced by an alias or masked, see {@link #MASKED}.
  */
 final class Normalizer {
-    /** Getters whose value depends on the host, the time or a random number. Only their presence is compared. */
+    /** Getters that depend on the host, the time or a random number. Only their presence is compared. */
     private static final Set<String> MASKED = Set.of(
         "Node.port", "RaftVoterEndpoint.port", "DescribeClusterResult.clusterId",
         "LogDirDescription.totalBytes", "LogDirDescription.usableBytes",

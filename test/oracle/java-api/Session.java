@@ -93,9 +93,9 @@ final class Session implements AutoCloseable {
     }
 
     /**
-     * Kafka's controller responds before its broker has applied a change. The broker applies changes in order, so
-     * once it shows a later change, it has applied the earlier one. The second round covers ACLs, quotas and
-     * credentials, which it applies after the configs of the same batch.
+     * Kafka's controller responds before its broker has applied a change. The broker applies changes in
+     * order, so once it shows a later change, it has applied the earlier one. The second round covers
+     * ACLs, quotas and credentials, which it applies after the configs of the same batch.
      */
     void awaitMetadata() throws Exception {
         ConfigResource barrier = new ConfigResource(ConfigResource.Type.TOPIC, BARRIER);
@@ -108,7 +108,7 @@ final class Session implements AutoCloseable {
         }
     }
 
-    /** Creates a topic. Partition 0 gets {@code records} records, one batch each, with timestamps 10 ms apart. */
+    /** Creates a topic. Partition 0 gets {@code records} records, one batch each, 10 ms apart. */
     Uuid createTopic(String name, int partitions, int records) throws Exception {
         Uuid id = setup.createTopics(List.of(new NewTopic(name, partitions, (short) 1))).topicId(name).get();
         normalizer.alias(id, "id of " + name);

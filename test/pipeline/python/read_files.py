@@ -1,4 +1,5 @@
-# read_files.py FOLDER: the records of each Parquet and Avro file in it, as one line of JSON each behind the file's name. Libraries of others read them.
+# read_files.py DIRECTORY: prints each Parquet and Avro file's name, followed by its records as JSON. It uses
+# third-party readers.
 import json
 import os
 import sys

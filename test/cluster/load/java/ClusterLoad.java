@@ -1,10 +1,10 @@
-// Load by the official client, which reports what it was told (history/report.ts): a writer, a writer in transactions, and a reader of what is
-// committed, each in a thread of its own.
+// Generates load with the Java client and reports every result (see history/report.ts). An idempotent
+// producer, a transactional producer and a read_committed consumer each run in their own thread.
 //
-//   load BOOTSTRAP NAME PARTITIONS RATE    stdin: a line ends the writers, its end the reader
-//   read BOOTSTRAP READER SECONDS          reads both topics once, from the beginning to the end as it then is
+//   load BOOTSTRAP NAME PARTITIONS RATE    a line on stdin stops the producers, and EOF stops the consumer
+//   read BOOTSTRAP READER SECONDS          reads both topics from the beginning to their current end offsets
 //
-// Time-outs are short: how long a client waits before it asks again is not what is measured.
+// Timeouts are short, so that measured pauses reflect the cluster and not the client's timeouts.
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.time.Duration;
@@ -34,7 +34,7 @@ public final class ClusterLoad {
   private static final int MAX_TRANSACTION = 20;
   private static final double ABORTED = 0.15;
   private static final byte[] SMALL = new byte[200];
-  /** One in so many is large: then its group goes another way to the store. */
+  /** Every nth record is large, which sends its commit through object storage. */
   private static final int LARGE_EVERY = 101;
   private static final byte[] LARGE = new byte[200_000];
   private static final int COMMIT_EVERY_MS = 500;
@@ -128,7 +128,7 @@ public final class ClusterLoad {
     }
   }
 
-  /** Waits until it is time for this record. */
+  /** Sleeps until this record's scheduled send time. */
   private static void pace(long begin, long number, int rate) {
     long early = begin + number * 1_000_000_000L / rate - System.nanoTime();
     if (early > 0) java.util.concurrent.locks.LockSupport.parkNanos(early);
@@ -145,7 +145,7 @@ public final class ClusterLoad {
     return producer;
   }
 
-  /** These calls may be repeated after a time-out, and have to be: what they began goes on. */
+  /** Retries a transactional call after a timeout. This is required, because the operation continues. */
   private static void untilInTime(Runnable call) {
     while (true) {
       try {
@@ -183,7 +183,7 @@ public final class ClusterLoad {
         say("E", writer, e);
         number = end;
         try {
-          // Refused when the producer cannot go on: then nobody knows how a commit under way has ended.
+          // This throws after a fatal error. The outcome of an in-flight commit is then unknown.
           untilInTime(producer::abortTransaction);
           say("X", writer, first, end - 1);
         } catch (KafkaException fatal) {
@@ -228,7 +228,7 @@ public final class ClusterLoad {
         } catch (KafkaException e) {
           say("E", name, e);
         }
-        // After a failure, too: partitions may have gone, and come back to be read from an earlier offset.
+        // Also after a failure, because a reassigned partition may restart from an earlier offset.
         done.clear();
         committed = System.currentTimeMillis();
       }
@@ -243,7 +243,7 @@ public final class ClusterLoad {
       partitions.addAll(TopicTool.partitions(all, MOVED));
       consumer.assign(partitions);
       consumer.seekToBeginning(partitions);
-      // Transactions still open included: an end that cannot be reached means that one hangs.
+      // Includes open transactions. If these offsets are never reached, a transaction is hanging.
       Map<TopicPartition, Long> last = all.endOffsets(partitions);
       while (!TopicTool.isAt(consumer, last)) {
         for (var record : consumer.poll(Duration.ofMillis(100))) sayRead(reader, record);
