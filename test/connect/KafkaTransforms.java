@@ -47,53 +47,53 @@ public class KafkaTransforms {
         PrintStream out = new PrintStream(System.out, true, StandardCharsets.UTF_8);
         for (String line; (line = in.readLine()) != null; ) {
             ObjectNode test = (ObjectNode) JSON.readTree(line);
-            test.set("kafka", test.has("class") ? settingsOf(test.get("class").asText()) : answerTo(test));
+            test.set("kafka", test.has("class") ? describeConfigs(test.get("class").asText()) : runCase(test));
             out.println(JSON.writeValueAsString(test));
         }
     }
 
-    static JsonNode settingsOf(String name) throws Exception {
-        Object made = Class.forName(name).getDeclaredConstructor().newInstance();
-        ConfigDef config = made instanceof Transformation<?> t ? t.config() : ((Predicate<?>) made).config();
+    static JsonNode describeConfigs(String name) throws Exception {
+        Object plugin = Class.forName(name).getDeclaredConstructor().newInstance();
+        ConfigDef config = plugin instanceof Transformation<?> t ? t.config() : ((Predicate<?>) plugin).config();
         ObjectNode all = JSON.createObjectNode();
         for (ConfigDef.ConfigKey key : new TreeMap<>(config.configKeys()).values())
             all.put(key.name, key.hasDefault() ? String.valueOf(ConfigDef.convertToString(key.defaultValue, key.type)) : "needed");
         return all;
     }
 
-    static JsonNode answerTo(ObjectNode test) throws Exception {
-        Map<String, String> settings = JSON.convertValue(test.get("settings"), JSON.getTypeFactory().constructMapType(HashMap.class, String.class, String.class));
+    static JsonNode runCase(ObjectNode test) throws Exception {
+        Map<String, String> configs = JSON.convertValue(test.get("settings"), JSON.getTypeFactory().constructMapType(HashMap.class, String.class, String.class));
         JsonNode given = test.get("record");
-        ObjectNode answer = JSON.createObjectNode();
+        ObjectNode result = JSON.createObjectNode();
         try {
             ConnectRecord<?> record = recordOf(given);
-            for (String alias : settings.get("transforms").split(",")) {
-                record = step(settings, alias.trim(), record);
-                if (record == null) return answer.put("dropped", true);
+            for (String alias : configs.get("transforms").split(",")) {
+                record = step(configs, alias.trim(), record);
+                if (record == null) return result.put("dropped", true);
             }
-            answer.put("topic", record.topic());
-            answer.set("key", written(record.topic(), record.keySchema(), record.key()));
-            answer.set("value", written(record.topic(), record.valueSchema(), record.value()));
-            ArrayNode headers = answer.putArray("headers");
+            result.put("topic", record.topic());
+            result.set("key", written(record.topic(), record.keySchema(), record.key()));
+            result.set("value", written(record.topic(), record.valueSchema(), record.value()));
+            ArrayNode headers = result.putArray("headers");
             for (Header header : record.headers()) {
                 byte[] bytes = HEADERS.fromConnectHeader(record.topic(), header.key(), header.schema(), header.value());
                 headers.addArray().add(header.key()).add(bytes == null ? null : new String(bytes, StandardCharsets.UTF_8));
             }
-            return answer;
+            return result;
         } catch (RuntimeException error) {
             return JSON.createObjectNode().put("error", error.getClass().getSimpleName() + ": " + error.getMessage());
         }
     }
 
     @SuppressWarnings({"unchecked", "rawtypes"})
-    static ConnectRecord<?> step(Map<String, String> settings, String alias, ConnectRecord<?> record) throws RuntimeException {
-        Map<String, String> own = section(settings, "transforms." + alias + ".");
+    static ConnectRecord<?> step(Map<String, String> configs, String alias, ConnectRecord<?> record) throws RuntimeException {
+        Map<String, String> own = section(configs, "transforms." + alias + ".");
         Transformation transform = make(own.remove("type"));
         String predicate = own.remove("predicate");
         boolean negate = Boolean.parseBoolean(own.remove("negate"));
         transform.configure(own);
         if (predicate != null) {
-            Map<String, String> condition = section(settings, "predicates." + predicate + ".");
+            Map<String, String> condition = section(configs, "predicates." + predicate + ".");
             Predicate test = make(condition.remove("type"));
             test.configure(condition);
             if (test.test(record) == negate) return record;
@@ -110,9 +110,9 @@ public class KafkaTransforms {
         }
     }
 
-    static Map<String, String> section(Map<String, String> settings, String prefix) {
+    static Map<String, String> section(Map<String, String> configs, String prefix) {
         Map<String, String> own = new HashMap<>();
-        settings.forEach((name, value) -> {
+        configs.forEach((name, value) -> {
             if (name.startsWith(prefix)) own.put(name.substring(prefix.length()), value);
         });
         return own;

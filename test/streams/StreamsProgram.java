@@ -25,7 +25,7 @@ public final class StreamsProgram {
   private static final int THREADS = 3;
   private static final int TELL_EVERY_MS = 20;
   /** Must match the window with which the test computes the expected pairs. */
-  private static final Duration APART = Duration.ofSeconds(1);
+  private static final Duration JOIN_WINDOW = Duration.ofSeconds(1);
   /** Exceeds the time span of the input, so no record is late in any partition read order. */
   private static final Duration GRACE = Duration.ofDays(1);
 
@@ -37,7 +37,7 @@ public final class StreamsProgram {
     if (args[0].equals("word-count")) wordCount(builder, name, done);
     else join(builder, name, done);
 
-    var streams = new KafkaStreams(builder.build(), settings(args[1], name, args[3], args[4]));
+    var streams = new KafkaStreams(builder.build(), createConfig(args[1], name, args[3], args[4]));
     streams.setUncaughtExceptionHandler(error -> {
       failures.incrementAndGet();
       System.err.println("a thread failed: " + error);
@@ -52,30 +52,30 @@ public final class StreamsProgram {
     System.exit(closed ? 0 : 1);
   }
 
-  private static Properties settings(String bootstrap, String name, String folder, String protocol) {
-    var settings = new Properties();
-    settings.put(StreamsConfig.APPLICATION_ID_CONFIG, name);
-    settings.put(StreamsConfig.BOOTSTRAP_SERVERS_CONFIG, bootstrap);
-    settings.put(StreamsConfig.STATE_DIR_CONFIG, folder);
-    settings.put(StreamsConfig.PROCESSING_GUARANTEE_CONFIG, StreamsConfig.EXACTLY_ONCE_V2);
-    settings.put(StreamsConfig.NUM_STREAM_THREADS_CONFIG, THREADS);
-    settings.put(StreamsConfig.DEFAULT_KEY_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
-    settings.put(StreamsConfig.DEFAULT_VALUE_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
-    settings.put(StreamsConfig.GROUP_PROTOCOL_CONFIG, protocol);
+  private static Properties createConfig(String bootstrap, String name, String stateDir, String protocol) {
+    var config = new Properties();
+    config.put(StreamsConfig.APPLICATION_ID_CONFIG, name);
+    config.put(StreamsConfig.BOOTSTRAP_SERVERS_CONFIG, bootstrap);
+    config.put(StreamsConfig.STATE_DIR_CONFIG, stateDir);
+    config.put(StreamsConfig.PROCESSING_GUARANTEE_CONFIG, StreamsConfig.EXACTLY_ONCE_V2);
+    config.put(StreamsConfig.NUM_STREAM_THREADS_CONFIG, THREADS);
+    config.put(StreamsConfig.DEFAULT_KEY_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
+    config.put(StreamsConfig.DEFAULT_VALUE_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
+    config.put(StreamsConfig.GROUP_PROTOCOL_CONFIG, protocol);
     // Detect a killed instance sooner than the default 45 s. Streams groups use the broker's timeout.
-    if (protocol.equals("classic")) settings.put(StreamsConfig.consumerPrefix("session.timeout.ms"), 10_000);
+    if (protocol.equals("classic")) config.put(StreamsConfig.consumerPrefix("session.timeout.ms"), 10_000);
     // Disable the cache, so that every update is emitted.
-    settings.put(StreamsConfig.STATESTORE_CACHE_MAX_BYTES_CONFIG, 0);
+    config.put(StreamsConfig.STATESTORE_CACHE_MAX_BYTES_CONFIG, 0);
     try {
       RocksDB.loadLibrary();
       System.out.println("rocksdb");
     } catch (Throwable noNativeLibrary) {
-      settings.put(
+      config.put(
           StreamsConfig.DSL_STORE_SUPPLIERS_CLASS_CONFIG,
           "org.apache.kafka.streams.state.BuiltInDslStoreSuppliers$InMemoryDslStoreSuppliers");
       System.out.println("in-memory");
     }
-    return settings;
+    return config;
   }
 
   private static void wordCount(StreamsBuilder builder, String name, AtomicLong done) {
@@ -96,18 +96,18 @@ public final class StreamsProgram {
         .join(
             right.peek((key, value) -> done.incrementAndGet()),
             (one, other) -> one + "|" + other,
-            JoinWindows.ofTimeDifferenceAndGrace(APART, GRACE))
+            JoinWindows.ofTimeDifferenceAndGrace(JOIN_WINDOW, GRACE))
         .to(name + "-pairs");
   }
 
   private static void tell(AtomicLong done) {
     var teller = new Thread(() -> {
-      long told = 0;
+      long reported = 0;
       try {
         for (; ; Thread.sleep(TELL_EVERY_MS)) {
           long now = done.get();
-          if (now > told) System.out.println("DONE " + (now - told));
-          told = now;
+          if (now > reported) System.out.println("DONE " + (now - reported));
+          reported = now;
         }
       } catch (InterruptedException end) {
         // Stop reporting progress.

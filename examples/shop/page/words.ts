@@ -160,15 +160,15 @@ export const shortWon = (amount: number): string =>
   `₩${new Intl.NumberFormat(language(), { notation: 'compact' }).format(amount)}`;
 
 /**
- * Translates all elements with `data-say` and wires up the header buttons. Calls `changed` when the page must
+ * Translates all elements with `data-i18n` and wires up the header buttons. Calls `changed` when the page must
  * be redrawn.
  */
 export function initPage(changed: () => void): void {
   const translate = (): void => {
     const words = WORDS[language()];
     document.documentElement.lang = language();
-    for (const each of document.querySelectorAll<HTMLElement>('[data-say]')) {
-      const text = words[each.dataset['say'] as 'today'];
+    for (const each of document.querySelectorAll<HTMLElement>('[data-i18n]')) {
+      const text = words[each.dataset['i18n'] as 'today'];
       if (each.dataset['on'] === 'label') each.setAttribute('aria-label', text);
       else each.textContent = text;
     }

@@ -36,7 +36,7 @@ COMMON = {
 }
 
 
-def say(kind, *words):
+def report(kind, *words):
     line = " ".join(str(word) for word in (kind, int(time.time() * 1000), *words)).replace("\n", " ")
     with lock:
         print(line, flush=True)
@@ -47,9 +47,9 @@ def value(number):
 
 
 def idempotent():
-    settings = {"enable.idempotence": True, "message.timeout.ms": 120000, "linger.ms": 5}
+    config = {"enable.idempotence": True, "message.timeout.ms": 120000, "linger.ms": 5}
     # Logs epoch bumps. After a bump, unacknowledged records are resent as new and may be duplicated.
-    return Producer({**COMMON, **settings, "debug": "eos", "log_level": 7})
+    return Producer({**COMMON, **config, "debug": "eos", "log_level": 7})
 
 
 def write():
@@ -62,10 +62,10 @@ def write():
         waiting.release()
         key = message.key().decode()
         if error is not None:
-            say("F", key, error)
+            report("F", key, error)
         else:
             offset = "-" if message.offset() is None else message.offset()
-            say("A", f"{message.topic()}-{message.partition()}", offset, key)
+            report("A", f"{message.topic()}-{message.partition()}", offset, key)
 
     begin = time.monotonic()
     number = 0
@@ -78,7 +78,7 @@ def write():
             producer.produce("plain", value(mine), f"{writer}/{mine}", mine % partitions, on_delivery=stored)
         except KafkaException as error:
             # Replace a producer that failed fatally. The new one reports under a new name.
-            say("E", writer, error)
+            report("E", writer, error)
             waiting.release()
             producer.flush(PATIENCE_S)
             producer = idempotent()
@@ -90,13 +90,13 @@ def write():
 
 
 def transactional():
-    settings = {"transactional.id": f"tx-{name}", "transaction.timeout.ms": 30000, "linger.ms": 5}
-    producer = Producer({**COMMON, **settings})
-    until_in_time(producer.init_transactions)
+    config = {"transactional.id": f"tx-{name}", "transaction.timeout.ms": 30000, "linger.ms": 5}
+    producer = Producer({**COMMON, **config})
+    retry_on_timeout(producer.init_transactions)
     return producer
 
 
-def until_in_time(call):
+def retry_on_timeout(call):
     """Retries a transactional call after a timeout. This is required, because the operation continues."""
     while True:
         try:
@@ -112,14 +112,14 @@ def write_in_transactions():
     chance = random.Random(name)
     writer = f"tx-{name}"
     producer = transactional()
-    under_way = 0
+    in_flight = 0
 
     def stored(error, message):
-        nonlocal under_way
-        under_way -= 1
+        nonlocal in_flight
+        in_flight -= 1
         if error is None:
             offset = "-" if message.offset() is None else message.offset()
-            say("A", f"{message.topic()}-{message.partition()}", offset, message.key().decode())
+            report("A", f"{message.topic()}-{message.partition()}", offset, message.key().decode())
 
     begin = time.monotonic()
     number = 0
@@ -130,28 +130,28 @@ def write_in_transactions():
         try:
             producer.begin_transaction()
             for number in range(first, end):
-                under_way += 1
+                in_flight += 1
                 producer.produce("moved", value(number), f"{writer}/{number}", number % partitions, on_delivery=stored)
             committing = chance.random() >= ABORTED
             # Wait for deliveries first. An abort that overtakes AddPartitionsToTxn after a coordinator change
             # fails fatally with INVALID_TXN_STATE. Avoid flush(), which busy-polls and starves the other
             # processes.
-            while under_way > 0:
+            while in_flight > 0:
                 producer.poll(0.1)
-            until_in_time(producer.commit_transaction if committing else producer.abort_transaction)
-            say("T" if committing else "X", writer, first, end - 1)
+            retry_on_timeout(producer.commit_transaction if committing else producer.abort_transaction)
+            report("T" if committing else "X", writer, first, end - 1)
         except KafkaException as error:
-            say("E", writer, error)
+            report("E", writer, error)
             try:
-                under_way = 0
+                in_flight = 0
                 if error.args[0].fatal():
                     raise
-                until_in_time(producer.abort_transaction)
-                say("X", writer, first, end - 1)
+                retry_on_timeout(producer.abort_transaction)
+                report("X", writer, first, end - 1)
             except KafkaException as fatal:
                 # The outcome of an in-flight commit is unknown.
                 producer = transactional()
-                say(*(("U", writer, first, end - 1, fatal) if committing else ("X", writer, first, end - 1)))
+                report(*(("U", writer, first, end - 1, fatal) if committing else ("X", writer, first, end - 1)))
         number = end
 
 
@@ -171,11 +171,11 @@ def consume():
     while not read.is_set():
         for message in consumer.consume(num_messages=500, timeout=0.1):
             if message.error() is not None:
-                say("E", name, message.error())
+                report("E", name, message.error())
                 continue
-            place = (message.topic(), message.partition())
-            say("R", name, f"{place[0]}-{place[1]}", message.offset(), message.key().decode())
-            done[place] = message.offset() + 1
+            topic_partition = (message.topic(), message.partition())
+            report("R", name, f"{topic_partition[0]}-{topic_partition[1]}", message.offset(), message.key().decode())
+            done[topic_partition] = message.offset() + 1
         if not done or time.monotonic() - committed < COMMIT_EVERY_S:
             continue
         try:
@@ -183,9 +183,9 @@ def consume():
             for one in consumer.commit(offsets=offsets, asynchronous=False):
                 if one.error is not None:
                     raise KafkaException(one.error)
-                say("C", name, f"{one.topic}-{one.partition}", one.offset)
+                report("C", name, f"{one.topic}-{one.partition}", one.offset)
         except KafkaException as error:
-            say("E", name, error)
+            report("E", name, error)
         # Also after a failure, because a reassigned partition may restart from an earlier offset.
         done = {}
         committed = time.monotonic()

@@ -88,11 +88,11 @@ public final class Copier {
         new StringSerializer(),
         new StringSerializer());
     producers++;
-    untilInTime("init", producer::initTransactions);
+    retryOnTimeout("init", producer::initTransactions);
   }
 
   /** Retries a transactional call after a timeout. This is required, because the operation continues. */
-  private static void untilInTime(String what, Runnable call) {
+  private static void retryOnTimeout(String what, Runnable call) {
     while (true) {
       try {
         call.run();
@@ -141,17 +141,17 @@ public final class Copier {
     if (abort) {
       aborted++;
       if (random.nextBoolean()) producer.flush();
-      untilInTime("abort", producer::abortTransaction);
+      retryOnTimeout("abort", producer::abortTransaction);
       return false;
     }
-    untilInTime("commit", producer::commitTransaction);
+    retryOnTimeout("commit", producer::commitTransaction);
     return true;
   }
 
   /** Aborts the transaction after an abortable error. Replaces the producer after a fatal error. */
   private void recover() {
     try {
-      untilInTime("abort", producer::abortTransaction);
+      retryOnTimeout("abort", producer::abortTransaction);
     } catch (KafkaException e) {
       newProducer();
     }
@@ -159,7 +159,7 @@ public final class Copier {
 
   /** Seeks to the committed offsets, which reflect the outcome of any ambiguous commit. */
   private void rewind() {
-    untilInTime("rewind", () -> {
+    retryOnTimeout("rewind", () -> {
       Map<TopicPartition, OffsetAndMetadata> committed = consumer.committed(consumer.assignment());
       for (TopicPartition partition : consumer.assignment()) {
         OffsetAndMetadata offset = committed.get(partition);

@@ -52,11 +52,11 @@ public final class GroupReader {
     try (var consumer = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
       consumer.subscribe(List.of(topic));
       while (!stopped) {
-        var places = say("GOT", consumer.poll(POLL));
-        if (places.isEmpty()) continue;
+        var positions = report("GOT", consumer.poll(POLL));
+        if (positions.isEmpty()) continue;
         try {
           consumer.commitSync();
-          say("DONE", places);
+          report("DONE", positions);
         } catch (KafkaException e) {
           // The partition was reassigned or the broker was unavailable. The records are redelivered.
           System.err.println("not committed: " + e);
@@ -80,33 +80,33 @@ public final class GroupReader {
       consumer.subscribe(List.of(topic));
       while (!stopped) {
         var records = consumer.poll(POLL);
-        say("GOT", records);
+        report("GOT", records);
         List<String> accepted = new ArrayList<>();
         for (var record : records) {
-          boolean isGivenBack = record.deliveryCount().orElse((short) 1) == 1 && random.nextDouble() < GIVEN_BACK;
-          consumer.acknowledge(record, isGivenBack ? AcknowledgeType.RELEASE : AcknowledgeType.ACCEPT);
-          if (!isGivenBack) accepted.add(place(record));
+          boolean isReleased = record.deliveryCount().orElse((short) 1) == 1 && random.nextDouble() < GIVEN_BACK;
+          consumer.acknowledge(record, isReleased ? AcknowledgeType.RELEASE : AcknowledgeType.ACCEPT);
+          if (!isReleased) accepted.add(position(record));
         }
         var results = consumer.commitSync();
-        accepted.removeIf(place -> results.entrySet().stream().anyMatch(result ->
-            result.getValue().isPresent() && place.startsWith(result.getKey().partition() + ":")));
-        say("DONE", accepted);
+        accepted.removeIf(position -> results.entrySet().stream().anyMatch(result ->
+            result.getValue().isPresent() && position.startsWith(result.getKey().partition() + ":")));
+        report("DONE", accepted);
       }
     }
   }
 
-  private static String place(ConsumerRecord<?, ?> record) {
+  private static String position(ConsumerRecord<?, ?> record) {
     return record.partition() + ":" + record.offset();
   }
 
-  private static List<String> say(String what, Iterable<? extends ConsumerRecord<?, ?>> records) {
-    List<String> places = new ArrayList<>();
-    for (var record : records) places.add(place(record));
-    say(what, places);
-    return places;
+  private static List<String> report(String what, Iterable<? extends ConsumerRecord<?, ?>> records) {
+    List<String> positions = new ArrayList<>();
+    for (var record : records) positions.add(position(record));
+    report(what, positions);
+    return positions;
   }
 
-  private static void say(String what, List<String> places) {
-    if (!places.isEmpty()) System.out.println(what + " " + System.currentTimeMillis() + " " + String.join(" ", places));
+  private static void report(String what, List<String> positions) {
+    if (!positions.isEmpty()) System.out.println(what + " " + System.currentTimeMillis() + " " + String.join(" ", positions));
   }
 }

@@ -36,7 +36,7 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 public final class TopicTool {
-  private static final int NOT_IN_TIME = 3;
+  private static final int EXIT_TIMEOUT = 3;
   private static final long PAUSE_MS = 100;
 
   public static void main(String[] args) throws Exception {
@@ -54,14 +54,14 @@ public final class TopicTool {
   }
 
   private static void create(String[] args) throws Exception {
-    Map<String, String> settings = new HashMap<>();
+    Map<String, String> config = new HashMap<>();
     for (int i = 4; i < args.length; i++) {
       int equals = args[i].indexOf('=');
-      settings.put(args[i].substring(0, equals), args[i].substring(equals + 1));
+      config.put(args[i].substring(0, equals), args[i].substring(equals + 1));
     }
     NewTopic topic = new NewTopic(args[2], Optional.of(Integer.parseInt(args[3])), Optional.empty());
     try (Admin admin = Admin.create(Map.of("bootstrap.servers", args[1]))) {
-      admin.createTopics(List.of(topic.configs(settings))).all().get();
+      admin.createTopics(List.of(topic.configs(config))).all().get();
     } catch (ExecutionException e) {
       // The broker may have created the topic and been killed before it responded.
       if (!(e.getCause() instanceof TopicExistsException)) throw e;
@@ -69,28 +69,28 @@ public final class TopicTool {
   }
 
   private static void write(String bootstrap, String topic) throws Exception {
-    Map<String, Object> settings =
+    Map<String, Object> config =
         Map.of("bootstrap.servers", bootstrap, "linger.ms", "5", "delivery.timeout.ms", "600000");
-    List<Future<RecordMetadata>> answers = new ArrayList<>();
+    List<Future<RecordMetadata>> results = new ArrayList<>();
     var input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
     var text = new StringSerializer();
-    try (var producer = new KafkaProducer<String, String>(settings, text, text)) {
+    try (var producer = new KafkaProducer<String, String>(config, text, text)) {
       for (String line = input.readLine(); line != null; line = input.readLine()) {
         String[] part = line.split("\t", 4);
         var record =
             new ProducerRecord<>(topic, Integer.parseInt(part[0]), Long.parseLong(part[1]), part[2], part[3]);
-        answers.add(producer.send(record));
+        results.add(producer.send(record));
       }
       producer.flush();
-      for (Future<RecordMetadata> answer : answers) answer.get();
+      for (Future<RecordMetadata> result : results) result.get();
     }
   }
 
   static KafkaConsumer<String, String> consumer(String bootstrap, String isolation) {
-    Map<String, Object> settings =
+    Map<String, Object> config =
         Map.of("bootstrap.servers", bootstrap, "isolation.level", isolation, "enable.auto.commit", "false");
     var text = new StringDeserializer();
-    return new KafkaConsumer<>(settings, text, text);
+    return new KafkaConsumer<>(config, text, text);
   }
 
   static List<TopicPartition> partitions(KafkaConsumer<?, ?> consumer, String topic) {
@@ -117,7 +117,7 @@ public final class TopicTool {
         if (System.nanoTime() > end) {
           System.err.println(records.size() + " records of " + count + " in " + topic + ", read up to "
               + positions(consumer, partitions) + " of " + uncommitted.endOffsets(partitions));
-          System.exit(NOT_IN_TIME);
+          System.exit(EXIT_TIMEOUT);
         }
       }
     }
@@ -159,7 +159,7 @@ public final class TopicTool {
         Thread.sleep(PAUSE_MS);
       }
       System.err.println("group " + group + " has committed " + committed + " of " + last);
-      System.exit(NOT_IN_TIME);
+      System.exit(EXIT_TIMEOUT);
     }
   }
 }

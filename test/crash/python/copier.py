@@ -53,7 +53,7 @@ class Copier:
             }
         )
         self.producers += 1
-        until_in_time(self.producer.init_transactions)
+        retry_on_timeout(self.producer.init_transactions)
 
     def step(self):
         messages = self.consumer.consume(num_messages=self.random.randint(1, 500), timeout=0.2)
@@ -82,14 +82,14 @@ class Copier:
         abort = self.random.random() < ABORTED
         if not abort or self.random.random() < 0.5:
             metadata = self.consumer.consumer_group_metadata()
-            until_in_time(self.producer.send_offsets_to_transaction, list(offsets.values()), metadata)
+            retry_on_timeout(self.producer.send_offsets_to_transaction, list(offsets.values()), metadata)
         if abort:
             self.aborted += 1
             if self.random.random() < 0.5:
                 self.producer.flush()
-            until_in_time(self.producer.abort_transaction)
+            retry_on_timeout(self.producer.abort_transaction)
             return False
-        until_in_time(self.producer.commit_transaction)
+        retry_on_timeout(self.producer.commit_transaction)
         return True
 
     def recover(self, error):
@@ -98,7 +98,7 @@ class Copier:
             self.new_producer()
             return
         try:
-            until_in_time(self.producer.abort_transaction)
+            retry_on_timeout(self.producer.abort_transaction)
         except KafkaException:
             self.new_producer()
 
@@ -119,7 +119,7 @@ class Copier:
                 stopped.wait(0.1)
 
 
-def until_in_time(call, *arguments):
+def retry_on_timeout(call, *arguments):
     """Retries a transactional call after a timeout. This is required, because the operation continues."""
     while True:
         try:

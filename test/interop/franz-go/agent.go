@@ -29,7 +29,7 @@ var (
 )
 
 // request holds an operation and the arguments of all operations.
-type order struct {
+type request struct {
 	ID               int64            `json:"id"`
 	Op               string           `json:"op"`
 	Topic            string           `json:"topic"`
@@ -47,7 +47,7 @@ type order struct {
 }
 
 // emit writes one line. Rebalance callbacks call it from other goroutines.
-func say(message any) {
+func emit(message any) {
 	outLock.Lock()
 	defer outLock.Unlock()
 	text, err := json.Marshal(message)
@@ -75,21 +75,21 @@ func main() {
 		os.Exit(1)
 	}
 	admin = kadm.NewClient(client)
-	say(map[string]any{"event": "ready", "version": version()})
+	emit(map[string]any{"event": "ready", "version": version()})
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
-		var o order
-		if err := json.Unmarshal(lines.Bytes(), &o); err != nil {
-			fmt.Fprintln(os.Stderr, "bad order:", err)
+		var req request
+		if err := json.Unmarshal(lines.Bytes(), &req); err != nil {
+			fmt.Fprintln(os.Stderr, "invalid request:", err)
 			os.Exit(1)
 		}
 		go func() {
 			ctx, cancel := context.WithTimeout(context.Background(), requestTime)
 			defer cancel()
-			if result, err := carryOut(ctx, o); err != nil {
-				say(map[string]any{"id": o.ID, "error": err.Error()})
+			if result, err := execute(ctx, req); err != nil {
+				emit(map[string]any{"id": req.ID, "error": err.Error()})
 			} else {
-				say(map[string]any{"id": o.ID, "result": result})
+				emit(map[string]any{"id": req.ID, "result": result})
 			}
 		}()
 	}
@@ -106,27 +106,27 @@ func version() string {
 	return "unknown"
 }
 
-func carryOut(ctx context.Context, o order) (any, error) {
-	switch o.Op {
+func execute(ctx context.Context, req request) (any, error) {
+	switch req.Op {
 	case "createTopic":
-		answer, err := admin.CreateTopic(ctx, o.Partitions, -1, nil, o.Topic)
+		response, err := admin.CreateTopic(ctx, req.Partitions, -1, nil, req.Topic)
 		if err == nil {
-			err = answer.Err
+			err = response.Err
 		}
 		return nil, err
 	case "partitionCount":
-		topics, err := admin.ListTopics(ctx, o.Topic)
-		return len(topics[o.Topic].Partitions), err
+		topics, err := admin.ListTopics(ctx, req.Topic)
+		return len(topics[req.Topic].Partitions), err
 	case "addPartitions":
-		answers, err := admin.UpdatePartitions(ctx, o.Total, o.Topic)
+		responses, err := admin.UpdatePartitions(ctx, req.Total, req.Topic)
 		if err == nil {
-			err = answers.Error()
+			err = responses.Error()
 		}
 		return nil, err
 	case "produce":
-		return nil, produce(ctx, o)
+		return nil, produce(ctx, req)
 	case "offsetsForTime":
-		listed, err := admin.ListOffsetsAfterMilli(ctx, o.Timestamp, o.Topic)
+		listed, err := admin.ListOffsetsAfterMilli(ctx, req.Timestamp, req.Topic)
 		if err == nil {
 			err = listed.Error()
 		}
@@ -134,16 +134,16 @@ func carryOut(ctx context.Context, o order) (any, error) {
 		listed.Each(func(l kadm.ListedOffset) { offsets[l.Partition] = l.Offset })
 		return offsets, err
 	case "committed":
-		fetched, err := admin.FetchOffsets(ctx, o.Group)
+		fetched, err := admin.FetchOffsets(ctx, req.Group)
 		offsets := map[int32]int64{}
 		fetched.Each(func(f kadm.OffsetResponse) { offsets[f.Partition] = f.At })
 		return offsets, err
 	case "join":
 		var err error
-		joined, err = join(o)
+		joined, err = join(req)
 		return nil, err
 	case "leave":
 		return nil, joined.leave(ctx)
 	}
-	return nil, fmt.Errorf("unknown operation %q", o.Op)
+	return nil, fmt.Errorf("unknown operation %q", req.Op)
 }

@@ -21,19 +21,19 @@ type member struct {
 	assigned map[int32]bool
 }
 
-func join(o order) (*member, error) {
-	m := &member{commits: o.Commits, done: make(chan struct{}), assigned: map[int32]bool{}}
+func join(req request) (*member, error) {
+	m := &member{commits: req.Commits, done: make(chan struct{}), assigned: map[int32]bool{}}
 	changed := func(has bool) func(context.Context, *kgo.Client, map[string][]int32) {
 		return func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
-			m.change(partitions[o.Topic], has)
+			m.change(partitions[req.Topic], has)
 		}
 	}
 	options := append(slices.Clone(common),
-		kgo.ConsumerGroup(o.Group),
-		kgo.ConsumeTopics(o.Topic),
+		kgo.ConsumerGroup(req.Group),
+		kgo.ConsumeTopics(req.Topic),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.DisableAutoCommit(),
-		kgo.SessionTimeout(time.Duration(o.SessionTimeoutMs)*time.Millisecond),
+		kgo.SessionTimeout(time.Duration(req.SessionTimeoutMs)*time.Millisecond),
 		kgo.HeartbeatInterval(500*time.Millisecond),
 		kgo.FetchMaxWait(500*time.Millisecond),
 		kgo.MetadataMinAge(100*time.Millisecond),
@@ -42,14 +42,14 @@ func join(o order) (*member, error) {
 		kgo.OnPartitionsRevoked(changed(false)),
 		kgo.OnPartitionsLost(changed(false)),
 	)
-	if o.StartAt != nil {
+	if req.StartAt != nil {
 		options = append(options, kgo.AdjustFetchOffsetsFn(
 			func(_ context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
-				for partition := range offsets[o.Topic] {
-					if at, ok := o.StartAt[strconv.Itoa(int(partition))]; ok {
-						offsets[o.Topic][partition] = kgo.NewOffset().At(at)
+				for partition := range offsets[req.Topic] {
+					if at, ok := req.StartAt[strconv.Itoa(int(partition))]; ok {
+						offsets[req.Topic][partition] = kgo.NewOffset().At(at)
 					} else {
-						offsets[o.Topic][partition] = kgo.NewOffset().AtEnd()
+						offsets[req.Topic][partition] = kgo.NewOffset().AtEnd()
 					}
 				}
 				return offsets, nil
@@ -72,7 +72,7 @@ func (m *member) poll(ctx context.Context) {
 		fetches := m.client.PollFetches(ctx)
 		fetches.EachError(func(_ string, _ int32, err error) {
 			if !errors.Is(err, context.Canceled) {
-				say(map[string]any{"event": "failed", "error": err.Error()})
+				emit(map[string]any{"event": "failed", "error": err.Error()})
 			}
 		})
 		fetches.EachRecord(func(r *kgo.Record) {
@@ -80,7 +80,7 @@ func (m *member) poll(ctx context.Context) {
 			for _, header := range r.Headers {
 				headers[header.Key] = string(header.Value)
 			}
-			say(map[string]any{
+			emit(map[string]any{
 				"event": "record", "partition": r.Partition, "offset": r.Offset, "timestamp": r.Timestamp.UnixMilli(),
 				"key": string(r.Key), "value": string(r.Value), "headers": headers,
 			})
@@ -103,7 +103,7 @@ func (m *member) change(partitions []int32, has bool) {
 		now = append(now, partition)
 	}
 	slices.Sort(now)
-	say(map[string]any{"event": "assigned", "partitions": now})
+	emit(map[string]any{"event": "assigned", "partitions": now})
 }
 
 // leave commits what was polled, if this member commits, and leaves the group.

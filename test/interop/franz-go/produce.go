@@ -28,18 +28,18 @@ var codecs = map[string]kgo.CompressionCodec{
 }
 
 // produce sends the rows with a new, idempotent producer and returns when all are acknowledged.
-func produce(ctx context.Context, o order) error {
+func produce(ctx context.Context, req request) error {
 	producer, err := kgo.NewClient(append(slices.Clone(common),
 		kgo.RequiredAcks(kgo.AllISRAcks()),
-		kgo.ProducerBatchCompression(codecs[o.Codec]),
+		kgo.ProducerBatchCompression(codecs[req.Codec]),
 		kgo.ProducerLinger(5*time.Millisecond),
-		kgo.DefaultProduceTopic(o.Topic),
+		kgo.DefaultProduceTopic(req.Topic),
 	)...)
 	if err != nil {
 		return err
 	}
 	defer producer.Close()
-	file, err := os.Open(o.File)
+	file, err := os.Open(req.File)
 	if err != nil {
 		return err
 	}
@@ -47,8 +47,8 @@ func produce(ctx context.Context, o order) error {
 	var failure error
 	var once sync.Once
 	lines := bufio.NewScanner(file)
-	for index := 0; index < o.To && lines.Scan(); index++ {
-		if index < o.From {
+	for index := 0; index < req.To && lines.Scan(); index++ {
+		if index < req.From {
 			continue
 		}
 		var r row

@@ -59,23 +59,23 @@ public final class JavaCodec {
                 break;
             }
             in.readFully(frame);
-            byte[] answer;
+            byte[] response;
             int status = 0;
             try {
-                answer = answer(ByteBuffer.wrap(frame));
+                response = handle(ByteBuffer.wrap(frame));
             } catch (Throwable error) {
                 Throwable cause = error instanceof InvocationTargetException ? error.getCause() : error;
-                answer = cause.toString().getBytes(StandardCharsets.UTF_8);
+                response = cause.toString().getBytes(StandardCharsets.UTF_8);
                 status = 1;
             }
-            out.writeInt(1 + answer.length);
+            out.writeInt(1 + response.length);
             out.writeByte(status);
-            out.write(answer);
+            out.write(response);
         }
         out.flush();
     }
 
-    private static byte[] answer(ByteBuffer request) throws Exception {
+    private static byte[] handle(ByteBuffer request) throws Exception {
         byte op = request.get();
         byte[] name = new byte[request.getShort()];
         request.get(name);

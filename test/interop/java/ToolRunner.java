@@ -23,44 +23,44 @@ import org.apache.kafka.common.utils.internals.*;
  */
 public final class ToolRunner {
     /** Thrown instead of exiting the JVM. It is an Error so that the tools' catch blocks ignore it. */
-    private static final class Ended extends Error {}
+    private static final class ToolExit extends Error {}
 
     private static Integer status;
     private static final List<Runnable> hooks = new ArrayList<>();
 
     public static void main(String[] args) throws Exception {
-        PrintStream answers = System.out;
+        PrintStream responses = System.out;
         ObjectMapper json = new ObjectMapper();
         Exit.Procedure end = (code, message) -> {
             if (status == null) status = code; // keep the first status; handling ToolExit may exit again
-            throw new Ended();
+            throw new ToolExit();
         };
         Exit.setExitProcedure(end);
         Exit.setHaltProcedure(end);
         Exit.setShutdownHookAdder((name, hook) -> hooks.add(hook));
-        BufferedReader orders = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
-        for (String line = orders.readLine(); line != null; line = orders.readLine()) {
+        BufferedReader requests = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+        for (String line = requests.readLine(); line != null; line = requests.readLine()) {
             ByteArrayOutputStream output = new ByteArrayOutputStream();
             status = null;
             hooks.clear();
             run(json.readTree(line), new PrintStream(output, true, StandardCharsets.UTF_8));
-            ObjectNode answer = json.createObjectNode();
-            answer.put("status", status == null ? 0 : status);
-            answer.put("output", output.toString(StandardCharsets.UTF_8));
-            answers.println(json.writeValueAsString(answer));
-            answers.flush();
+            ObjectNode response = json.createObjectNode();
+            response.put("status", status == null ? 0 : status);
+            response.put("output", output.toString(StandardCharsets.UTF_8));
+            responses.println(json.writeValueAsString(response));
+            responses.flush();
         }
         Runtime.getRuntime().halt(0);
     }
 
-    private static void run(JsonNode order, PrintStream output) {
+    private static void run(JsonNode request, PrintStream output) {
         List<String> args = new ArrayList<>();
-        order.get("args").forEach(arg -> args.add(arg.asText()));
+        request.get("args").forEach(arg -> args.add(arg.asText()));
         System.setOut(output);
         System.setErr(output);
-        System.setIn(new ByteArrayInputStream(order.get("input").asText().getBytes(StandardCharsets.UTF_8)));
+        System.setIn(new ByteArrayInputStream(request.get("input").asText().getBytes(StandardCharsets.UTF_8)));
         guarded(output, () -> {
-            Class<?> tool = Class.forName(order.get("tool").asText());
+            Class<?> tool = Class.forName(request.get("tool").asText());
             tool.getMethod("main", String[].class).invoke(null, (Object) args.toArray(new String[0]));
         });
         for (Runnable hook : hooks) guarded(output, hook::run);
@@ -73,10 +73,10 @@ public final class ToolRunner {
     private static void guarded(PrintStream output, Body body) {
         try {
             body.run();
-        } catch (Ended ended) {
+        } catch (ToolExit exit) {
             // The tool exited.
         } catch (InvocationTargetException thrown) {
-            if (!(thrown.getCause() instanceof Ended)) failed(output, thrown.getCause());
+            if (!(thrown.getCause() instanceof ToolExit)) failed(output, thrown.getCause());
         } catch (Throwable thrown) {
             failed(output, thrown);
         }

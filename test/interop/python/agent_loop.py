@@ -10,20 +10,20 @@ import sys
 import threading
 
 
-def say(message):
+def emit(message):
     sys.stdout.write(json.dumps(message, separators=(",", ":")) + "\n")
 
 
 def serve(version, new_member, operations):
     """Serves requests until stdin closes. `new_member` creates a consumer with `poll` and `leave`."""
-    orders = queue.Queue()
+    requests = queue.Queue()
 
-    def read_orders():
+    def read_requests():
         for line in sys.stdin:
-            orders.put(json.loads(line))
-        orders.put(None)
+            requests.put(json.loads(line))
+        requests.put(None)
 
-    threading.Thread(target=read_orders, daemon=True).start()
+    threading.Thread(target=read_requests, daemon=True).start()
     member = None
 
     def join(topic, group, commits, sessionTimeoutMs, startAt):  # noqa: N803 (names as on the wire)
@@ -36,19 +36,19 @@ def serve(version, new_member, operations):
         member = None
 
     all_operations = {**operations, "join": join, "leave": leave}
-    say({"event": "ready", "version": version})
+    emit({"event": "ready", "version": version})
     while True:
         sys.stdout.flush()
         if member is not None:
             member.poll()
         try:
-            order = orders.get(block=member is None)
+            request = requests.get(block=member is None)
         except queue.Empty:
             continue
-        if order is None:
+        if request is None:
             return
-        identity, operation = order.pop("id"), order.pop("op")
+        request_id, operation = request.pop("id"), request.pop("op")
         try:
-            say({"id": identity, "result": all_operations[operation](**order)})
+            emit({"id": request_id, "result": all_operations[operation](**request)})
         except Exception as error:  # the suite decides what an error means
-            say({"id": identity, "error": f"{type(error).__name__}: {error}"})
+            emit({"id": request_id, "error": f"{type(error).__name__}: {error}"})

@@ -11,7 +11,7 @@ import confluent_kafka
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
 
-from agent_loop import say, serve
+from agent_loop import emit, serve
 
 REQUEST_SECONDS = 30
 
@@ -62,18 +62,18 @@ class Member:
                 partition.offset = self.start_at.get(str(partition.partition), confluent_kafka.OFFSET_END)
             consumer.assign(partitions)
         self.assigned |= {partition.partition for partition in partitions}
-        say({"event": "assigned", "partitions": sorted(self.assigned)})
+        emit({"event": "assigned", "partitions": sorted(self.assigned)})
 
     def on_revoke(self, _consumer, partitions):
         self.assigned -= {partition.partition for partition in partitions}
-        say({"event": "assigned", "partitions": sorted(self.assigned)})
+        emit({"event": "assigned", "partitions": sorted(self.assigned)})
 
     def poll(self):
         for message in self.consumer.consume(500, 0.1):
             if message.error() is not None:
-                say({"event": "failed", "error": str(message.error())})
+                emit({"event": "failed", "error": str(message.error())})
                 continue
-            say({
+            emit({
                 "event": "record",
                 "partition": message.partition(),
                 "offset": message.offset(),
@@ -129,17 +129,17 @@ def produce(topic, codec, file, **rows):
 
 
 def offsets_for_time(topic, timestamp):
-    asking = Consumer({**BASE, "group.id": f"{topic}-offsets"})
-    asked = [TopicPartition(topic, partition, timestamp) for partition in range(partition_count(topic))]
-    found = asking.offsets_for_times(asked, timeout=REQUEST_SECONDS)
-    asking.close()
+    lookup_consumer = Consumer({**BASE, "group.id": f"{topic}-offsets"})
+    requested = [TopicPartition(topic, partition, timestamp) for partition in range(partition_count(topic))]
+    found = lookup_consumer.offsets_for_times(requested, timeout=REQUEST_SECONDS)
+    lookup_consumer.close()
     return {partition.partition: partition.offset for partition in found}
 
 
 def committed(group, topic):
     partitions = [TopicPartition(topic, partition) for partition in range(partition_count(topic))]
-    asked = [ConsumerGroupTopicPartitions(group, partitions)]
-    found = admin.list_consumer_group_offsets(asked)[group].result(REQUEST_SECONDS)
+    requested = [ConsumerGroupTopicPartitions(group, partitions)]
+    found = admin.list_consumer_group_offsets(requested)[group].result(REQUEST_SECONDS)
     return {partition.partition: partition.offset for partition in found.topic_partitions}
 
 

@@ -10,7 +10,7 @@ import kafka
 from kafka import KafkaConsumer, KafkaProducer
 from kafka.net.sasl.oauth import AbstractTokenProvider
 
-from agent_loop import say, serve
+from agent_loop import emit, serve
 
 REQUEST_SECONDS = 30
 
@@ -62,7 +62,7 @@ class Member:
     def poll(self):
         for records in self.consumer.poll(timeout_ms=100).values():
             for record in records:
-                say({
+                emit({
                     "event": "record",
                     "partition": record.partition,
                     "offset": record.offset,

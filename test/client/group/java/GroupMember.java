@@ -30,52 +30,52 @@ public class GroupMember {
       config.put("session.timeout.ms", "6000");
     }
     boolean records = args.length > 5 && args[5].equals("records");
-    Map<TopicPartition, OffsetAndMetadata> said = new HashMap<>();
+    Map<TopicPartition, OffsetAndMetadata> uncommitted = new HashMap<>();
     Set<TopicPartition> owned = new HashSet<>();
     var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer());
     consumer.subscribe(List.of(args[2]), new ConsumerRebalanceListener() {
-      public void onPartitionsAssigned(Collection<TopicPartition> partitions) { owned.addAll(partitions); say(owned); }
+      public void onPartitionsAssigned(Collection<TopicPartition> partitions) { owned.addAll(partitions); printAssignment(owned); }
       public void onPartitionsRevoked(Collection<TopicPartition> partitions) {
-        commit(consumer, said);
-        said.keySet().removeAll(partitions);
+        commit(consumer, uncommitted);
+        uncommitted.keySet().removeAll(partitions);
         owned.removeAll(partitions);
-        say(owned);
+        printAssignment(owned);
       }
       public void onPartitionsLost(Collection<TopicPartition> partitions) {
-        said.keySet().removeAll(partitions);
+        uncommitted.keySet().removeAll(partitions);
         owned.removeAll(partitions);
-        say(owned);
+        printAssignment(owned);
       }
     });
     while (System.in.available() == 0) {
       for (var record : consumer.poll(Duration.ofMillis(100))) {
         if (!records) continue;
         System.out.println("SAW " + new String(record.value()));
-        said.put(new TopicPartition(record.topic(), record.partition()), new OffsetAndMetadata(record.offset() + 1));
+        uncommitted.put(new TopicPartition(record.topic(), record.partition()), new OffsetAndMetadata(record.offset() + 1));
       }
-      commit(consumer, said);
+      commit(consumer, uncommitted);
     }
     // A rebalance can block the final commit. Polling completes the rebalance.
-    for (int tries = 0; !said.isEmpty() && tries < 100; tries++) {
+    for (int attempt = 0; !uncommitted.isEmpty() && attempt < 100; attempt++) {
       consumer.pause(consumer.assignment());
       if (!consumer.poll(Duration.ofMillis(100)).isEmpty()) throw new IllegalStateException("records while paused");
-      commit(consumer, said);
+      commit(consumer, uncommitted);
     }
     consumer.close();
   }
 
   /** If a rebalance blocks the commit, the next poll or the revocation commits the offsets. */
-  static void commit(Consumer<byte[], byte[]> consumer, Map<TopicPartition, OffsetAndMetadata> said) {
-    if (said.isEmpty()) return;
+  static void commit(Consumer<byte[], byte[]> consumer, Map<TopicPartition, OffsetAndMetadata> uncommitted) {
+    if (uncommitted.isEmpty()) return;
     try {
-      consumer.commitSync(said);
-      said.clear();
+      consumer.commitSync(uncommitted);
+      uncommitted.clear();
     } catch (RebalanceInProgressException | CommitFailedException later) {
       System.out.println("LATER " + later.getClass().getSimpleName());
     }
   }
 
-  static void say(Set<TopicPartition> owned) {
+  static void printAssignment(Set<TopicPartition> owned) {
     System.out.println(("OWNS " + owned.stream().map(TopicPartition::toString).sorted().collect(Collectors.joining(" "))).trim());
   }
 }

@@ -38,7 +38,7 @@ public final class ClusterLoad {
   private static final int LARGE_EVERY = 101;
   private static final byte[] LARGE = new byte[200_000];
   private static final int COMMIT_EVERY_MS = 500;
-  private static final int NOT_IN_TIME = 3;
+  private static final int EXIT_TIMEOUT = 3;
 
   private static volatile boolean writing = true;
   private static volatile boolean reading = true;
@@ -77,7 +77,7 @@ public final class ClusterLoad {
     reader.join();
   }
 
-  private static void say(String kind, Object... words) {
+  private static void report(String kind, Object... words) {
     var line = new StringBuilder(kind).append(' ').append(System.currentTimeMillis());
     for (Object word : words) line.append(' ').append(word);
     System.out.println(line.toString().replace('\n', ' '));
@@ -93,10 +93,10 @@ public final class ClusterLoad {
   }
 
   private KafkaProducer<String, byte[]> producer() {
-    Map<String, Object> settings = common();
-    settings.put("delivery.timeout.ms", 120_000);
-    settings.put("linger.ms", 5);
-    return new KafkaProducer<>(settings, new StringSerializer(), new ByteArraySerializer());
+    Map<String, Object> config = common();
+    config.put("delivery.timeout.ms", 120_000);
+    config.put("linger.ms", 5);
+    return new KafkaProducer<>(config, new StringSerializer(), new ByteArraySerializer());
   }
 
   private ProducerRecord<String, byte[]> record(String topic, String writer, int number) {
@@ -117,12 +117,12 @@ public final class ClusterLoad {
           var record = record(PLAIN, writer, mine);
           producer.send(record, (stored, error) -> {
             waiting.release();
-            if (error != null) say("F", record.key(), error);
-            else say("A", stored.topic() + "-" + stored.partition(), stored.offset(), record.key());
+            if (error != null) report("F", record.key(), error);
+            else report("A", stored.topic() + "-" + stored.partition(), stored.offset(), record.key());
           });
         }
       } catch (KafkaException e) {
-        say("E", writer, e);
+        report("E", writer, e);
         waiting.release();
       }
     }
@@ -135,18 +135,18 @@ public final class ClusterLoad {
   }
 
   private KafkaProducer<String, byte[]> transactional() {
-    Map<String, Object> settings = common();
-    settings.put("transactional.id", "tx-" + name);
-    settings.put("transaction.timeout.ms", 30_000);
-    settings.put("max.block.ms", 30_000);
-    settings.put("linger.ms", 5);
-    var producer = new KafkaProducer<String, byte[]>(settings, new StringSerializer(), new ByteArraySerializer());
-    untilInTime(producer::initTransactions);
+    Map<String, Object> config = common();
+    config.put("transactional.id", "tx-" + name);
+    config.put("transaction.timeout.ms", 30_000);
+    config.put("max.block.ms", 30_000);
+    config.put("linger.ms", 5);
+    var producer = new KafkaProducer<String, byte[]>(config, new StringSerializer(), new ByteArraySerializer());
+    retryOnTimeout(producer::initTransactions);
     return producer;
   }
 
   /** Retries a transactional call after a timeout. This is required, because the operation continues. */
-  private static void untilInTime(Runnable call) {
+  private static void retryOnTimeout(Runnable call) {
     while (true) {
       try {
         call.run();
@@ -173,60 +173,60 @@ public final class ClusterLoad {
         for (; number < end; number++) {
           var record = record(MOVED, writer, number);
           producer.send(record, (stored, error) -> {
-            if (error == null) say("A", stored.topic() + "-" + stored.partition(), stored.offset(), record.key());
+            if (error == null) report("A", stored.topic() + "-" + stored.partition(), stored.offset(), record.key());
           });
         }
         committing = random.nextDouble() >= ABORTED;
-        untilInTime(committing ? producer::commitTransaction : producer::abortTransaction);
-        say(committing ? "T" : "X", writer, first, end - 1);
+        retryOnTimeout(committing ? producer::commitTransaction : producer::abortTransaction);
+        report(committing ? "T" : "X", writer, first, end - 1);
       } catch (KafkaException e) {
-        say("E", writer, e);
+        report("E", writer, e);
         number = end;
         try {
           // This throws after a fatal error. The outcome of an in-flight commit is then unknown.
-          untilInTime(producer::abortTransaction);
-          say("X", writer, first, end - 1);
+          retryOnTimeout(producer::abortTransaction);
+          report("X", writer, first, end - 1);
         } catch (KafkaException fatal) {
           producer.close(Duration.ZERO);
           producer = transactional();
-          if (committing) say("U", writer, first, end - 1, fatal);
-          else say("X", writer, first, end - 1);
+          if (committing) report("U", writer, first, end - 1, fatal);
+          else report("X", writer, first, end - 1);
         }
       }
     }
     producer.close();
   }
 
-  private static KafkaConsumer<String, byte[]> consumer(Map<String, Object> settings) {
-    settings.put("isolation.level", "read_committed");
-    settings.put("enable.auto.commit", "false");
-    settings.put("auto.offset.reset", "earliest");
-    return new KafkaConsumer<>(settings, new StringDeserializer(), new ByteArrayDeserializer());
+  private static KafkaConsumer<String, byte[]> consumer(Map<String, Object> config) {
+    config.put("isolation.level", "read_committed");
+    config.put("enable.auto.commit", "false");
+    config.put("auto.offset.reset", "earliest");
+    return new KafkaConsumer<>(config, new StringDeserializer(), new ByteArrayDeserializer());
   }
 
-  private static void sayRead(String reader, ConsumerRecord<String, byte[]> record) {
-    say("R", reader, record.topic() + "-" + record.partition(), record.offset(), record.key());
+  private static void reportRead(String reader, ConsumerRecord<String, byte[]> record) {
+    report("R", reader, record.topic() + "-" + record.partition(), record.offset(), record.key());
   }
 
   private void read() {
-    Map<String, Object> settings = common();
-    settings.put("group.id", name);
-    try (var consumer = consumer(settings)) {
+    Map<String, Object> config = common();
+    config.put("group.id", name);
+    try (var consumer = consumer(config)) {
       consumer.subscribe(List.of(PLAIN, MOVED));
       Map<TopicPartition, OffsetAndMetadata> done = new HashMap<>();
       long committed = System.currentTimeMillis();
       while (reading) {
         for (var record : consumer.poll(Duration.ofMillis(100))) {
-          sayRead(name, record);
-          var place = new TopicPartition(record.topic(), record.partition());
-          done.put(place, new OffsetAndMetadata(record.offset() + 1));
+          reportRead(name, record);
+          var topicPartition = new TopicPartition(record.topic(), record.partition());
+          done.put(topicPartition, new OffsetAndMetadata(record.offset() + 1));
         }
         if (done.isEmpty() || System.currentTimeMillis() - committed < COMMIT_EVERY_MS) continue;
         try {
           consumer.commitSync(done);
-          done.forEach((place, at) -> say("C", name, place, at.offset()));
+          done.forEach((topicPartition, at) -> report("C", name, topicPartition, at.offset()));
         } catch (KafkaException e) {
-          say("E", name, e);
+          report("E", name, e);
         }
         // Also after a failure, because a reassigned partition may restart from an earlier offset.
         done.clear();
@@ -246,10 +246,10 @@ public final class ClusterLoad {
       // Includes open transactions. If these offsets are never reached, a transaction is hanging.
       Map<TopicPartition, Long> last = all.endOffsets(partitions);
       while (!TopicTool.isAt(consumer, last)) {
-        for (var record : consumer.poll(Duration.ofMillis(100))) sayRead(reader, record);
+        for (var record : consumer.poll(Duration.ofMillis(100))) reportRead(reader, record);
         if (System.nanoTime() < deadline) continue;
         System.err.println("read up to " + TopicTool.positions(consumer, partitions) + " of " + last);
-        System.exit(NOT_IN_TIME);
+        System.exit(EXIT_TIMEOUT);
       }
     }
   }
