@@ -1,5 +1,4 @@
 // The table of supported APIs. ApiVersions advertises only what is listed here.
-import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
 import { alterClientQuotas, describeClientQuotas } from './admin/client-quotas.ts';
 import { getTelemetrySubscriptions, pushTelemetry } from './admin/client-telemetry.ts';
 import {
@@ -26,7 +25,6 @@ import {
 } from './admin/reassignments.ts';
 import { createPartitions, createTopics, deleteTopics } from './admin/topics.ts';
 import { apiVersions } from './api-versions.ts';
-import { findAuditExtractor } from './audit-entries.ts';
 import { fetch } from './fetch/fetch.ts';
 import { listOffsets } from './fetch/list-offsets.ts';
 import { offsetForLeaderEpoch } from './fetch/offset-for-leader-epoch.ts';
@@ -83,26 +81,6 @@ import {
   listTransactions,
 } from './transactions/transactions.ts';
 import { writeTxnMarkers } from './transactions/write-txn-markers.ts';
-
-/**
- * Wraps an API so that its changes are written to the audit log. Auditing is active only with an authorizer.
- * The guards audit denials.
- */
-export function withAudit(api: AnyApi): AnyApi {
-  const getEntries = findAuditExtractor(api.request.apiKey);
-  if (getEntries === undefined) return api;
-  return {
-    ...api,
-    async handle(broker, context, request) {
-      const response = await api.handle(broker, context, request);
-      const { access, audit } = broker;
-      if (access.enabled && context.principal !== BROKER_PRINCIPAL && response !== undefined)
-        for (const { action, resources, rateLimited } of getEntries(request, response))
-          audit[rateLimited === true ? 'recordRateLimited' : 'record'](context, action, resources);
-      return response;
-    },
-  };
-}
 
 /** Returns all APIs, keyed by API key. */
 export function allApis(): ReadonlyMap<number, AnyApi> {
@@ -186,6 +164,6 @@ export function allApis(): ReadonlyMap<number, AnyApi> {
     writeShareGroupState,
     writeTxnMarkers,
   ];
-  for (const api of all) apis.set(api.request.apiKey, withAudit(api));
+  for (const api of all) apis.set(api.request.apiKey, api);
   return apis;
 }

@@ -150,4 +150,7 @@ export interface ApiHandler<Request, Response> {
 }
 
 /** An API with its types erased, as the dispatcher uses it. */
-export type AnyApi = ApiHandler<unknown, unknown>;
+export interface AnyApi extends ApiHandler<unknown, unknown> {
+  /** True if the API writes its changes to the audit log. */
+  readonly isAudited?: boolean;
+}

@@ -3,9 +3,30 @@
 //   dispatcher -> audit -> chunking or length check -> guard -> handler
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { errorOutcome, type Outcome } from '../config/outcome.ts';
+import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
 import { type ChunkSpec, withChunking } from './chunking.ts';
 import type { AnyApi, ApiHandler } from './context.ts';
 import { type Guard, withGuard } from './guard.ts';
+
+export interface AuditEntry {
+  readonly action: string;
+  readonly resources: readonly string[];
+  /** Set for actions that clients may perform constantly. */
+  readonly rateLimited?: boolean;
+}
+
+/**
+ * Derives audit entries from a request and its response. Only successful changes are audited. Entries name
+ * resources and configs, but never contain config values.
+ */
+export type AuditExtractor<Request, Response> = (
+  request: Request,
+  response: Response,
+) => readonly AuditEntry[];
+
+/** Returns true if a response, or one of its elements, has no error. */
+export const succeeded = ({ errorCode }: { readonly errorCode: number }): boolean =>
+  errorCode === ErrorCode.NONE;
 
 // Some requests must be processed atomically, such as a subscription, an assignment or a filter. They cannot
 // be split into chunks, so their arrays are limited to a length far above what any client sends.
@@ -32,23 +53,44 @@ export interface Api<Request, Response> extends ApiHandler<Request, Response> {
    * itself.
    */
   readonly guard?: Guard<Request, Response>;
+  /** Required for an API that changes state. It runs if an authorizer is configured. Guards audit denials. */
+  readonly audit?: AuditExtractor<Request, Response>;
   /** How to split a large request into chunks. The guard and the handler run once per chunk. */
   readonly chunking?: ChunkSpec | readonly ChunkSpec[];
   /** For a request that cannot be chunked: builds the error response if one of its arrays is too long. */
   readonly onArrayTooLong?: (error: Outcome) => Response;
 }
 
-/** Wraps an API's handler with its guard and its chunking or length check, and erases its types. */
+/** Wraps an API's handler with its guard, its chunking or length check, and its auditing. Erases its types. */
 export function defineApi<Request, Response>(api: Api<Request, Response>): AnyApi {
-  const { guard, chunking, onArrayTooLong } = api;
-  const guardedApi: AnyApi = guard === undefined ? api : withGuard(api, guard);
-  if (chunking !== undefined) return withChunking(guardedApi, [chunking].flat());
-  if (onArrayTooLong === undefined) return guardedApi;
+  const { guard, chunking, onArrayTooLong, audit } = api;
+  let wrapped: AnyApi = guard === undefined ? api : withGuard(api, guard);
+  if (chunking !== undefined) wrapped = withChunking(wrapped, [chunking].flat());
+  else if (onArrayTooLong !== undefined) wrapped = withLengthCheck(wrapped, onArrayTooLong);
+  return audit === undefined ? wrapped : withAudit(wrapped, audit as AuditExtractor<unknown, unknown>);
+}
+
+function withLengthCheck(api: AnyApi, onArrayTooLong: (error: Outcome) => unknown): AnyApi {
   return {
-    ...guardedApi,
+    ...api,
     handle(broker, context, request) {
       const error = checkArrayLengths(request as object);
-      return error === undefined ? guardedApi.handle(broker, context, request) : onArrayTooLong(error);
+      return error === undefined ? api.handle(broker, context, request) : onArrayTooLong(error);
+    },
+  };
+}
+
+function withAudit(api: AnyApi, getEntries: AuditExtractor<unknown, unknown>): AnyApi {
+  return {
+    ...api,
+    isAudited: true,
+    async handle(broker, context, request) {
+      const response = await api.handle(broker, context, request);
+      const { access, audit } = broker;
+      if (access.enabled && context.principal !== BROKER_PRINCIPAL && response !== undefined)
+        for (const { action, resources, rateLimited } of getEntries(request, response))
+          audit[rateLimited === true ? 'recordRateLimited' : 'record'](context, action, resources);
+      return response;
     },
   };
 }

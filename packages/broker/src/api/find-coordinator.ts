@@ -22,7 +22,6 @@ import { defineApi } from './define-api.ts';
 import {
   CLUSTER_DENIED_MESSAGE,
   GROUP_DENIED_MESSAGE,
-  type Guard,
   splitByAccess,
   TRANSACTIONAL_ID_DENIED_MESSAGE,
 } from './guard.ts';
@@ -57,33 +56,31 @@ const COORDINATOR_DENIED = [
   { errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED, errorMessage: CLUSTER_DENIED_MESSAGE },
 ] as const;
 
-const findCoordinatorGuard: Guard<FindCoordinatorRequest, FindCoordinatorResponse> = (acl, request) => {
-  const { keyType } = request;
-  const isAllowed = (key: string): boolean => {
-    if (keyType === GROUP_KEY_TYPE) return acl.allowsGroup(AclOperation.DESCRIBE, key);
-    if (keyType === TRANSACTION_KEY_TYPE) return acl.allowsTransactionalId(AclOperation.DESCRIBE, key);
-    // Only brokers use the share coordinator, and looking it up creates __share_group_state.
-    return keyType !== SHARE_KEY_TYPE || acl.allowsCluster(AclOperation.CLUSTER_ACTION);
-  };
-  const denial = COORDINATOR_DENIED[keyType];
-  if (acl.context.apiVersion < BATCHED_VERSION) {
-    if (isAllowed(request.key)) return { allowed: request };
-    return { denied: newFindCoordinatorResponse({ ...denial, nodeId: -1, host: '', port: -1 }) };
-  }
-  const { allowed, denied } = splitByAccess(request.coordinatorKeys, isAllowed);
-  return {
-    allowed: { ...request, coordinatorKeys: allowed },
-    finish: ({ coordinators }) =>
-      void coordinators.push(
-        ...denied.map((key) => newCoordinator({ ...denial, key, nodeId: -1, host: '', port: -1 })),
-      ),
-  };
-};
-
 export const findCoordinator = defineApi<FindCoordinatorRequest, FindCoordinatorResponse>({
   request: findCoordinatorRequest,
   response: findCoordinatorResponse,
-  guard: findCoordinatorGuard,
+  guard(acl, request) {
+    const { keyType } = request;
+    const isAllowed = (key: string): boolean => {
+      if (keyType === GROUP_KEY_TYPE) return acl.allowsGroup(AclOperation.DESCRIBE, key);
+      if (keyType === TRANSACTION_KEY_TYPE) return acl.allowsTransactionalId(AclOperation.DESCRIBE, key);
+      // Only brokers use the share coordinator, and looking it up creates __share_group_state.
+      return keyType !== SHARE_KEY_TYPE || acl.allowsCluster(AclOperation.CLUSTER_ACTION);
+    };
+    const denial = COORDINATOR_DENIED[keyType];
+    if (acl.context.apiVersion < BATCHED_VERSION) {
+      if (isAllowed(request.key)) return { allowed: request };
+      return { denied: newFindCoordinatorResponse({ ...denial, nodeId: -1, host: '', port: -1 }) };
+    }
+    const { allowed, denied } = splitByAccess(request.coordinatorKeys, isAllowed);
+    return {
+      allowed: { ...request, coordinatorKeys: allowed },
+      finish: ({ coordinators }) =>
+        void coordinators.push(
+          ...denied.map((key) => newCoordinator({ ...denial, key, nodeId: -1, host: '', port: -1 })),
+        ),
+    };
+  },
   chunking: {
     levels: [{ requestField: 'coordinatorKeys', responseField: 'coordinators', keyFields: [] }],
     size: 500,

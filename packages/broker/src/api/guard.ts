@@ -12,8 +12,7 @@
 // - A denial produces a response and never closes the connection.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { AclOperation, CLUSTER_NAME, ResourceType } from '../metadata/image/acl-binding.ts';
-import type { Actor, AuditLog } from '../observability/audit-log.ts';
-import { enumName } from './audit-entries.ts';
+import { type Actor, type AuditLog, enumName } from '../observability/audit-log.ts';
 import type { ApiHandler, RequestContext, BrokerContext } from './context.ts';
 
 /** Per request. Further denials appear in the response but are not audited. */
@@ -195,6 +194,23 @@ export const GROUP_DENIED_MESSAGE = 'Group authorization failed.';
 export const CLUSTER_DENIED_MESSAGE = 'Cluster authorization failed.';
 export const TRANSACTIONAL_ID_DENIED_MESSAGE = 'Transactional Id authorization failed.';
 
+export const TOPIC_DENIAL = {
+  errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+  errorMessage: TOPIC_DENIED_MESSAGE,
+};
+export const CLUSTER_DENIAL = {
+  errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
+  errorMessage: CLUSTER_DENIED_MESSAGE,
+};
+
+/** Creates a guard that requires `operation` on the cluster. */
+export function requireClusterOperation<Request, Response>(
+  operation: number,
+  deny: (request: Request) => Response,
+): Guard<Request, Response> {
+  return (acl, request) => (acl.allowsCluster(operation) ? { allowed: request } : { denied: deny(request) });
+}
+
 /** For a described group that uses a topic which the client may not describe. */
 export const GROUP_TOPICS_DENIED_MESSAGE =
   'The group has described topic(s) that the client is not authorized to describe.';
@@ -203,16 +219,8 @@ export const GROUP_TOPICS_DENIED_MESSAGE =
 // Bit n stands for the AclOperation with code n. If an authorizer is configured, the guards reduce them to
 // what the client may do.
 
-const READ = 3;
-const WRITE = 4;
-const CREATE = 5;
-const DELETE = 6;
-const ALTER = 7;
-const DESCRIBE = 8;
-const CLUSTER_ACTION = 9;
-const DESCRIBE_CONFIGS = 10;
-const ALTER_CONFIGS = 11;
-const IDEMPOTENT_WRITE = 12;
+const { READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE } = AclOperation;
+const { CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS, IDEMPOTENT_WRITE } = AclOperation;
 
 function bits(...operations: number[]): number {
   return operations.reduce((field, operation) => field | (1 << operation), 0);
@@ -238,3 +246,13 @@ export const TOPIC_OPERATIONS = bits(
   ALTER_CONFIGS,
 );
 export const GROUP_OPERATIONS = bits(READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS);
+
+/** Returns the client's authorized cluster operations, or none if it lacks DESCRIBE on the cluster. */
+export function authorizedClusterOperations(acl: RequestAuthorizer): number {
+  if (!acl.allowsCluster(AclOperation.DESCRIBE)) return 0;
+  return acl.authorizedOperations(CLUSTER_OPERATIONS, ResourceType.CLUSTER, CLUSTER_NAME);
+}
+
+export function authorizedTopicOperations(acl: RequestAuthorizer, name: string): number {
+  return acl.authorizedOperations(TOPIC_OPERATIONS, ResourceType.TOPIC, name);
+}

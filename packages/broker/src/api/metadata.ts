@@ -17,11 +17,11 @@ import {
 import { isZeroUuid, uuidToString } from '@moldau/protocol/uuid.ts';
 import { AclOperation } from '../metadata/image/acl-binding.ts';
 import { listBrokerNodes, type MetadataImage, type TopicImage } from '../metadata/image/image.ts';
-import { authorizedClusterOperations } from './admin/cluster-guards.ts';
-import { authorizedTopicOperations } from './admin/topic-guards.ts';
 import { autoCreateTopic } from './auto-create-topic.ts';
 import { defineApi } from './define-api.ts';
 import {
+  authorizedClusterOperations,
+  authorizedTopicOperations,
   CLUSTER_OPERATIONS,
   type Guard,
   type RequestAuthorizer,
@@ -43,7 +43,7 @@ export const TOPIC_IDS_VERSION = 12;
 export const requestedName = ({ name, topicId }: MetadataRequestTopic): string | null =>
   isZeroUuid(topicId) ? name : null;
 
-export const metadataGuard: Guard<MetadataRequest, MetadataResponse> = (acl, request) => {
+const metadataGuard: Guard<MetadataRequest, MetadataResponse> = (acl, request) => {
   const { allowed, denied } = splitByAccess(request.topics ?? [], (topic) =>
     isTopicRequestAllowed(acl, request, topic),
   );

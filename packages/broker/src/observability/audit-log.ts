@@ -124,3 +124,9 @@ export class AuditLog {
 
 const truncate = (name: string): string =>
   name.length > MAX_NAME_LENGTH ? `${name.slice(0, MAX_NAME_LENGTH)}…` : name;
+
+/** Returns the name of an enum code in kebab case, such as `alter-configs`. */
+export function enumName(codes: Readonly<Record<string, number>>, code: number): string {
+  const name = Object.entries(codes).find(([, candidate]) => candidate === code)?.[0] ?? String(code);
+  return name.toLowerCase().replaceAll('_', '-');
+}

@@ -18,16 +18,31 @@ import {
   newEntryData,
   newValueData,
 } from '@moldau/protocol/generated/describe-client-quotas.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { alterClientQuotas as decideAlterClientQuotas } from '../../security/quotas/alter-client-quotas.ts';
 import { describeClientQuotas as findClientQuotas } from '../../security/quotas/describe-client-quotas.ts';
-import { defineApi } from '../define-api.ts';
+import { defineApi, succeeded } from '../define-api.ts';
+import { CLUSTER_DENIAL, requireClusterOperation } from '../guard.ts';
 import { propose } from '../propose.ts';
-import { alterClientQuotasGuard, describeClientQuotasGuard } from './cluster-guards.ts';
 
 export const alterClientQuotas = defineApi<AlterClientQuotasRequest, AlterClientQuotasResponse>({
   request: alterClientQuotasRequest,
   response: alterClientQuotasResponse,
-  guard: alterClientQuotasGuard,
+  guard: requireClusterOperation(AclOperation.ALTER_CONFIGS, ({ entries }) =>
+    newAlterClientQuotasResponse({
+      entries: entries.map(({ entity }) =>
+        newAlterClientQuotasResponseEntryData({ ...CLUSTER_DENIAL, entity }),
+      ),
+    }),
+  ),
+  audit: ({ validateOnly }, { entries }) => [
+    {
+      action: 'quota.alter',
+      resources: (validateOnly ? [] : entries.filter(succeeded)).map(({ entity }) =>
+        entity.map(({ entityType, entityName }) => `${entityType} ${entityName ?? '(default)'}`).join(', '),
+      ),
+    },
+  ],
   chunking: {
     levels: [{ requestField: 'entries', responseField: 'entries', keyFields: ['entity'] }],
     size: 50,
@@ -55,7 +70,9 @@ export const describeClientQuotas = defineApi<DescribeClientQuotasRequest, Descr
   request: describeClientQuotasRequest,
   response: describeClientQuotasResponse,
   onArrayTooLong: newDescribeClientQuotasResponse,
-  guard: describeClientQuotasGuard,
+  guard: requireClusterOperation(AclOperation.DESCRIBE_CONFIGS, () =>
+    newDescribeClientQuotasResponse({ ...CLUSTER_DENIAL, entries: null }),
+  ),
   handle(broker, _context, request) {
     const found = findClientQuotas(broker.metadata.image, request.components, request.strict);
     if ('errorCode' in found)

@@ -51,19 +51,18 @@ import {
   updateFeatures as decideUpdateFeatures,
   UpgradeType,
 } from '../../metadata/controller/update-features.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { listBrokerNodes, type MetadataImage } from '../../metadata/image/image.ts';
 import { defineApi } from '../define-api.ts';
-import { CLUSTER_OPERATIONS } from '../guard.ts';
+import {
+  authorizedClusterOperations,
+  CLUSTER_DENIAL,
+  CLUSTER_OPERATIONS,
+  requireClusterOperation,
+} from '../guard.ts';
 import { getControllerId } from '../metadata.ts';
 import { propose } from '../propose.ts';
 import type { BrokerContext } from '../context.ts';
-import {
-  describeClusterGuard,
-  describeQuorumGuard,
-  unregisterBrokerGuard,
-  unregisterControllerGuard,
-  updateFeaturesGuard,
-} from './cluster-guards.ts';
 
 const BROKER_ENDPOINTS = 1;
 const CONTROLLER_ENDPOINTS = 2;
@@ -71,7 +70,14 @@ const CONTROLLER_ENDPOINTS = 2;
 export const describeCluster = defineApi<DescribeClusterRequest, DescribeClusterResponse>({
   request: describeClusterRequest,
   response: describeClusterResponse,
-  guard: describeClusterGuard,
+  /** Any client may list the brokers. Only the authorized operations are filtered. */
+  guard: (acl, request) => ({
+    allowed: request,
+    finish(response) {
+      if (!request.includeClusterAuthorizedOperations) return;
+      response.clusterAuthorizedOperations = authorizedClusterOperations(acl);
+    },
+  }),
   handle(broker, context, request) {
     if (request.endpointType !== BROKER_ENDPOINTS) {
       const known = request.endpointType === CONTROLLER_ENDPOINTS;
@@ -107,7 +113,7 @@ const NOT_HOSTED = 'This server does not host this topic-partition.';
 export const describeQuorum = defineApi<DescribeQuorumRequest, DescribeQuorumResponse>({
   request: describeQuorumRequest,
   response: describeQuorumResponse,
-  guard: describeQuorumGuard,
+  guard: requireClusterOperation(AclOperation.DESCRIBE, () => newDescribeQuorumResponse(CLUSTER_DENIAL)),
   async handle(broker, { apiVersion, connection }, { topics: requested }) {
     const message = apiVersion >= QUORUM_NODES_VERSION ? { errorMessage: '' } : {};
     // As in Kafka, a request for anything but the metadata partition fails for all partitions.
@@ -177,7 +183,7 @@ export const updateFeatures = defineApi<UpdateFeaturesRequest, UpdateFeaturesRes
   request: updateFeaturesRequest,
   response: updateFeaturesResponse,
   onArrayTooLong: newUpdateFeaturesResponse,
-  guard: updateFeaturesGuard,
+  guard: requireClusterOperation(AclOperation.ALTER, () => newUpdateFeaturesResponse(CLUSTER_DENIAL)),
   async handle(broker, { apiVersion }, { featureUpdates, validateOnly }) {
     const updates = featureUpdates.map((update) => ({
       feature: update.feature,
@@ -208,7 +214,7 @@ function getUpgradeType({ allowDowngrade, upgradeType }: FeatureUpdateKey, apiVe
 export const unregisterBroker = defineApi<UnregisterBrokerRequest, UnregisterBrokerResponse>({
   request: unregisterBrokerRequest,
   response: unregisterBrokerResponse,
-  guard: unregisterBrokerGuard,
+  guard: requireClusterOperation(AclOperation.ALTER, () => newUnregisterBrokerResponse(CLUSTER_DENIAL)),
   async handle(broker, _context, { brokerId }) {
     const { result, failure } = await propose(broker, (image) => decideUnregisterBroker(image, brokerId));
     return newUnregisterBrokerResponse(result ?? failure);
@@ -224,7 +230,7 @@ export const unregisterBroker = defineApi<UnregisterBrokerRequest, UnregisterBro
 export const unregisterController = defineApi<UnregisterControllerRequest, UnregisterControllerResponse>({
   request: unregisterControllerRequest,
   response: unregisterControllerResponse,
-  guard: unregisterControllerGuard,
+  guard: requireClusterOperation(AclOperation.ALTER, () => newUnregisterControllerResponse(CLUSTER_DENIAL)),
   handle: ({ metadata }, _context, { controllerId }) =>
     newUnregisterControllerResponse(
       controllerId === getControllerId(metadata.image)

@@ -6,6 +6,7 @@ import {
   type AlterConfigsResponse,
   newAlterConfigsResourceResponse,
   newAlterConfigsResponse,
+  newAlterConfigsResourceResponse as newAlterResult,
 } from '@moldau/protocol/generated/alter-configs.ts';
 import {
   describeConfigsRequest,
@@ -26,8 +27,9 @@ import {
   type IncrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
   type IncrementalAlterConfigsResponse,
-  newAlterConfigsResourceResponse as newIncrementalResourceResponse,
   newIncrementalAlterConfigsResponse,
+  newAlterConfigsResourceResponse as newIncrementalResourceResponse,
+  newAlterConfigsResourceResponse as newIncrementalResult,
 } from '@moldau/protocol/generated/incremental-alter-configs.ts';
 import {
   listConfigResourcesRequest,
@@ -37,7 +39,7 @@ import {
   newConfigResource,
   newListConfigResourcesResponse,
 } from '@moldau/protocol/generated/list-config-resources.ts';
-import { alterConfigs as decideAlterConfigs } from '../../config/alter-configs.ts';
+import { type AlterContext, alterConfigs as decideAlterConfigs } from '../../config/alter-configs.ts';
 import { alterBrokerLogger } from '../../config/broker-logger-config.ts';
 import { ConfigResourceType, type DescribedConfig } from '../../config/config-resource.ts';
 import {
@@ -45,17 +47,22 @@ import {
   type DescribedResource,
 } from '../../config/describe-configs.ts';
 import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';
-import { checkArrayLengths, defineApi } from '../define-api.ts';
-import { propose } from '../propose.ts';
-import type { BrokerContext } from '../context.ts';
-import { listConfigResourcesGuard } from './cluster-guards.ts';
+import { enumName } from '../../observability/audit-log.ts';
+import { encodeGrantor, findMissingDeadLetterPermission } from '../../security/acls/dead-letter-access.ts';
+import { type AuditExtractor, checkArrayLengths, defineApi, succeeded } from '../define-api.ts';
 import {
-  alterConfigsGuard,
-  createDeadLetterAuthorizer,
-  describeConfigsGuard,
-  incrementalAlterConfigsGuard,
-} from './config-guards.ts';
+  CLUSTER_DENIAL,
+  CLUSTER_DENIED_MESSAGE,
+  GROUP_DENIED_MESSAGE,
+  type RequestAuthorizer,
+  requireClusterOperation,
+  splitByAccess,
+  TOPIC_DENIED_MESSAGE,
+} from '../guard.ts';
+import { propose } from '../propose.ts';
+import type { BrokerContext, RequestContext } from '../context.ts';
 
 /** The encoded size of a config or synonym, excluding its strings. */
 const FIXED_CONFIG_SIZE = 10;
@@ -63,7 +70,16 @@ const FIXED_CONFIG_SIZE = 10;
 export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigsResponse>({
   request: describeConfigsRequest,
   response: describeConfigsResponse,
-  guard: describeConfigsGuard,
+  guard(acl, request) {
+    const { allowed, denied } = splitByAccess(request.resources, (resource) =>
+      isResourceAuthorized(acl, AclOperation.DESCRIBE_CONFIGS, resource),
+    );
+    return {
+      allowed: { ...request, resources: allowed },
+      finish: ({ results }) =>
+        void results.push(...denied.map((resource) => newDescribeConfigsResult(toResourceDenial(resource)))),
+    };
+  },
   async handle(broker, { connection }, request) {
     const { config, brokerId, scheduler } = broker;
     const context = {
@@ -145,11 +161,41 @@ function getDerivedConfigs(broker: BrokerContext): ReadonlyMap<string, string> {
   return derived;
 }
 
+/** Lists only the config names, because a value may be a password. */
+const auditConfigChanges: AuditExtractor<AlterConfigsRequest, AlterConfigsResponse> = (
+  { validateOnly, resources },
+  { responses },
+) => {
+  const altered = validateOnly ? [] : responses.filter(succeeded);
+  return [
+    {
+      action: 'config.alter',
+      resources: altered.map(({ resourceType, resourceName }) => {
+        const requested = resources.find(
+          (candidate) => candidate.resourceType === resourceType && candidate.resourceName === resourceName,
+        );
+        const names = (requested?.configs ?? []).map(({ name }) => name).join(', ');
+        return `${enumName(ConfigResourceType, resourceType)} ${resourceName}: ${names}`;
+      }),
+    },
+  ];
+};
+
 /** Replaces all configs of a resource. Deprecated in favour of IncrementalAlterConfigs, but still in use. */
 export const alterConfigs = defineApi<AlterConfigsRequest, AlterConfigsResponse>({
   request: alterConfigsRequest,
   response: alterConfigsResponse,
-  guard: alterConfigsGuard,
+  guard(acl, request) {
+    const { allowed, denied } = splitByAccess(request.resources, (resource) =>
+      isResourceAuthorized(acl, AclOperation.ALTER_CONFIGS, resource),
+    );
+    return {
+      allowed: { ...request, resources: allowed },
+      finish: ({ responses }) =>
+        void responses.push(...denied.map((resource) => newAlterResult(toResourceDenial(resource)))),
+    };
+  },
+  audit: auditConfigChanges,
   chunking: {
     levels: [
       { requestField: 'resources', responseField: 'responses', keyFields: ['resourceType', 'resourceName'] },
@@ -186,7 +232,17 @@ export const incrementalAlterConfigs = defineApi<
 >({
   request: incrementalAlterConfigsRequest,
   response: incrementalAlterConfigsResponse,
-  guard: incrementalAlterConfigsGuard,
+  guard(acl, request) {
+    const { allowed, denied } = splitByAccess(request.resources, (resource) =>
+      isResourceAuthorized(acl, AclOperation.ALTER_CONFIGS, resource),
+    );
+    return {
+      allowed: { ...request, resources: allowed },
+      finish: ({ responses }) =>
+        void responses.push(...denied.map((resource) => newIncrementalResult(toResourceDenial(resource)))),
+    };
+  },
+  audit: auditConfigChanges,
   chunking: {
     levels: [
       { requestField: 'resources', responseField: 'responses', keyFields: ['resourceType', 'resourceName'] },
@@ -260,7 +316,9 @@ const LISTABLE_RESOURCE_TYPES: ReadonlySet<number> = new Set([
 export const listConfigResources = defineApi<ListConfigResourcesRequest, ListConfigResourcesResponse>({
   request: listConfigResourcesRequest,
   response: listConfigResourcesResponse,
-  guard: listConfigResourcesGuard,
+  guard: requireClusterOperation(AclOperation.DESCRIBE_CONFIGS, () =>
+    newListConfigResourcesResponse({ errorCode: CLUSTER_DENIAL.errorCode }),
+  ),
   handle(broker, context, request) {
     const types =
       context.apiVersion < RESOURCE_TYPES_VERSION
@@ -293,4 +351,59 @@ function listResourceNames(image: MetadataImage, type: number): string[] {
     default:
       return [];
   }
+}
+
+interface ConfigResourceRef {
+  readonly resourceType: number;
+  readonly resourceName: string;
+}
+
+/** Topic and group configs need a permission on that resource. All other configs need one on the cluster. */
+function isResourceAuthorized(
+  acl: RequestAuthorizer,
+  operation: number,
+  { resourceType, resourceName }: ConfigResourceRef,
+): boolean {
+  switch (resourceType) {
+    case ConfigResourceType.TOPIC:
+      return acl.allowsTopic(operation, resourceName);
+    case ConfigResourceType.GROUP:
+      return acl.allowsGroup(operation, resourceName);
+    default:
+      return acl.allowsCluster(operation);
+  }
+}
+
+function toResourceDenial({ resourceType, resourceName }: ConfigResourceRef) {
+  switch (resourceType) {
+    case ConfigResourceType.TOPIC:
+      return denial(ErrorCode.TOPIC_AUTHORIZATION_FAILED, TOPIC_DENIED_MESSAGE);
+    case ConfigResourceType.GROUP:
+      return denial(ErrorCode.GROUP_AUTHORIZATION_FAILED, GROUP_DENIED_MESSAGE);
+    default:
+      return denial(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, CLUSTER_DENIED_MESSAGE);
+  }
+  function denial(errorCode: ErrorCode, errorMessage: string) {
+    return { errorCode, errorMessage, resourceType, resourceName };
+  }
+}
+
+/**
+ * Checks the dead-letter topic that results from a config change. A guard cannot: it sees only the request.
+ */
+function createDeadLetterAuthorizer(
+  { access, audit, config }: BrokerContext,
+  context: RequestContext,
+): AlterContext['authorizeDeadLetters'] {
+  if (!access.enabled) return undefined;
+  return (image, topic) => {
+    const createsTopic = config.share.createsDeadLetterTopics && !image.topics.has(topic);
+    const missing = findMissingDeadLetterPermission(access, context, { topic, createsTopic });
+    if (missing === undefined) return encodeGrantor(context);
+    audit.denied(context, missing.operation, `topic ${topic}`);
+    return errorOutcome(
+      ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+      `Cannot configure dead-letter topic '${topic}': User:${context.principal} needs ${missing.operation.toUpperCase()} permission on it.`,
+    );
+  };
 }

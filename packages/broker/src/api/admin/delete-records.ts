@@ -10,9 +10,10 @@ import {
   type DeleteRecordsRequest,
   type DeleteRecordsResponse,
 } from '@moldau/protocol/generated/delete-records.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { LogError } from '../../storage/partition-log.ts';
-import { defineApi } from '../define-api.ts';
-import { deleteRecordsGuard } from './topic-guards.ts';
+import { defineApi, succeeded } from '../define-api.ts';
+import { splitByAccess, TOPIC_DENIAL } from '../guard.ts';
 import { findLeaderPartition } from '../leader-partition.ts';
 import type { BrokerContext } from '../context.ts';
 
@@ -22,7 +23,35 @@ const HIGH_WATERMARK = -1;
 export const deleteRecords = defineApi<DeleteRecordsRequest, DeleteRecordsResponse>({
   request: deleteRecordsRequest,
   response: deleteRecordsResponse,
-  guard: deleteRecordsGuard,
+  guard(acl, request) {
+    const { allowed, denied } = splitByAccess(request.topics, ({ name }) =>
+      acl.allowsTopic(AclOperation.DELETE, name),
+    );
+    const denials = denied.map(({ name, partitions }) =>
+      newDeleteRecordsTopicResult({
+        name,
+        partitions: partitions.map(({ partitionIndex }) =>
+          newDeleteRecordsPartitionResult({
+            partitionIndex,
+            errorCode: TOPIC_DENIAL.errorCode,
+            lowWatermark: -1,
+          }),
+        ),
+      }),
+    );
+    return {
+      allowed: { ...request, topics: allowed },
+      finish: ({ topics }) => void topics.push(...denials),
+    };
+  },
+  audit: (_, { topics }) => [
+    {
+      action: 'topic.delete-records',
+      resources: topics.flatMap(({ name, partitions }) =>
+        partitions.filter(succeeded).map(({ partitionIndex }) => `${name}-${partitionIndex}`),
+      ),
+    },
+  ],
   chunking: {
     levels: [
       { requestField: 'topics', responseField: 'topics', keyFields: ['name'] },

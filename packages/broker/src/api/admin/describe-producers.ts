@@ -18,18 +18,35 @@ import {
   type PartitionResponse,
   type TopicResponse,
 } from '@moldau/protocol/generated/describe-producers.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { PeerError } from '../../peers/peers.ts';
 import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';
 import { defineApi } from '../define-api.ts';
-import { describeProducersGuard } from './topic-guards.ts';
 import type { BrokerContext } from '../context.ts';
+import { splitByAccess, TOPIC_DENIAL } from '../guard.ts';
 
 const API = { request: describeProducersRequest, response: describeProducersResponse };
 const NO_LEADER = -1;
 
 export const describeProducers = defineApi<DescribeProducersRequest, DescribeProducersResponse>({
   ...API,
-  guard: describeProducersGuard,
+  guard(acl, request) {
+    const { allowed, denied } = splitByAccess(request.topics, ({ name }) =>
+      acl.allowsTopic(AclOperation.READ, name),
+    );
+    const denials = denied.map(({ name, partitionIndexes }) =>
+      newTopicResponse({
+        name,
+        partitions: partitionIndexes.map((partitionIndex) =>
+          newPartitionResponse({ ...TOPIC_DENIAL, partitionIndex }),
+        ),
+      }),
+    );
+    return {
+      allowed: { ...request, topics: allowed },
+      finish: ({ topics }) => void topics.push(...denials),
+    };
+  },
   chunking: {
     levels: [
       { requestField: 'topics', responseField: 'topics', keyFields: ['name'] },

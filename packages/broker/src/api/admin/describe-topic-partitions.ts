@@ -11,11 +11,11 @@ import {
   type DescribeTopicPartitionsResponse,
 } from '@moldau/protocol/generated/describe-topic-partitions.ts';
 import { uuidFromString } from '@moldau/protocol';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { TopicImage } from '../../metadata/image/image.ts';
 import { validateTopicName } from '../../metadata/image/topic-name.ts';
 import { defineApi } from '../define-api.ts';
-import { describeTopicPartitionsGuard } from './topic-guards.ts';
-import { TOPIC_OPERATIONS } from '../guard.ts';
+import { authorizedTopicOperations, splitByAccess, TOPIC_DENIAL, TOPIC_OPERATIONS } from '../guard.ts';
 import { offlineReplicas } from '../metadata.ts';
 import type { BrokerContext } from '../context.ts';
 
@@ -25,7 +25,27 @@ export const describeTopicPartitions = defineApi<
 >({
   request: describeTopicPartitionsRequest,
   response: describeTopicPartitionsResponse,
-  guard: describeTopicPartitionsGuard,
+  guard(acl, request) {
+    const canDescribe = (name: string): boolean => acl.allowsTopic(AclOperation.DESCRIBE, name);
+    // An empty list means all topics, so replace it with the topics that the client may describe.
+    const requested =
+      request.topics.length > 0
+        ? request.topics
+        : [...acl.broker.metadata.image.topics.keys()].filter(canDescribe).map((name) => ({ name }));
+    const { allowed, denied } = splitByAccess(requested, ({ name }) => canDescribe(name));
+    const denials = denied.map(({ name }) =>
+      newDescribeTopicPartitionsResponseTopic({ name, errorCode: TOPIC_DENIAL.errorCode }),
+    );
+    if (allowed.length === 0) return { denied: newDescribeTopicPartitionsResponse({ topics: denials }) };
+    return {
+      allowed: { ...request, topics: allowed },
+      finish({ topics }) {
+        for (const topic of topics)
+          topic.topicAuthorizedOperations = authorizedTopicOperations(acl, topic.name ?? '');
+        topics.push(...denials);
+      },
+    };
+  },
   async handle(broker, { connection }, request) {
     const { topics } = broker.metadata.image;
     const cursor = request.cursor;

@@ -21,14 +21,28 @@ import {
 } from '@moldau/protocol/generated/describe-log-dirs.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { DiskError } from '@moldau/runtime';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { BrokerContext } from '../context.ts';
 import { defineApi } from '../define-api.ts';
-import { alterReplicaLogDirsGuard, describeLogDirsGuard } from './cluster-guards.ts';
+import { CLUSTER_DENIAL, requireClusterOperation } from '../guard.ts';
 
 export const alterReplicaLogDirs = defineApi<AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse>({
   request: alterReplicaLogDirsRequest,
   response: alterReplicaLogDirsResponse,
-  guard: alterReplicaLogDirsGuard,
+  guard: requireClusterOperation(AclOperation.ALTER, ({ dirs }) =>
+    newAlterReplicaLogDirsResponse({
+      results: dirs.flatMap(({ topics }) =>
+        topics.map(({ name, partitions }) =>
+          newAlterReplicaLogDirTopicResult({
+            topicName: name,
+            partitions: partitions.map((partitionIndex) =>
+              newAlterReplicaLogDirPartitionResult({ partitionIndex, errorCode: CLUSTER_DENIAL.errorCode }),
+            ),
+          }),
+        ),
+      ),
+    }),
+  ),
   async handle(broker, { connection }, { dirs }) {
     const work = buildAlterLogDirsResponse(broker, dirs);
     for (;;) {
@@ -85,7 +99,9 @@ function checkReplicaMove(broker: BrokerContext, path: string, topic: string, pa
 export const describeLogDirs = defineApi<DescribeLogDirsRequest, DescribeLogDirsResponse>({
   request: describeLogDirsRequest,
   response: describeLogDirsResponse,
-  guard: describeLogDirsGuard,
+  guard: requireClusterOperation(AclOperation.DESCRIBE, () =>
+    newDescribeLogDirsResponse({ errorCode: CLUSTER_DENIAL.errorCode }),
+  ),
   async handle(broker, { connection }, { topics }) {
     const requested = topics === null ? undefined : new Map<string, ReadonlySet<number>>();
     for (const { topic, partitions } of topics ?? []) {

@@ -32,13 +32,10 @@ import {
   electLeaders as decideElectLeaders,
   reassignPartitions,
 } from '../../metadata/controller/partitions.ts';
-import { defineApi } from '../define-api.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { defineApi, succeeded } from '../define-api.ts';
+import { CLUSTER_DENIAL, requireClusterOperation } from '../guard.ts';
 import { propose } from '../propose.ts';
-import {
-  alterPartitionReassignmentsGuard,
-  electLeadersGuard,
-  listPartitionReassignmentsGuard,
-} from './cluster-guards.ts';
 
 const REPLICATION_FACTOR_CHANGE_VERSION = 1;
 
@@ -48,7 +45,23 @@ export const alterPartitionReassignments = defineApi<
 >({
   request: alterPartitionReassignmentsRequest,
   response: alterPartitionReassignmentsResponse,
-  guard: alterPartitionReassignmentsGuard,
+  guard: requireClusterOperation(AclOperation.ALTER, ({ topics }) =>
+    newAlterPartitionReassignmentsResponse({
+      ...CLUSTER_DENIAL,
+      responses: topics.map(({ name, partitions }) => ({
+        name,
+        partitions: partitions.map(({ partitionIndex }) => ({ ...CLUSTER_DENIAL, partitionIndex })),
+      })),
+    }),
+  ),
+  audit: (_, { responses }) => [
+    {
+      action: 'topic.reassign',
+      resources: responses.flatMap(({ name, partitions }) =>
+        partitions.filter(succeeded).map(({ partitionIndex }) => `${name}-${partitionIndex}`),
+      ),
+    },
+  ],
   chunking: {
     levels: [
       { requestField: 'topics', responseField: 'responses', keyFields: ['name'] },
@@ -83,7 +96,9 @@ export const listPartitionReassignments = defineApi<
 >({
   request: listPartitionReassignmentsRequest,
   response: listPartitionReassignmentsResponse,
-  guard: listPartitionReassignmentsGuard,
+  guard: requireClusterOperation(AclOperation.DESCRIBE, () =>
+    newListPartitionReassignmentsResponse(CLUSTER_DENIAL),
+  ),
   handle() {
     return newListPartitionReassignmentsResponse({ errorMessage: null });
   },
@@ -95,7 +110,19 @@ const TOP_LEVEL_ERROR_VERSION = 1;
 export const electLeaders = defineApi<ElectLeadersRequest, ElectLeadersResponse>({
   request: electLeadersRequest,
   response: electLeadersResponse,
-  guard: electLeadersGuard,
+  guard: requireClusterOperation(AclOperation.ALTER, ({ topicPartitions }) =>
+    newElectLeadersResponse({
+      errorCode: CLUSTER_DENIAL.errorCode,
+      replicaElectionResults: (topicPartitions ?? []).map(({ topic, partitions }) =>
+        newReplicaElectionResult({
+          topic,
+          partitionResult: partitions.map((partitionId) =>
+            newPartitionResult({ ...CLUSTER_DENIAL, partitionId }),
+          ),
+        }),
+      ),
+    }),
+  ),
   chunking: {
     levels: [
       { requestField: 'topicPartitions', responseField: 'replicaElectionResults', keyFields: ['topic'] },

@@ -26,6 +26,7 @@ import {
   newDeletableTopicResult,
   newDeleteTopicsResponse,
 } from '@moldau/protocol/generated/delete-topics.ts';
+import { ErrorCode, errorMessage as defaultMessage } from '@moldau/protocol/generated/errors.ts';
 import { checkPartitionsPerRequest } from '../../metadata/controller/partition-limits.ts';
 import {
   addPartitions,
@@ -36,9 +37,10 @@ import {
   deleteTopics as decideDeleteTopics,
   type TopicToDelete,
 } from '../../metadata/controller/topics.ts';
-import { defineApi } from '../define-api.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
+import { defineApi, succeeded } from '../define-api.ts';
+import { type Guard, splitByAccess, TOPIC_DENIAL } from '../guard.ts';
 import { propose } from '../propose.ts';
-import { createPartitionsGuard, createTopicsGuard, deleteTopicsGuard } from './topic-guards.ts';
 
 /** From this version, clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599). */
 const CREATE_TOPICS_STRICT_QUOTA_VERSION = 6;
@@ -46,7 +48,39 @@ const CREATE_TOPICS_STRICT_QUOTA_VERSION = 6;
 export const createTopics = defineApi<CreateTopicsRequest, CreateTopicsResponse>({
   request: createTopicsRequest,
   response: createTopicsResponse,
-  guard: createTopicsGuard,
+  guard(acl, request) {
+    const canCreateAny = acl.allowsCluster(AclOperation.CREATE);
+    const { allowed, denied } = splitByAccess(
+      request.topics,
+      ({ name }) => canCreateAny || acl.allowsTopic(AclOperation.CREATE, name),
+    );
+    return {
+      allowed: { ...request, topics: allowed },
+      finish({ topics }) {
+        for (const topic of topics) {
+          if (
+            topic.errorCode !== ErrorCode.NONE ||
+            acl.allowsTopic(AclOperation.DESCRIBE_CONFIGS, topic.name)
+          )
+            continue;
+          Object.assign(topic, {
+            numPartitions: -1,
+            replicationFactor: -1,
+            configs: [],
+            topicConfigErrorCode: TOPIC_DENIAL.errorCode,
+          });
+        }
+        const names = new Set(denied.map(({ name }) => name));
+        topics.push(...[...names].map((name) => newCreatableTopicResult({ ...TOPIC_DENIAL, name })));
+      },
+    };
+  },
+  audit: ({ validateOnly }, { topics }) => [
+    {
+      action: 'topic.create',
+      resources: validateOnly ? [] : topics.filter(succeeded).map(({ name }) => name),
+    },
+  ],
   chunking: {
     levels: [{ requestField: 'topics', responseField: 'topics', keyFields: ['name'] }],
     size: 50,
@@ -108,7 +142,24 @@ const CREATE_PARTITIONS_STRICT_QUOTA_VERSION = 3;
 export const createPartitions = defineApi<CreatePartitionsRequest, CreatePartitionsResponse>({
   request: createPartitionsRequest,
   response: createPartitionsResponse,
-  guard: createPartitionsGuard,
+  guard(acl, request) {
+    const { allowed, denied } = splitByAccess(request.topics, ({ name }) =>
+      acl.allowsTopic(AclOperation.ALTER, name),
+    );
+    return {
+      allowed: { ...request, topics: allowed },
+      finish: ({ results }) =>
+        void results.push(
+          ...denied.map(({ name }) => newCreatePartitionsTopicResult({ ...TOPIC_DENIAL, name })),
+        ),
+    };
+  },
+  audit: ({ validateOnly }, { results }) => [
+    {
+      action: 'topic.add-partitions',
+      resources: validateOnly ? [] : results.filter(succeeded).map(({ name }) => name),
+    },
+  ],
   chunking: {
     levels: [{ requestField: 'topics', responseField: 'results', keyFields: ['name'] }],
     size: 50,
@@ -139,15 +190,65 @@ export const createPartitions = defineApi<CreatePartitionsRequest, CreatePartiti
   },
 });
 
+const withDefaultMessage = (code: ErrorCode) => ({ errorCode: code, errorMessage: defaultMessage(code) });
+const UNKNOWN_NAME = withDefaultMessage(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+const UNKNOWN_ID = withDefaultMessage(ErrorCode.UNKNOWN_TOPIC_ID);
+
 const TOPIC_STATES_VERSION = 6;
 /** From this version, clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599). */
 const DELETE_TOPICS_STRICT_QUOTA_VERSION = 5;
+
+/**
+ * DELETE on the cluster covers all topics. Only a client that may describe a topic learns that it does not
+ * exist.
+ */
+const deleteTopicsGuard: Guard<DeleteTopicsRequest, DeleteTopicsResponse> = (acl, request) => {
+  const { topics, topicNamesById } = acl.broker.metadata.image;
+  const canDeleteAny = acl.allowsCluster(AclOperation.DELETE);
+  const canDelete = (name: string): boolean => canDeleteAny || acl.allowsTopic(AclOperation.DELETE, name);
+  const canDescribe = (name: string): boolean => canDeleteAny || acl.allowsTopic(AclOperation.DESCRIBE, name);
+  // Report a missing topic here. If it were passed to the handler, it could be created in the meantime and
+  // then deleted without permission.
+  const errorForName = (name: string) =>
+    newDeletableTopicResult({
+      ...(!topics.has(name) && canDescribe(name) ? UNKNOWN_NAME : TOPIC_DENIAL),
+      name,
+    });
+  const byName = splitByAccess(request.topicNames, canDelete);
+  const byState = splitByAccess(request.topics, ({ name, topicId }) => {
+    const topicName = name ?? topicNamesById.get(uuidToString(topicId));
+    return topicName === undefined ? canDeleteAny || isZeroUuid(topicId) : canDelete(topicName);
+  });
+  const denials = [
+    ...byName.denied.map(errorForName),
+    ...byState.denied.map(({ name, topicId }) => {
+      if (name !== null) return errorForName(name);
+      const topicName = topicNamesById.get(uuidToString(topicId));
+      if (topicName === undefined) return newDeletableTopicResult({ ...UNKNOWN_ID, topicId, name });
+      return newDeletableTopicResult({
+        ...TOPIC_DENIAL,
+        topicId,
+        name: canDescribe(topicName) ? topicName : null,
+      });
+    }),
+  ];
+  return {
+    allowed: { ...request, topicNames: byName.allowed, topics: byState.allowed },
+    finish: ({ responses }) => void responses.push(...denials),
+  };
+};
 
 /** Deletes topics by name or, from v6, by ID. The disk space is freed before the response is sent. */
 export const deleteTopics = defineApi<DeleteTopicsRequest, DeleteTopicsResponse>({
   request: deleteTopicsRequest,
   response: deleteTopicsResponse,
   guard: deleteTopicsGuard,
+  audit: (_, { responses }) => [
+    {
+      action: 'topic.delete',
+      resources: responses.filter(succeeded).map(({ name, topicId }) => name ?? uuidToString(topicId)),
+    },
+  ],
   chunking: [
     {
       levels: [{ requestField: 'topics', responseField: 'responses', keyFields: ['name', 'topicId'] }],

@@ -21,7 +21,7 @@ import {
 } from '../../partition/find-offset.ts';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { defineApi } from '../define-api.ts';
-import { splitByAccess, type Guard } from '../guard.ts';
+import { splitByAccess } from '../guard.ts';
 import { checkLeaderEpoch, findLeaderPartition } from '../leader-partition.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 
@@ -39,28 +39,29 @@ const MIN_VERSION_BY_TIMESTAMP: ReadonlyMap<number, number> = new Map([
   [EARLIEST_PENDING_UPLOAD_TIMESTAMP, 11],
 ]);
 
-const listOffsetsGuard: Guard<ListOffsetsRequest, ListOffsetsResponse> = (acl, request) => {
-  const { allowed, denied } = splitByAccess(request.topics, ({ name }) =>
-    acl.allowsTopic(AclOperation.DESCRIBE, name),
-  );
-  const denials = denied.map(({ name, partitions }) =>
-    newListOffsetsTopicResponse({
-      name,
-      partitions: partitions.map(({ partitionIndex }) =>
-        newListOffsetsPartitionResponse({ partitionIndex, errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }),
-      ),
-    }),
-  );
-  return {
-    allowed: { ...request, topics: allowed },
-    finish: ({ topics }) => void topics.push(...denials),
-  };
-};
-
 export const listOffsets = defineApi<ListOffsetsRequest, ListOffsetsResponse>({
   request: listOffsetsRequest,
   response: listOffsetsResponse,
-  guard: listOffsetsGuard,
+  guard(acl, request) {
+    const { allowed, denied } = splitByAccess(request.topics, ({ name }) =>
+      acl.allowsTopic(AclOperation.DESCRIBE, name),
+    );
+    const denials = denied.map(({ name, partitions }) =>
+      newListOffsetsTopicResponse({
+        name,
+        partitions: partitions.map(({ partitionIndex }) =>
+          newListOffsetsPartitionResponse({
+            partitionIndex,
+            errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+          }),
+        ),
+      }),
+    );
+    return {
+      allowed: { ...request, topics: allowed },
+      finish: ({ topics }) => void topics.push(...denials),
+    };
+  },
   chunking: {
     levels: [
       { requestField: 'topics', responseField: 'topics', keyFields: ['name'] },

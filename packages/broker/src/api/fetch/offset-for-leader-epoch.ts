@@ -14,38 +14,33 @@ import {
 } from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { defineApi } from '../define-api.ts';
-import { splitByAccess, type Guard } from '../guard.ts';
+import { splitByAccess } from '../guard.ts';
 import { checkLeaderEpoch, findLeaderPartition } from '../leader-partition.ts';
 import type { BrokerContext } from '../context.ts';
-
-const offsetForLeaderEpochGuard: Guard<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse> = (
-  acl,
-  request,
-) => {
-  // In Kafka, followers send this request too, for any topic.
-  const isBroker = acl.allowsCluster(AclOperation.CLUSTER_ACTION);
-  const { allowed, denied } = splitByAccess(
-    request.topics,
-    ({ topic }) => isBroker || acl.allowsTopic(AclOperation.DESCRIBE, topic),
-  );
-  const denials = denied.map(({ topic, partitions }) =>
-    newOffsetForLeaderTopicResult({
-      topic,
-      partitions: partitions.map(({ partition }) =>
-        newEpochEndOffset({ partition, errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }),
-      ),
-    }),
-  );
-  return {
-    allowed: { ...request, topics: allowed },
-    finish: ({ topics }) => void topics.push(...denials),
-  };
-};
 
 export const offsetForLeaderEpoch = defineApi<OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse>({
   request: offsetForLeaderEpochRequest,
   response: offsetForLeaderEpochResponse,
-  guard: offsetForLeaderEpochGuard,
+  guard(acl, request) {
+    // In Kafka, followers send this request too, for any topic.
+    const isBroker = acl.allowsCluster(AclOperation.CLUSTER_ACTION);
+    const { allowed, denied } = splitByAccess(
+      request.topics,
+      ({ topic }) => isBroker || acl.allowsTopic(AclOperation.DESCRIBE, topic),
+    );
+    const denials = denied.map(({ topic, partitions }) =>
+      newOffsetForLeaderTopicResult({
+        topic,
+        partitions: partitions.map(({ partition }) =>
+          newEpochEndOffset({ partition, errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }),
+        ),
+      }),
+    );
+    return {
+      allowed: { ...request, topics: allowed },
+      finish: ({ topics }) => void topics.push(...denials),
+    };
+  },
   chunking: {
     levels: [
       { requestField: 'topics', responseField: 'topics', keyFields: ['topic'] },

@@ -51,7 +51,7 @@ import {
   syncGroupResponse,
 } from '@moldau/protocol/generated/sync-group.ts';
 import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
-import { defineApi } from '../define-api.ts';
+import { defineApi, succeeded } from '../define-api.ts';
 import { GROUP_DENIED_MESSAGE, GROUP_OPERATIONS, type Guard, splitByAccess } from '../guard.ts';
 import type { RequestContext } from '../context.ts';
 
@@ -73,78 +73,17 @@ function requireGroupRead<Request extends { readonly groupId: string }, Response
       : { denied: deny(request, acl.context) };
 }
 
-export const joinGroupGuard = requireGroupRead<JoinGroupRequest, JoinGroupResponse>(
-  ({ memberId }, { apiVersion }) =>
+export const joinGroup = defineApi<JoinGroupRequest, JoinGroupResponse>({
+  request: joinGroupRequest,
+  response: joinGroupResponse,
+  onArrayTooLong: newJoinGroupResponse,
+  guard: requireGroupRead(({ memberId }, { apiVersion }) =>
     newJoinGroupResponse({
       errorCode,
       memberId,
       protocolName: apiVersion < NULLABLE_PROTOCOL_VERSION ? '' : null,
     }),
-);
-export const syncGroupGuard = requireGroupRead<SyncGroupRequest, SyncGroupResponse>(() =>
-  newSyncGroupResponse({ errorCode }),
-);
-export const heartbeatGuard = requireGroupRead<HeartbeatRequest, HeartbeatResponse>(() =>
-  newHeartbeatResponse({ errorCode }),
-);
-export const leaveGroupGuard = requireGroupRead<LeaveGroupRequest, LeaveGroupResponse>(() =>
-  newLeaveGroupResponse({ errorCode }),
-);
-
-export const describeGroupsGuard: Guard<DescribeGroupsRequest, DescribeGroupsResponse> = (acl, request) => {
-  const { allowed, denied } = splitByAccess(request.groups, (group) =>
-    acl.allowsGroup(AclOperation.DESCRIBE, group),
-  );
-  return {
-    allowed: { ...request, groups: allowed },
-    finish({ groups }) {
-      if (request.includeAuthorizedOperations) {
-        for (const group of groups)
-          if (group.errorCode === ErrorCode.NONE)
-            group.authorizedOperations = acl.authorizedOperations(
-              GROUP_OPERATIONS,
-              ResourceType.GROUP,
-              group.groupId,
-            );
-      }
-      groups.push(
-        ...denied.map((groupId) =>
-          newDescribedGroup({ groupId, errorCode, errorMessage: GROUP_DENIED_MESSAGE }),
-        ),
-      );
-    },
-  };
-};
-
-export const deleteGroupsGuard: Guard<DeleteGroupsRequest, DeleteGroupsResponse> = (acl, request) => {
-  const { allowed, denied } = splitByAccess(request.groupsNames, (group) =>
-    acl.allowsGroup(AclOperation.DELETE, group),
-  );
-  return {
-    allowed: { ...request, groupsNames: allowed },
-    finish: ({ results }) =>
-      void results.push(...denied.map((groupId) => newDeletableGroupResult({ groupId, errorCode }))),
-  };
-};
-
-/** A client with DESCRIBE on the cluster sees all groups. Others see the groups that they may describe. */
-export const listGroupsGuard: Guard<ListGroupsRequest, ListGroupsResponse> = (acl, request) =>
-  acl.allowsCluster(AclOperation.DESCRIBE)
-    ? { allowed: request }
-    : {
-        allowed: request,
-        finish(response) {
-          response.groups = response.groups.filter(({ groupId }) =>
-            acl.allowsGroup(AclOperation.DESCRIBE, groupId),
-          );
-        },
-      };
-
-export const joinGroup = defineApi<JoinGroupRequest, JoinGroupResponse>({
-  request: joinGroupRequest,
-  response: joinGroupResponse,
-  onArrayTooLong: newJoinGroupResponse,
-  guard: joinGroupGuard,
+  ),
   handle(broker, context, request) {
     const response = broker.groups.joinGroup(request, context);
     // Release the response reservation and any large-request permit while waiting for other members.
@@ -157,7 +96,7 @@ export const syncGroup = defineApi<SyncGroupRequest, SyncGroupResponse>({
   request: syncGroupRequest,
   response: syncGroupResponse,
   onArrayTooLong: newSyncGroupResponse,
-  guard: syncGroupGuard,
+  guard: requireGroupRead(() => newSyncGroupResponse({ errorCode })),
   handle(broker, context, request) {
     const response = broker.groups.syncGroup(request, context);
     // Release the response reservation and any large-request permit while waiting for other members.
@@ -169,14 +108,14 @@ export const syncGroup = defineApi<SyncGroupRequest, SyncGroupResponse>({
 export const heartbeat = defineApi<HeartbeatRequest, HeartbeatResponse>({
   request: heartbeatRequest,
   response: heartbeatResponse,
-  guard: heartbeatGuard,
+  guard: requireGroupRead(() => newHeartbeatResponse({ errorCode })),
   handle: (broker, context, request) => broker.groups.heartbeat(request, context),
 });
 
 export const leaveGroup = defineApi<LeaveGroupRequest, LeaveGroupResponse>({
   request: leaveGroupRequest,
   response: leaveGroupResponse,
-  guard: leaveGroupGuard,
+  guard: requireGroupRead(() => newLeaveGroupResponse({ errorCode })),
   chunking: {
     levels: [
       { requestField: 'members', responseField: 'members', keyFields: ['memberId', 'groupInstanceId'] },
@@ -189,7 +128,30 @@ export const leaveGroup = defineApi<LeaveGroupRequest, LeaveGroupResponse>({
 export const describeGroups = defineApi<DescribeGroupsRequest, DescribeGroupsResponse>({
   request: describeGroupsRequest,
   response: describeGroupsResponse,
-  guard: describeGroupsGuard,
+  guard(acl, request) {
+    const { allowed, denied } = splitByAccess(request.groups, (group) =>
+      acl.allowsGroup(AclOperation.DESCRIBE, group),
+    );
+    return {
+      allowed: { ...request, groups: allowed },
+      finish({ groups }) {
+        if (request.includeAuthorizedOperations) {
+          for (const group of groups)
+            if (group.errorCode === ErrorCode.NONE)
+              group.authorizedOperations = acl.authorizedOperations(
+                GROUP_OPERATIONS,
+                ResourceType.GROUP,
+                group.groupId,
+              );
+        }
+        groups.push(
+          ...denied.map((groupId) =>
+            newDescribedGroup({ groupId, errorCode, errorMessage: GROUP_DENIED_MESSAGE }),
+          ),
+        );
+      },
+    };
+  },
   chunking: {
     levels: [{ requestField: 'groups', responseField: 'groups', keyFields: [] }],
     size: 100,
@@ -208,14 +170,37 @@ export const listGroups = defineApi<ListGroupsRequest, ListGroupsResponse>({
   request: listGroupsRequest,
   response: listGroupsResponse,
   onArrayTooLong: newListGroupsResponse,
-  guard: listGroupsGuard,
+  /** A client with DESCRIBE on the cluster sees all groups. Others see the groups that they may describe. */
+  guard: (acl, request) =>
+    acl.allowsCluster(AclOperation.DESCRIBE)
+      ? { allowed: request }
+      : {
+          allowed: request,
+          finish(response) {
+            response.groups = response.groups.filter(({ groupId }) =>
+              acl.allowsGroup(AclOperation.DESCRIBE, groupId),
+            );
+          },
+        },
   handle: (broker, context, request) => broker.groups.listGroups(request, context),
 });
 
 export const deleteGroups = defineApi<DeleteGroupsRequest, DeleteGroupsResponse>({
   request: deleteGroupsRequest,
   response: deleteGroupsResponse,
-  guard: deleteGroupsGuard,
+  guard(acl, request) {
+    const { allowed, denied } = splitByAccess(request.groupsNames, (group) =>
+      acl.allowsGroup(AclOperation.DELETE, group),
+    );
+    return {
+      allowed: { ...request, groupsNames: allowed },
+      finish: ({ results }) =>
+        void results.push(...denied.map((groupId) => newDeletableGroupResult({ groupId, errorCode }))),
+    };
+  },
+  audit: (_, { results }) => [
+    { action: 'group.delete', resources: results.filter(succeeded).map(({ groupId }) => groupId) },
+  ],
   chunking: {
     levels: [{ requestField: 'groupsNames', responseField: 'results', keyFields: [] }],
     size: 100,

@@ -18,46 +18,13 @@ import {
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
 import { defineApi } from '../define-api.ts';
-import { GROUP_DENIED_MESSAGE, GROUP_OPERATIONS, GROUP_TOPICS_DENIED_MESSAGE, type Guard } from '../guard.ts';
+import { GROUP_DENIED_MESSAGE, GROUP_OPERATIONS, GROUP_TOPICS_DENIED_MESSAGE } from '../guard.ts';
 import { createGroupDescribeGuard } from './describe-guard.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
 
 // Members need READ on their group and DESCRIBE on the topics that they subscribe to.
 
 const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
-
-export const consumerGroupHeartbeatGuard: Guard<
-  ConsumerGroupHeartbeatRequest,
-  ConsumerGroupHeartbeatResponse
-> = (acl, request) => {
-  if (!acl.allowsGroup(AclOperation.READ, request.groupId))
-    return { denied: newConsumerGroupHeartbeatResponse({ errorCode }) };
-  const canDescribeAll = (request.subscribedTopicNames ?? []).every((topic) =>
-    acl.allowsTopic(AclOperation.DESCRIBE, topic),
-  );
-  return canDescribeAll
-    ? { allowed: request }
-    : {
-        denied: newConsumerGroupHeartbeatResponse({ errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }),
-      };
-};
-
-export const consumerGroupDescribeGuard = createGroupDescribeGuard<
-  ConsumerGroupDescribeRequest,
-  DescribedGroup,
-  ConsumerGroupDescribeResponse
->({
-  newGroup: newDescribedGroup,
-  getTopics: ({ members }) =>
-    members.flatMap(({ assignment, targetAssignment, subscribedTopicNames }) => [
-      ...subscribedTopicNames,
-      ...[...assignment.topicPartitions, ...targetAssignment.topicPartitions].map(
-        ({ topicName }) => topicName,
-      ),
-    ]),
-  groupDeniedMessage: GROUP_DENIED_MESSAGE,
-  topicsDeniedMessage: GROUP_TOPICS_DENIED_MESSAGE,
-});
 
 export const consumerGroupHeartbeat = defineApi<
   ConsumerGroupHeartbeatRequest,
@@ -66,7 +33,18 @@ export const consumerGroupHeartbeat = defineApi<
   request: consumerGroupHeartbeatRequest,
   response: consumerGroupHeartbeatResponse,
   onArrayTooLong: newConsumerGroupHeartbeatResponse,
-  guard: consumerGroupHeartbeatGuard,
+  guard(acl, request) {
+    if (!acl.allowsGroup(AclOperation.READ, request.groupId))
+      return { denied: newConsumerGroupHeartbeatResponse({ errorCode }) };
+    const canDescribeAll = (request.subscribedTopicNames ?? []).every((topic) =>
+      acl.allowsTopic(AclOperation.DESCRIBE, topic),
+    );
+    return canDescribeAll
+      ? { allowed: request }
+      : {
+          denied: newConsumerGroupHeartbeatResponse({ errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }),
+        };
+  },
   handle(broker, context, request) {
     const { access, groups, scheduler } = broker;
     if (!isGroupProtocolEnabled(broker, 'consumer'))
@@ -85,7 +63,22 @@ export const consumerGroupHeartbeat = defineApi<
 export const consumerGroupDescribe = defineApi<ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse>({
   request: consumerGroupDescribeRequest,
   response: consumerGroupDescribeResponse,
-  guard: consumerGroupDescribeGuard,
+  guard: createGroupDescribeGuard<
+    ConsumerGroupDescribeRequest,
+    DescribedGroup,
+    ConsumerGroupDescribeResponse
+  >({
+    newGroup: newDescribedGroup,
+    getTopics: ({ members }) =>
+      members.flatMap(({ assignment, targetAssignment, subscribedTopicNames }) => [
+        ...subscribedTopicNames,
+        ...[...assignment.topicPartitions, ...targetAssignment.topicPartitions].map(
+          ({ topicName }) => topicName,
+        ),
+      ]),
+    groupDeniedMessage: GROUP_DENIED_MESSAGE,
+    topicsDeniedMessage: GROUP_TOPICS_DENIED_MESSAGE,
+  }),
   chunking: {
     levels: [{ requestField: 'groupIds', responseField: 'groups', keyFields: [] }],
     size: 100,

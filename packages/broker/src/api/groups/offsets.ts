@@ -38,7 +38,7 @@ import {
 import { uuidToString } from '@moldau/protocol/uuid.ts';
 import { GROUP_METADATA_TOPIC } from '../../config/internal-topics.ts';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
-import { defineApi } from '../define-api.ts';
+import { defineApi, succeeded } from '../define-api.ts';
 import { type Guard, type RequestAuthorizer, splitByAccess } from '../guard.ts';
 import type { BrokerContext } from '../context.ts';
 
@@ -61,82 +61,6 @@ function resolveTopicName(
 ): string | undefined {
   return byId ? acl.broker.metadata.image.topicNamesById.get(uuidToString(topicId)) : name;
 }
-
-export const offsetCommitGuard: Guard<OffsetCommitRequest, OffsetCommitResponse> = (acl, request) => {
-  const topicError = ({ name, topicId, partitions }: OffsetCommitRequestTopic, errorCode: ErrorCode) => ({
-    name,
-    topicId,
-    partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })),
-  });
-  if (!acl.allowsGroup(AclOperation.READ, request.groupId)) {
-    const topics = request.topics.map((topic) => topicError(topic, ErrorCode.GROUP_AUTHORIZATION_FAILED));
-    return { denied: newOffsetCommitResponse({ topics }) };
-  }
-  const byId = acl.context.apiVersion >= COMMIT_BY_ID_VERSION;
-  const { allowed, denied } = splitByAccess(request.topics, (topic) => {
-    const name = resolveTopicName(acl, topic, byId);
-    return name === undefined || acl.allowsTopic(AclOperation.READ, name);
-  });
-  return {
-    allowed: { ...request, topics: allowed },
-    finish: ({ topics }) =>
-      void topics.push(...denied.map((topic) => topicError(topic, ErrorCode.TOPIC_AUTHORIZATION_FAILED))),
-  };
-};
-
-export const txnOffsetCommitGuard: Guard<TxnOffsetCommitRequest, TxnOffsetCommitResponse> = (
-  acl,
-  request,
-) => {
-  const topicError = ({ name, topicId, partitions }: TxnOffsetCommitRequestTopic, errorCode: ErrorCode) => ({
-    name,
-    topicId,
-    partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })),
-  });
-  const requestError = !acl.allowsTransactionalId(AclOperation.WRITE, request.transactionalId)
-    ? ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-    : acl.allowsGroup(AclOperation.READ, request.groupId)
-      ? ErrorCode.NONE
-      : ErrorCode.GROUP_AUTHORIZATION_FAILED;
-  if (requestError !== ErrorCode.NONE) {
-    const topics = request.topics.map((topic) => topicError(topic, requestError));
-    return { denied: newTxnOffsetCommitResponse({ topics }) };
-  }
-  const byId = acl.context.apiVersion >= TXN_COMMIT_BY_ID_VERSION;
-  const { allowed, denied } = splitByAccess(request.topics, (topic) => {
-    const name = resolveTopicName(acl, topic, byId);
-    return name === undefined || acl.allowsTopic(AclOperation.READ, name);
-  });
-  return {
-    allowed: { ...request, topics: allowed },
-    finish: ({ topics }) =>
-      void topics.push(...denied.map((topic) => topicError(topic, ErrorCode.TOPIC_AUTHORIZATION_FAILED))),
-  };
-};
-
-export const offsetDeleteGuard: Guard<OffsetDeleteRequest, OffsetDeleteResponse> = (acl, request) => {
-  if (!acl.allowsGroup(AclOperation.DELETE, request.groupId))
-    return { denied: newOffsetDeleteResponse({ errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED }) };
-  const { allowed, denied } = splitByAccess(request.topics, ({ name }) =>
-    acl.allowsTopic(AclOperation.READ, name),
-  );
-  const errorCode = ErrorCode.TOPIC_AUTHORIZATION_FAILED;
-  return {
-    allowed: { ...request, topics: allowed },
-    finish: ({ topics }) =>
-      void topics.push(
-        ...denied.map(({ name, partitions }) => ({
-          name,
-          partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })),
-        })),
-      ),
-  };
-};
-
-export const offsetFetchGuard: Guard<OffsetFetchRequest, OffsetFetchResponse> = (acl, request) =>
-  acl.context.apiVersion >= FETCH_GROUPS_VERSION
-    ? multiGroupFetchGuard(acl, request)
-    : singleGroupFetchGuard(acl, request);
 
 const DENIED_OFFSET = { committedOffset: -1, errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED };
 
@@ -222,7 +146,40 @@ const multiGroupFetchGuard: Guard<OffsetFetchRequest, OffsetFetchResponse> = (ac
 export const offsetCommit = defineApi<OffsetCommitRequest, OffsetCommitResponse>({
   request: offsetCommitRequest,
   response: offsetCommitResponse,
-  guard: offsetCommitGuard,
+  guard(acl, request) {
+    const topicError = ({ name, topicId, partitions }: OffsetCommitRequestTopic, errorCode: ErrorCode) => ({
+      name,
+      topicId,
+      partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })),
+    });
+    if (!acl.allowsGroup(AclOperation.READ, request.groupId)) {
+      const topics = request.topics.map((topic) => topicError(topic, ErrorCode.GROUP_AUTHORIZATION_FAILED));
+      return { denied: newOffsetCommitResponse({ topics }) };
+    }
+    const byId = acl.context.apiVersion >= COMMIT_BY_ID_VERSION;
+    const { allowed, denied } = splitByAccess(request.topics, (topic) => {
+      const name = resolveTopicName(acl, topic, byId);
+      return name === undefined || acl.allowsTopic(AclOperation.READ, name);
+    });
+    return {
+      allowed: { ...request, topics: allowed },
+      finish: ({ topics }) =>
+        void topics.push(...denied.map((topic) => topicError(topic, ErrorCode.TOPIC_AUTHORIZATION_FAILED))),
+    };
+  },
+  /** Audits only commits from non-members: administrators and standalone consumers. */
+  audit: ({ groupId, memberId }, { topics }) => [
+    {
+      action: 'group.set-offsets',
+      rateLimited: true,
+      resources:
+        memberId === ''
+          ? topics
+              .filter(({ partitions }) => partitions.some(succeeded))
+              .map(({ name, topicId }) => `${groupId}: ${name === '' ? uuidToString(topicId) : name}`)
+          : [],
+    },
+  ],
   chunking: {
     levels: [
       { requestField: 'topics', responseField: 'topics', keyFields: ['name', 'topicId'] },
@@ -236,7 +193,35 @@ export const offsetCommit = defineApi<OffsetCommitRequest, OffsetCommitResponse>
 export const txnOffsetCommit = defineApi<TxnOffsetCommitRequest, TxnOffsetCommitResponse>({
   request: txnOffsetCommitRequest,
   response: txnOffsetCommitResponse,
-  guard: txnOffsetCommitGuard,
+  guard(acl, request) {
+    const topicError = (
+      { name, topicId, partitions }: TxnOffsetCommitRequestTopic,
+      errorCode: ErrorCode,
+    ) => ({
+      name,
+      topicId,
+      partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })),
+    });
+    const requestError = !acl.allowsTransactionalId(AclOperation.WRITE, request.transactionalId)
+      ? ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+      : acl.allowsGroup(AclOperation.READ, request.groupId)
+        ? ErrorCode.NONE
+        : ErrorCode.GROUP_AUTHORIZATION_FAILED;
+    if (requestError !== ErrorCode.NONE) {
+      const topics = request.topics.map((topic) => topicError(topic, requestError));
+      return { denied: newTxnOffsetCommitResponse({ topics }) };
+    }
+    const byId = acl.context.apiVersion >= TXN_COMMIT_BY_ID_VERSION;
+    const { allowed, denied } = splitByAccess(request.topics, (topic) => {
+      const name = resolveTopicName(acl, topic, byId);
+      return name === undefined || acl.allowsTopic(AclOperation.READ, name);
+    });
+    return {
+      allowed: { ...request, topics: allowed },
+      finish: ({ topics }) =>
+        void topics.push(...denied.map((topic) => topicError(topic, ErrorCode.TOPIC_AUTHORIZATION_FAILED))),
+    };
+  },
   chunking: {
     levels: [
       { requestField: 'topics', responseField: 'topics', keyFields: ['name', 'topicId'] },
@@ -250,7 +235,10 @@ export const txnOffsetCommit = defineApi<TxnOffsetCommitRequest, TxnOffsetCommit
 export const offsetFetch = defineApi<OffsetFetchRequest, OffsetFetchResponse>({
   request: offsetFetchRequest,
   response: offsetFetchResponse,
-  guard: offsetFetchGuard,
+  guard: (acl, request) =>
+    acl.context.apiVersion >= FETCH_GROUPS_VERSION
+      ? multiGroupFetchGuard(acl, request)
+      : singleGroupFetchGuard(acl, request),
   chunking: [
     {
       levels: [
@@ -318,7 +306,35 @@ function toNotCoordinatorResponse({ groups, topics }: OffsetFetchResponse): Offs
 export const offsetDelete = defineApi<OffsetDeleteRequest, OffsetDeleteResponse>({
   request: offsetDeleteRequest,
   response: offsetDeleteResponse,
-  guard: offsetDeleteGuard,
+  guard(acl, request) {
+    if (!acl.allowsGroup(AclOperation.DELETE, request.groupId))
+      return { denied: newOffsetDeleteResponse({ errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED }) };
+    const { allowed, denied } = splitByAccess(request.topics, ({ name }) =>
+      acl.allowsTopic(AclOperation.READ, name),
+    );
+    const errorCode = ErrorCode.TOPIC_AUTHORIZATION_FAILED;
+    return {
+      allowed: { ...request, topics: allowed },
+      finish: ({ topics }) =>
+        void topics.push(
+          ...denied.map(({ name, partitions }) => ({
+            name,
+            partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })),
+          })),
+        ),
+    };
+  },
+  audit: ({ groupId }, { errorCode, topics }) => [
+    {
+      action: 'group.delete-offsets',
+      resources:
+        errorCode === ErrorCode.NONE
+          ? topics
+              .filter(({ partitions }) => partitions.some(succeeded))
+              .map(({ name }) => `${groupId}: ${name}`)
+          : [],
+    },
+  ],
   chunking: {
     levels: [
       { requestField: 'topics', responseField: 'topics', keyFields: ['name'] },

@@ -36,52 +36,13 @@ import {
 } from '../../metadata/controller/topics.ts';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { defineApi } from '../define-api.ts';
-import { GROUP_OPERATIONS, type Guard } from '../guard.ts';
+import { GROUP_OPERATIONS } from '../guard.ts';
 import { propose } from '../propose.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 import { createGroupDescribeGuard } from './describe-guard.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
 
 // Members need READ on their group and DESCRIBE on every topic in their topology.
-
-export const streamsGroupHeartbeatGuard: Guard<
-  StreamsGroupHeartbeatRequest,
-  StreamsGroupHeartbeatResponse
-> = (acl, request) => {
-  const deny = (errorCode: number) => ({ denied: newStreamsGroupHeartbeatResponse({ errorCode }) });
-  if (!acl.allowsGroup(AclOperation.READ, request.groupId)) return deny(ErrorCode.GROUP_AUTHORIZATION_FAILED);
-  const topics = request.topology === null ? [] : [...topologyTopicNames(request.topology)];
-  return topics.every((topic) => acl.allowsTopic(AclOperation.DESCRIBE, topic))
-    ? { allowed: request }
-    : deny(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
-};
-
-export const streamsGroupTopologyDescriptionUpdateGuard: Guard<
-  StreamsGroupTopologyDescriptionUpdateRequest,
-  StreamsGroupTopologyDescriptionUpdateResponse
-> = (acl, request) =>
-  acl.allowsGroup(AclOperation.READ, request.groupId)
-    ? { allowed: request }
-    : {
-        denied: newStreamsGroupTopologyDescriptionUpdateResponse({
-          errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED,
-          errorMessage: 'Group authorization failed.',
-        }),
-      };
-
-export const streamsGroupDescribeGuard = createGroupDescribeGuard<
-  StreamsGroupDescribeRequest,
-  DescribedGroup,
-  StreamsGroupDescribeResponse
->({
-  newGroup: newDescribedGroup,
-  getTopics: ({ topology, topologyDescription }) => [
-    ...topologyTopicNames({ subtopologies: topology?.subtopologies ?? [] }),
-    ...(topologyDescription === null ? [] : describedTopics(topologyDescription)),
-  ],
-  groupDeniedMessage: null,
-  topicsDeniedMessage: 'The described group uses topics that the client is not authorized to describe.',
-});
 
 const MAX_REPORTED_FAILURES = 3;
 
@@ -130,7 +91,15 @@ export const streamsGroupHeartbeat = defineApi<StreamsGroupHeartbeatRequest, Str
   request: streamsGroupHeartbeatRequest,
   response: streamsGroupHeartbeatResponse,
   onArrayTooLong: newStreamsGroupHeartbeatResponse,
-  guard: streamsGroupHeartbeatGuard,
+  guard(acl, request) {
+    const deny = (errorCode: number) => ({ denied: newStreamsGroupHeartbeatResponse({ errorCode }) });
+    if (!acl.allowsGroup(AclOperation.READ, request.groupId))
+      return deny(ErrorCode.GROUP_AUTHORIZATION_FAILED);
+    const topics = request.topology === null ? [] : [...topologyTopicNames(request.topology)];
+    return topics.every((topic) => acl.allowsTopic(AclOperation.DESCRIBE, topic))
+      ? { allowed: request }
+      : deny(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
+  },
   async handle(broker, context, request) {
     if (!isGroupProtocolEnabled(broker, 'streams'))
       return newStreamsGroupHeartbeatResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
@@ -146,7 +115,15 @@ export const streamsGroupHeartbeat = defineApi<StreamsGroupHeartbeatRequest, Str
 export const streamsGroupDescribe = defineApi<StreamsGroupDescribeRequest, StreamsGroupDescribeResponse>({
   request: streamsGroupDescribeRequest,
   response: streamsGroupDescribeResponse,
-  guard: streamsGroupDescribeGuard,
+  guard: createGroupDescribeGuard<StreamsGroupDescribeRequest, DescribedGroup, StreamsGroupDescribeResponse>({
+    newGroup: newDescribedGroup,
+    getTopics: ({ topology, topologyDescription }) => [
+      ...topologyTopicNames({ subtopologies: topology?.subtopologies ?? [] }),
+      ...(topologyDescription === null ? [] : describedTopics(topologyDescription)),
+    ],
+    groupDeniedMessage: null,
+    topicsDeniedMessage: 'The described group uses topics that the client is not authorized to describe.',
+  }),
   chunking: { levels: [{ requestField: 'groupIds', responseField: 'groups', keyFields: [] }], size: 100 },
   async handle(broker, _context, request) {
     if (!isGroupProtocolEnabled(broker, 'streams')) {
@@ -169,7 +146,15 @@ export const streamsGroupTopologyDescriptionUpdate = defineApi<
 >({
   request: streamsGroupTopologyDescriptionUpdateRequest,
   response: streamsGroupTopologyDescriptionUpdateResponse,
-  guard: streamsGroupTopologyDescriptionUpdateGuard,
+  guard: (acl, request) =>
+    acl.allowsGroup(AclOperation.READ, request.groupId)
+      ? { allowed: request }
+      : {
+          denied: newStreamsGroupTopologyDescriptionUpdateResponse({
+            errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED,
+            errorMessage: 'Group authorization failed.',
+          }),
+        },
   handle(broker, _context, request) {
     const { groups, config } = broker;
     const errorCode = ErrorCode.UNSUPPORTED_VERSION;

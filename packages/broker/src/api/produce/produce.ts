@@ -45,7 +45,7 @@ import {
 /** From this version, topics are identified by ID. */
 const TOPIC_IDS_VERSION = 13;
 
-export const produceGuard: Guard<ProduceRequest, ProduceResponse> = (acl, request) => {
+const produceGuard: Guard<ProduceRequest, ProduceResponse> = (acl, request) => {
   const { transactionalId } = request;
   const { topicNamesById } = acl.broker.metadata.image;
   // As in Kafka, the id matters only for transactional batches. A client may send an empty id for "none".

@@ -29,15 +29,22 @@ import {
 } from '@moldau/protocol/generated/describe-acls.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
-import { AclOperation, CLUSTER_NAME, ResourceType } from '../../metadata/image/acl-binding.ts';
+import {
+  type AclBinding,
+  AclOperation,
+  CLUSTER_NAME,
+  PatternType,
+  PermissionType,
+  ResourceType,
+} from '../../metadata/image/acl-binding.ts';
+import { enumName } from '../../observability/audit-log.ts';
 import { type AclFilter, matchesFilter, validateAclFilter } from '../../security/acls/acl-filter.ts';
 import {
   createAcls as decideCreateAcls,
   deleteAcls as decideDeleteAcls,
   type DeletedAcls,
 } from '../../security/acls/alter-acls.ts';
-import { enumName } from '../audit-entries.ts';
-import { defineApi } from '../define-api.ts';
+import { defineApi, succeeded } from '../define-api.ts';
 import { CLUSTER_DENIED_MESSAGE } from '../guard.ts';
 import { propose } from '../propose.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
@@ -69,6 +76,14 @@ function checkAclAccess(
 export const createAcls = defineApi<CreateAclsRequest, CreateAclsResponse>({
   request: createAclsRequest,
   response: createAclsResponse,
+  audit: ({ creations }, { results }) => [
+    {
+      action: 'acl.add',
+      resources: creations
+        .filter((_, index) => results[index]?.errorCode === ErrorCode.NONE)
+        .map(({ resourcePatternType, ...acl }) => formatAcl({ ...acl, patternType: resourcePatternType })),
+    },
+  ],
   chunking: {
     levels: [{ requestField: 'creations', responseField: 'results', keyFields: undefined }],
     size: 500,
@@ -94,6 +109,12 @@ export const createAcls = defineApi<CreateAclsRequest, CreateAclsResponse>({
 export const deleteAcls = defineApi<DeleteAclsRequest, DeleteAclsResponse>({
   request: deleteAclsRequest,
   response: deleteAclsResponse,
+  audit: (_, { filterResults }) => [
+    {
+      action: 'acl.remove',
+      resources: filterResults.flatMap(({ matchingAcls }) => matchingAcls.filter(succeeded).map(formatAcl)),
+    },
+  ],
   chunking: {
     levels: [{ requestField: 'filters', responseField: 'filterResults', keyFields: undefined }],
     size: 5000,
@@ -162,3 +183,17 @@ export const describeAcls = defineApi<DescribeAclsRequest, DescribeAclsResponse>
     return newDescribeAclsResponse({ resources: [...resources.values()], errorMessage: null });
   },
 });
+
+/** Formats an ACL like `User:alice allow read topic orders* from *`. */
+function formatAcl(acl: AclBinding): string {
+  const suffix = acl.patternType === PatternType.PREFIXED ? '*' : '';
+  return [
+    acl.principal,
+    enumName(PermissionType, acl.permissionType),
+    enumName(AclOperation, acl.operation),
+    enumName(ResourceType, acl.resourceType),
+    `${acl.resourceName}${suffix}`,
+    'from',
+    acl.host,
+  ].join(' ');
+}

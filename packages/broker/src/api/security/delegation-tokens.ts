@@ -49,8 +49,8 @@ import {
   renewToken,
   type TokenDecision,
 } from '../../security/tokens/delegation-tokens.ts';
-import { computeTokenHmac, verifyTokenHmac } from '../../security/tokens/token-hmac.ts';
-import { defineApi } from '../define-api.ts';
+import { computeTokenHmac, extractTokenId, verifyTokenHmac } from '../../security/tokens/token-hmac.ts';
+import { defineApi, succeeded } from '../define-api.ts';
 import { propose } from '../propose.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 
@@ -94,6 +94,13 @@ async function proposeTokenChange(
 export const createDelegationToken = defineApi<CreateDelegationTokenRequest, CreateDelegationTokenResponse>({
   request: createDelegationTokenRequest,
   response: createDelegationTokenResponse,
+  /** Tokens are identified by their ID, which is not secret. */
+  audit: (_, response) => [
+    {
+      action: 'token.create',
+      resources: succeeded(response) ? [`${response.tokenId} for ${response.principalName}`] : [],
+    },
+  ],
   async handle(broker, context, { ownerPrincipalType, ownerPrincipalName, renewers, maxLifetimeMs }) {
     const { access, audit, random, config } = broker;
     const { principal: requester, apiVersion } = context;
@@ -150,6 +157,9 @@ export const createDelegationToken = defineApi<CreateDelegationTokenRequest, Cre
 export const renewDelegationToken = defineApi<RenewDelegationTokenRequest, RenewDelegationTokenResponse>({
   request: renewDelegationTokenRequest,
   response: renewDelegationTokenResponse,
+  audit: ({ hmac }, response) => [
+    { action: 'token.renew', resources: succeeded(response) ? [extractTokenId(hmac)] : [] },
+  ],
   async handle(broker, context, { hmac, renewPeriodMs }) {
     const expiry = await changeExpiry(broker, context, hmac, (image, id, nowMs) =>
       renewToken(image, id, context.principal, renewPeriodMs, broker.config.tokens, nowMs),
@@ -161,6 +171,9 @@ export const renewDelegationToken = defineApi<RenewDelegationTokenRequest, Renew
 export const expireDelegationToken = defineApi<ExpireDelegationTokenRequest, ExpireDelegationTokenResponse>({
   request: expireDelegationTokenRequest,
   response: expireDelegationTokenResponse,
+  audit: ({ hmac }, response) => [
+    { action: 'token.expire', resources: succeeded(response) ? [extractTokenId(hmac)] : [] },
+  ],
   async handle(broker, context, { hmac, expiryTimePeriodMs }) {
     const expiry = await changeExpiry(broker, context, hmac, (image, id, nowMs) =>
       expireToken(image, id, context.principal, expiryTimePeriodMs, nowMs, isAdministrator(broker, context)),

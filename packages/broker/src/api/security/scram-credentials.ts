@@ -28,24 +28,13 @@ import {
   MAX_ALTERATIONS,
   toScramCredential,
 } from '../../security/scram-credentials.ts';
-import { CLUSTER_DENIAL, requireClusterOperation } from '../admin/cluster-guards.ts';
-import { defineApi } from '../define-api.ts';
+import { defineApi, succeeded } from '../define-api.ts';
+import { CLUSTER_DENIAL, requireClusterOperation } from '../guard.ts';
 import { propose } from '../propose.ts';
 
 const TOO_MANY_ALTERATIONS = errorOutcome(
   ErrorCode.POLICY_VIOLATION,
   `A request can alter at most ${MAX_ALTERATIONS} credentials.`,
-);
-
-const alterUserScramCredentialsGuard = requireClusterOperation<
-  AlterUserScramCredentialsRequest,
-  AlterUserScramCredentialsResponse
->(AclOperation.ALTER, ({ deletions, upsertions }) =>
-  newAlterUserScramCredentialsResponse({
-    results: [...new Set([...deletions, ...upsertions].map(({ name }) => name))].map((user) =>
-      newAlterUserScramCredentialsResult({ ...CLUSTER_DENIAL, user }),
-    ),
-  }),
 );
 
 export const alterUserScramCredentials = defineApi<
@@ -54,7 +43,21 @@ export const alterUserScramCredentials = defineApi<
 >({
   request: alterUserScramCredentialsRequest,
   response: alterUserScramCredentialsResponse,
-  guard: alterUserScramCredentialsGuard,
+  guard: requireClusterOperation(AclOperation.ALTER, ({ deletions, upsertions }) =>
+    newAlterUserScramCredentialsResponse({
+      results: [...new Set([...deletions, ...upsertions].map(({ name }) => name))].map((user) =>
+        newAlterUserScramCredentialsResult({ ...CLUSTER_DENIAL, user }),
+      ),
+    }),
+  ),
+  audit: ({ upsertions }, { results }) => {
+    const users = results.filter(succeeded).map(({ user }) => user);
+    const isSet = (user: string): boolean => upsertions.some(({ name }) => name === user);
+    return [
+      { action: 'user.set', resources: users.filter(isSet) },
+      { action: 'user.remove', resources: users.filter((user) => !isSet(user)) },
+    ];
+  },
   async handle(broker, { connection }, { deletions, upsertions }) {
     const { scheduler } = broker;
     const respondToAllWith = async (outcome: Outcome) => {
@@ -84,24 +87,19 @@ export const alterUserScramCredentials = defineApi<
   },
 });
 
-const describeUserScramCredentialsGuard = requireClusterOperation<
-  DescribeUserScramCredentialsRequest,
-  DescribeUserScramCredentialsResponse
->(AclOperation.DESCRIBE, () =>
-  newDescribeUserScramCredentialsResponse({
-    ...CLUSTER_DENIAL,
-    // Kafka repeats the error in a result with an empty user name.
-    results: [newDescribeUserScramCredentialsResult({ errorCode: CLUSTER_DENIAL.errorCode })],
-  }),
-);
-
 export const describeUserScramCredentials = defineApi<
   DescribeUserScramCredentialsRequest,
   DescribeUserScramCredentialsResponse
 >({
   request: describeUserScramCredentialsRequest,
   response: describeUserScramCredentialsResponse,
-  guard: describeUserScramCredentialsGuard,
+  guard: requireClusterOperation(AclOperation.DESCRIBE, () =>
+    newDescribeUserScramCredentialsResponse({
+      ...CLUSTER_DENIAL,
+      // Kafka repeats the error in a result with an empty user name.
+      results: [newDescribeUserScramCredentialsResult({ errorCode: CLUSTER_DENIAL.errorCode })],
+    }),
+  ),
   chunking: {
     levels: [{ requestField: 'users', responseField: 'results', keyFields: ['name'] }],
     size: 500,

@@ -10,10 +10,10 @@ import {
   type ShareAcknowledgeResponse,
 } from '@moldau/protocol/generated/share-acknowledge.ts';
 import { uuidFromString } from '@moldau/protocol/uuid.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { FINAL_EPOCH } from '../../share/share-session-cache.ts';
 import { defineApi } from '../define-api.ts';
 import { addCurrentLeader } from '../leader-partition.ts';
-import { shareAcknowledgeGuard } from './guards.ts';
 import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 import {
@@ -26,7 +26,10 @@ import {
 export const shareAcknowledge = defineApi<ShareAcknowledgeRequest, ShareAcknowledgeResponse>({
   request: shareAcknowledgeRequest,
   response: shareAcknowledgeResponse,
-  guard: shareAcknowledgeGuard,
+  guard: (acl, request) =>
+    acl.allowsGroup(AclOperation.READ, request.groupId ?? '')
+      ? { allowed: request }
+      : { denied: newShareAcknowledgeResponse({ errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED }) },
   async handle(broker, context, request) {
     if (!isGroupProtocolEnabled(broker, 'share'))
       return newShareAcknowledgeResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION });

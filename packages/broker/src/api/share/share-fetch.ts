@@ -10,6 +10,7 @@ import {
   type ShareFetchResponse,
 } from '@moldau/protocol/generated/share-fetch.ts';
 import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { PartitionImage } from '../../metadata/image/image.ts';
 import {
   FINAL_EPOCH,
@@ -22,7 +23,6 @@ import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
 import { addCurrentLeader } from '../leader-partition.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 import { type AcquiredPartitionRecords, acquireRecords } from './acquire-records.ts';
-import { shareFetchGuard } from './guards.ts';
 import {
   acknowledge,
   type AcknowledgeResult,
@@ -37,7 +37,10 @@ const RECORD_LIMIT = 1;
 export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
   request: shareFetchRequest,
   response: shareFetchResponse,
-  guard: shareFetchGuard,
+  guard: (acl, request) =>
+    acl.allowsGroup(AclOperation.READ, request.groupId ?? '')
+      ? { allowed: request }
+      : { denied: newShareFetchResponse({ errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED }) },
   async handle(broker, context, request) {
     const { groupId, memberId, shareSessionEpoch: epoch } = request;
     const failed = (errorCode: ErrorCode, errorMessage: string | null = null): ShareFetchResponse =>

@@ -27,7 +27,7 @@ import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { ZERO_UUID } from '@moldau/protocol/uuid.ts';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { ChunkLevel } from '../chunking.ts';
-import { defineApi } from '../define-api.ts';
+import { defineApi, succeeded } from '../define-api.ts';
 import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
 import { GROUP_DENIED_MESSAGE, type Guard, splitByAccess, TOPIC_DENIED_MESSAGE } from '../guard.ts';
 
@@ -37,7 +37,7 @@ import { GROUP_DENIED_MESSAGE, type Guard, splitByAccess, TOPIC_DENIED_MESSAGE }
 const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
 const TOPIC_DENIAL = { errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED, errorMessage: TOPIC_DENIED_MESSAGE };
 
-export const describeShareGroupOffsetsGuard: Guard<
+const describeShareGroupOffsetsGuard: Guard<
   DescribeShareGroupOffsetsRequest,
   DescribeShareGroupOffsetsResponse
 > = (acl, request) => {
@@ -80,49 +80,6 @@ export const describeShareGroupOffsetsGuard: Guard<
   };
 };
 
-export const alterShareGroupOffsetsGuard: Guard<
-  AlterShareGroupOffsetsRequest,
-  AlterShareGroupOffsetsResponse
-> = (acl, request) => {
-  if (!acl.allowsGroup(AclOperation.READ, request.groupId))
-    return { denied: newAlterShareGroupOffsetsResponse({ errorCode, errorMessage: GROUP_DENIED_MESSAGE }) };
-  const { allowed, denied } = splitByAccess(request.topics, ({ topicName }) =>
-    acl.allowsTopic(AclOperation.READ, topicName),
-  );
-  return {
-    allowed: { ...request, topics: allowed },
-    finish(response) {
-      // A response with a group-level error lists no topics.
-      if (response.errorCode !== ErrorCode.NONE) return;
-      for (const { topicName, partitions } of denied)
-        response.responses.push({
-          topicName,
-          topicId: ZERO_UUID,
-          partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...TOPIC_DENIAL })),
-        });
-    },
-  };
-};
-
-export const deleteShareGroupOffsetsGuard: Guard<
-  DeleteShareGroupOffsetsRequest,
-  DeleteShareGroupOffsetsResponse
-> = (acl, request) => {
-  if (!acl.allowsGroup(AclOperation.DELETE, request.groupId))
-    return { denied: newDeleteShareGroupOffsetsResponse({ errorCode, errorMessage: GROUP_DENIED_MESSAGE }) };
-  const { allowed, denied } = splitByAccess(request.topics, ({ topicName }) =>
-    acl.allowsTopic(AclOperation.READ, topicName),
-  );
-  return {
-    allowed: { ...request, topics: allowed },
-    finish(response) {
-      if (response.errorCode !== ErrorCode.NONE) return;
-      for (const { topicName } of denied)
-        response.responses.push({ topicName, topicId: ZERO_UUID, ...TOPIC_DENIAL });
-    },
-  };
-};
-
 /** Existing partitions are queried sequentially regardless of the chunk size. See `share-services.ts`. */
 const CHUNK_SIZE = 1000;
 const DISABLED = { errorCode: ErrorCode.UNSUPPORTED_VERSION };
@@ -159,7 +116,34 @@ export const alterShareGroupOffsets = defineApi<
 >({
   request: alterShareGroupOffsetsRequest,
   response: alterShareGroupOffsetsResponse,
-  guard: alterShareGroupOffsetsGuard,
+  guard(acl, request) {
+    if (!acl.allowsGroup(AclOperation.READ, request.groupId))
+      return { denied: newAlterShareGroupOffsetsResponse({ errorCode, errorMessage: GROUP_DENIED_MESSAGE }) };
+    const { allowed, denied } = splitByAccess(request.topics, ({ topicName }) =>
+      acl.allowsTopic(AclOperation.READ, topicName),
+    );
+    return {
+      allowed: { ...request, topics: allowed },
+      finish(response) {
+        // A response with a group-level error lists no topics.
+        if (response.errorCode !== ErrorCode.NONE) return;
+        for (const { topicName, partitions } of denied)
+          response.responses.push({
+            topicName,
+            topicId: ZERO_UUID,
+            partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...TOPIC_DENIAL })),
+          });
+      },
+    };
+  },
+  audit: ({ groupId }, { responses }) => [
+    {
+      action: 'group.set-offsets',
+      resources: responses
+        .filter(({ partitions }) => partitions.some(succeeded))
+        .map(({ topicName }) => `${groupId}: ${topicName}`),
+    },
+  ],
   chunking: {
     levels: [
       { ...TOPIC_LEVEL, responseField: 'responses' },
@@ -179,7 +163,29 @@ export const deleteShareGroupOffsets = defineApi<
 >({
   request: deleteShareGroupOffsetsRequest,
   response: deleteShareGroupOffsetsResponse,
-  guard: deleteShareGroupOffsetsGuard,
+  guard(acl, request) {
+    if (!acl.allowsGroup(AclOperation.DELETE, request.groupId))
+      return {
+        denied: newDeleteShareGroupOffsetsResponse({ errorCode, errorMessage: GROUP_DENIED_MESSAGE }),
+      };
+    const { allowed, denied } = splitByAccess(request.topics, ({ topicName }) =>
+      acl.allowsTopic(AclOperation.READ, topicName),
+    );
+    return {
+      allowed: { ...request, topics: allowed },
+      finish(response) {
+        if (response.errorCode !== ErrorCode.NONE) return;
+        for (const { topicName } of denied)
+          response.responses.push({ topicName, topicId: ZERO_UUID, ...TOPIC_DENIAL });
+      },
+    };
+  },
+  audit: ({ groupId }, { responses }) => [
+    {
+      action: 'group.delete-offsets',
+      resources: responses.filter(succeeded).map(({ topicName }) => `${groupId}: ${topicName}`),
+    },
+  ],
   chunking: { levels: [{ ...TOPIC_LEVEL, responseField: 'responses' }], size: CHUNK_SIZE },
   handle: (broker, _context, request) =>
     isGroupProtocolEnabled(broker, 'share')

@@ -6,6 +6,7 @@ import {
   type DeleteShareGroupStateRequest,
   type DeleteShareGroupStateResponse,
 } from '@moldau/protocol/generated/delete-share-group-state.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   initializeShareGroupStateRequest,
   initializeShareGroupStateResponse,
@@ -30,9 +31,37 @@ import {
   type WriteShareGroupStateRequest,
   type WriteShareGroupStateResponse,
 } from '@moldau/protocol/generated/write-share-group-state.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { defineApi } from '../define-api.ts';
-import { shareStateGuard } from './guards.ts';
 import type { ChunkSpec } from '../chunking.ts';
+import { CLUSTER_DENIED_MESSAGE, type Guard } from '../guard.ts';
+
+interface StateRequest {
+  readonly topics: readonly {
+    readonly topicId: Uint8Array;
+    readonly partitions: readonly { readonly partition: number }[];
+  }[];
+}
+
+/** Requires CLUSTER_ACTION. On denial, every partition in the request gets the error. */
+function shareStateGuard<Request extends StateRequest, Response>(
+  ...[acl, request]: Parameters<Guard<Request, Response>>
+): ReturnType<Guard<Request, Response>> {
+  if (acl.allowsCluster(AclOperation.CLUSTER_ACTION)) return { allowed: request };
+  const denial = { errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED, errorMessage: CLUSTER_DENIED_MESSAGE };
+  const emptyState = {
+    stateEpoch: 0,
+    leaderEpoch: 0,
+    startOffset: 0,
+    deliveryCompleteCount: -1,
+    stateBatches: [],
+  };
+  const results = request.topics.map(({ topicId, partitions }) => ({
+    topicId,
+    partitions: partitions.map(({ partition }) => ({ partition, ...denial, ...emptyState })),
+  }));
+  return { denied: { results } as Response };
+}
 
 /** Chunks are small because each partition requires a decision and a record. */
 const chunking: ChunkSpec = {

@@ -1,6 +1,7 @@
 // ShareGroupHeartbeat and ShareGroupDescribe (KIP-932).
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
+  type DescribedGroup,
   newDescribedGroup,
   newShareGroupDescribeResponse,
   shareGroupDescribeRequest,
@@ -15,16 +16,26 @@ import {
   shareGroupHeartbeatResponse,
   type ShareGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/share-group-heartbeat.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { defineApi } from '../define-api.ts';
+import { createGroupDescribeGuard } from '../groups/describe-guard.ts';
 import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
-import { GROUP_OPERATIONS } from '../guard.ts';
-import { shareGroupDescribeGuard, shareGroupHeartbeatGuard } from './guards.ts';
+import { GROUP_DENIED_MESSAGE, GROUP_OPERATIONS, GROUP_TOPICS_DENIED_MESSAGE } from '../guard.ts';
 
 export const shareGroupHeartbeat = defineApi<ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse>({
   request: shareGroupHeartbeatRequest,
   response: shareGroupHeartbeatResponse,
   onArrayTooLong: newShareGroupHeartbeatResponse,
-  guard: shareGroupHeartbeatGuard,
+  guard(acl, request) {
+    if (!acl.allowsGroup(AclOperation.READ, request.groupId))
+      return { denied: newShareGroupHeartbeatResponse({ errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED }) };
+    const canDescribeAll = (request.subscribedTopicNames ?? []).every((topic) =>
+      acl.allowsTopic(AclOperation.DESCRIBE, topic),
+    );
+    return canDescribeAll
+      ? { allowed: request }
+      : { denied: newShareGroupHeartbeatResponse({ errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED }) };
+  },
   handle: (broker, context, request) =>
     isGroupProtocolEnabled(broker, 'share')
       ? broker.groups.shareGroupHeartbeat(request, context)
@@ -34,7 +45,12 @@ export const shareGroupHeartbeat = defineApi<ShareGroupHeartbeatRequest, ShareGr
 export const shareGroupDescribe = defineApi<ShareGroupDescribeRequest, ShareGroupDescribeResponse>({
   request: shareGroupDescribeRequest,
   response: shareGroupDescribeResponse,
-  guard: shareGroupDescribeGuard,
+  guard: createGroupDescribeGuard<ShareGroupDescribeRequest, DescribedGroup, ShareGroupDescribeResponse>({
+    newGroup: newDescribedGroup,
+    getTopics: ({ members }) => members.flatMap(({ subscribedTopicNames }) => subscribedTopicNames),
+    groupDeniedMessage: GROUP_DENIED_MESSAGE,
+    topicsDeniedMessage: GROUP_TOPICS_DENIED_MESSAGE,
+  }),
   chunking: { levels: [{ requestField: 'groupIds', responseField: 'groups', keyFields: [] }], size: 100 },
   async handle(broker, _context, request) {
     if (!isGroupProtocolEnabled(broker, 'share')) {

@@ -5,30 +5,39 @@ import {
   type AddOffsetsToTxnRequest,
   addOffsetsToTxnResponse,
   type AddOffsetsToTxnResponse,
+  newAddOffsetsToTxnResponse,
 } from '@moldau/protocol/generated/add-offsets-to-txn.ts';
 import {
   addPartitionsToTxnRequest,
   type AddPartitionsToTxnRequest,
   addPartitionsToTxnResponse,
   type AddPartitionsToTxnResponse,
+  newAddPartitionsToTxnPartitionResult,
+  newAddPartitionsToTxnResponse,
+  newAddPartitionsToTxnTopicResult,
 } from '@moldau/protocol/generated/add-partitions-to-txn.ts';
 import {
   describeTransactionsRequest,
   type DescribeTransactionsRequest,
   describeTransactionsResponse,
   type DescribeTransactionsResponse,
+  newDescribeTransactionsResponse,
+  newTransactionState,
 } from '@moldau/protocol/generated/describe-transactions.ts';
 import {
   endTxnRequest,
   type EndTxnRequest,
   endTxnResponse,
   type EndTxnResponse,
+  newEndTxnResponse,
 } from '@moldau/protocol/generated/end-txn.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   initProducerIdRequest,
   type InitProducerIdRequest,
   initProducerIdResponse,
   type InitProducerIdResponse,
+  newInitProducerIdResponse,
 } from '@moldau/protocol/generated/init-producer-id.ts';
 import {
   listTransactionsRequest,
@@ -37,28 +46,82 @@ import {
   type ListTransactionsResponse,
   newListTransactionsResponse,
 } from '@moldau/protocol/generated/list-transactions.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { defineApi } from '../define-api.ts';
-import {
-  addOffsetsToTxnGuard,
-  addPartitionsToTxnGuard,
-  describeTransactionsGuard,
-  endTxnGuard,
-  initProducerIdGuard,
-  listTransactionsGuard,
-} from './guards.ts';
+import { type Guard, type RequestAuthorizer, splitByAccess } from '../guard.ts';
 
 export const initProducerId = defineApi<InitProducerIdRequest, InitProducerIdResponse>({
   request: initProducerIdRequest,
   response: initProducerIdResponse,
-  guard: initProducerIdGuard,
+  /**
+   * An idempotent producer without a transactional ID needs WRITE on any topic (KIP-679) or IDEMPOTENT_WRITE on
+   * the cluster.
+   */
+  guard(acl, request) {
+    const deny = (errorCode: ErrorCode) => ({
+      denied: newInitProducerIdResponse({ errorCode, producerId: -1, producerEpoch: -1 }),
+    });
+    const { transactionalId } = request;
+    if (transactionalId === null) {
+      const isAllowed = acl.allowsCluster(AclOperation.IDEMPOTENT_WRITE) || acl.canWriteAnyTopic();
+      return isAllowed ? { allowed: request } : deny(ErrorCode.CLUSTER_AUTHORIZATION_FAILED);
+    }
+    return acl.allowsTransactionalId(AclOperation.WRITE, transactionalId)
+      ? { allowed: request }
+      : deny(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
+  },
   handle: (broker, context, request) => broker.transactions.initProducerId(request, context),
 });
+
+/** From this version, only brokers send AddPartitionsToTxn. */
+const INTER_BROKER_VERSION = 4;
+
+const brokerAddPartitionsGuard: Guard<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse> = (
+  acl,
+  request,
+) =>
+  acl.allowsCluster(AclOperation.CLUSTER_ACTION)
+    ? { allowed: request }
+    : {
+        denied: newAddPartitionsToTxnResponse({ errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED }),
+      };
+
+/** If any topic is denied, no partition is added. */
+const clientAddPartitionsGuard: Guard<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse> = (
+  acl,
+  request,
+) => {
+  const { v3AndBelowTransactionalId: id, v3AndBelowTopics: topics } = request;
+  const buildResponse = (errorForTopic: (name: string) => ErrorCode) =>
+    newAddPartitionsToTxnResponse({
+      resultsByTopicV3AndBelow: topics.map(({ name, partitions }) =>
+        newAddPartitionsToTxnTopicResult({
+          name,
+          resultsByPartition: partitions.map((partitionIndex) =>
+            newAddPartitionsToTxnPartitionResult({ partitionIndex, partitionErrorCode: errorForTopic(name) }),
+          ),
+        }),
+      ),
+    });
+  if (!acl.allowsTransactionalId(AclOperation.WRITE, id))
+    return { denied: buildResponse(() => ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED) };
+  const canWrite = (name: string): boolean => acl.allowsTopic(AclOperation.WRITE, name);
+  if (topics.every(({ name }) => canWrite(name))) return { allowed: request };
+  return {
+    denied: buildResponse((name) =>
+      canWrite(name) ? ErrorCode.OPERATION_NOT_ATTEMPTED : ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+    ),
+  };
+};
 
 /** From v4, only brokers send this request, and it can cover many transactions. */
 export const addPartitionsToTxn = defineApi<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse>({
   request: addPartitionsToTxnRequest,
   response: addPartitionsToTxnResponse,
-  guard: addPartitionsToTxnGuard,
+  guard: (acl, request) =>
+    acl.context.apiVersion >= INTER_BROKER_VERSION
+      ? brokerAddPartitionsGuard(acl, request)
+      : clientAddPartitionsGuard(acl, request),
   chunking: {
     levels: [
       {
@@ -78,21 +141,55 @@ export const addPartitionsToTxn = defineApi<AddPartitionsToTxnRequest, AddPartit
 export const addOffsetsToTxn = defineApi<AddOffsetsToTxnRequest, AddOffsetsToTxnResponse>({
   request: addOffsetsToTxnRequest,
   response: addOffsetsToTxnResponse,
-  guard: addOffsetsToTxnGuard,
+  guard(acl, request) {
+    const deny = (errorCode: ErrorCode) => ({ denied: newAddOffsetsToTxnResponse({ errorCode }) });
+    if (!acl.allowsTransactionalId(AclOperation.WRITE, request.transactionalId))
+      return deny(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
+    return acl.allowsGroup(AclOperation.READ, request.groupId)
+      ? { allowed: request }
+      : deny(ErrorCode.GROUP_AUTHORIZATION_FAILED);
+  },
   handle: (broker, context, request) => broker.transactions.addOffsetsToTxn(request, context),
 });
 
 export const endTxn = defineApi<EndTxnRequest, EndTxnResponse>({
   request: endTxnRequest,
   response: endTxnResponse,
-  guard: endTxnGuard,
+  guard: (acl, request) =>
+    acl.allowsTransactionalId(AclOperation.WRITE, request.transactionalId)
+      ? { allowed: request }
+      : { denied: newEndTxnResponse({ errorCode: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED }) },
   handle: (broker, context, request) => broker.transactions.endTxn(request, context),
 });
+
+const canDescribeTransaction = (acl: RequestAuthorizer, id: string): boolean =>
+  acl.allowsTransactionalId(AclOperation.DESCRIBE, id);
 
 export const describeTransactions = defineApi<DescribeTransactionsRequest, DescribeTransactionsResponse>({
   request: describeTransactionsRequest,
   response: describeTransactionsResponse,
-  guard: describeTransactionsGuard,
+  /** Omits topics that the client may not describe. */
+  guard(acl, request) {
+    const { allowed, denied } = splitByAccess(request.transactionalIds, (id) =>
+      canDescribeTransaction(acl, id),
+    );
+    const denials = denied.map((transactionalId) =>
+      newTransactionState({
+        transactionalId,
+        errorCode: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+      }),
+    );
+    if (allowed.length === 0)
+      return { denied: newDescribeTransactionsResponse({ transactionStates: denials }) };
+    return {
+      allowed: { ...request, transactionalIds: allowed },
+      finish({ transactionStates }) {
+        for (const state of transactionStates)
+          state.topics = state.topics.filter(({ topic }) => acl.allowsTopic(AclOperation.DESCRIBE, topic));
+        transactionStates.push(...denials);
+      },
+    };
+  },
   chunking: {
     levels: [{ requestField: 'transactionalIds', responseField: 'transactionStates', keyFields: [] }],
     size: 100,
@@ -104,7 +201,14 @@ export const listTransactions = defineApi<ListTransactionsRequest, ListTransacti
   request: listTransactionsRequest,
   response: listTransactionsResponse,
   onArrayTooLong: newListTransactionsResponse,
-  guard: listTransactionsGuard,
+  guard: (acl, request) => ({
+    allowed: request,
+    finish(response) {
+      response.transactionStates = response.transactionStates.filter(({ transactionalId }) =>
+        canDescribeTransaction(acl, transactionalId),
+      );
+    },
+  }),
   handle: ({ transactions, scheduler }, { connection }, request) =>
     transactions.listTransactions(request, () => scheduler.yieldIfNeeded(connection)),
 });

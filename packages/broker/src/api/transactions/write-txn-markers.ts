@@ -18,16 +18,38 @@ import {
   type WriteTxnMarkersResponse,
 } from '@moldau/protocol/generated/write-txn-markers.ts';
 import { GROUP_METADATA_TOPIC } from '../../config/internal-topics.ts';
+import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { TransactionMarker } from '../../partition/transaction-marker.ts';
 import { defineApi } from '../define-api.ts';
-import { writeTxnMarkersGuard } from './guards.ts';
 import { findLeaderPartition } from '../leader-partition.ts';
 import type { BrokerContext } from '../context.ts';
 
 export const writeTxnMarkers = defineApi<WriteTxnMarkersRequest, WriteTxnMarkersResponse>({
   request: writeTxnMarkersRequest,
   response: writeTxnMarkersResponse,
-  guard: writeTxnMarkersGuard,
+  guard(acl, request) {
+    // ALTER lets administrators abort hanging transactions.
+    if (acl.allowsCluster(AclOperation.ALTER) || acl.allowsCluster(AclOperation.CLUSTER_ACTION))
+      return { allowed: request };
+    const errorCode = ErrorCode.CLUSTER_AUTHORIZATION_FAILED;
+    return {
+      denied: newWriteTxnMarkersResponse({
+        markers: request.markers.map(({ producerId, topics }) =>
+          newWritableTxnMarkerResult({
+            producerId,
+            topics: topics.map(({ name, partitionIndexes }) =>
+              newWritableTxnMarkerTopicResult({
+                name,
+                partitions: partitionIndexes.map((partitionIndex) =>
+                  newWritableTxnMarkerPartitionResult({ partitionIndex, errorCode }),
+                ),
+              }),
+            ),
+          }),
+        ),
+      }),
+    };
+  },
   chunking: {
     levels: [
       {

@@ -3,10 +3,10 @@ import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/generated/list-offsets.ts';
 import { metadataRequest, metadataResponse } from '@moldau/protocol/generated/metadata.ts';
-import { sendRequest } from '../../test-support/requests/send-request.ts';
-import { testBatch } from '../../test-support/batches.ts';
-import { createTopic, fetch, produce, readAll } from '../../test-support/requests/topics.ts';
-import { simulate } from '../../test-support/simulation/simulated-cluster.ts';
+import { sendRequest } from '../../../test-support/requests/send-request.ts';
+import { testBatch } from '../../../test-support/batches.ts';
+import { createTopic, fetch, produce, readAll } from '../../../test-support/requests/topics.ts';
+import { simulate } from '../../../test-support/simulation/simulated-cluster.ts';
 
 test('a partition with missing files returns KAFKA_STORAGE_ERROR while other partitions are served', () =>
   simulate({}, async (cluster) => {

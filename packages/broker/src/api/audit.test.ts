@@ -20,6 +20,7 @@ import { sendRequest } from '../../test-support/requests/send-request.ts';
 import { createTopic } from '../../test-support/requests/topics.ts';
 import { commitOffset, findCoordinator, joinAsOnlyMember } from '../../test-support/requests/groups.ts';
 import { simulate } from '../../test-support/simulation/simulated-cluster.ts';
+import { allApis } from './all-apis.ts';
 
 const CONFIG = [
   'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
@@ -107,3 +108,23 @@ test('audits offset commits only from outside the group', () =>
     await commitOffset(client, await joinAsOnlyMember(client, 'g'), 'a', 0, 6);
     assert.deepEqual(entries, []);
   }));
+
+/** APIs that only read, recognized by their names. */
+const READ_ONLY =
+  /^(ApiVersions|Metadata|FindCoordinator|OffsetForLeaderEpoch|Read.*|.*(Describe|List|Fetch).*)$/;
+const UNAUDITED = [
+  // The normal traffic of producers, consumers and brokers.
+  /^(Produce|InitProducerId|.*Txn.*|JoinGroup|SyncGroup|LeaveGroup|.*Heartbeat|ShareAcknowledge)$/,
+  /^(StreamsGroupTopologyDescriptionUpdate|.*ShareGroupState|.*Telemetry.*)$/,
+  // The connection audits failed authentication.
+  /^Sasl/,
+  // Cluster maintenance, for which no audit action is defined.
+  /^(AlterReplicaLogDirs|ElectLeaders|UnregisterBroker|UnregisterController|UpdateFeatures)$/,
+];
+
+test('every API that changes state is audited or explicitly exempt', () => {
+  for (const { request, isAudited = false } of allApis().values()) {
+    const name = request.name.replace(/Request$/, '');
+    assert.equal(isAudited, ![READ_ONLY, ...UNAUDITED].some((pattern) => pattern.test(name)), name);
+  }
+});
