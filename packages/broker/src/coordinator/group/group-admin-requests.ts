@@ -31,7 +31,8 @@ import {
   memberMetadata,
 } from './classic/classic-group.ts';
 import type { ClientContext } from './classic/classic-requests.ts';
-import { type GroupDecision, type GroupMetadataManager, respondWith } from './group-metadata-manager.ts';
+import { type GroupDecision, respondWith } from './group-decision.ts';
+import type { GroupMetadataManager } from './group-metadata-manager.ts';
 import { groupTombstone, offsetTombstone } from './group-records.ts';
 import type { GroupShards } from './group-shards.ts';
 import type { Persister } from './share/persister.ts';

@@ -92,9 +92,9 @@ import {
 import {
   handleStreamsGroupDescribe,
   handleStreamsGroupHeartbeat,
+  handleTopologyDescriptionUpdate,
   type StreamsHeartbeatOutcome,
 } from './streams/streams-requests.ts';
-import { handleTopologyDescriptionUpdate } from './streams/topology-description.ts';
 import type { TopicCatalog } from './topic-catalog.ts';
 
 export type { ClientContext } from './classic/classic-requests.ts';

@@ -2,10 +2,14 @@
 import type { Decision, DecisionContext } from '../runtime/coordinator-runtime.ts';
 import type { ClassicGroup } from './classic/classic-group.ts';
 import type { ConsumerChange } from './consumer/consumer-group-store.ts';
+import type { GroupCoordinatorConfig } from './group-coordinator-config.ts';
+import type { MemoryGrowth } from './member-memory.ts';
 import type { ModernGroupChange } from './modern-group.ts';
-import type { ShareGroup } from './share/share-group.ts';
+import type { ShareGroup, ShareGroupStore } from './share/share-group.ts';
+import type { StreamsGroupStore } from './streams/streams-group-store.ts';
 import type { StreamsGroup } from './streams/streams-group.ts';
 import type { ClassicGroupTransition, SessionStart } from './classic/classic-group-transition.ts';
+import type { TopicCatalog } from './topic-catalog.ts';
 
 /** An in-memory state change that has no record. */
 export type GroupChange =
@@ -25,6 +29,22 @@ export type GroupChange =
   | { readonly kind: 'offsets-checked'; readonly nextCheckMs: number };
 
 export type GroupDecision = Decision<GroupChange>;
+
+/**
+ * The part of GroupMetadataManager that share and streams decisions read. The manager calls those decisions
+ * when timers expire, so they cannot import it.
+ */
+export interface GroupStateView {
+  readonly config: GroupCoordinatorConfig;
+  readonly topics: TopicCatalog;
+  readonly shareGroups: ShareGroupStore;
+  readonly streamsGroups: StreamsGroupStore;
+  readonly groupCount: number;
+  readonly availableStoredBytes: number;
+  classicGroup(groupId: string): ClassicGroup | undefined;
+  isModernGroup(groupId: string): boolean;
+  hasMemoryFor(growth: MemoryGrowth): boolean;
+}
 
 /** Converts a finished transition to a decision. `before` is the group at the start of the transition. */
 export function toDecision(

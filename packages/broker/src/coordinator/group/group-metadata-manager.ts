@@ -19,7 +19,7 @@ import { ConsumerGroupStore } from './consumer/consumer-group-store.ts';
 import { expireMembers } from './consumer/consumer-leave.ts';
 import { readConsumerRecord } from './consumer/consumer-records.ts';
 import type { GroupCoordinatorConfig } from './group-coordinator-config.ts';
-import { type GroupChange, type GroupDecision, toDecision } from './group-decision.ts';
+import { type GroupChange, type GroupDecision, type GroupStateView, toDecision } from './group-decision.ts';
 import { type OffsetRecord, readGroupRecord } from './group-records.ts';
 import {
   classicGroupMemory,
@@ -41,10 +41,7 @@ import {
 } from './streams/streams-group-store.ts';
 import type { TopicCatalog } from './topic-catalog.ts';
 
-export { respondWith, toDecision } from './group-decision.ts';
-export type { GroupChange, GroupDecision } from './group-decision.ts';
-
-export class GroupMetadataManager implements CoordinatorState<GroupChange> {
+export class GroupMetadataManager implements CoordinatorState<GroupChange>, GroupStateView {
   readonly config: GroupCoordinatorConfig;
   readonly topics: TopicCatalog;
   /** A group ID belongs to at most one group type: consumer, share, streams or classic. */

@@ -8,12 +8,8 @@ import { coordinatorPartition } from '../runtime/coordinator-partition.ts';
 import { CoordinatorRuntime, type DecisionContext } from '../runtime/coordinator-runtime.ts';
 import { ShardRegistry } from '../runtime/shard-registry.ts';
 import type { GroupCoordinatorConfig } from './group-coordinator-config.ts';
-import {
-  type GroupChange,
-  type GroupDecision,
-  GroupMetadataManager,
-  respondWith,
-} from './group-metadata-manager.ts';
+import { type GroupChange, type GroupDecision, respondWith } from './group-decision.ts';
+import { GroupMetadataManager } from './group-metadata-manager.ts';
 import type { MemberMemory } from './member-memory.ts';
 import type { TopicCatalog } from './topic-catalog.ts';
 

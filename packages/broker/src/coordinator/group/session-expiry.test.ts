@@ -7,13 +7,14 @@ import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import { CoordinatorRuntime } from '../runtime/coordinator-runtime.ts';
 import { MemoryCoordinatorLog } from '../../../test-support/coordinator/memory-coordinator-log.ts';
+import type { GroupChange } from './group-decision.ts';
 import type { HeartbeatResult } from './group-error.ts';
 import { decideConsumerHeartbeat } from './consumer/consumer-decisions.ts';
 import { createHeartbeat } from '../../../test-support/coordinator/group/heartbeat-fixture.ts';
 import { GroupCoordinatorFixture } from '../../../test-support/coordinator/group/group-coordinator-fixture.ts';
 import { GroupMembers } from './classic/classic-group.ts';
 import { DEFAULT_GROUP_COORDINATOR_CONFIG } from './group-coordinator-config.ts';
-import { GroupMetadataManager, type GroupChange } from './group-metadata-manager.ts';
+import { GroupMetadataManager } from './group-metadata-manager.ts';
 
 const SESSION_MS = 45_000;
 

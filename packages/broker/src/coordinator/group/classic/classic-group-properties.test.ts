@@ -14,7 +14,8 @@ import { MemoryCoordinatorLog } from '../../../../test-support/coordinator/memor
 import { CoordinatorRuntime } from '../../runtime/coordinator-runtime.ts';
 import { UndoLog } from '../../runtime/undo-log.ts';
 import { DEFAULT_GROUP_COORDINATOR_CONFIG } from '../group-coordinator-config.ts';
-import { type GroupChange, type GroupDecision, GroupMetadataManager } from '../group-metadata-manager.ts';
+import type { GroupChange, GroupDecision } from '../group-decision.ts';
+import { GroupMetadataManager } from '../group-metadata-manager.ts';
 import { commitOffsets } from '../offsets/offset-decisions.ts';
 import type { JoinGroupResult, SyncGroupResult } from './classic-group-transition.ts';
 import { type ClassicGroup, memberMetadata } from './classic-group.ts';

@@ -30,12 +30,8 @@ import {
   decideClassicLeave,
   decideClassicSync,
 } from '../consumer/consumer-decisions.ts';
-import {
-  type GroupDecision,
-  type GroupMetadataManager,
-  respondWith,
-  toDecision,
-} from '../group-metadata-manager.ts';
+import { type GroupDecision, respondWith, toDecision } from '../group-decision.ts';
+import type { GroupMetadataManager } from '../group-metadata-manager.ts';
 import type { GroupShards } from '../group-shards.ts';
 import { classicGroupMemory, computeGrowth } from '../member-memory.ts';
 import { validateNewGroup } from '../offsets/offset-decisions.ts';

@@ -4,7 +4,8 @@ import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import type { DecisionContext } from '../../runtime/coordinator-runtime.ts';
 import { UndoLog } from '../../runtime/undo-log.ts';
 import { DEFAULT_GROUP_COORDINATOR_CONFIG } from '../group-coordinator-config.ts';
-import { GroupMetadataManager, type GroupDecision } from '../group-metadata-manager.ts';
+import type { GroupDecision } from '../group-decision.ts';
+import { GroupMetadataManager } from '../group-metadata-manager.ts';
 import { decideConsumerHeartbeat, decideConsumerLeave } from './consumer-decisions.ts';
 import { createHeartbeat } from '../../../../test-support/coordinator/group/heartbeat-fixture.ts';
 

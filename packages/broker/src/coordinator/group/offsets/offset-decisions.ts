@@ -12,7 +12,8 @@ import {
   findMember,
   isSubscribedTo,
 } from '../classic/classic-group.ts';
-import { type GroupDecision, type GroupMetadataManager, respondWith } from '../group-metadata-manager.ts';
+import { type GroupDecision, respondWith } from '../group-decision.ts';
+import type { GroupMetadataManager } from '../group-metadata-manager.ts';
 import { offsetRecord, offsetTombstone } from '../group-records.ts';
 import type { CommitPartition } from '../topic-catalog.ts';
 import { type OffsetAndMetadata, offsetBytes } from './committed-offsets.ts';

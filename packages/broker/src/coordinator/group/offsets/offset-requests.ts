@@ -26,7 +26,8 @@ import {
 import { isZeroUuid, uuidFromString, uuidToString, ZERO_UUID } from '@moldau/protocol/uuid.ts';
 import { toKafkaError } from '../../runtime/coordinator-error.ts';
 import type { ClientContext } from '../classic/classic-requests.ts';
-import { type GroupMetadataManager, respondWith } from '../group-metadata-manager.ts';
+import { respondWith } from '../group-decision.ts';
+import type { GroupMetadataManager } from '../group-metadata-manager.ts';
 import type { GroupShards } from '../group-shards.ts';
 import { type CommitPartition, CommitPartitions, hasPartition, type TopicCatalog } from '../topic-catalog.ts';
 import type { OffsetAndMetadata } from './committed-offsets.ts';

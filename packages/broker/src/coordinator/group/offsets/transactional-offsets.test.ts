@@ -21,12 +21,8 @@ import { CoordinatorRuntime } from '../../runtime/coordinator-runtime.ts';
 import { UndoLog } from '../../runtime/undo-log.ts';
 import { deleteGroups } from '../group-admin-requests.ts';
 import { DEFAULT_GROUP_COORDINATOR_CONFIG } from '../group-coordinator-config.ts';
-import {
-  type GroupChange,
-  type GroupDecision,
-  GroupMetadataManager,
-  respondWith,
-} from '../group-metadata-manager.ts';
+import { type GroupChange, type GroupDecision, respondWith } from '../group-decision.ts';
+import { GroupMetadataManager } from '../group-metadata-manager.ts';
 import { readGroupRecord } from '../group-records.ts';
 import {
   commitOffsets,

@@ -19,7 +19,8 @@ import type { TransactionMarker } from '../../../partition/transaction-marker.ts
 import { CoordinatorError, findAppendErrorCode, toKafkaError } from '../../runtime/coordinator-error.ts';
 import type { PartitionVerifier } from '../../transaction/partition-verifier.ts';
 import type { ClientContext } from '../classic/classic-requests.ts';
-import { type GroupMetadataManager, respondWith } from '../group-metadata-manager.ts';
+import { respondWith } from '../group-decision.ts';
+import type { GroupMetadataManager } from '../group-metadata-manager.ts';
 import type { GroupShards } from '../group-shards.ts';
 import { CommitPartitions, type TopicCatalog } from '../topic-catalog.ts';
 import { type CommitResult, commitTransactionalOffsets, type TxnCommitRequest } from './offset-decisions.ts';

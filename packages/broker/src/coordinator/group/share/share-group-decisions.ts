@@ -1,6 +1,6 @@
 // Turns share group requests and timeouts into decisions on the shard's state.
 import type { DecisionContext } from '../../runtime/coordinator-runtime.ts';
-import type { GroupChange, GroupDecision } from '../group-decision.ts';
+import type { GroupChange, GroupDecision, GroupStateView } from '../group-decision.ts';
 import {
   groupError,
   type GroupError,
@@ -8,7 +8,6 @@ import {
   MEMORY_LIMIT_ERROR,
   unknownMemberError,
 } from '../group-error.ts';
-import type { GroupMetadataManager } from '../group-metadata-manager.ts';
 import type { TargetPartitions } from '../member-partitions.ts';
 import type { TimerStart } from '../member-timers.ts';
 import {
@@ -36,7 +35,7 @@ export interface ShareHeartbeatResult {
 }
 
 const createShareContext = (
-  { config: { share }, topics }: GroupMetadataManager,
+  { config: { share }, topics }: GroupStateView,
   { nowMs }: DecisionContext,
   groupId: string,
 ): ShareGroupContext => ({
@@ -72,7 +71,7 @@ const respond = (context: DecisionContext, response: unknown): GroupDecision => 
 });
 
 export function decideShareHeartbeat(
-  state: GroupMetadataManager,
+  state: GroupStateView,
   context: DecisionContext,
   groupId: string,
   request: ShareHeartbeat,
@@ -111,7 +110,7 @@ export function decideShareHeartbeat(
 }
 
 function validateMissingGroup(
-  state: GroupMetadataManager,
+  state: GroupStateView,
   groupId: string,
   isJoining: boolean,
 ): GroupError | undefined {
@@ -128,12 +127,12 @@ function validateMissingGroup(
 }
 
 /** Whether the ID belongs to another group type. Call it only for IDs that are not share groups. */
-export const isOtherGroupType = (state: GroupMetadataManager, groupId: string): boolean =>
+export const isOtherGroupType = (state: GroupStateView, groupId: string): boolean =>
   state.classicGroup(groupId) !== undefined || state.isModernGroup(groupId);
 
 /** Marks partitions as initialized by the share coordinator, which makes them assignable. */
 export function decideInitialized(
-  state: GroupMetadataManager,
+  state: GroupStateView,
   context: DecisionContext,
   groupId: string,
   initializedTopics: ShareTopics,
@@ -149,7 +148,7 @@ export function decideInitialized(
 }
 
 export function decideShareLeave(
-  state: GroupMetadataManager,
+  state: GroupStateView,
   context: DecisionContext,
   groupId: string,
   memberId: string,
@@ -163,7 +162,7 @@ export function decideShareLeave(
 
 /** Removes the members whose sessions have expired. */
 export function expireShareMembers(
-  state: GroupMetadataManager,
+  state: GroupStateView,
   context: DecisionContext,
   groupId: string,
 ): GroupDecision {
@@ -191,7 +190,7 @@ export function expireShareMembers(
  * the affected partitions or an error.
  */
 export function decideDeleteStateStart(
-  state: GroupMetadataManager,
+  state: GroupStateView,
   context: DecisionContext,
   groupId: string,
   topicIds: ReadonlySet<string> | undefined,
@@ -218,7 +217,7 @@ export function decideDeleteStateStart(
 
 /** Records that the share coordinator has deleted the topics' state. */
 export function decideDeleteStateEnd(
-  state: GroupMetadataManager,
+  state: GroupStateView,
   context: DecisionContext,
   groupId: string,
   topicIds: Iterable<string>,
@@ -235,7 +234,7 @@ export function decideDeleteStateEnd(
  * error.
  */
 export function decideOffsetReset(
-  state: GroupMetadataManager,
+  state: GroupStateView,
   context: DecisionContext,
   groupId: string,
 ): GroupDecision {

@@ -41,8 +41,9 @@ import {
 import { uuidFromString, ZERO_UUID } from '@moldau/protocol/uuid.ts';
 import { toKafkaError } from '../../runtime/coordinator-error.ts';
 import type { ClientContext } from '../classic/classic-requests.ts';
+import { respondWith } from '../group-decision.ts';
 import { groupError, type GroupError, isGroupError } from '../group-error.ts';
-import { type GroupMetadataManager, respondWith } from '../group-metadata-manager.ts';
+import type { GroupMetadataManager } from '../group-metadata-manager.ts';
 import { describeGroupsByShard, type GroupShards } from '../group-shards.ts';
 import type { TopicCatalog } from '../topic-catalog.ts';
 import type { Persister } from './persister.ts';

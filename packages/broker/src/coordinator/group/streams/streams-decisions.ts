@@ -1,7 +1,7 @@
 // Turns streams group requests and timeouts into decisions on the shard's state.
 import type { DecisionContext } from '../../runtime/coordinator-runtime.ts';
 import { LEAVE_GROUP_STATIC_MEMBER_EPOCH } from '../consumer/consumer-member.ts';
-import { type GroupChange, type GroupDecision, respondWith } from '../group-decision.ts';
+import { type GroupChange, type GroupDecision, type GroupStateView, respondWith } from '../group-decision.ts';
 import {
   groupError,
   type GroupError,
@@ -9,7 +9,6 @@ import {
   MEMORY_LIMIT_ERROR,
   unknownMemberError,
 } from '../group-error.ts';
-import type { GroupMetadataManager } from '../group-metadata-manager.ts';
 import { groupTombstone } from '../group-records.ts';
 import type { TimerStart } from '../member-timers.ts';
 import { type ConfiguredTopology, configureTopology, type InternalTopic } from './configured-topology.ts';
@@ -101,7 +100,7 @@ export interface StreamsHeartbeatResult {
 const GROUP_TIMER_ID = '';
 
 function createStreamsContext(
-  { config: { streams }, topics }: GroupMetadataManager,
+  { config: { streams }, topics }: GroupStateView,
   { nowMs }: DecisionContext,
   groupId: string,
   isDelayed: boolean,
@@ -140,7 +139,7 @@ function toStreamsDecision(
 }
 
 export function decideStreamsHeartbeat(
-  state: GroupMetadataManager,
+  state: GroupStateView,
   context: DecisionContext,
   groupId: string,
   request: StreamsHeartbeat,
@@ -203,7 +202,7 @@ export function decideStreamsHeartbeat(
 }
 
 function validateMissingGroup(
-  state: GroupMetadataManager,
+  state: GroupStateView,
   groupId: string,
   isJoining: boolean,
 ): GroupError | undefined {
@@ -223,7 +222,7 @@ function validateMissingGroup(
 }
 
 export function decideStreamsLeave(
-  state: GroupMetadataManager,
+  state: GroupStateView,
   context: DecisionContext,
   groupId: string,
   request: Pick<StreamsHeartbeat, 'memberId' | 'memberEpoch' | 'instanceId' | 'shutdownApplication'>,
@@ -257,7 +256,7 @@ export function decideStreamsLeave(
  * delay ends.
  */
 export function expireStreamsTimers(
-  state: GroupMetadataManager,
+  state: GroupStateView,
   context: DecisionContext,
   groupId: string,
 ): GroupDecision {

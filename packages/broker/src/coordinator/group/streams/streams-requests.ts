@@ -16,6 +16,11 @@ import {
   type StreamsGroupHeartbeatRequest,
   type StreamsGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
+import {
+  newStreamsGroupTopologyDescriptionUpdateResponse,
+  type StreamsGroupTopologyDescriptionUpdateRequest,
+  type StreamsGroupTopologyDescriptionUpdateResponse,
+} from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
 import { INTERNAL_TOPICS } from '../../../config/internal-topics.ts';
 import { STICKY_ASSIGNOR } from '../../../config/definitions/group-configs.ts';
 import { validateTopicName } from '../../../metadata/image/topic-name.ts';
@@ -42,7 +47,7 @@ import {
   type Topology,
 } from './streams-group.ts';
 import type { StreamsHeartbeat } from './streams-membership.ts';
-import { describedTopologyFields } from './topology-description.ts';
+import { decideDescriptionUpdate, describedTopologyFields } from './topology-description.ts';
 
 // Validates the fields of a StreamsGroupHeartbeat that do not depend on the group's state. Messages match
 // Kafka's.
@@ -350,3 +355,23 @@ const describeMember = (member: StreamsMember, { targets, reportedOffsets }: Str
     assignment: listTasks(member.assigned),
     targetAssignment: listTasks(targets.get(member.memberId) ?? new Map()),
   });
+
+export async function handleTopologyDescriptionUpdate(
+  shards: GroupShards,
+  request: StreamsGroupTopologyDescriptionUpdateRequest,
+): Promise<StreamsGroupTopologyDescriptionUpdateResponse> {
+  let error: GroupError | undefined;
+  if (request.memberId.trim() === '') error = groupError('INVALID_REQUEST', "MemberId can't be empty.");
+  else if (request.groupId.trim() === '') error = groupError('INVALID_REQUEST', "GroupId can't be empty.");
+  else
+    try {
+      error = await shards.decide<GroupError | undefined>(request.groupId, (state, context) =>
+        decideDescriptionUpdate(state, context, request),
+      );
+    } catch (cause) {
+      error = groupError(toKafkaError(cause), '');
+    }
+  return newStreamsGroupTopologyDescriptionUpdateResponse(
+    error === undefined ? {} : { errorCode: ErrorCode[error.error], errorMessage: error.message || null },
+  );
+}

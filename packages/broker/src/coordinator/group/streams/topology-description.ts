@@ -7,23 +7,15 @@
 // Invariants:
 // - A description belongs to the group's topology, which cannot change while the group exists.
 // - A description counts towards the coordinator's memory limit and is deleted with its group.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type {
   DescribedGroup,
   TopologyDescription,
   TopologyDescriptionNode,
 } from '@moldau/protocol/generated/streams-group-describe.ts';
-import {
-  newStreamsGroupTopologyDescriptionUpdateResponse,
-  type StreamsGroupTopologyDescriptionUpdateRequest as UpdateRequest,
-  type StreamsGroupTopologyDescriptionUpdateResponse as UpdateResponse,
-} from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
-import { toKafkaError } from '../../runtime/coordinator-error.ts';
+import type { StreamsGroupTopologyDescriptionUpdateRequest as UpdateRequest } from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
 import type { DecisionContext } from '../../runtime/coordinator-runtime.ts';
-import { type GroupDecision, respondWith } from '../group-decision.ts';
+import { type GroupDecision, type GroupStateView, respondWith } from '../group-decision.ts';
 import { groupError, type GroupError, isGroupError, unknownMemberError } from '../group-error.ts';
-import type { GroupMetadataManager } from '../group-metadata-manager.ts';
-import type { GroupShards } from '../group-shards.ts';
 import type { StoredDescription, StreamsGroup, StreamsMember } from './streams-group.ts';
 
 const NodeType = { SOURCE: 1, PROCESSOR: 2, SINK: 3 } as const;
@@ -63,28 +55,8 @@ export const describedTopologyFields = ({ description }: StreamsGroup): Partial<
     description === undefined ? DescriptionStatus.NOT_STORED : DescriptionStatus.AVAILABLE,
 });
 
-export async function handleTopologyDescriptionUpdate(
-  shards: GroupShards,
-  request: UpdateRequest,
-): Promise<UpdateResponse> {
-  let error: GroupError | undefined;
-  if (request.memberId.trim() === '') error = groupError('INVALID_REQUEST', "MemberId can't be empty.");
-  else if (request.groupId.trim() === '') error = groupError('INVALID_REQUEST', "GroupId can't be empty.");
-  else
-    try {
-      error = await shards.decide<GroupError | undefined>(request.groupId, (state, context) =>
-        decideUpdate(state, context, request),
-      );
-    } catch (cause) {
-      error = groupError(toKafkaError(cause), '');
-    }
-  return newStreamsGroupTopologyDescriptionUpdateResponse(
-    error === undefined ? {} : { errorCode: ErrorCode[error.error], errorMessage: error.message || null },
-  );
-}
-
-function decideUpdate(
-  state: GroupMetadataManager,
+export function decideDescriptionUpdate(
+  state: GroupStateView,
   context: DecisionContext,
   request: UpdateRequest,
 ): GroupDecision {
