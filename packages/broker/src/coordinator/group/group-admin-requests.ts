@@ -23,7 +23,7 @@ import {
 } from '@moldau/protocol/generated/list-groups.ts';
 import { toKafkaError } from '../runtime/coordinator-error.ts';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
-import type { DecisionContext } from '../runtime/coordinator-runtime.ts';
+import { type DecisionContext, respondWith } from '../runtime/coordinator-runtime.ts';
 import {
   type ClassicGroup,
   type ClassicMember,
@@ -31,10 +31,10 @@ import {
   memberMetadata,
 } from './classic/classic-group.ts';
 import type { ClientContext } from './classic/classic-requests.ts';
-import { type GroupDecision, respondWith } from './group-decision.ts';
+import type { GroupDecision } from './group-decision.ts';
 import type { GroupMetadataManager } from './group-metadata-manager.ts';
 import { groupTombstone, offsetTombstone } from './group-records.ts';
-import type { GroupShards } from './group-shards.ts';
+import { describeGroupsByShard, type GroupShards } from './group-shards.ts';
 import type { Persister } from './share/persister.ts';
 import { deleteShareState } from './share/share-group-requests.ts';
 import { getShareGroupState, SHARE_GROUP_SERDE } from './share/share-group.ts';
@@ -73,7 +73,7 @@ export function deleteGroups(
     records.push(...(modernGroup?.tombstones() ?? [groupTombstone(groupId)]));
     return 'NONE';
   });
-  return { records, changes: [], replies: [{ to: context.reply, response }] };
+  return respondWith(context, response, records);
 }
 
 /** From this version on, an unknown group returns GROUP_ID_NOT_FOUND in addition to the `Dead` state. */
@@ -89,21 +89,13 @@ export async function handleDescribeGroups(
   message: DescribeGroupsRequest,
   client: ClientContext,
 ): Promise<DescribeGroupsResponse> {
-  const shardResults = [...shards.byPartition(message.groups)].map(async ([partition, groupIds]) => {
-    try {
-      return await shards.decideIn<DescribedGroup[]>(partition, (state, context) =>
-        respondWith(
-          context,
-          groupIds.map((groupId) => describe(state, groupId, client)),
-        ),
-      );
-    } catch (error) {
-      const errorCode = ErrorCode[toKafkaError(error)];
-      return groupIds.map((groupId) => newDescribedGroup({ groupId, errorCode }));
-    }
-  });
-  const described = new Map((await Promise.all(shardResults)).flat().map((group) => [group.groupId, group]));
-  return newDescribeGroupsResponse({ groups: [...described.values()] });
+  const groups = await describeGroupsByShard(
+    shards,
+    message.groups,
+    (state, groupId) => describe(state, groupId, client),
+    newDescribedGroup,
+  );
+  return newDescribeGroupsResponse({ groups });
 }
 
 function describe(state: GroupMetadataManager, groupId: string, client: ClientContext): DescribedGroup {

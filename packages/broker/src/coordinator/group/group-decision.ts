@@ -1,5 +1,5 @@
 // The decision and change types shared by all group types.
-import type { Decision, DecisionContext } from '../runtime/coordinator-runtime.ts';
+import type { Decision } from '../runtime/coordinator-runtime.ts';
 import type { ClassicGroup } from './classic/classic-group.ts';
 import type { ConsumerChange } from './consumer/consumer-group-store.ts';
 import type { GroupCoordinatorConfig } from './group-coordinator-config.ts';
@@ -65,10 +65,3 @@ export function toDecision(
   };
   return { records, changes: [change], replies };
 }
-
-/** Creates a decision that responds to the current request and changes nothing. */
-export const respondWith = (context: DecisionContext, response: unknown): GroupDecision => ({
-  records: [],
-  changes: [],
-  replies: [{ to: context.reply, response }],
-});

@@ -152,6 +152,15 @@ export interface Decision<Change> {
   readonly parts?: readonly Decision<Change>[];
 }
 
+/** Creates a decision that appends `records`, if any, and responds to the current request. */
+export function respondWith(
+  context: DecisionContext,
+  response: unknown,
+  records: readonly CoordinatorRecord[] = [],
+): Decision<never> {
+  return { records, changes: [], replies: [{ to: context.reply, response }] };
+}
+
 /**
  * A coordinator's state machine. All state visible to requests must be held in UndoMaps that share its
  * UndoLog.

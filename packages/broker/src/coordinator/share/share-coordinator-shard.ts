@@ -11,7 +11,12 @@
 //   periodically.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
-import type { CoordinatorState, Decision, DecisionContext } from '../runtime/coordinator-runtime.ts';
+import {
+  type CoordinatorState,
+  type Decision,
+  type DecisionContext,
+  respondWith,
+} from '../runtime/coordinator-runtime.ts';
 import { type UndoLog, UndoMap } from '../runtime/undo-log.ts';
 import {
   readShareRecord,
@@ -211,16 +216,6 @@ const stateError = (errorCode: ErrorCode, errorMessage: string): ShareStateResul
   errorMessage,
 });
 
-const respond = (
-  context: DecisionContext,
-  response: unknown,
-  records: readonly CoordinatorRecord[] = [],
-): ShareDecision => ({
-  records,
-  changes: [],
-  replies: [{ to: context.reply, response }],
-});
-
 export interface StateInitialization extends SharePartitionId {
   readonly stateEpoch: number;
   /** -1 means that the partition leader applies `share.auto.offset.reset`. */
@@ -234,10 +229,10 @@ export function initializeState(
   { stateEpoch, startOffset, ...id }: StateInitialization,
   hasCapacity: boolean,
 ): ShareDecision {
-  if (!state.hasPartition(id)) return respond(context, UNKNOWN_PARTITION);
+  if (!state.hasPartition(id)) return respondWith(context, UNKNOWN_PARTITION);
   const stored = state.get(id);
   if (stored !== undefined && stored.stateEpoch > stateEpoch)
-    return respond(
+    return respondWith(
       context,
       stateError(
         ErrorCode.FENCED_STATE_EPOCH,
@@ -245,9 +240,9 @@ export function initializeState(
       ),
     );
   // Without an explicit offset, initialization is idempotent. Members that join concurrently both request it.
-  if (stored !== undefined && startOffset === -1) return respond(context, SUCCESS);
+  if (stored !== undefined && startOffset === -1) return respondWith(context, SUCCESS);
   if (stored === undefined && !hasCapacity)
-    return respond(
+    return respondWith(
       context,
       stateError(
         ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -264,7 +259,7 @@ export function initializeState(
     writtenMs: context.nowMs,
     batches: [],
   };
-  return respond(context, SUCCESS, [snapshotRecord(id, snapshot)]);
+  return respondWith(context, SUCCESS, [snapshotRecord(id, snapshot)]);
 }
 
 export interface StateWrite extends SharePartitionId {
@@ -291,9 +286,9 @@ export function writeState(
 ): ShareDecision {
   const stored = state.get(written);
   const error = validateAccess(state, stored, written.leaderEpoch);
-  if (error !== undefined || stored === undefined) return respond(context, error);
+  if (error !== undefined || stored === undefined) return respondWith(context, error);
   if (stored.stateEpoch > written.stateEpoch)
-    return respond(
+    return respondWith(
       context,
       stateError(
         ErrorCode.FENCED_STATE_EPOCH,
@@ -301,7 +296,7 @@ export function writeState(
       ),
     );
   if (!fits(stored, written, hasCapacity ? MAX_BATCHES : MIN_BATCH_LIMIT))
-    return respond(
+    return respondWith(
       context,
       stateError(
         ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -309,7 +304,7 @@ export function writeState(
           'coordinator has reached its memory limit.',
       ),
     );
-  return respond(context, SUCCESS, [buildStateRecord(state, context, stored, written)]);
+  return respondWith(context, SUCCESS, [buildStateRecord(state, context, stored, written)]);
 }
 
 /**
@@ -394,11 +389,11 @@ export function readState(
 ): ShareDecision {
   const entry = state.get(id);
   const error = validateAccess(state, entry, leaderEpoch);
-  if (error !== undefined || entry === undefined) return respond(context, error);
-  if (entry.leaderEpoch === leaderEpoch) return respond(context, { entry } satisfies ReadStateResult);
+  if (error !== undefined || entry === undefined) return respondWith(context, error);
+  if (entry.leaderEpoch === leaderEpoch) return respondWith(context, { entry } satisfies ReadStateResult);
   const { startOffset, deliveryCompleteCount } = entry;
   const epochUpdate = { leaderEpoch, startOffset, deliveryCompleteCount, batches: [] };
-  return respond(context, { entry } satisfies ReadStateResult, [
+  return respondWith(context, { entry } satisfies ReadStateResult, [
     buildStateRecord(state, context, entry, epochUpdate),
   ]);
 }
@@ -409,7 +404,7 @@ export function readStateSummary(
   context: DecisionContext,
   id: SharePartitionId,
 ): ShareDecision {
-  return respond(context, state.hasPartition(id) ? { entry: state.get(id) } : UNKNOWN_PARTITION);
+  return respondWith(context, state.hasPartition(id) ? { entry: state.get(id) } : UNKNOWN_PARTITION);
 }
 
 /** Deletes the partition's state. Succeeds even if there is none. */
@@ -418,5 +413,5 @@ export function deleteState(
   context: DecisionContext,
   id: SharePartitionId,
 ): ShareDecision {
-  return respond(context, SUCCESS, state.get(id) === undefined ? [] : [shareTombstone(id)]);
+  return respondWith(context, SUCCESS, state.get(id) === undefined ? [] : [shareTombstone(id)]);
 }

@@ -4,7 +4,7 @@
 // InitProducerId with a transactional ID returns a producer ID and epoch. It fences the previous producer of
 // that ID and aborts its open transaction.
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
-import type { DecisionContext } from '../runtime/coordinator-runtime.ts';
+import { type DecisionContext, respondWith } from '../runtime/coordinator-runtime.ts';
 import type { TransactionCoordinatorConfig } from './transaction-coordinator-config.ts';
 import {
   addToTransaction,
@@ -26,7 +26,6 @@ import {
   fenceProducer,
   NEEDS_PRODUCER_ID,
   type ProducerResult,
-  respondWith,
   storeTransaction,
   type TransactionDecision,
   type TransactionStateManager,

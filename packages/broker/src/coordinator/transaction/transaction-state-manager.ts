@@ -10,7 +10,12 @@
 import { PriorityQueue } from '@moldau/primitives';
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
-import type { CoordinatorState, Decision, DecisionContext } from '../runtime/coordinator-runtime.ts';
+import {
+  type CoordinatorState,
+  type Decision,
+  type DecisionContext,
+  respondWith,
+} from '../runtime/coordinator-runtime.ts';
 import { type UndoLog, UndoMap } from '../runtime/undo-log.ts';
 import type { TransactionCoordinatorConfig } from './transaction-coordinator-config.ts';
 import {
@@ -106,13 +111,6 @@ export const withoutProducer = (error: ErrorName): ProducerResult => ({
   error,
   producerId: -1,
   producerEpoch: -1,
-});
-
-/** Creates a decision that responds to the current request and changes nothing. */
-export const respondWith = (context: DecisionContext, response: unknown): TransactionDecision => ({
-  records: [],
-  changes: [],
-  replies: [{ to: context.reply, response }],
 });
 
 /**

@@ -23,14 +23,14 @@ import {
   type SyncGroupResponse,
 } from '@moldau/protocol/generated/sync-group.ts';
 import { toKafkaError } from '../../runtime/coordinator-error.ts';
-import type { DecisionContext } from '../../runtime/coordinator-runtime.ts';
+import { type DecisionContext, respondWith } from '../../runtime/coordinator-runtime.ts';
 import {
   decideClassicHeartbeat,
   decideClassicJoin,
   decideClassicLeave,
   decideClassicSync,
 } from '../consumer/consumer-decisions.ts';
-import { type GroupDecision, respondWith, toDecision } from '../group-decision.ts';
+import { type GroupDecision, toDecision } from '../group-decision.ts';
 import type { GroupMetadataManager } from '../group-metadata-manager.ts';
 import type { GroupShards } from '../group-shards.ts';
 import { classicGroupMemory, computeGrowth } from '../member-memory.ts';

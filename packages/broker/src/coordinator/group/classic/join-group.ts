@@ -155,7 +155,7 @@ export interface JoinRequest {
 }
 
 /** From this version on, a new dynamic member must retry with the member ID that it is given. */
-const MEMBER_ID_REQUIRED_VERSION = 4;
+export const MEMBER_ID_REQUIRED_VERSION = 4;
 
 /**
  * Adds the client to the group, or rejoins an existing member.

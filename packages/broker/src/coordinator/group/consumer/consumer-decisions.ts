@@ -1,7 +1,6 @@
 // Turns consumer group requests into decisions on the shard's state. Finds or creates the group, runs the
 // protocol step and checks the memory limits.
-import type { DecisionContext } from '../../runtime/coordinator-runtime.ts';
-import type { JoinGroupResult } from '../classic/classic-group-transition.ts';
+import { type DecisionContext, respondWith } from '../../runtime/coordinator-runtime.ts';
 import type { JoinRequest } from '../classic/join-group.ts';
 import type { LeaveGroupResult, LeavingMember, SyncRequest } from '../classic/sync-group.ts';
 import { type GroupDecision, toDecision } from '../group-decision.ts';
@@ -34,15 +33,15 @@ export function decideConsumerHeartbeat(
   request: ConsumerHeartbeat,
 ): GroupDecision {
   const found = beginTransition(state, context, groupId, request.memberEpoch === 0);
-  if (!(found instanceof ConsumerGroupTransition)) return respond(context, found);
+  if (!(found instanceof ConsumerGroupTransition)) return respondWith(context, found);
   const { version } = state.topics;
   const result = consumerHeartbeat(
     found,
     request,
     !state.consumerGroups.hasCheckedMetadata(groupId, version),
   );
-  if ('error' in result) return respond(context, result);
-  if (!state.hasMemoryFor(found.growth())) return respond(context, MEMORY_LIMIT_ERROR);
+  if ('error' in result) return respondWith(context, result);
+  if (!state.hasMemoryFor(found.growth())) return respondWith(context, MEMORY_LIMIT_ERROR);
   found.reply({ ...result, heartbeatIntervalMs: nextHeartbeatIntervalMs(state, context, groupId, result) });
   return toConsumerDecision(found, { version, groupEpoch: found.epochs.groupEpoch });
 }
@@ -72,9 +71,9 @@ export function decideConsumerLeave(
   request: ConsumerLeave,
 ): GroupDecision {
   const found = beginTransition(state, context, groupId, false);
-  if (!(found instanceof ConsumerGroupTransition)) return respond(context, found);
+  if (!(found instanceof ConsumerGroupTransition)) return respondWith(context, found);
   const member = findLeavingConsumer(found, request);
-  if (isGroupError(member)) return respond(context, member);
+  if (isGroupError(member)) return respondWith(context, member);
   const { memberId, memberEpoch } = request;
   const leaveResult: HeartbeatResult = { memberId, memberEpoch, heartbeatIntervalMs: 0, assigned: undefined };
   if (memberEpoch !== LEAVE_GROUP_STATIC_MEMBER_EPOCH)
@@ -98,9 +97,9 @@ export function decideClassicJoin(
     request,
     !state.consumerGroups.hasCheckedMetadata(group.groupId, version),
   );
-  if (joined.error !== undefined) return respond(context, joined);
+  if (joined.error !== undefined) return respondWith(context, joined);
   if (!state.hasMemoryFor(transition.growth()))
-    return respond(context, { error: MEMORY_LIMIT_ERROR.error, memberId: '' });
+    return respondWith(context, { error: MEMORY_LIMIT_ERROR.error, memberId: '' });
   // The member may have replaced the last member of the consumer protocol.
   const classic = downgrade(transition, new Set());
   if (classic !== undefined) {
@@ -193,9 +192,3 @@ function beginTransition(
   transition.records.push(groupTombstone(groupId));
   return transition;
 }
-
-const respond = (context: DecisionContext, response: HeartbeatResult | JoinGroupResult): GroupDecision => ({
-  records: [],
-  changes: [],
-  replies: [{ to: context.reply, response }],
-});

@@ -36,7 +36,7 @@ import {
   memberMetadata,
   selectProtocol,
 } from '../classic/classic-group.ts';
-import { type JoinRequest, newUuid } from '../classic/join-group.ts';
+import { type JoinRequest, MEMBER_ID_REQUIRED_VERSION, newUuid } from '../classic/join-group.ts';
 import { prepareRebalance } from '../classic/rebalance.ts';
 import type { SyncRequest } from '../classic/sync-group.ts';
 import { type GroupError, groupError, isGroupError } from '../group-error.ts';
@@ -108,9 +108,6 @@ export function byTopicId(
   }
   return ids;
 }
-
-/** From this version on, a new dynamic member must retry with the member ID that it is given. */
-const MEMBER_ID_REQUIRED_VERSION = 4;
 
 /** @param topicsChanged whether topic metadata may have changed since the group last checked it */
 export function classicJoin(

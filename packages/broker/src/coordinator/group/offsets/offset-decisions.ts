@@ -4,7 +4,7 @@
 // consumer with manual assignment, is allowed only while the group is empty.
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type { CoordinatorRecord, TransactionalProducer } from '../../runtime/coordinator-log.ts';
-import type { DecisionContext } from '../../runtime/coordinator-runtime.ts';
+import { type DecisionContext, respondWith } from '../../runtime/coordinator-runtime.ts';
 import type { SessionStart } from '../classic/classic-group-transition.ts';
 import {
   type ClassicGroup,
@@ -12,7 +12,7 @@ import {
   findMember,
   isSubscribedTo,
 } from '../classic/classic-group.ts';
-import { type GroupDecision, respondWith } from '../group-decision.ts';
+import type { GroupDecision } from '../group-decision.ts';
 import type { GroupMetadataManager } from '../group-metadata-manager.ts';
 import { offsetRecord, offsetTombstone } from '../group-records.ts';
 import type { CommitPartition } from '../topic-catalog.ts';
@@ -311,7 +311,7 @@ export function deleteOffsets(
     }
     return 'NONE';
   });
-  return { records, changes: [], replies: [{ to: context.reply, response }] };
+  return respondWith(context, response, records);
 }
 
 /** `id` is base64url. */

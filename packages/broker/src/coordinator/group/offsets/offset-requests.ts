@@ -25,8 +25,8 @@ import {
 } from '@moldau/protocol/generated/offset-fetch.ts';
 import { isZeroUuid, uuidFromString, uuidToString, ZERO_UUID } from '@moldau/protocol/uuid.ts';
 import { toKafkaError } from '../../runtime/coordinator-error.ts';
+import { respondWith } from '../../runtime/coordinator-runtime.ts';
 import type { ClientContext } from '../classic/classic-requests.ts';
-import { respondWith } from '../group-decision.ts';
 import type { GroupMetadataManager } from '../group-metadata-manager.ts';
 import type { GroupShards } from '../group-shards.ts';
 import { type CommitPartition, CommitPartitions, hasPartition, type TopicCatalog } from '../topic-catalog.ts';

@@ -17,11 +17,11 @@ import {
   type StoredEntry,
 } from '../../../../test-support/coordinator/memory-coordinator-log.ts';
 import type { TransactionalProducer } from '../../runtime/coordinator-log.ts';
-import { CoordinatorRuntime } from '../../runtime/coordinator-runtime.ts';
+import { CoordinatorRuntime, respondWith } from '../../runtime/coordinator-runtime.ts';
 import { UndoLog } from '../../runtime/undo-log.ts';
 import { deleteGroups } from '../group-admin-requests.ts';
 import { DEFAULT_GROUP_COORDINATOR_CONFIG } from '../group-coordinator-config.ts';
-import { type GroupChange, type GroupDecision, respondWith } from '../group-decision.ts';
+import type { GroupChange, GroupDecision } from '../group-decision.ts';
 import { GroupMetadataManager } from '../group-metadata-manager.ts';
 import { readGroupRecord } from '../group-records.ts';
 import {

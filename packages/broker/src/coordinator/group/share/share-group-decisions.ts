@@ -1,5 +1,5 @@
 // Turns share group requests and timeouts into decisions on the shard's state.
-import type { DecisionContext } from '../../runtime/coordinator-runtime.ts';
+import { type DecisionContext, respondWith } from '../../runtime/coordinator-runtime.ts';
 import type { GroupChange, GroupDecision, GroupStateView } from '../group-decision.ts';
 import {
   groupError,
@@ -64,12 +64,6 @@ function toShareDecision(
   };
 }
 
-const respond = (context: DecisionContext, response: unknown): GroupDecision => ({
-  records: [],
-  changes: [],
-  replies: [{ to: context.reply, response }],
-});
-
 export function decideShareHeartbeat(
   state: GroupStateView,
   context: DecisionContext,
@@ -79,21 +73,21 @@ export function decideShareHeartbeat(
   const before = state.shareGroups.get(groupId);
   if (before === undefined) {
     const error = validateMissingGroup(state, groupId, request.memberEpoch === 0);
-    if (error !== undefined) return respond(context, error);
+    if (error !== undefined) return respondWith(context, error);
   }
   const update = shareHeartbeat(
     before ?? newShareGroup(groupId),
     request,
     createShareContext(state, context, groupId),
   );
-  if (isGroupError(update)) return respond(context, update);
+  if (isGroupError(update)) return respondWith(context, update);
   const { member, assigned, uninitialized } = update;
   // Persist the partitions before initializing them, so that deleting the group also deletes their state.
   const isNew = withoutTopics(uninitialized, update.group.initializing).size > 0;
   const after = isNew
     ? { ...update.group, initializing: withTopics(update.group.initializing, uninitialized) }
     : update.group;
-  if (!state.hasMemoryFor(state.shareGroups.growthTo(after))) return respond(context, MEMORY_LIMIT_ERROR);
+  if (!state.hasMemoryFor(state.shareGroups.growthTo(after))) return respondWith(context, MEMORY_LIMIT_ERROR);
   const { heartbeatIntervalMs, sessionTimeoutMs } = state.config.share.forGroup(groupId);
   const { memberId, memberEpoch } = member;
   const result: ShareHeartbeatResult = {
@@ -138,7 +132,7 @@ export function decideInitialized(
   initializedTopics: ShareTopics,
 ): GroupDecision {
   const before = state.shareGroups.get(groupId);
-  if (before === undefined || initializedTopics.size === 0) return respond(context, undefined);
+  if (before === undefined || initializedTopics.size === 0) return respondWith(context, undefined);
   const after = {
     ...before,
     initializing: withoutTopics(before.initializing, initializedTopics),
@@ -154,8 +148,8 @@ export function decideShareLeave(
   memberId: string,
 ): GroupDecision {
   const before = state.shareGroups.get(groupId);
-  if (before === undefined) return respond(context, validateMissingGroup(state, groupId, false));
-  if (!before.members.has(memberId)) return respond(context, unknownMemberError(groupId, memberId));
+  if (before === undefined) return respondWith(context, validateMissingGroup(state, groupId, false));
+  if (!before.members.has(memberId)) return respondWith(context, unknownMemberError(groupId, memberId));
   const after = removeShareMembers(before, [memberId], createShareContext(state, context, groupId));
   return toShareDecision(context, { groupId, before, after }, undefined);
 }
@@ -196,12 +190,12 @@ export function decideDeleteStateStart(
   topicIds: ReadonlySet<string> | undefined,
 ): GroupDecision {
   const before = state.shareGroups.get(groupId);
-  if (before === undefined) return respond(context, validateMissingGroup(state, groupId, false));
+  if (before === undefined) return respondWith(context, validateMissingGroup(state, groupId, false));
   if (before.members.size > 0)
-    return respond(context, groupError('NON_EMPTY_GROUP', 'The group is not empty.'));
+    return respondWith(context, groupError('NON_EMPTY_GROUP', 'The group is not empty.'));
   const known = withTopics(before.initialized, before.initializing);
   const removed = topicIds === undefined ? known : new Map([...known].filter(([id]) => topicIds.has(id)));
-  if (removed.size === 0) return respond(context, removed);
+  if (removed.size === 0) return respondWith(context, removed);
   const deleting = new Map([
     ...before.deleting,
     ...[...removed].map(([id, { name }]) => [id, name] as const),
@@ -223,7 +217,7 @@ export function decideDeleteStateEnd(
   topicIds: Iterable<string>,
 ): GroupDecision {
   const before = state.shareGroups.get(groupId);
-  if (before === undefined) return respond(context, undefined);
+  if (before === undefined) return respondWith(context, undefined);
   const deleting = new Map(before.deleting);
   for (const id of topicIds) deleting.delete(id);
   return toShareDecision(context, { groupId, before, after: { ...before, deleting } }, undefined);
@@ -240,10 +234,10 @@ export function decideOffsetReset(
 ): GroupDecision {
   const before = state.shareGroups.get(groupId);
   const error = before === undefined ? validateMissingGroup(state, groupId, true) : undefined;
-  if (error !== undefined) return respond(context, error);
+  if (error !== undefined) return respondWith(context, error);
   const group = before ?? newShareGroup(groupId);
   if (group.members.size > 0)
-    return respond(context, groupError('NON_EMPTY_GROUP', 'The group is not empty.'));
+    return respondWith(context, groupError('NON_EMPTY_GROUP', 'The group is not empty.'));
   const after = { ...group, groupEpoch: group.groupEpoch + 1 };
   return toShareDecision(context, { groupId, before, after }, { stateEpoch: after.groupEpoch });
 }

@@ -40,8 +40,9 @@ import {
 } from '@moldau/protocol/generated/share-group-heartbeat.ts';
 import { uuidFromString, ZERO_UUID } from '@moldau/protocol/uuid.ts';
 import { toKafkaError } from '../../runtime/coordinator-error.ts';
+import { respondWith } from '../../runtime/coordinator-runtime.ts';
 import type { ClientContext } from '../classic/classic-requests.ts';
-import { respondWith } from '../group-decision.ts';
+import { LEAVE_GROUP_MEMBER_EPOCH } from '../consumer/consumer-member.ts';
 import { groupError, type GroupError, isGroupError } from '../group-error.ts';
 import type { GroupMetadataManager } from '../group-metadata-manager.ts';
 import { describeGroupsByShard, type GroupShards } from '../group-shards.ts';
@@ -67,7 +68,6 @@ import {
 } from './share-group.ts';
 import type { ShareHeartbeat } from './share-membership.ts';
 
-const LEAVE_EPOCH = -1;
 const ASSIGNOR = 'simple';
 
 export async function handleShareGroupHeartbeat(
@@ -80,7 +80,7 @@ export async function handleShareGroupHeartbeat(
   const invalid = validateHeartbeatRequest(message);
   if (invalid !== undefined) return errorResponse(invalid.error, invalid.message);
   try {
-    if (memberEpoch === LEAVE_EPOCH) {
+    if (memberEpoch === LEAVE_GROUP_MEMBER_EPOCH) {
       const error = await shards.decide<GroupError | undefined>(groupId, (state, context) =>
         decideShareLeave(state, context, groupId, memberId),
       );
@@ -160,7 +160,7 @@ function validateHeartbeatRequest(message: ShareGroupHeartbeatRequest): GroupErr
   if (memberId.trim() === '') return invalid("MemberId can't be empty.");
   if (groupId.trim() === '') return invalid("GroupId can't be empty.");
   if (rackId?.trim() === '') return invalid("RackId can't be empty.");
-  if (memberEpoch < LEAVE_EPOCH) return invalid('MemberEpoch is invalid.');
+  if (memberEpoch < LEAVE_GROUP_MEMBER_EPOCH) return invalid('MemberEpoch is invalid.');
   if (memberEpoch === 0 && (subscribedTopicNames === null || subscribedTopicNames.length === 0))
     return invalid('SubscribedTopicNames must be set in first request.');
   return undefined;

@@ -1,7 +1,7 @@
 // Turns streams group requests and timeouts into decisions on the shard's state.
-import type { DecisionContext } from '../../runtime/coordinator-runtime.ts';
+import { type DecisionContext, respondWith } from '../../runtime/coordinator-runtime.ts';
 import { LEAVE_GROUP_STATIC_MEMBER_EPOCH } from '../consumer/consumer-member.ts';
-import { type GroupChange, type GroupDecision, type GroupStateView, respondWith } from '../group-decision.ts';
+import type { GroupChange, GroupDecision, GroupStateView } from '../group-decision.ts';
 import {
   groupError,
   type GroupError,

@@ -13,8 +13,8 @@ import type {
   TopologyDescriptionNode,
 } from '@moldau/protocol/generated/streams-group-describe.ts';
 import type { StreamsGroupTopologyDescriptionUpdateRequest as UpdateRequest } from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
-import type { DecisionContext } from '../../runtime/coordinator-runtime.ts';
-import { type GroupDecision, type GroupStateView, respondWith } from '../group-decision.ts';
+import { type DecisionContext, respondWith } from '../../runtime/coordinator-runtime.ts';
+import type { GroupDecision, GroupStateView } from '../group-decision.ts';
 import { groupError, type GroupError, isGroupError, unknownMemberError } from '../group-error.ts';
 import type { StoredDescription, StreamsGroup, StreamsMember } from './streams-group.ts';
 
