@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
 import type { PartitionData } from '@moldau/protocol/generated/fetch.ts';
-import { testBatch, recordsIn, concatRecords } from '../batches.ts';
-import { createTopic, fetch, findLeaderIndex, produce } from '../requests/topics.ts';
-import type { SimulatedClient } from '../simulation/simulated-client.ts';
-import { SimulatedMachines } from './simulated-machines.ts';
+import { testBatch, recordsIn, concatRecords } from '../../../test-support/batches.ts';
+import { createTopic, fetch, findLeaderIndex, produce } from '../../../test-support/requests/topics.ts';
+import type { SimulatedClient } from '../../../test-support/simulation/simulated-client.ts';
+import { SimulatedMachines } from '../../../test-support/machines/simulated-machines.ts';
 
 const TOPIC = 'clicks';
 

@@ -10,11 +10,11 @@ import {
   offsetFetchResponse,
 } from '@moldau/protocol/generated/offset-fetch.ts';
 import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/generated/list-offsets.ts';
-import { sendRequest } from '../requests/send-request.ts';
-import { createTopic, fetch, findLeaderIndex } from '../requests/topics.ts';
-import { findCoordinator } from '../requests/groups.ts';
-import { LEASE_MS } from './simulated-metadata.ts';
-import { SimulatedMachines } from './simulated-machines.ts';
+import { sendRequest } from '../../test-support/requests/send-request.ts';
+import { createTopic, fetch, findLeaderIndex } from '../../test-support/requests/topics.ts';
+import { findCoordinator } from '../../test-support/requests/groups.ts';
+import { LEASE_MS } from '../../test-support/machines/simulated-metadata.ts';
+import { SimulatedMachines } from '../../test-support/machines/simulated-machines.ts';
 
 test('a replaced coordinator returns NOT_COORDINATOR in OffsetFetch v1, which has no top-level error', async () => {
   const machines = new SimulatedMachines({ seed: 1, machines: 3 });

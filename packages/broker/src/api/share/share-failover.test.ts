@@ -6,11 +6,11 @@ import {
   shareGroupHeartbeatRequest,
   shareGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/share-group-heartbeat.ts';
-import { testBatch } from '../batches.ts';
-import { createTopic, findLeaderIndex, produce } from '../requests/topics.ts';
-import { findCoordinator } from '../requests/groups.ts';
-import { parseAcks, ShareMember } from '../requests/share.ts';
-import { SimulatedMachines } from './simulated-machines.ts';
+import { testBatch } from '../../../test-support/batches.ts';
+import { createTopic, findLeaderIndex, produce } from '../../../test-support/requests/topics.ts';
+import { findCoordinator } from '../../../test-support/requests/groups.ts';
+import { parseAcks, ShareMember } from '../../../test-support/requests/share.ts';
+import { SimulatedMachines } from '../../../test-support/machines/simulated-machines.ts';
 
 const TOPIC = 'jobs';
 const CONFIG = ['share.coordinator.state.topic.num.partitions=3'];

@@ -12,10 +12,10 @@ import {
   WILDCARD_PRINCIPAL,
   PermissionType,
   ResourceType,
-} from '../../src/metadata/image/acl-binding.ts';
-import { testAcl } from '../acls.ts';
-import { sendRequest } from '../requests/send-request.ts';
-import { createTopic, findLeaderIndex, produce } from '../requests/topics.ts';
+} from '../../metadata/image/acl-binding.ts';
+import { testAcl } from '../../../test-support/acls.ts';
+import { sendRequest } from '../../../test-support/requests/send-request.ts';
+import { createTopic, findLeaderIndex, produce } from '../../../test-support/requests/topics.ts';
 import {
   addPartitions,
   endTransaction,
@@ -23,8 +23,8 @@ import {
   transactional,
   connectToTxnCoordinator,
   transactionState,
-} from '../requests/transactions.ts';
-import { SimulatedMachines } from './simulated-machines.ts';
+} from '../../../test-support/requests/transactions.ts';
+import { SimulatedMachines } from '../../../test-support/machines/simulated-machines.ts';
 
 const TOPIC = 'orders';
 

@@ -5,9 +5,9 @@ import {
   describeProducersRequest,
   describeProducersResponse,
 } from '@moldau/protocol/generated/describe-producers.ts';
-import { testBatch } from '../batches.ts';
-import { createTopic, describeTopic, newProducerId, produce } from '../requests/topics.ts';
-import { SimulatedMachines } from './simulated-machines.ts';
+import { testBatch } from '../../../test-support/batches.ts';
+import { createTopic, describeTopic, newProducerId, produce } from '../../../test-support/requests/topics.ts';
+import { SimulatedMachines } from '../../../test-support/machines/simulated-machines.ts';
 
 test('a follower describes the same producers as the leader, and a broker without a replica does not', async () => {
   const machines = new SimulatedMachines({ seed: 1, machines: 3 });

@@ -1,10 +1,10 @@
 // Tests what clients see when their broker is disconnected from the cluster.
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { testBatch } from '../batches.ts';
-import { createTopic, findLeaderIndex, produce } from '../requests/topics.ts';
-import { LEASE_MS } from './simulated-metadata.ts';
-import { SimulatedMachines } from './simulated-machines.ts';
+import { testBatch } from '../../test-support/batches.ts';
+import { createTopic, findLeaderIndex, produce } from '../../test-support/requests/topics.ts';
+import { LEASE_MS } from '../../test-support/machines/simulated-metadata.ts';
+import { SimulatedMachines } from '../../test-support/machines/simulated-machines.ts';
 
 const FAILOVER_MS = LEASE_MS + 2_000;
 
