@@ -1,4 +1,5 @@
 // The interface of a metadata store, which makes changes durable and publishes them in order.
+import type { Logger } from '../observability/logger.ts';
 import type { MetadataChange } from './image/change.ts';
 import type { MetadataImage } from './image/image.ts';
 
@@ -105,4 +106,29 @@ export function getChangedTopics(changes: readonly MetadataChange[]): ReadonlySe
     }
   }
   return topics;
+}
+
+/**
+ * Logs every leadership change that involves one of `brokerIds`, with one line per topic. Returns a function
+ * that stops logging.
+ */
+export function logLeaderChanges(
+  metadata: MetadataStore,
+  brokerIds: readonly number[],
+  logger: Logger,
+): () => void {
+  return metadata.subscribe((image, previous, topics) => {
+    for (const topic of topics) {
+      const before = previous.topics.get(topic);
+      const after = image.topics.get(topic);
+      if (before === undefined || after === undefined || before.id !== after.id) continue;
+      const changes = before.partitions.flatMap(({ leader: from }, partition) => {
+        const { leader: to, leaderEpoch } = after.partitions[partition]!;
+        const isOurs = brokerIds.includes(from) || brokerIds.includes(to);
+        return from !== to && isOurs ? [{ partition, from, to, leaderEpoch }] : [];
+      });
+      if (changes.length > 0)
+        logger.info({ event: 'partition.leader_changed', topic, changes }, 'partition leadership changed');
+    }
+  });
 }

@@ -14,7 +14,7 @@ import { ClientMetricsSubscriptions, defaultPushIntervalMs } from '../config/cli
 import { DynamicBrokerConfig, findSaslErrors } from '../config/dynamic-broker-config.ts';
 import { ReplicaHealer } from '../metadata/controller/replica-healer.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
-import { logLeaderChanges } from '../metadata/leader-change-log.ts';
+import { logLeaderChanges } from '../metadata/metadata-store.ts';
 import type { NetworkContext } from '../network/client-session.ts';
 import { ConnectionMemoryPools } from '../network/connection-memory-pools.ts';
 import type { RequestInterceptor } from '../network/dispatcher.ts';

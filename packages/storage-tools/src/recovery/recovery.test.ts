@@ -9,11 +9,10 @@ import { newObjectId, objectKey } from '@moldau/broker/storage/cluster/object-id
 import { OutageTracker } from '@moldau/broker/storage/cluster/outage-tracker.ts';
 import { Generations } from '@moldau/broker/storage/cluster/ownership/generations.ts';
 import { PostgresOwnership } from '@moldau/broker/storage/cluster/ownership/postgres-ownership.ts';
-import { readOnlyStore } from '@moldau/broker/storage/cluster/ownership/read-only-store.ts';
+import { checkStoreIdentity, readOnlyStore } from '@moldau/broker/storage/cluster/store-identity.ts';
 import { DEFAULT_CLUSTER_LOG_CONFIG } from '@moldau/broker/storage/cluster/config.ts';
 import { batchWithId } from '@moldau/broker/test-support/storage/cluster/simulation.ts';
 import { StorageHealth } from '@moldau/broker/storage/cluster/storage-health.ts';
-import { checkStoreIdentity } from '@moldau/broker/storage/cluster/store-identity.ts';
 import { TOPIC_ID } from '@moldau/broker/test-support/storage/log-fixture.ts';
 import { CONFIG_KEY_OBJECT, openConfigCipher } from '@moldau/broker/metadata/postgres/config-cipher.ts';
 import { openPostgresMetadataStore } from '@moldau/broker/metadata/postgres/postgres-metadata-store.ts';

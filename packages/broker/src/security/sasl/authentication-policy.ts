@@ -8,8 +8,7 @@ import { type TokenCredentialDeps, TokenCredentials } from '../tokens/token-cred
 import type { AuthenticationPolicy, EnabledMechanism } from './authenticator.ts';
 import type { ReadUrl } from './jwt-validator.ts';
 import { oauthBearerExchange } from './oauth-bearer.ts';
-import { type Membership, PEER_MECHANISM } from './peer-authentication.ts';
-import { peerExchange } from './peer-exchange.ts';
+import { type Membership, PEER_MECHANISM, peerExchange } from './peer-authentication.ts';
 import {
   createStaticPasswordCheck,
   plainExchange,

@@ -100,3 +100,19 @@ async function register(database: Queries, objects: ObjectStore): Promise<string
   await database.query(REGISTER, [id]);
   return id;
 }
+
+/** Wraps an object store for read-only mode. Every write is rejected. */
+export function readOnlyStore(objects: ObjectStore): ObjectStore {
+  const reject = (): Promise<never> =>
+    Promise.reject(
+      new ObjectStoreError('REFUSED', `Cannot change ${objects.name}: the broker runs with --read-only.`),
+    );
+  return {
+    name: objects.name,
+    get: (key, range) => objects.get(key, range),
+    list: (prefix, after) => objects.list(prefix, after),
+    put: reject,
+    remove: reject,
+    close: () => objects.close(),
+  };
+}
