@@ -161,7 +161,7 @@ function click(n: number): object {
     n,
     at,
     page: `/books/${n % 500}`,
-    probe: `v-${(n * 7919) % 100_003}`,
+    visitor: `v-${(n * 7919) % 100_003}`,
     source: 'newsletter',
     amount: n % 90,
   };

@@ -174,7 +174,7 @@ export const SEARCH_CASES: Readonly<Record<string, (index: TestIndex) => Promise
   },
 
   async 'a write block or a closed index is retried instead of rejecting records'(index) {
-    await index.call('PUT', '', { config: { 'index.blocks.write': true } });
+    await index.call('PUT', '', { settings: { 'index.blocks.write': true } });
     await assert.rejects(index.write({}, json('{"n":1}')), RetriableError);
     await index.call('PUT', '/_settings', { 'index.blocks.write': false });
     await index.call('POST', '/_close');

@@ -113,7 +113,7 @@ describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
     await rows('create table strict (n int check (n <> 3), at timestamptz)');
     const sinkWriter = await sink('strict', {});
     const records = [1, 'x', 3, 4, 5].map((n, index) =>
-      sinkRecord(index, null, { n, index: '2026-12-20T12:00:00Z' }),
+      sinkRecord(index, null, { n, at: '2026-12-20T12:00:00Z' }),
     );
     const rejected = await writeAndFlush(await open(sinkWriter), [...records, sinkRecord(5, null, 'text')]);
     assert.deepEqual(
@@ -403,7 +403,7 @@ describe('the PostgreSQL sink', { skip: testDb.missing }, () => {
       'db.timezone': 'America/New_York',
       'timestamp.fields.list': 'micros',
     };
-    const value = { local: '2026-07-01T12:00:00', day: '2026-07-01', index: new Date(0), micros: 7 };
+    const value = { local: '2026-07-01T12:00:00', day: '2026-07-01', at: new Date(0), micros: 7 };
     assert.match(
       (await write('zoned', config, [value, { local: '2026-03-08T02:30:00' }])).join(),
       /^1: .*does not exist/,
