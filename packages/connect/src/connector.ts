@@ -151,8 +151,8 @@ export interface SinkDefinition<S extends ConfigDef = ConfigDef> {
   /** Returns the defaults that depend on the class name or on other configs, as raw config values. */
   defaults?(raw: RawConfig): RawConfig;
   /** Returns warnings about valid configs that have no effect in this combination. */
-  warnings?(configDef: ParsedConfig<S>): readonly string[];
-  retryPolicy?(configDef: ParsedConfig<S>): RetryPolicy;
+  warnings?(config: ParsedConfig<S>): readonly string[];
+  retryPolicy?(config: ParsedConfig<S>): RetryPolicy;
   /**
    * True if the destination stores the offsets. The consumer group's committed offsets are then
    * informational.
@@ -169,13 +169,13 @@ export interface SinkDefinition<S extends ConfigDef = ConfigDef> {
     partitions: readonly TopicPartition[] | undefined,
   ): Promise<void>;
   /** Returns the maximum number of records per call of `write`. Default: 1000. */
-  batchSize?(configDef: ParsedConfig<S>): number;
+  batchSize?(config: ParsedConfig<S>): number;
   /**
    * Validates combinations of configs, and returns one message per error.
    *
    * @param raw the unparsed config, including the keys of converters and transforms
    */
-  check?(configDef: ParsedConfig<S>, raw: RawConfig): readonly string[];
+  check?(config: ParsedConfig<S>, raw: RawConfig): readonly string[];
   /** Connects to the destination and verifies that it is usable. */
   open(context: SinkContext<S>): SinkWriter | BufferingSinkWriter | Promise<SinkWriter | BufferingSinkWriter>;
 }
@@ -223,7 +223,7 @@ export interface SourceDefinition<S extends ConfigDef = ConfigDef> {
   readonly config: S;
   readonly aliases?: readonly string[];
   readonly ignoredConfigs?: Readonly<Record<string, string>>;
-  check?(configDef: ParsedConfig<S>): readonly string[];
+  check?(config: ParsedConfig<S>): readonly string[];
   /** Starts the source, and returns a handle that stops it. */
   open(context: SourceContext<S>): Promise<RunningSource>;
 }
