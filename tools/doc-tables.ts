@@ -126,8 +126,8 @@ export const CONNECTOR_SECTIONS: Readonly<Record<string, () => string>> = {
   predicates: () => combinedTable(PREDICATES),
   connectors: () =>
     CONNECTORS.map(
-      ({ name, kind, doc, config }) =>
-        `## ${capitalize(name)}\n\nA ${kind}, \`connector.class: ${name}\`: ${doc}.\n\n${configTable(config)}`,
+      ({ name, kind, doc, configDef }) =>
+        `## ${capitalize(name)}\n\nA ${kind}, \`connector.class: ${name}\`: ${doc}.\n\n${configTable(configDef)}`,
     ).join('\n\n'),
 };
 

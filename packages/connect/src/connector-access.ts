@@ -108,12 +108,12 @@ function withFlagHint(flag: string, provider: ConfigProvider): ConfigProvider {
  * them.
  */
 export function validatePaths(
-  definition: { readonly config: ConfigDef },
+  definition: { readonly configDef: ConfigDef },
   config: ParsedConfig<ConfigDef>,
   raw: RawConfig,
   { allowedPaths, protectedPaths }: ConnectorAccess,
 ): readonly string[] {
-  return Object.entries(definition.config).flatMap(([name, { localPaths }]) => {
+  return Object.entries(definition.configDef).flatMap(([name, { localPaths }]) => {
     if (localPaths === undefined || raw[name] === undefined || config[name] === undefined) return [];
     return localPaths.extract(config[name]).flatMap((path) => {
       if (path.includes('\0')) return `"${name}" contains a NUL character.`;

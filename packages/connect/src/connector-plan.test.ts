@@ -9,7 +9,7 @@ import { optional, secret, nonEmptyString, url, integer } from './config/config-
 const hook = defineSink({
   name: 'hook',
   doc: 'for the test',
-  config: {
+  configDef: {
     url: url('the destination URL'),
     size: integer('how many', { default: 10, min: 1 }),
     password: optional(secret(integer('a number that is secret'))),

@@ -58,7 +58,7 @@ export function separateVendorConfigs(sink: SinkDefinition, original: RawConfig)
   const warnings: string[] = [];
   const raw = sink.translate?.(original, errors) ?? original;
   const remaining = Object.entries(raw).filter(([name, value]) => {
-    if (Object.hasOwn(sink.config, name)) return true;
+    if (Object.hasOwn(sink.configDef, name)) return true;
     const feature = findReason(sink.mustBeOff, name);
     if (feature !== undefined && /^(?:false|none)$/i.test(toConfigString(value) ?? '')) return false;
     const unsupported = feature ?? findReason({ ...CLIENT_OVERRIDES, ...sink.unsupported }, name);
@@ -219,8 +219,8 @@ function withoutResolvedValues(
 }
 
 /** Returns the definitions of all configs that a connector accepts, including the common ones. */
-export function getConfigDef({ kind, config }: ConnectorDefinition): ConfigDef {
-  return { ...(kind === 'sink' ? SINK_CONFIG_DEF : SOURCE_CONFIG_DEF), ...config };
+export function getConfigDef({ kind, configDef }: ConnectorDefinition): ConfigDef {
+  return { ...(kind === 'sink' ? SINK_CONFIG_DEF : SOURCE_CONFIG_DEF), ...configDef };
 }
 
 function planConnector(
@@ -243,7 +243,7 @@ function planConnector(
   const warn = (warning: string): void => void warnings.push(warning);
   const warnUnknown = hasAlias(definition, raw['connector.class']) ? warn : undefined;
   const checkPaths = (config: ConfigDef, values: ParsedConfig<ConfigDef>): readonly string[] =>
-    validatePaths({ config }, values, values, access);
+    validatePaths({ configDef: config }, values, values, access);
   const options = {
     connector: name,
     providers: access.providers,

@@ -95,7 +95,11 @@ export async function loadConnector(path: string, directory: string): Promise<Co
       default?: unknown;
     };
     const found = module.default;
-    if (typeof found === 'object' && found !== null && 'kind' in found && 'open' in found)
+    if (
+      typeof found === 'object' &&
+      found !== null &&
+      ['kind', 'configDef', 'open'].every((key) => key in found)
+    )
       return found as ConnectorDefinition;
     return (
       `"connector.class" is "${path}", but that module's default export is not a connector. Use: ` +

@@ -134,7 +134,7 @@ export interface SinkDefinition<S extends ConfigDef = ConfigDef> {
   readonly kind: 'sink';
   readonly name: string;
   readonly doc: string;
-  readonly config: S;
+  readonly configDef: S;
   /** Other values of `connector.class` that select this connector, such as Java class names. */
   readonly aliases?: readonly string[];
   /**
@@ -220,7 +220,7 @@ export interface SourceDefinition<S extends ConfigDef = ConfigDef> {
   readonly kind: 'source';
   readonly name: string;
   readonly doc: string;
-  readonly config: S;
+  readonly configDef: S;
   readonly aliases?: readonly string[];
   readonly ignoredConfigs?: Readonly<Record<string, string>>;
   check?(config: ParsedConfig<S>): readonly string[];
@@ -243,14 +243,14 @@ export type ConnectorDefinition = SinkDefinition | SourceDefinition;
 
 /** Defines a sink connector, which writes records from Kafka topics to an external system. */
 export function defineSink<const S extends ConfigDef>(
-  definition: { readonly config: S } & Omit<SinkDefinition<NoInfer<S>>, 'kind' | 'config'>,
+  definition: { readonly configDef: S } & Omit<SinkDefinition<NoInfer<S>>, 'kind' | 'configDef'>,
 ): SinkDefinition<S> {
   return { ...definition, kind: 'sink' };
 }
 
 /** Defines a source connector, which produces records from an external system to Kafka topics. */
 export function defineSource<const S extends ConfigDef>(
-  definition: { readonly config: S } & Omit<SourceDefinition<NoInfer<S>>, 'kind' | 'config'>,
+  definition: { readonly configDef: S } & Omit<SourceDefinition<NoInfer<S>>, 'kind' | 'configDef'>,
 ): SourceDefinition<S> {
   return { ...definition, kind: 'source' };
 }

@@ -32,7 +32,7 @@ async function runSink(broker: TestBroker, config: object, count: number): Promi
   const write = (all: readonly SinkRecord[]): Promise<void> => Promise.resolve(void records.push(...all));
   await using running = await runConnectors({
     kafka: { brokers: broker.brokers },
-    plugins: [defineSink({ name: 'own', doc: 'for the test', config: {}, open: () => ({ write }) })],
+    plugins: [defineSink({ name: 'own', doc: 'for the test', configDef: {}, open: () => ({ write }) })],
     connectors: { shop: { 'connector.class': 'own', topics: 'web-paid', ...config } },
   });
   await waitUntil(
@@ -88,7 +88,7 @@ void test("a source's records pass through the transforms and get the JsonConver
   const source = defineSource({
     name: 'own',
     doc: 'for the test',
-    config: {},
+    configDef: {},
     async open({ send }) {
       for (const record of records) sent.push((await send(record)) !== undefined);
       return { close: () => Promise.resolve() };

@@ -24,7 +24,7 @@ async function startSink(
   writer: SinkWriter,
   config: Readonly<Record<string, unknown>> = {},
 ): Promise<Started> {
-  const plugins = [defineSink({ name: 'own', doc: 'for the test', config: {}, open: () => writer })];
+  const plugins = [defineSink({ name: 'own', doc: 'for the test', configDef: {}, open: () => writer })];
   const logEvents: ConnectorLogEvent[] = [];
   const running = await runConnectors({
     kafka: { brokers: broker.brokers },
@@ -281,7 +281,7 @@ void test('releases the partitions of a killed process after ten seconds', async
   const writer = { write: () => Promise.resolve(void written++) };
   const running = await runConnectors({
     kafka: killedClient,
-    plugins: [defineSink({ name: 'own', doc: 'for the test', config: {}, open: () => writer })],
+    plugins: [defineSink({ name: 'own', doc: 'for the test', configDef: {}, open: () => writer })],
     connectors: { shop: { 'connector.class': 'own', topics: 'clicks' } },
   });
   await waitUntil(() => written === 1);

@@ -35,7 +35,7 @@ async function startWorker(
     defineSink({
       name: 'kept',
       doc: 'for the test',
-      config: {
+      configDef: {
         password: optional(secret(nonEmptyString('a secret'))),
         fails: optional(nonEmptyString('the error to throw when the sink is opened')),
       },
@@ -50,7 +50,7 @@ async function startWorker(
     defineSource({
       name: 'ticks',
       doc: 'for the test',
-      config: {},
+      configDef: {},
       open: async ({ send }) => {
         await send({ value: name });
         return { close: () => Promise.resolve() };

@@ -192,9 +192,9 @@ export interface ConfigSection<S extends ConfigDef = ConfigDef> {
   /** True if `configDef` has every config of the Java class, which means that Kafka ignores any other. */
   readonly complete?: boolean;
   /** Validates combinations of configs. Runs only if each config is valid by itself. */
-  check?(configDef: ParsedConfig<S>): readonly string[];
+  check?(config: ParsedConfig<S>): readonly string[];
   /** Returns warnings about valid values that are not fully applied. */
-  warnings?(configDef: ParsedConfig<S>): readonly string[];
+  warnings?(config: ParsedConfig<S>): readonly string[];
 }
 
 /** Returns the values of the configs that start with `prefix`, and appends validation errors to `errors`. */

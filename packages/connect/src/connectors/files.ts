@@ -14,7 +14,7 @@ export const files = defineSink({
   name: 'files',
   ...ARCHIVE_SINK,
   doc: 'writes records to files in a directory, exactly once',
-  config: {
+  configDef: {
     directory: writablePath(nonEmptyString('the directory that holds the files')),
     ...ARCHIVE_CONFIG_DEF,
   },

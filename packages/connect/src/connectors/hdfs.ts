@@ -224,7 +224,7 @@ export const hdfs = defineSink({
   ...ARCHIVE_SINK,
   doc: 'writes records to files in HDFS, exactly once',
   aliases: ['io.confluent.connect.hdfs.HdfsSinkConnector', 'io.confluent.connect.hdfs3.Hdfs3SinkConnector'],
-  config: {
+  configDef: {
     'hdfs.url': {
       ...WEBHDFS_URL,
       kind: 'a WebHDFS address such as http://namenode:9870, or hdfs://namenode:8020',

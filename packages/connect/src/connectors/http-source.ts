@@ -168,7 +168,7 @@ class RateLimiter {
 export const httpSource = defineSource({
   name: 'http',
   doc: 'receives JSON events that web pages send with navigator.sendBeacon or POST',
-  config: {
+  configDef: {
     port: integer('the port to listen on; 0 picks a free port', { max: 65_535 }),
     host: nonEmptyString('the address to listen on', { default: '127.0.0.1' }),
     path: nonEmptyString('the URL path that accepts events', { default: '/collect' }),

@@ -13,7 +13,7 @@ export const lines = defineSink({
   name: 'lines',
   doc: 'appends each value as a line to one file, at least once; use `files` to avoid duplicates after a crash',
   aliases: ['org.apache.kafka.connect.file.FileStreamSinkConnector'],
-  config: { file: writablePath(nonEmptyString('the file, which is created if it is missing')) },
+  configDef: { file: writablePath(nonEmptyString('the file, which is created if it is missing')) },
   open({ config }) {
     const appends = new Mutex();
     return {

@@ -103,7 +103,7 @@ export const s3 = defineSink({
   ...ARCHIVE_SINK,
   doc: 'writes records to objects in a bucket, exactly once',
   aliases: ['io.confluent.connect.s3.S3SinkConnector'],
-  config: {
+  configDef: {
     's3.bucket.name': nonEmptyString(
       "the bucket. It is created if it is missing, unless connector.class is Confluent's class name",
     ),

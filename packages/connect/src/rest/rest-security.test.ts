@@ -22,7 +22,7 @@ void describe('the REST API of a worker', () => {
   const hook = defineSink({
     name: 'hook',
     doc: 'for the test',
-    config: {
+    configDef: {
       target: nonEmptyString('a URL'),
       token: optional(secret(nonEmptyString('a secret'))),
       note: optional(nonEmptyString('text')),

@@ -24,7 +24,7 @@ function run(
 ): Promise<RunningConnectors> {
   return runConnectors({
     kafka,
-    plugins: [defineSink({ name: 'own', doc: 'for the test', config: {}, open: () => writer })],
+    plugins: [defineSink({ name: 'own', doc: 'for the test', configDef: {}, open: () => writer })],
     connectors: {
       shop: { 'connector.class': 'own', topics: 'clicks', 'value.converter': 'string', ...config },
     },

@@ -74,8 +74,8 @@ export interface PredicateDefinition<S extends ConfigDef = ConfigDef> {
   readonly name: string;
   readonly doc: string;
   readonly configDef: S;
-  check?(configDef: ParsedConfig<S>): readonly string[];
-  open(configDef: ParsedConfig<S>): Predicate;
+  check?(config: ParsedConfig<S>): readonly string[];
+  open(config: ParsedConfig<S>): Predicate;
 }
 
 function definePredicate<const S extends ConfigDef>(

@@ -103,7 +103,7 @@ export const debeziumPostgres = defineSink({
   storesOffsets: true,
   doc: 'applies Debezium change events to PostgreSQL tables, exactly once',
   aliases: ['io.debezium.connector.jdbc.JdbcSinkConnector'],
-  config: CONFIG_DEF,
+  configDef: CONFIG_DEF,
   ignoredConfigs: {
     'connection.provider': 'the sink has its own connection pool',
     'connection.pool.min_size': 'connections are opened on demand',

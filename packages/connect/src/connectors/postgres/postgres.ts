@@ -111,7 +111,7 @@ export const postgres = defineSink({
   storesOffsets: true,
   doc: 'writes each record as a row of a PostgreSQL table, exactly once',
   aliases: ['io.aiven.connect.jdbc.JdbcSinkConnector', 'io.confluent.connect.jdbc.JdbcSinkConnector'],
-  config: CONFIG_DEF,
+  configDef: CONFIG_DEF,
   defaults: (raw) =>
     raw['connector.class'] === 'postgres'
       ? {}

@@ -139,7 +139,7 @@ export const search = defineSink({
     'io.aiven.kafka.connect.opensearch.OpensearchSinkConnector',
     'io.aiven.kafka.connect.opensearch.OpenSearchSinkConnector',
   ],
-  config: CONFIG_DEF,
+  configDef: CONFIG_DEF,
   defaults(raw) {
     const className = String(raw['connector.class']);
     if (className === 'search') return {};

@@ -44,7 +44,7 @@ export const tail = defineSource({
   doc: 'sends the lines of log files as they are written, and follows their rotation',
   aliases: ['org.apache.kafka.connect.file.FileStreamSourceConnector'],
   ignoredConfigs: { 'batch.size': 'max.line.bytes limits one read' },
-  config: CONFIG_DEF,
+  configDef: CONFIG_DEF,
   async open(context) {
     const { config, clock, signal, allowedPaths } = context;
     const patterns = config.file.map((path) => resolve(path));

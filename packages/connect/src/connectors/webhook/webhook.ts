@@ -31,7 +31,7 @@ export const webhook = defineSink({
     HTTP_V2_CLASS,
   ],
   translate: translateHttpV2,
-  config: WEBHOOK_CONFIG_DEF,
+  configDef: WEBHOOK_CONFIG_DEF,
   defaults: webhookDefaults,
   ignoredConfigs: {
     'kafka.retry.backoff.ms': 'retry.backoff.ms is the only backoff',
