@@ -60,7 +60,9 @@ export function findRegisteredConnector(
   const suggestion = closestName(name, names);
   return (
     `"connector.class" is "${name}", which is not a known connector. ` +
-    `${suggestion === undefined ? `Use one of ${names.join(', ')}, or the path of a plugin, such as ./my-sink.ts.` : `Did you mean "${suggestion}"?`}`
+    (suggestion === undefined
+      ? `Use one of ${names.join(', ')}, or the path of a plugin, such as ./my-sink.ts.`
+      : `Did you mean "${suggestion}"?`)
   );
 }
 

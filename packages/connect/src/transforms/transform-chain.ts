@@ -257,6 +257,6 @@ function unknownTypeError(
   const suggestion = names.find((item) => item.startsWith(`${name}$`)) ?? closestName(name, names);
   return (
     `${connector}: "${key}" is "${name}", which is not a known type. ` +
-    `${suggestion === undefined ? `Use one of ${names.join(', ')}.` : `Did you mean "${suggestion}"?`}`
+    (suggestion === undefined ? `Use one of ${names.join(', ')}.` : `Did you mean "${suggestion}"?`)
   );
 }
