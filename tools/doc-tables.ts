@@ -145,7 +145,7 @@ const MOLDAU_PREFIX = 'moldau.';
 const CONFIG_TABLE_HEADERS = ['config', 'type', 'default', 'valid', 'dynamic', 'description'];
 
 const listSupported = (definitions: ConfigDefinitions): ConfigDefinition[] =>
-  [...definitions.values()].filter((definition) => definition.supported && definition.internal !== true);
+  [...definitions.values()].filter((definition) => definition.supported && !definition.internal);
 
 const formatIgnoredNames = (definitions: ConfigDefinitions): string =>
   [...definitions.values()]
