@@ -67,15 +67,6 @@ export class RawConnection implements Disposable {
     return this.#frames.shift();
   }
 
-  /** Resolves to true when the broker closes the connection, or to false after `timeoutMs`. */
-  async closed(timeoutMs = HANG_MS): Promise<boolean> {
-    while (!this.#ended) {
-      const frame = await this.frame(timeoutMs);
-      if (frame === undefined) break;
-    }
-    return this.#ended;
-  }
-
   /** Stops reading, so that responses accumulate in the kernel's buffers and then in the broker. */
   stopReading(): void {
     this.#socket.pause();

@@ -42,10 +42,6 @@ export class Connection implements Disposable {
     });
   }
 
-  get closed(): boolean {
-    return this.#closed;
-  }
-
   /** Resolves to true once the kernel has accepted the bytes, or to false on disconnect or timeout. */
   send(bytes: Uint8Array, timeoutMs = 60_000): Promise<boolean> {
     return new Promise((resolve) => {

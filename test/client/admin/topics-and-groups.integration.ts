@@ -149,7 +149,7 @@ describe('configs', () => {
   });
 
   test('of a broker are fetched from that broker', async () => {
-    await fixture.cluster.refreshMetadata('test');
+    await fixture.cluster.refreshMetadata();
     const [id] = fixture.cluster.image.brokers.keys();
     const found = await fixture.admin.configs.describe({ type: 'broker', name: String(id) });
     assert.ok(found.size > 10);

@@ -77,7 +77,7 @@ describe('requests', () => {
       (await cluster.request('any', LIST, newListGroupsRequest())).version,
       Math.min(highest.get('ListGroups')!, LIST.request.highestVersion),
     );
-    await cluster.refreshMetadata('to know the brokers');
+    await cluster.refreshMetadata();
     for (const id of cluster.image.brokers.keys()) {
       assert.equal(
         (await cluster.request(id, LIST, newListGroupsRequest(), { connectionKey: 'fetch 0' })).broker,
@@ -119,7 +119,7 @@ describe('requests', () => {
       requestTimeout: 10_000,
       runtime: { network },
     });
-    await cluster.refreshMetadata('to know the brokers');
+    await cluster.refreshMetadata();
     const ids = [...cluster.image.brokers.keys()];
     let done = 0;
     let failed = 0;

@@ -74,7 +74,7 @@ export class RawProducer implements AsyncDisposable {
         `error ${response?.errorCode}`,
       );
       await new Promise((resolve) => setTimeout(resolve, 50));
-      await this.cluster.refreshMetadata('test');
+      await this.cluster.refreshMetadata();
     }
   }
 

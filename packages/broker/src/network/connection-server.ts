@@ -71,10 +71,6 @@ export class ConnectionServer {
     this.#limits = new ConnectionLimits(() => context.broker.config, context.maxSocketsPerBroker);
   }
 
-  get connections(): number {
-    return this.#sessions.size;
-  }
-
   /** Binds the listeners. Resolves to their addresses, with the ports that were actually bound. */
   async listen(
     endpoints: readonly { readonly listenerContext: ListenerContext; readonly address: Address }[],

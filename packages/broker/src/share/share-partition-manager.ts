@@ -59,10 +59,6 @@ export class SharePartitionManager {
     this.#options = options;
   }
 
-  get size(): number {
-    return this.#open.size;
-  }
-
   /** Returns the share partition if it is open. */
   find(id: SharePartitionId): SharePartition | undefined {
     const found = this.#open.get(shareKey(id));

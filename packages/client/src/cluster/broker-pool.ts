@@ -181,7 +181,7 @@ export interface BrokerPoolOptions {
   /**
    * Called when connecting to a known broker fails. `waiting` holds the requests queued for that connection.
    */
-  onUnreachable(broker: KnownBroker, error: KafkaError, waiting: PendingRequest[]): void;
+  onUnreachable(error: KafkaError, waiting: PendingRequest[]): void;
   /** Called when a connection to a known broker is lost. */
   onDisconnected(broker: BrokerInfo): void;
   onConnected(connection: KafkaConnection): void;
@@ -410,7 +410,7 @@ export class BrokerPool {
       if (link.connection !== undefined && link.connection.load > 0) connected = true;
       else {
         const waiting = link.close(error);
-        if (waiting.length > 0) this.#options.onUnreachable(broker, error, waiting);
+        if (waiting.length > 0) this.#options.onUnreachable(error, waiting);
       }
     }
     if (connected) this.#retired.add(broker);
@@ -467,7 +467,7 @@ export class BrokerPool {
     const now = this.#options.clock.monotonic();
     broker.failingSince = Math.min(broker.failingSince, now);
     const timedOut = !broker.reached && now - broker.failingSince >= this.#options.advertisedTimeout;
-    this.#options.onUnreachable(broker, timedOut ? withDetails(error, { retriable: false }) : error, waiting);
+    this.#options.onUnreachable(timedOut ? withDetails(error, { retriable: false }) : error, waiting);
   }
 
   #minLoaded(): KafkaConnection | undefined {

@@ -184,7 +184,7 @@ export interface Cluster {
    * Requests a metadata refresh, for example after NOT_LEADER_OR_FOLLOWER. Concurrent calls share one
    * request. Resolves with the next image.
    */
-  refreshMetadata(reason: string): Promise<ClusterImage>;
+  refreshMetadata(): Promise<ClusterImage>;
   /**
    * Applies a leader hint from a Produce or Fetch response (KIP-951). The image changes immediately.
    * Listeners are notified at the end of the tick.

@@ -46,7 +46,7 @@ void describe('metadata', () => {
       for (let round = 0; round < 10; round++) {
         await simulation.sleep(3_000);
         await client.topics(['a']);
-        await client.refreshMetadata('a leader moved');
+        await client.refreshMetadata();
       }
       assert.deepEqual([...client.image.topics.keys()], ['a']);
       await client.close();

@@ -307,7 +307,7 @@ describe('a cluster', () => {
     const cluster = context.open();
     assert.equal(await sendHeartbeat(cluster, 2), 2);
     context.advertised[1] = newMetadataResponseBroker({ nodeId: 2, host: 'b3', port: 9092 });
-    await cluster.refreshMetadata('moved');
+    await cluster.refreshMetadata();
     assert.equal(await sendHeartbeat(cluster, 2), 3);
     await cluster.close();
   });
@@ -316,7 +316,7 @@ describe('a cluster', () => {
     const cluster = context.open();
     await sendHeartbeat(cluster, 3);
     context.errorCode = ErrorCode.REBOOTSTRAP_REQUIRED;
-    const refreshed = cluster.refreshMetadata('x');
+    const refreshed = cluster.refreshMetadata();
     await context.simulation.sleep(300);
     assert.equal(context.broker(3).connections.size, 0);
     context.errorCode = 0;
@@ -327,9 +327,9 @@ describe('a cluster', () => {
 
   scenario('rebootstraps after rebootstrapAfter without a Metadata response', async (context) => {
     const cluster = context.open({ rebootstrapAfter: 3_000, brokers: ['b1:9092'] });
-    await cluster.refreshMetadata('start');
+    await cluster.refreshMetadata();
     context.advertised = [newMetadataResponseBroker({ nodeId: 7, host: 'gone', port: 1 })];
-    await cluster.refreshMetadata('x');
+    await cluster.refreshMetadata();
     await context.broker(1).stop();
     await context.simulation.sleep(10_000);
     context.advertised = [newMetadataResponseBroker({ nodeId: 1, host: 'b1', port: 9092 })];
@@ -354,7 +354,7 @@ describe('a cluster', () => {
         const correct = context.advertised;
         context.advertised = correct.map((entry) => (entry.nodeId === 2 ? { ...entry, host: 'b3' } : entry));
         const cluster = context.open({ clusterCheck });
-        await cluster.refreshMetadata('start');
+        await cluster.refreshMetadata();
         context.advertised = correct;
         assert.equal(await sendHeartbeat(cluster, 2), clusterCheck ? 'REBOOTSTRAP_REQUIRED' : 3);
         if (clusterCheck) assert.equal(await sendHeartbeat(cluster, 2), 2);
@@ -429,7 +429,7 @@ describe('a cluster', () => {
 describe('coordinators', () => {
   scenario('are looked up in one batch per tick, and again after invalidation', async (context) => {
     const cluster = context.open();
-    await cluster.refreshMetadata('start');
+    await cluster.refreshMetadata();
     assert.deepEqual(
       await Promise.all(['a', 'b', 'a'].map((key) => sendHeartbeat(cluster, group(key)))),
       [2, 2, 2],

@@ -108,9 +108,9 @@ class ConnectedCluster implements OpenCluster {
       reconnectBackoff: config.reconnectBackoff,
       advertisedTimeout: config.advertisedTimeout,
       connect: (broker, host, port) => this.#connect(broker, host, port),
-      onUnreachable: (broker, error, waiting) => this.#router.onUnreachable(broker, error, waiting),
+      onUnreachable: (error, waiting) => this.#router.onUnreachable(error, waiting),
       onDisconnected: () => {
-        void this.refreshMetadata('a connection was lost').catch(() => {});
+        void this.refreshMetadata().catch(() => {});
       },
       onConnected: (connection) => this.#updateFeatures(connection),
     });
@@ -191,7 +191,7 @@ class ConnectedCluster implements OpenCluster {
     return this.#topics.findName(id);
   }
 
-  refreshMetadata(_reason: string): Promise<ClusterImage> {
+  refreshMetadata(): Promise<ClusterImage> {
     return this.#metadata.refresh();
   }
 

@@ -20,7 +20,7 @@ import {
 } from '@moldau/protocol/generated/find-coordinator.ts';
 import type { PendingRequest } from '../connection/kafka-connection.ts';
 import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
-import type { BrokerPool, ConnectionKey, KnownBroker } from './broker-pool.ts';
+import type { BrokerPool, ConnectionKey } from './broker-pool.ts';
 import type { BrokerInfo, Cluster, CoordinatorType, Target } from './cluster.ts';
 
 // Finds and caches the coordinators of groups, transactional ids and share partitions. Keys requested in the
@@ -223,7 +223,7 @@ export class RequestRouter {
   }
 
   /** Handles the requests that were queued for a broker that could not be reached. */
-  onUnreachable({ info }: KnownBroker, error: KafkaError, waiting: readonly PendingRequest[]): void {
+  onUnreachable(error: KafkaError, waiting: readonly PendingRequest[]): void {
     for (const request of waiting) {
       request.failure = error;
       const target = this.#routes.get(request)?.target;
@@ -232,7 +232,7 @@ export class RequestRouter {
       if (!error.retriable) request.reject(error);
     }
     if (!error.retriable || waiting.length === 0) return;
-    this.#afterRefresh(waiting, `broker ${info.id} cannot be reached`, () => {
+    this.#afterRefresh(waiting, () => {
       for (const request of waiting) {
         const target = this.#routes.get(request)?.target;
         if (typeof target === 'number') request.reject(error);
@@ -242,7 +242,7 @@ export class RequestRouter {
   }
 
   #findBroker(request: PendingRequest, id: number, connectionKey: ConnectionKey): void {
-    this.#afterRefresh([request], `broker ${id} is not known`, () => {
+    this.#afterRefresh([request], () => {
       if (request.settled || this.#options.brokers.submit(id, connectionKey, request)) return;
       request.reject(
         clientError('CONNECTION_FAILED', `the cluster has no broker ${id} at the moment`, {
@@ -255,15 +255,15 @@ export class RequestRouter {
 
   #findController(request: PendingRequest, connectionKey: ConnectionKey): void {
     const { cluster, brokers } = this.#options;
-    this.#afterRefresh([request], 'the controller is not known', () => {
+    this.#afterRefresh([request], () => {
       if (request.settled || brokers.submit(cluster.image.controller, connectionKey, request)) return;
       // No controller is elected at the moment.
       cluster.clock.setTimer(cluster.retryBackoff.initial, () => this.resume(request));
     });
   }
 
-  #afterRefresh(waiting: readonly PendingRequest[], reason: string, onRefreshed: () => void): void {
-    this.#options.cluster.refreshMetadata(reason).then(onRefreshed, (error: unknown) => {
+  #afterRefresh(waiting: readonly PendingRequest[], onRefreshed: () => void): void {
+    this.#options.cluster.refreshMetadata().then(onRefreshed, (error: unknown) => {
       for (const request of waiting) request.reject(error);
     });
   }

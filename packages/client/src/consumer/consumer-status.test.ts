@@ -88,7 +88,7 @@ void describe('consumer status', () => {
     await simulation.sleep(1_000);
     assert.deepEqual(consumer.status, { state: 'running' });
     cluster.topics.delete('t');
-    await client.refreshMetadata('the topic is gone');
+    await client.refreshMetadata();
     await simulation.sleep(40_000);
     assert.match(stallReason(consumer), /the topic does not exist/);
     await consumer.close();

@@ -78,7 +78,7 @@ export class TopicWatcher {
     let wait = interval;
     try {
       // Cached metadata may be minutes old and miss new partitions or a recreated topic.
-      if (this.#pollCount++ > 0) await cluster.refreshMetadata('periodic topic refresh');
+      if (this.#pollCount++ > 0) await cluster.refreshMetadata();
       const withPatterns = subscription.patterns.length > 0;
       const existing = withPatterns ? await cluster.allTopics({ signal }) : [];
       const topics = subscription.resolve(existing);

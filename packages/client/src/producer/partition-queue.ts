@@ -111,11 +111,6 @@ export class PartitionQueue {
     return this.#producer !== undefined && this.#producer.producerId !== NO_PRODUCER_ID;
   }
 
-  get state(): 'normal' | 'unresolved' | 'restarting' {
-    if (this.#restartAt !== NONE) return 'restarting';
-    return this.#unresolvedAt === NONE ? 'normal' : 'unresolved';
-  }
-
   /**
    * Returns the batch that may be sent now. It may still need to be closed, compressed and sequenced by
    * `markInFlight()`.

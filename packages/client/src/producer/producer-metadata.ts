@@ -73,9 +73,9 @@ export class ProducerMetadata {
   }
 
   /** Refreshes metadata, and repeats that while batches wait for a leader. */
-  refresh(reason: string): void {
+  refresh(): void {
     if (this.#closed) return;
-    this.#cluster.refreshMetadata(reason).then(
+    this.#cluster.refreshMetadata().then(
       () => this.#retryIfLeaderless(),
       () => this.#retryIfLeaderless(),
     );
@@ -92,7 +92,7 @@ export class ProducerMetadata {
     if (this.#closed || this.#retryTimer !== undefined || !this.#events.leaderless()) return;
     this.#retryTimer = this.#cluster.clock.setTimer(this.#cluster.retryBackoff.max, () => {
       this.#retryTimer = undefined;
-      if (this.#events.leaderless()) this.refresh('batches are waiting for a leader');
+      if (this.#events.leaderless()) this.refresh();
     });
   }
 

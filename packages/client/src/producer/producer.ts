@@ -240,7 +240,7 @@ export class BatchingProducer implements Producer, RecordSink {
       events: {
         released: () => this.#waitQueue.advance(),
         memoryShort: () => this.#waitQueue.length > 0,
-        refreshMetadata: (reason) => this.#topics.refresh(reason),
+        refreshMetadata: () => this.#topics.refresh(),
         leaderMoved: (queue, leader, epoch) => this.#sender.leaderChanged(queue, leader, epoch),
       },
     });
@@ -511,7 +511,7 @@ export class BatchingProducer implements Producer, RecordSink {
   async #refresh(topic: string): Promise<void> {
     const { clock, closed } = this.#cluster;
     const { maxBlock } = this.#config;
-    await waitFor(this.#cluster.refreshMetadata(`a record names an unknown partition of ${topic}`), {
+    await waitFor(this.#cluster.refreshMetadata(), {
       clock,
       deadline: clock.monotonic() + maxBlock,
       timeoutError: () => unreachableError(maxBlock, this.#cluster.unreachable, topic),

@@ -23,10 +23,6 @@ export type AcknowledgeType = keyof typeof ACKNOWLEDGE_TYPES;
 export class Acknowledgements {
   readonly #types = new Map<number, number>();
 
-  get size(): number {
-    return this.#types.size;
-  }
-
   get hasRenewals(): boolean {
     return this.#types.values().some((type) => type === ACKNOWLEDGE_TYPES.renew);
   }

@@ -376,7 +376,7 @@ void describe('a long-running share consumer', () => {
     await context.simulation.sleep(1_000);
     const before = clock.pending;
     for (let count = 0; count < 50; count++) {
-      await context.client.refreshMetadata('for an image');
+      await context.client.refreshMetadata();
       await context.simulation.sleep(20);
     }
     assert.ok(clock.pending <= before + 5, `${before} timers became ${clock.pending}`);

@@ -82,7 +82,7 @@ export class AssignmentResolver {
     let complete = false;
     try {
       // A new assignment often means that a topic was created or deleted, so the cache may be stale.
-      if (lookupId > 1) await this.#cluster.refreshMetadata('the share group assignment changed');
+      if (lookupId > 1) await this.#cluster.refreshMetadata();
       const known = await this.#cluster.topics(this.#topics, { allowMissing: true });
       if (lookupId !== this.#lookupCount) return;
       const names = new Map([...known.values()].map(({ id, name }) => [uuidToString(id), name]));

@@ -367,7 +367,7 @@ export class ShareFetcher {
 
   async #refresh(): Promise<void> {
     try {
-      await this.#cluster.refreshMetadata('share fetch');
+      await this.#cluster.refreshMetadata();
     } catch {
       // The next failed request triggers another refresh.
     }

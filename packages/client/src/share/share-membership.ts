@@ -66,10 +66,6 @@ export class ShareMembership {
     this.memberId = uuidToString(cluster.random.bytes(16));
   }
 
-  get epoch(): number {
-    return this.#epoch;
-  }
-
   /** The heartbeat error after several consecutive failures, otherwise undefined. */
   get stallError(): KafkaError | undefined {
     return this.#failures >= STALL_THRESHOLD ? this.#failure : undefined;

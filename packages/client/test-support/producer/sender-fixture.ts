@@ -63,7 +63,7 @@ export class SenderFixture {
   readonly topic: ProducerTopic;
   readonly memory: BufferPool;
   readonly results: SendResult[] = [];
-  readonly refreshReasons: string[] = [];
+  refreshCount = 0;
   memoryShort = false;
   readonly #accumulator: RecordAccumulator;
 
@@ -85,7 +85,7 @@ export class SenderFixture {
       events: {
         released: () => {},
         memoryShort: () => this.memoryShort,
-        refreshMetadata: (reason) => this.refreshReasons.push(reason),
+        refreshMetadata: () => void this.refreshCount++,
         leaderMoved: (queue, leader, epoch) => this.sender.leaderChanged(queue, leader, epoch),
       },
     });

@@ -4,11 +4,6 @@
 
 import { RecordError } from '../connector.ts';
 
-/** Thrown by an attempt when the destination permanently rejects at least one of its records. */
-export class BatchRejectedError extends RecordError {
-  override readonly name = 'BatchRejectedError';
-}
-
 /**
  * Calls `attempt` with all records. If it throws a RecordError, repeats with each half, in order. A record
  * that fails alone is passed to `reject`.

@@ -36,11 +36,6 @@ export class FetchSession {
     this.lastUsedMs = nowMs;
   }
 
-  /** The epoch that the next request must carry. */
-  get epoch(): number {
-    return this.#epoch;
-  }
-
   /**
    * Validates an incremental request and advances the epoch. On NONE, the caller applies the request to
    * `targets`. On an error, the client must start a new session.

@@ -16,7 +16,7 @@ import { GroupTranscript } from '../../../test-support/coordinator/group/classic
 
 void test('a consumer joins, gets its assignment, commits, and finds its offsets after a restart', async () => {
   const fixture = await GroupCoordinatorFixture.start();
-  const joined = await fixture.joinFirstMember('g', 'client');
+  const joined = await fixture.joinFirstMember('g');
   assert.equal(joined.errorCode, ErrorCode.NONE);
   assert.equal(joined.generationId, 1);
   assert.equal(joined.leader, joined.memberId);

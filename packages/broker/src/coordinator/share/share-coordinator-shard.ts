@@ -113,10 +113,6 @@ export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
     return this.#hasPartition(topicId, partition);
   }
 
-  get size(): number {
-    return this.#entries.size;
-  }
-
   /** Estimated memory used by the state. */
   get storedBytes(): number {
     return this.#bytes;

@@ -135,11 +135,6 @@ export class GroupTranscript {
     return this.#ids.get(name) ?? '';
   }
 
-  /** Clears the member's ID, as a client restart does. */
-  clearMemberId(name: string): void {
-    this.#ids.delete(name);
-  }
-
   async advance(ms: number): Promise<void> {
     this.#lines.push(`${ms} ms`);
     await this.#env.advance(ms * this.#env.timeScale);

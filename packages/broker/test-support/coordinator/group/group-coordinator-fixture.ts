@@ -196,7 +196,7 @@ export class GroupCoordinatorFixture {
   }
 
   /** Joins the first member of a new group. Sends both JoinGroup requests and waits out the initial delay. */
-  async joinFirstMember(groupId: string, _clientId: string): Promise<JoinGroupResponse> {
+  async joinFirstMember(groupId: string): Promise<JoinGroupResponse> {
     const { memberId } = await this.flushAndAwait(this.join({ groupId }));
     const joined = this.join({ groupId, memberId });
     await this.advance(this.config.initialRebalanceDelayMs);

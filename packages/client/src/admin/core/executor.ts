@@ -239,7 +239,7 @@ async function refreshRouting<Item, Value>(
   }
   if (!refresh) return;
   try {
-    await context.cluster.refreshMetadata(operation.description);
+    await context.cluster.refreshMetadata();
   } catch (error) {
     if (!(error instanceof KafkaError) || !isTransient(error)) throw error;
   }
@@ -367,8 +367,7 @@ export async function fetchBrokerIds(
     call,
   );
   // Requests are routed by cached metadata, so refresh it if a broker is new.
-  if (ids.some((id) => !context.cluster.image.brokers.has(id)))
-    await context.cluster.refreshMetadata(description);
+  if (ids.some((id) => !context.cluster.image.brokers.has(id))) await context.cluster.refreshMetadata();
   return ids;
 }
 

@@ -246,7 +246,7 @@ void describe('after a leader change', () => {
       partition.truncate(1);
       moveLeader(partition, 2);
       partition.write('b');
-      await client.refreshMetadata('test');
+      await client.refreshMetadata();
       await simulation.sleep(100);
       assert.ok(checks.length > 0, 'the position is being validated');
       for (const reply of held) reply();

@@ -152,7 +152,7 @@ export class FetchResponseHandler {
       partition.failures++;
       partition.lastError = error;
     }
-    void this.#cluster.refreshMetadata(`Fetch: ${error.code}`).catch(() => {});
+    void this.#cluster.refreshMetadata().catch(() => {});
   }
 
   // oxlint-disable-next-line eslint/max-params -- one step of `handle`
@@ -194,7 +194,7 @@ export class FetchResponseHandler {
         this.#events.onReceived(partition);
         return;
       case 'topic-moved':
-        this.#refresh(toFetchError(partition, data.errorCode, broker));
+        this.#refresh();
         this.#backOff(partition, toFetchError(partition, data.errorCode, broker));
         return;
       case 'retry':
@@ -275,7 +275,7 @@ export class FetchResponseHandler {
     const { leaderId, leaderEpoch } = data.currentLeader;
     if (leaderId < 0 || leaderEpoch < 0) {
       const error = toFetchError(partition, data.errorCode, undefined);
-      this.#refresh(error);
+      this.#refresh();
       this.#backOff(partition, error);
       return;
     }
@@ -294,8 +294,8 @@ export class FetchResponseHandler {
     else partition.failures++;
   }
 
-  #refresh({ code }: KafkaError): void {
-    void this.#cluster.refreshMetadata(`Fetch: ${code}`).catch(() => {});
+  #refresh(): void {
+    void this.#cluster.refreshMetadata().catch(() => {});
   }
 
   #backOff(partition: AssignedPartition, error: KafkaError): void {

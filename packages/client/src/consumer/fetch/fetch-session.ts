@@ -43,10 +43,6 @@ export class FetchSessionHandler {
   /** The partitions in the broker's session. */
   #sent = new Map<string, PartitionToFetch>();
 
-  get id(): number {
-    return this.#id;
-  }
-
   /** Builds the next request. `withIds` identifies topics by id (version 13 or later). */
   next(requested: ReadonlyMap<string, PartitionToFetch>, withIds: boolean): SessionRequest {
     if (this.#epoch !== INITIAL_EPOCH && withIds !== this.#withIds) this.#epoch = INITIAL_EPOCH;

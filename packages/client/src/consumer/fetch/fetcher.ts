@@ -345,7 +345,7 @@ export class Fetcher {
     // A refresh covers only tracked topics, so request these first.
     this.#cluster
       .topics(topics, { allowMissing: true })
-      .then(() => this.#cluster.refreshMetadata('a partition has no leader to fetch from'))
+      .then(() => this.#cluster.refreshMetadata())
       .catch(() => {});
     return until;
   }

@@ -90,7 +90,7 @@ void it('recovers from truncation while paused in the middle of a large batch', 
     partition!.leader = 2;
     partition!.epoch = 4;
     partition!.write('d');
-    await client.refreshMetadata('the leader moved');
+    await client.refreshMetadata();
     await simulation.sleep(2_000);
     assert.ok(cluster.requests('OffsetForLeaderEpoch').length > 0);
     consumer.resume([at(0)]);

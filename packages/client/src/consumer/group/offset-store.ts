@@ -470,7 +470,7 @@ export class GroupOffsets implements OffsetStore {
       this.#cluster.invalidateCoordinator('group', this.#groupId);
     }
     if (outcome.some(({ errorCode }) => isUnknownTopic(errorCode))) {
-      this.#cluster.refreshMetadata('the coordinator does not know a topic').catch(() => {});
+      this.#cluster.refreshMetadata().catch(() => {});
     }
   }
 

@@ -136,8 +136,7 @@ async function sendToLeaders(
     }),
   );
   const [firstError] = errors.values();
-  if (firstError !== undefined)
-    void cluster.refreshMetadata(`ListOffsets: ${firstError.code}`).catch(() => {});
+  if (firstError !== undefined) void cluster.refreshMetadata().catch(() => {});
   return errors;
 }
 

@@ -362,7 +362,7 @@ export class OffsetFetcher {
       : await fetchEpochEnd(this.#cluster, info.leader, query, this.#closing.signal);
     if (partition.positionVersion !== positionVersion || partition.state.phase !== 'validating') return;
     if (end instanceof KafkaError) {
-      void this.#cluster.refreshMetadata(`OffsetForLeaderEpoch: ${end.code}`).catch(() => {});
+      void this.#cluster.refreshMetadata().catch(() => {});
       throw end;
     }
     const result = end === undefined ? undefined : detectTruncation(fetchOffset, offsetEpoch, end);

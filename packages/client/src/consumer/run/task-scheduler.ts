@@ -151,10 +151,6 @@ export class OrderedQueue<R> {
   shift(max: number): TaskEntry<R>[] {
     return this.#entries.drain(max);
   }
-
-  clear(): void {
-    this.#entries.drain();
-  }
 }
 
 // The scheduler's state of one partition.
@@ -173,8 +169,6 @@ export class PartitionTasks<R> {
    */
   moved = false;
   held = false;
-  /** Whether the prefix has advanced since the last `done` effect. */
-  dirty = false;
 
   constructor(partition: OwnedPartition) {
     this.partition = partition;

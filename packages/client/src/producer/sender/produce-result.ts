@@ -8,7 +8,7 @@
 //   old-epoch          the broker has seen a later epoch
 //   failed             permanent failure
 
-import { ErrorCode, isRetriable, refreshesMetadata } from '@moldau/protocol';
+import { ErrorCode, isRetriable } from '@moldau/protocol';
 import { withoutHint } from '../../connection/connection-errors.ts';
 import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { ProducerBatch } from '../batch/producer-batch.ts';
@@ -67,11 +67,6 @@ export function mayBeStored(errorCode: number): boolean {
     errorCode === ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND ||
     errorCode === ErrorCode.UNKNOWN_SERVER_ERROR
   );
-}
-
-/** Whether this error indicates stale metadata. */
-export function needsMetadataRefresh(errorCode: number): boolean {
-  return refreshesMetadata(errorCode);
 }
 
 // Builds the errors for failed batches, with hints.

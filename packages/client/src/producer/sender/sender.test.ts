@@ -171,7 +171,7 @@ test('refreshes metadata on NOT_LEADER and retries on the new leader without bac
   });
   fixture.send(0);
   fixture.clock.advance(5);
-  assert.equal(fixture.refreshReasons.length, 1);
+  assert.equal(fixture.refreshCount, 1);
   fixture.setLeaders([1], 1);
   fixture.clock.advance(5);
   assert.deepEqual(requests(fixture), ['0 ms: broker 0, 1', '5 ms: broker 1, 1']);

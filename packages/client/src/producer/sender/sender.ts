@@ -17,6 +17,7 @@
 // - Every non-empty queue belongs to its leader's node, or to the NO_LEADER node.
 // - At most one wake-up timer and one deadline timer are active.
 
+import { refreshesMetadata } from '@moldau/protocol';
 import { backoff } from '@moldau/primitives';
 import type { Clock, Random, Timer } from '@moldau/runtime';
 import { clientError, KafkaError } from '../../errors/kafka-error.ts';
@@ -34,7 +35,6 @@ import {
   expiredError,
   lostError,
   mayBeStored,
-  needsMetadataRefresh,
   produceError,
 } from './produce-result.ts';
 
@@ -56,7 +56,7 @@ export interface BatchOutcomeDeps {
   readonly identity: ProducerIdentity;
   readonly pool: BufferPool;
   readonly counters: SenderCounters;
-  refreshMetadata(reason: string): void;
+  refreshMetadata(): void;
   leaderMoved(queue: PartitionQueue, leader: number, leaderEpoch: number): void;
   release(batch: ProducerBatch): void;
   /** Seals a closed batch synchronously. */
@@ -110,8 +110,8 @@ export class BatchOutcomeHandler {
       if (mayBeStored(errorCode)) batch.uncertain = true;
       if (response.leader >= 0 && response.leaderEpoch > queue.leaderEpoch)
         this.#deps.leaderMoved(queue, response.leader, response.leaderEpoch);
-      else if (needsMetadataRefresh(errorCode) && !isHintApplied(queue, response, broker))
-        this.#deps.refreshMetadata(`${queue.topic}-${queue.partition}: error ${errorCode}`);
+      else if (refreshesMetadata(errorCode) && !isHintApplied(queue, response, broker))
+        this.#deps.refreshMetadata();
     }
     const { identity } = this.#deps;
     const error = (): KafkaError =>
@@ -318,7 +318,7 @@ export interface SenderEvents {
   /** Returns whether a record is waiting for memory. */
   memoryShort(): boolean;
   /** Called when metadata is stale. */
-  refreshMetadata(reason: string): void;
+  refreshMetadata(): void;
   /** Called for a leader hint (KIP-951). */
   leaderMoved(queue: PartitionQueue, leader: number, leaderEpoch: number): void;
 }
@@ -389,7 +389,7 @@ export class Sender {
     this.#outcomeHandler = new BatchOutcomeHandler({
       ...deps,
       counters: this.counters,
-      refreshMetadata: (reason) => deps.events.refreshMetadata(reason),
+      refreshMetadata: () => deps.events.refreshMetadata(),
       leaderMoved: (queue, leader, epoch) => deps.events.leaderMoved(queue, leader, epoch),
       release: (batch) => this.#release(batch),
       seal: (batch) => this.#sealer.sealSync(batch),
@@ -423,8 +423,7 @@ export class Sender {
       this.#busy.add(queue);
       this.#node(queue.leader).queues.add(queue);
     }
-    if (queue.leader === NO_LEADER)
-      this.#events.refreshMetadata(`${queue.topic}-${queue.partition} has no leader`);
+    if (queue.leader === NO_LEADER) this.#events.refreshMetadata();
     this.#deadline ??= this.#clock.setTimer(batch.deadline - this.#clock.monotonic(), () => this.#expire());
     this.scheduleDrain();
   }

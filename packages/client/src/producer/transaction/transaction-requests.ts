@@ -208,7 +208,7 @@ async function commitOffsets(
   const { outcome, stored } = parseOffsetCommitResponse(message, response, transactionalId);
   const isUnknownId = ({ errorCode }: { errorCode: number }) => errorCode === ErrorCode.UNKNOWN_TOPIC_ID;
   if (response.topics.some(({ partitions }) => partitions.some(isUnknownId)))
-    void cluster.refreshMetadata('the group coordinator does not know a topic id').catch(() => {});
+    void cluster.refreshMetadata().catch(() => {});
   job.offsets = job.offsets.filter((entry) => !stored.has(`${entry.partition} ${entry.topic}`));
   // Retry the offsets that the response omitted.
   const missing = outcome.kind === 'ok' && job.offsets.length > 0;

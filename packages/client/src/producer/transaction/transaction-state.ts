@@ -140,11 +140,6 @@ export class TransactionState {
     this.#jobs.push(job);
   }
 
-  /** Whether offsets are waiting to be stored. */
-  get hasPendingOffsets(): boolean {
-    return this.#jobs.length > 0;
-  }
-
   /** Applies a failure to the transaction. */
   fail(outcome: TransactionOutcome): void {
     if (outcome.kind === 'fatal') this.#transitionToFatal(outcome.error);

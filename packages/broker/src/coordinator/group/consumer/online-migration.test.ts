@@ -42,7 +42,7 @@ test('gives a classic member an id before validating its subscription', async ()
 
 test('keeps the configured heartbeat interval for a member that waits for a classic member', async () => {
   const fixture = await GroupCoordinatorFixture.start();
-  const { memberId, generationId } = await fixture.joinFirstMember('g', 'client');
+  const { memberId, generationId } = await fixture.joinFirstMember('g');
   // Version 0, topic "orders" with partitions 0 to 2, no user data.
   const assignment = Buffer.from(
     '0000 00000001 0006 6f7264657273 00000003 00000000 00000001 00000002 ffffffff'.replaceAll(' ', ''),

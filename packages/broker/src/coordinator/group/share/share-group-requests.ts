@@ -64,7 +64,6 @@ import {
   type ShareGroup,
   type ShareMember,
   type ShareTopics,
-  withTopics,
 } from './share-group.ts';
 import type { ShareHeartbeat } from './share-membership.ts';
 
@@ -278,7 +277,7 @@ async function describeGroup(
       partitions,
       id: topics.topic(topicName)?.id,
     })) ??
-    [...withTopics(group.initialized, new Map())].map(([id, { name, partitions }]) => ({
+    [...group.initialized].map(([id, { name, partitions }]) => ({
       topicName: name,
       partitions: [...partitions].toSorted((a, b) => a - b),
       id,

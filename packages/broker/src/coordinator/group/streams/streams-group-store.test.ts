@@ -77,7 +77,7 @@ test('an empty group converts to a classic group and back, and keeps its offsets
   await transcript.commit('a', 7);
   assert.equal((await fixture.join({})).errorCode, 23, 'INCONSISTENT_GROUP_PROTOCOL');
   await transcript.leave('a');
-  const { memberId } = await fixture.joinFirstMember('g', 'client');
+  const { memberId } = await fixture.joinFirstMember('g');
   await transcript.join('a');
   assert.equal(lastLine(), 'a: GROUP_ID_NOT_FOUND Group g is not a streams group.');
   await fixture.advance(10_001);

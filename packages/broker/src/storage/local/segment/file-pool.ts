@@ -115,10 +115,6 @@ export class PooledFile {
     this.path = path;
   }
 
-  get idle(): boolean {
-    return this.#users === 0;
-  }
-
   read(target: Uint8Array, position: number): Promise<number> {
     return this.#use((file) => file.read(target, position));
   }

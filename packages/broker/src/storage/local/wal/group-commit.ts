@@ -122,11 +122,6 @@ export class GroupCommit {
     return new Promise((resolve) => this.#waiters.push(resolve));
   }
 
-  /** Records that an fsync of the WAL has made all frames up to `sequence` durable. */
-  synced(sequence: number): void {
-    this.#durableSequence = Math.max(this.#durableSequence, sequence);
-  }
-
   /** The number of successful commits. */
   count = 0;
   /** Bytes written directly since the last checkpoint, which resets this counter. */

@@ -170,12 +170,6 @@ export class WalFiles {
     }
   }
 
-  /** Fsyncs the current and sealed files, for durability modes in which commits do not. */
-  async sync(): Promise<void> {
-    const files = this.#current === undefined ? this.#sealed : [...this.#sealed, this.#current];
-    await Promise.all(files.map((file) => file.file.sync()));
-  }
-
   /** Closes all files and deletes free files in excess of `walKeptBytes`. */
   async close(): Promise<void> {
     await this.#next?.then(

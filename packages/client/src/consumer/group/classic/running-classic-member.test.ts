@@ -87,7 +87,7 @@ test('the leader immediately detects a partition that was added during SyncGroup
         { leader: 1, epoch: 0 },
         { leader: 1, epoch: 0 },
       ]);
-      await client.refreshMetadata('test');
+      await client.refreshMetadata();
     });
     await cluster.listen();
     const owned: number[] = [];

@@ -105,7 +105,7 @@ export class RunningConsumerProtocolMember implements Member {
         this.#leaving = this.#requests.sendLeave(CONSUMER_GROUP_HEARTBEAT, effect.request);
         break;
       case 'refresh metadata':
-        this.#cluster.refreshMetadata('the assignment has an unknown topic id').catch(() => {});
+        this.#cluster.refreshMetadata().catch(() => {});
         break;
       case 'coordinator moved':
         this.#cluster.invalidateCoordinator('group', this.#options.groupId);
