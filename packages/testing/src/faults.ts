@@ -202,7 +202,10 @@ export class Faults {
     this.#active = [];
   }
 
-  /** The broker calls this for each request. */
+  /**
+   * The broker calls this for each request. Its type would expose all of the broker's types.
+   * @internal
+   */
   readonly interceptor: RequestInterceptor = (request, handle) => {
     if (this.#active.length === 0 || request.fromBroker) return handle();
     const effect = this.#takeEffect(request);
