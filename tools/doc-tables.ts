@@ -185,6 +185,7 @@ export const CONFIG_SECTIONS: Readonly<Record<string, () => string>> = {
       `Topic configs: ${formatIgnoredNames(TOPIC_CONFIG_DEFS)}.`,
       `Group configs: ${formatIgnoredNames(GROUP_CONFIG_DEFS)}.`,
     ].join('\n\n'),
+  'group configs': () => definitionTable(listSupported(GROUP_CONFIG_DEFS)),
 };
 
 // The documentation table of the process's memory use on machines of several sizes.

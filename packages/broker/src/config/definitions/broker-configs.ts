@@ -8,12 +8,14 @@ export const GENERAL_CONFIGS = {
     doc: 'The rack that the brokers of this process report to clients.',
   }).map((rack) => rack ?? null),
   autoCreateTopicsEnable: boolean('auto.create.topics.enable', true, {
-    doc: 'Whether a Metadata request for an unknown topic creates the topic, if the client allows that.',
+    doc:
+      'Whether the broker creates an unknown topic when a client requests its metadata. The client must ' +
+      'allow auto-creation too.',
   }),
   autoLeaderRebalanceEnable: boolean('auto.leader.rebalance.enable', true, {
     doc:
-      'Whether leadership returns to the preferred leader of a partition when it is available, and whether ' +
-      'a new broker receives a share of the leaderships.',
+      'Whether leadership of a partition returns to its preferred leader when that broker is available. It ' +
+      'also moves some leaderships to a new broker.',
   }),
   deleteTopicEnable: boolean('delete.topic.enable', true, {
     doc: 'Whether DeleteTopics requests are allowed.',
@@ -23,9 +25,7 @@ export const GENERAL_CONFIGS = {
     doc: 'The number of partitions of topics that are created without a partition count.',
   }),
   defaultReplicationFactor: int('default.replication.factor', 1, {
-    doc:
-      'The replication factor of topics that are created without one. It is capped at the number of ' +
-      'brokers.',
+    doc: 'The replication factor of topics that are created without one. It is capped at the number of brokers.',
   }),
   maxPartitions: int('moldau.max.partitions', 200_000, {
     valid: '[1,...]',
@@ -86,39 +86,40 @@ export const GENERAL_CONFIGS = {
   metadataSnapshotAfterBytes: int('moldau.metadata.snapshot.after.bytes', 1_048_576, {
     valid: '[65536,...]',
     doc:
-      'The size of the metadata changes after which a new metadata snapshot is written, in bytes. The ' +
-      'changes must also be at least as large as the snapshot.',
+      'How many bytes of metadata changes trigger a new metadata snapshot. The changes must also be at ' +
+      'least as large as the previous snapshot.',
   }),
   clockJump: {
     thresholdMs: long('moldau.clock.jump.threshold.ms', 3_600_000, {
       valid: '[1000,...]',
       doc:
-        'A forward step of the clock that is larger than this delays time-based deletion. On a single ' +
-        'node, downtime counts as a step.',
+        'The size above which a forward jump of the system clock delays time-based deletion, in ms. See ' +
+        'moldau.clock.jump.delay.ms. On a single node, downtime counts as a jump.',
     }),
     delayMs: long('moldau.clock.jump.delay.ms', 86_400_000, {
       valid: '[0,...]',
       doc:
-        'Running time for which retention, compaction and expiry ignore a forward jump of the clock. 0 ' +
-        'trusts the clock immediately.',
+        'How long the broker must run after a forward clock jump before retention, compaction and expiry ' +
+        'use the new time, in ms. 0 uses it immediately.',
     }),
   },
   replicaReplaceDelayMs: long('moldau.replica.replace.delay.ms', 300_000, {
     valid: '[0,...]',
     doc:
-      'How long a broker may be absent before running brokers replace it in replica lists. No data is ' +
-      'moved.',
+      'How long a broker may be unavailable before running brokers replace it in replica lists, in ms. No ' +
+      'data is moved.',
   }),
   clusterDeletionGraceMs: long('moldau.cluster.deletion.grace.ms', 86_400_000, {
     valid: '[0,...,315360000000]',
     dynamic: 'cluster-wide',
     doc:
-      'Cluster mode: how long an unreferenced object stays in the bucket. A PostgreSQL backup that is ' +
-      'younger than this is a complete backup. The lowest value of any broker takes effect.',
+      'Cluster mode: how long an unreferenced object stays in the bucket before it is deleted, in ms. ' +
+      'Restoring a PostgreSQL backup that is younger than this finds all of its objects. If brokers ' +
+      'differ, the lowest value applies.',
   }),
   clusterGcIntervalMs: int('moldau.cluster.gc.interval.ms', 60_000, {
     valid: '[100,...,86400000]',
-    doc: 'Cluster mode: the average time between two garbage collection runs of one broker.',
+    doc: 'Cluster mode: the average time between two runs of storage garbage collection on one broker, in ms.',
   }),
   quotaWindowNum: int('quota.window.num', 11, {
     valid: '[1,...]',
@@ -131,8 +132,8 @@ export const GENERAL_CONFIGS = {
   controllerQuotaWindowNum: int('controller.quota.window.num', 11, {
     valid: '[1,...]',
     doc:
-      'The number of windows of controller.quota.window.size.seconds for which an idle client accumulates ' +
-      'its controller_mutation_rate as burst.',
+      'The burst size of the controller_mutation_rate quota, as a number of windows of ' +
+      'controller.quota.window.size.seconds.',
   }),
   controllerQuotaWindowSizeSeconds: int('controller.quota.window.size.seconds', 1, {
     valid: '[1,...]',
@@ -155,8 +156,8 @@ export const GENERAL_CONFIGS = {
   maxConnectionsPerUser: int('moldau.max.connections.per.user', MAX_INT, {
     valid: '[1,...]',
     doc:
-      'The maximum number of connections to one broker per principal that has authenticated with SASL or a ' +
-      'client certificate. Further connections are closed.',
+      'The maximum number of connections to one broker per user. It applies to users that authenticate ' +
+      'with SASL or a client certificate. Further connections are closed.',
   }),
   maxConnectionCreationRate: int('max.connection.creation.rate', MAX_INT, {
     valid: '[0,...]',
@@ -191,8 +192,9 @@ export const GENERAL_CONFIGS = {
   memoryMaxBytes: long('moldau.memory.max.bytes', -1, {
     valid: '[-1,...]',
     doc:
-      'The maximum memory that the process uses on behalf of clients, in bytes. -1 means a quarter of the ' +
-      "machine's or container's memory or half of the heap, whichever is less, within 64 to 512 MB.",
+      'The maximum memory that the process uses on behalf of clients, in bytes. -1 uses a quarter of the ' +
+      "machine's or container's memory, or half of the heap if that is less. The derived value is at least " +
+      '64 MB and at most 512 MB.',
   }),
   maxArrayLength: int('moldau.max.array.length', 500_000, {
     valid: '[1,...]',
@@ -214,9 +216,7 @@ export const GENERAL_CONFIGS = {
   }),
   maxIncrementalFetchSessionCacheSlots: int('max.incremental.fetch.session.cache.slots', 1000, {
     valid: '[0,...]',
-    doc:
-      'The maximum number of incremental fetch sessions (KIP-227). Further clients fetch without a ' +
-      'session.',
+    doc: 'The maximum number of incremental fetch sessions (KIP-227). Further clients fetch without a session.',
   }),
   maxWaitingFetches: int('moldau.max.waiting.fetches', 100_000, {
     valid: '[1,...]',
@@ -234,7 +234,7 @@ export const GENERAL_CONFIGS = {
 export const NODE_CONFIGS = {
   nodeId: int('node.id', 0, {
     valid: '[0,...]',
-    doc: 'The id of the first broker in this process. Additional brokers use the following ids.',
+    doc: 'The id of the first broker in this process. Additional brokers (--brokers) use consecutive ids.',
   }),
   brokerId: int('broker.id', -1, {
     doc: 'The former name of node.id.',
@@ -248,12 +248,12 @@ export const NODE_CONFIGS = {
   listeners: list('listeners', 'PLAINTEXT://:9092', {
     doc:
       'The listeners of the first broker, each as NAME://host:port. The --listen flag overrides the first ' +
-      'listener. Additional brokers in the process use the following ports.',
+      'listener. Additional brokers (--brokers) use consecutive ports.',
   }),
   advertisedListeners: list('advertised.listeners', null, {
     doc:
       'The addresses that clients use to reach the first broker, if they differ from the listeners. ' +
-      'Additional brokers in the process use the following ports.',
+      'Additional brokers (--brokers) use consecutive ports.',
   }),
   controllerListenerNames: list('controller.listener.names', '', {
     doc: "The names of Kafka's controller listeners. Moldau ignores these listeners.",

@@ -24,16 +24,16 @@ export const COORDINATOR_CONFIGS = {
       'in ms.',
   }),
   groupMinSessionTimeoutMs: int('group.min.session.timeout.ms', 6000, {
-    doc: 'The minimum session timeout that a member may request, in ms.',
+    doc: 'The minimum session timeout that a member of a classic group may request, in ms.',
   }),
   groupMaxSessionTimeoutMs: int('group.max.session.timeout.ms', 1_800_000, {
-    doc: 'The maximum session timeout that a member may request, in ms.',
+    doc: 'The maximum session timeout that a member of a classic group may request, in ms.',
   }),
   groupRebalanceProtocols: list('group.coordinator.rebalance.protocols', 'classic,consumer,streams', {
     valid: '[consumer, classic, share, streams]',
     doc:
-      'The enabled group protocols. classic is required. share has no effect, because the share.version ' +
-      'feature controls share groups.',
+      'The enabled group protocols. The list must include `classic`. Listing `share` has no effect, ' +
+      'because the share.version feature controls share groups.',
   }),
   groupMaxSize: int('group.max.size', MAX_INT, {
     valid: '[1,...]',
@@ -52,15 +52,15 @@ export const COORDINATOR_CONFIGS = {
   groupMaxPendingMembers: int('moldau.group.max.pending.members', 10_000, {
     valid: '[1,...]',
     doc:
-      'The maximum number of member ids per group that have been issued to clients that have not joined ' +
-      'with them yet.',
+      'The maximum number of pending members per group. A pending member has received a member id, but has ' +
+      'not joined with it yet.',
   }),
   groupMaxPendingRequests: int('moldau.group.max.pending.requests', 100_000, {
     valid: '[1,...]',
     doc: 'The maximum number of pending group requests per partition of __consumer_offsets.',
   }),
   offsetMetadataMaxBytes: int('offset.metadata.max.bytes', 4096, {
-    doc: 'The maximum size of the metadata of a committed offset.',
+    doc: 'The maximum length of the metadata string that a client may commit with an offset.',
   }),
   offsetsRetentionMs: int('offsets.retention.minutes', 10_080, {
     valid: '[1,...]',
@@ -145,9 +145,7 @@ export const COORDINATOR_CONFIGS = {
       doc: 'The maximum number of members of a consumer group (KIP-848).',
     }),
     assignors: list('group.consumer.assignors', 'uniform,range', {
-      doc:
-        'The server-side assignors of consumer groups (KIP-848): uniform, range. The ' +
-        'first is the default.',
+      doc: 'The server-side assignors of consumer groups (KIP-848): uniform, range. The first is the default.',
     }),
     migrationPolicy: string('group.consumer.migration.policy', 'bidirectional', {
       valid: '(case insensitive) [DISABLED, DOWNGRADE, UPGRADE, BIDIRECTIONAL]',

@@ -8,40 +8,24 @@ export const STICKY_ASSIGNOR = 'sticky';
 export const CONSUMER_GROUP_CONFIGS = {
   sessionTimeoutMs: int('consumer.session.timeout.ms', 45_000, {
     valid: '[1,...]',
-    doc: 'The time after which a member that sends no heartbeat is removed from the group, in ms (KIP-848).',
-    synonyms: [
-      {
-        name: 'group.consumer.session.timeout.ms',
-        doc:
-          'The time after which a member that sends no heartbeat is removed from a consumer group, in ms ' +
-          '(KIP-848).',
-      },
-    ],
+    doc:
+      'The time after which a member that sends no heartbeat is removed from a consumer group, in ms ' +
+      '(KIP-848).',
+    synonyms: [{ name: 'group.consumer.session.timeout.ms' }],
     min: { name: 'group.consumer.min.session.timeout.ms', default: 45_000 },
     max: { name: 'group.consumer.max.session.timeout.ms', default: 60_000 },
   }),
   heartbeatIntervalMs: int('consumer.heartbeat.interval.ms', 5000, {
     valid: '[1,...]',
-    doc: "The heartbeat interval of the group's members, in ms (KIP-848).",
-    synonyms: [
-      {
-        name: 'group.consumer.heartbeat.interval.ms',
-        doc: 'The heartbeat interval of consumer group members, in ms (KIP-848).',
-      },
-    ],
+    doc: 'The heartbeat interval of consumer group members, in ms (KIP-848).',
+    synonyms: [{ name: 'group.consumer.heartbeat.interval.ms' }],
     min: { name: 'group.consumer.min.heartbeat.interval.ms', default: 5000 },
     max: { name: 'group.consumer.max.heartbeat.interval.ms', default: 15_000 },
   }),
   assignmentIntervalMs: int('consumer.assignment.interval.ms', 1000, {
     valid: '[0,...]',
-    doc: 'The minimum time between two assignment computations for the group, in ms.',
-    synonyms: [
-      {
-        name: 'group.consumer.assignment.interval.ms',
-        dynamic: 'cluster-wide',
-        doc: 'The minimum time between two assignment computations for a consumer group, in ms (KIP-848).',
-      },
-    ],
+    doc: 'The minimum time between two assignment computations for a consumer group, in ms (KIP-848).',
+    synonyms: [{ name: 'group.consumer.assignment.interval.ms', dynamic: 'cluster-wide' }],
     min: { name: 'group.consumer.min.assignment.interval.ms', default: 0 },
     max: { name: 'group.consumer.max.assignment.interval.ms', default: 15_000 },
   }),
@@ -53,64 +37,36 @@ export type ConsumerGroupConfig = ConfigOf<typeof CONSUMER_GROUP_CONFIGS>;
 export const SHARE_GROUP_CONFIGS = {
   sessionTimeoutMs: int('share.session.timeout.ms', 45_000, {
     valid: '[1,...]',
-    doc: 'The time after which a member that sends no heartbeat is removed from the group, in ms.',
-    synonyms: [
-      {
-        name: 'group.share.session.timeout.ms',
-        doc: 'The time after which a member that sends no heartbeat is removed from a share group, in ms.',
-      },
-    ],
+    doc: 'The time after which a member that sends no heartbeat is removed from a share group, in ms.',
+    synonyms: [{ name: 'group.share.session.timeout.ms' }],
     min: { name: 'group.share.min.session.timeout.ms', default: 45_000 },
     max: { name: 'group.share.max.session.timeout.ms', default: 60_000 },
   }),
   heartbeatIntervalMs: int('share.heartbeat.interval.ms', 5000, {
     valid: '[1,...]',
-    doc: "The heartbeat interval of the group's members, in ms.",
-    synonyms: [
-      {
-        name: 'group.share.heartbeat.interval.ms',
-        doc: 'The heartbeat interval of share group members, in ms (KIP-932).',
-      },
-    ],
+    doc: 'The heartbeat interval of share group members, in ms (KIP-932).',
+    synonyms: [{ name: 'group.share.heartbeat.interval.ms' }],
     min: { name: 'group.share.min.heartbeat.interval.ms', default: 5000 },
     max: { name: 'group.share.max.heartbeat.interval.ms', default: 15_000 },
   }),
   assignmentIntervalMs: int('share.assignment.interval.ms', 1000, {
     valid: '[0,...]',
-    doc: 'The minimum time between two assignment computations for the group, in ms.',
-    synonyms: [
-      {
-        name: 'group.share.assignment.interval.ms',
-        dynamic: 'cluster-wide',
-        doc: 'The minimum time between two assignment computations for a share group, in ms.',
-      },
-    ],
+    doc: 'The minimum time between two assignment computations for a share group, in ms.',
+    synonyms: [{ name: 'group.share.assignment.interval.ms', dynamic: 'cluster-wide' }],
     min: { name: 'group.share.min.assignment.interval.ms', default: 0 },
     max: { name: 'group.share.max.assignment.interval.ms', default: 15_000 },
   }),
   recordLockDurationMs: int('share.record.lock.duration.ms', 30_000, {
     valid: '[1000,...]',
-    doc: 'How long a member may hold an acquired record without acknowledging it, in ms.',
-    synonyms: [
-      {
-        name: 'group.share.record.lock.duration.ms',
-        valid: '[1000,...,3600000]',
-        doc: 'How long a share group member may hold an acquired record without acknowledging it, in ms.',
-      },
-    ],
+    doc: 'How long a share group member may hold an acquired record without acknowledging it, in ms.',
+    synonyms: [{ name: 'group.share.record.lock.duration.ms', valid: '[1000,...,3600000]' }],
     min: { name: 'group.share.min.record.lock.duration.ms', default: 15_000, valid: '[1000,...,30000]' },
     max: { name: 'group.share.max.record.lock.duration.ms', default: 60_000, valid: '[30000,...,3600000]' },
   }),
   deliveryCountLimit: int('share.delivery.count.limit', 5, {
     valid: '[2,...]',
-    doc: 'The maximum number of delivery attempts before a record is archived.',
-    synonyms: [
-      {
-        name: 'group.share.delivery.count.limit',
-        valid: '[2,...,10]',
-        doc: 'The maximum number of delivery attempts before a share group archives a record.',
-      },
-    ],
+    doc: 'The maximum number of delivery attempts before a share group archives a record.',
+    synonyms: [{ name: 'group.share.delivery.count.limit', valid: '[2,...,10]' }],
     min: { name: 'group.share.min.delivery.count.limit', default: 2, valid: '[2,...,5]' },
     max: { name: 'group.share.max.delivery.count.limit', default: 10, valid: '[5,...,25]' },
   }),
@@ -154,64 +110,36 @@ export type ShareGroupConfig = ConfigOf<typeof SHARE_GROUP_CONFIGS>;
 export const STREAMS_GROUP_CONFIGS = {
   sessionTimeoutMs: int('streams.session.timeout.ms', 45_000, {
     valid: '[1,...]',
-    doc: 'The time after which a member that sends no heartbeat is removed from the group, in ms.',
-    synonyms: [
-      {
-        name: 'group.streams.session.timeout.ms',
-        doc: 'The time after which a member that sends no heartbeat is removed from a streams group, in ms.',
-      },
-    ],
+    doc: 'The time after which a member that sends no heartbeat is removed from a streams group, in ms.',
+    synonyms: [{ name: 'group.streams.session.timeout.ms' }],
     min: { name: 'group.streams.min.session.timeout.ms', default: 45_000 },
     max: { name: 'group.streams.max.session.timeout.ms', default: 60_000 },
   }),
   heartbeatIntervalMs: int('streams.heartbeat.interval.ms', 5000, {
     valid: '[1,...]',
-    doc: "The heartbeat interval of the group's members, in ms.",
-    synonyms: [
-      {
-        name: 'group.streams.heartbeat.interval.ms',
-        doc: 'The heartbeat interval of streams group members, in ms (KIP-1071).',
-      },
-    ],
+    doc: 'The heartbeat interval of streams group members, in ms (KIP-1071).',
+    synonyms: [{ name: 'group.streams.heartbeat.interval.ms' }],
     min: { name: 'group.streams.min.heartbeat.interval.ms', default: 5000 },
     max: { name: 'group.streams.max.heartbeat.interval.ms', default: 15_000 },
   }),
   assignmentIntervalMs: int('streams.assignment.interval.ms', 1000, {
     valid: '[0,...]',
-    doc: 'The minimum time between two assignment computations for the group, in ms.',
-    synonyms: [
-      {
-        name: 'group.streams.assignment.interval.ms',
-        dynamic: 'cluster-wide',
-        doc: 'The minimum time between two assignment computations for a streams group, in ms.',
-      },
-    ],
+    doc: 'The minimum time between two assignment computations for a streams group, in ms.',
+    synonyms: [{ name: 'group.streams.assignment.interval.ms', dynamic: 'cluster-wide' }],
     min: { name: 'group.streams.min.assignment.interval.ms', default: 0 },
     max: { name: 'group.streams.max.assignment.interval.ms', default: 15_000 },
   }),
   initialRebalanceDelayMs: int('streams.initial.rebalance.delay.ms', 3000, {
     valid: '[0,...]',
     doc:
-      'How long the coordinator waits for more members to join an empty group before it assigns tasks, in ' +
-      'ms.',
-    synonyms: [
-      {
-        name: 'group.streams.initial.rebalance.delay.ms',
-        doc:
-          'How long the coordinator waits for more members to join an empty streams group before it ' +
-          'assigns tasks, in ms.',
-      },
-    ],
+      'How long the coordinator waits for more members to join an empty streams group before it assigns ' +
+      'tasks, in ms.',
+    synonyms: [{ name: 'group.streams.initial.rebalance.delay.ms' }],
   }),
   standbyReplicas: int('streams.num.standby.replicas', 0, {
     valid: '[0,...]',
-    doc: 'The number of standby replicas of each stateful task.',
-    synonyms: [
-      {
-        name: 'group.streams.num.standby.replicas',
-        doc: 'The number of standby replicas of each stateful task of a streams group.',
-      },
-    ],
+    doc: 'The number of standby replicas of each stateful task of a streams group.',
+    synonyms: [{ name: 'group.streams.num.standby.replicas' }],
     max: { name: 'group.streams.max.standby.replicas', default: 2 },
   }),
   rackAwareTags: list('streams.rack.aware.assignment.tags', '', {
@@ -223,13 +151,8 @@ export const STREAMS_GROUP_CONFIGS = {
   taskOffsetIntervalMs: int('streams.task.offset.interval.ms', 60_000, {
     valid: '[1,...]',
     internal: true,
-    doc: 'How often members report their task offsets, in ms.',
-    synonyms: [
-      {
-        name: 'group.streams.task.offset.interval.ms',
-        doc: 'How often streams group members report their task offsets, in ms.',
-      },
-    ],
+    doc: 'How often streams group members report their task offsets, in ms.',
+    synonyms: [{ name: 'group.streams.task.offset.interval.ms' }],
     min: { name: 'group.streams.min.task.offset.interval.ms', default: 15_000 },
   }),
   acceptableRecoveryLag: long('streams.acceptable.recovery.lag', 10_000, {
@@ -248,13 +171,13 @@ export const OTHER_GROUP_CONFIGS = {
     internal: true,
     supported: false,
     doc: 'Ignored: Moldau has no assignor threads.',
-    synonyms: [{ name: 'group.consumer.assignor.offload.enable', dynamic: 'cluster-wide', doc: '' }],
+    synonyms: [{ name: 'group.consumer.assignor.offload.enable', dynamic: 'cluster-wide' }],
   }),
   shareAssignorOffloadEnable: boolean('share.assignor.offload.enable', true, {
     internal: true,
     supported: false,
     doc: 'Ignored: Moldau has no assignor threads.',
-    synonyms: [{ name: 'group.share.assignor.offload.enable', dynamic: 'cluster-wide', doc: '' }],
+    synonyms: [{ name: 'group.share.assignor.offload.enable', dynamic: 'cluster-wide' }],
   }),
   streamsAssignorName: string('streams.assignor.name', STICKY_ASSIGNOR, {
     doc: 'The task assignor of the group. Only sticky is supported.',
@@ -270,14 +193,14 @@ export const OTHER_GROUP_CONFIGS = {
     internal: true,
     supported: false,
     doc: 'Ignored: Moldau has no assignor threads.',
-    synonyms: [{ name: 'group.streams.assignor.offload.enable', dynamic: 'cluster-wide', doc: '' }],
+    synonyms: [{ name: 'group.streams.assignor.offload.enable', dynamic: 'cluster-wide' }],
   }),
   streamsNumWarmupReplicas: int('streams.num.warmup.replicas', 2, {
     valid: '[0,...]',
     internal: true,
     supported: false,
     doc: 'Ignored: like Kafka 4.4, Moldau assigns no warm-up tasks.',
-    synonyms: [{ name: 'group.streams.num.warmup.replicas', doc: '' }],
+    synonyms: [{ name: 'group.streams.num.warmup.replicas' }],
     max: { name: 'group.streams.max.warmup.replicas', default: 20, supported: true },
   }),
 };

@@ -82,9 +82,7 @@ export const SASL_CONFIGS = {
       doc: 'How often the JWKS is reloaded, in ms.',
     }),
     retryMs: long('sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms', 10_000, {
-      doc:
-        'The minimum time between two reloads of the JWKS, in ms, regardless of the JWTs that clients ' +
-        'send.',
+      doc: 'The minimum time between two reloads of the JWKS, in ms, regardless of the JWTs that clients send.',
     }),
     expectedIssuer: string('sasl.oauthbearer.expected.issuer', null, {
       doc: 'The issuer that a JWT must have.',
@@ -158,9 +156,7 @@ export const TLS_CONFIGS = {
   trusted: {
     type: string('ssl.truststore.type', 'JKS', {
       dynamic: 'per-broker',
-      doc:
-        'The format of the truststore: PEM, PKCS12 or JKS. The actual format is detected ' +
-        'from the content.',
+      doc: 'The format of the truststore: PEM, PKCS12 or JKS. The actual format is detected from the content.',
     }),
     location: string('ssl.truststore.location', null, {
       dynamic: 'per-broker',

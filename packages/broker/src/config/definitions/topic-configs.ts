@@ -12,28 +12,14 @@ export const TOPIC_CONFIGS = {
   log: {
     segmentBytes: int('segment.bytes', 1_073_741_824, {
       valid: '[1048576,...]',
-      doc:
-        'The size at which the active segment is rolled, in bytes. Retention deletes only ' +
-        'entire segments.',
-      synonyms: [
-        {
-          name: 'log.segment.bytes',
-          dynamic: 'cluster-wide',
-          doc: 'The size at which the active segment is rolled, in bytes.',
-        },
-      ],
+      doc: 'The size at which the active segment is rolled, in bytes. Retention deletes only entire segments.',
+      synonyms: [{ name: 'log.segment.bytes', dynamic: 'cluster-wide' }],
     }),
     segmentMs: long('segment.ms', 604_800_000, {
       valid: '[1,...]',
       doc: 'The age at which the active segment is rolled even if it is not full, in ms.',
       synonyms: [
-        {
-          name: 'log.roll.ms',
-          default: null,
-          valid: undefined,
-          dynamic: 'cluster-wide',
-          doc: 'The age at which the active segment is rolled, in ms.',
-        },
+        { name: 'log.roll.ms', default: null, valid: undefined, dynamic: 'cluster-wide' },
         {
           name: 'log.roll.hours',
           type: 'INT',
@@ -46,18 +32,10 @@ export const TOPIC_CONFIGS = {
     segmentJitterMs: long('segment.jitter.ms', 0, {
       valid: '[0,...]',
       doc:
-        'The maximum random time subtracted from segment.ms, in ms, so that segments do not all roll ' +
+        'The maximum random time by which a segment rolls early, in ms, so that segments do not all roll ' +
         'together.',
       synonyms: [
-        {
-          name: 'log.roll.jitter.ms',
-          default: null,
-          valid: undefined,
-          dynamic: 'cluster-wide',
-          doc:
-            'The maximum random time subtracted from log.roll.ms, in ms, so that segments do not all roll ' +
-            'together.',
-        },
+        { name: 'log.roll.jitter.ms', default: null, valid: undefined, dynamic: 'cluster-wide' },
         {
           name: 'log.roll.jitter.hours',
           type: 'INT',
@@ -102,9 +80,7 @@ export const TOPIC_CONFIGS = {
       ],
     }).map(normalizeUnlimited),
     retentionBytes: long('retention.bytes', -1, {
-      doc:
-        'The size of a partition above which its oldest segments are deleted, in bytes. -1 means ' +
-        'unlimited.',
+      doc: 'The size of a partition above which its oldest segments are deleted, in bytes. -1 means unlimited.',
       synonyms: [{ name: 'log.retention.bytes', dynamic: 'cluster-wide' }],
     }).map(normalizeUnlimited),
     fileDeleteDelayMs: long('file.delete.delay.ms', 60_000, {
@@ -114,7 +90,7 @@ export const TOPIC_CONFIGS = {
     }),
     deleteRetentionMs: long('delete.retention.ms', 86_400_000, {
       valid: '[0,...]',
-      doc: 'How long compaction retains tombstones, in ms.',
+      doc: 'How long compaction retains tombstones (records with a null value), in ms.',
       synonyms: [{ name: 'log.cleaner.delete.retention.ms', dynamic: 'cluster-wide' }],
     }),
     minCompactionLagMs: long('min.compaction.lag.ms', 0, {
@@ -129,30 +105,16 @@ export const TOPIC_CONFIGS = {
     }),
     minCleanableDirtyRatio: double('min.cleanable.dirty.ratio', 0.5, {
       valid: '[0,...,1]',
-      doc: 'The fraction of the log that must be uncompacted before the log is compacted.',
-      synonyms: [
-        {
-          name: 'log.cleaner.min.cleanable.ratio',
-          dynamic: 'cluster-wide',
-          doc: 'The fraction of a log that must be uncompacted before the log is compacted.',
-        },
-      ],
+      doc: 'The fraction of a log that must be uncompacted before the log is compacted.',
+      synonyms: [{ name: 'log.cleaner.min.cleanable.ratio', dynamic: 'cluster-wide' }],
     }),
   },
   cleanupPolicy: list('cleanup.policy', 'delete', {
     valid: '[compact, delete]',
     doc:
-      'The cleanup policy. delete removes old segments by age and size, and compact retains the latest ' +
-      'record of each key.',
-    synonyms: [
-      {
-        name: 'log.cleanup.policy',
-        dynamic: 'cluster-wide',
-        doc:
-          'The default cleanup policy. delete removes old segments, and compact retains the latest record ' +
-          'of each key.',
-      },
-    ],
+      'How old records are removed. `delete` removes old segments by age and size. `compact` retains the ' +
+      'latest record of each key.',
+    synonyms: [{ name: 'log.cleanup.policy', dynamic: 'cluster-wide' }],
   }).map((policies): ReadonlySet<'delete' | 'compact'> => new Set(policies as ('delete' | 'compact')[])),
   maxMessageBytes: int('max.message.bytes', 1_048_588, {
     valid: '[0,...]',
@@ -168,89 +130,57 @@ export const TOPIC_CONFIGS = {
   }),
   messageTimestampType: oneOf('message.timestamp.type', 'CreateTime', {
     choices: ['CreateTime', 'LogAppendTime'],
-    doc:
-      "Whether records keep the producer's timestamp (CreateTime) or get the broker's time " +
-      '(LogAppendTime).',
+    doc: "Whether records keep the producer's timestamp (CreateTime) or get the broker's time (LogAppendTime).",
     synonyms: [{ name: 'log.message.timestamp.type', dynamic: 'cluster-wide' }],
   }),
   messageTimestampBeforeMaxMs: long('message.timestamp.before.max.ms', MAX_LONG, {
     valid: '[0,...]',
     doc:
-      "How far the timestamp of a produced record may be behind the broker's time, in ms. It does not " +
-      'apply with LogAppendTime.',
-    synonyms: [
-      {
-        name: 'log.message.timestamp.before.max.ms',
-        dynamic: 'cluster-wide',
-        doc: "How far the timestamp of a produced record may be behind the broker's time, in ms.",
-      },
-    ],
+      'How far in the past the timestamp of a produced record may be, in ms. It does not apply with ' +
+      'LogAppendTime.',
+    synonyms: [{ name: 'log.message.timestamp.before.max.ms', dynamic: 'cluster-wide' }],
   }),
   messageTimestampAfterMaxMs: long('message.timestamp.after.max.ms', 3_600_000, {
     valid: '[0,...]',
     doc:
-      "How far the timestamp of a produced record may be ahead of the broker's time, in ms. It does not " +
-      'apply with LogAppendTime.',
-    synonyms: [
-      {
-        name: 'log.message.timestamp.after.max.ms',
-        dynamic: 'cluster-wide',
-        doc: "How far the timestamp of a produced record may be ahead of the broker's time, in ms.",
-      },
-    ],
+      'How far in the future the timestamp of a produced record may be, in ms. It does not apply with ' +
+      'LogAppendTime.',
+    synonyms: [{ name: 'log.message.timestamp.after.max.ms', dynamic: 'cluster-wide' }],
   }),
   minInsyncReplicas: int('min.insync.replicas', 1, {
     valid: '[1,...]',
     doc:
-      'The minimum number of replicas that a partition needs for acks=all to succeed. Replicas share their ' +
-      'data, so they are always in sync, even while their brokers are unavailable.',
+      'The minimum number of replicas that a partition needs for acks=all to succeed. Unlike in Kafka, all ' +
+      'replicas use the same stored data, so a replica is in sync even while its broker is unavailable.',
     synonyms: [{ name: 'min.insync.replicas', dynamic: 'cluster-wide' }],
   }),
   compressionType: oneOf('compression.type', 'producer', {
     choices: ['uncompressed', 'zstd', 'lz4', 'snappy', 'gzip', 'producer'],
     doc:
-      'The codec in which the topic stores batches. The broker recompresses batches that use another ' +
-      'codec. producer keeps the codec that the producer used.',
-    synonyms: [
-      {
-        name: 'compression.type',
-        dynamic: 'cluster-wide',
-        doc:
-          'The default codec in which topics store batches. producer keeps the codec that the producer ' +
-          'used.',
-      },
-    ],
+      'The codec in which batches are stored. The broker recompresses batches that use another codec. The ' +
+      'value `producer` stores each batch as the producer compressed it.',
+    synonyms: [{ name: 'compression.type', dynamic: 'cluster-wide' }],
   }),
   compressionGzipLevel: int('compression.gzip.level', -1, {
     valid: '[1,...,9] or -1',
     doc: "The gzip level for batches that the broker compresses. -1 uses the codec's default.",
-    synonyms: [
-      {
-        name: 'compression.gzip.level',
-        dynamic: 'cluster-wide',
-        doc: "The default gzip level for batches that the broker compresses. -1 uses the codec's default.",
-      },
-    ],
+    synonyms: [{ name: 'compression.gzip.level', dynamic: 'cluster-wide' }],
   }),
   compressionLz4Level: int('compression.lz4.level', 9, {
     valid: '[1,...,17]',
     supported: false,
     doc: "The LZ4 level for batches that the broker compresses. Moldau's LZ4 library has no levels.",
-    synonyms: [{ name: 'compression.lz4.level', dynamic: 'cluster-wide', doc: '' }],
+    synonyms: [{ name: 'compression.lz4.level', dynamic: 'cluster-wide' }],
   }),
   compressionZstdLevel: int('compression.zstd.level', 3, {
     valid: '[-131072,...,22]',
     doc: 'The zstd level for batches that the broker compresses.',
-    synonyms: [
-      {
-        name: 'compression.zstd.level',
-        dynamic: 'cluster-wide',
-        doc: 'The default zstd level for batches that the broker compresses.',
-      },
-    ],
+    synonyms: [{ name: 'compression.zstd.level', dynamic: 'cluster-wide' }],
   }),
   uncleanLeaderElectionEnable: boolean('unclean.leader.election.enable', false, {
-    doc: 'Makes no difference in Moldau, because every replica has all acknowledged records.',
+    doc:
+      'Whether an out-of-sync replica may become leader. The value does not matter in Moldau, because ' +
+      'every replica has all acknowledged records.',
     synonyms: [{ name: 'unclean.leader.election.enable', dynamic: 'cluster-wide' }],
   }),
   acceptsDeadLetters: boolean('errors.deadletterqueue.group.enable', false, {
@@ -271,23 +201,21 @@ export const OTHER_TOPIC_CONFIGS = {
     doc:
       'Kafka syncs the log after this many records. Moldau makes every record durable before acknowledging ' +
       'it.',
-    synonyms: [{ name: 'log.flush.interval.messages', dynamic: 'cluster-wide', doc: '' }],
+    synonyms: [{ name: 'log.flush.interval.messages', dynamic: 'cluster-wide' }],
   }),
   flushMs: long('flush.ms', MAX_LONG, {
     valid: '[0,...]',
     supported: false,
     doc: 'Kafka syncs the log after this many ms. Moldau makes every record durable before acknowledging it.',
     synonyms: [
-      { name: 'log.flush.interval.ms', default: null, valid: undefined, dynamic: 'cluster-wide', doc: '' },
+      { name: 'log.flush.interval.ms', default: null, valid: undefined, dynamic: 'cluster-wide' },
       { name: 'log.flush.scheduler.interval.ms', valid: undefined, doc: '' },
     ],
   }),
   followerReplicationThrottledReplicas: list('follower.replication.throttled.replicas', '', {
     valid: '[partitionId]:[brokerId],[partitionId]:[brokerId],...',
     supported: false,
-    doc:
-      "The replicas whose replication Kafka throttles on the follower. Moldau's " +
-      'replicas share their data.',
+    doc: "The replicas whose replication Kafka throttles on the follower. Moldau's replicas share their data.",
   }),
   leaderReplicationThrottledReplicas: list('leader.replication.throttled.replicas', '', {
     valid: '[partitionId]:[brokerId],[partitionId]:[brokerId],...',
@@ -298,30 +226,30 @@ export const OTHER_TOPIC_CONFIGS = {
     valid: '[-2,...]',
     supported: false,
     doc: 'The size of a partition that tiered storage retains locally, in bytes. -2 uses retention.bytes.',
-    synonyms: [{ name: 'log.local.retention.bytes', dynamic: 'cluster-wide', doc: '' }],
+    synonyms: [{ name: 'log.local.retention.bytes', dynamic: 'cluster-wide' }],
   }),
   localRetentionMs: long('local.retention.ms', -2, {
     valid: '[-2,...]',
     supported: false,
     doc: 'How long tiered storage retains records locally, in ms. -2 uses retention.ms.',
-    synonyms: [{ name: 'log.local.retention.ms', dynamic: 'cluster-wide', doc: '' }],
+    synonyms: [{ name: 'log.local.retention.ms', dynamic: 'cluster-wide' }],
   }),
   preallocate: boolean('preallocate', false, {
     supported: false,
     doc: 'Whether Kafka preallocates the file of a new segment.',
-    synonyms: [{ name: 'log.preallocate', dynamic: 'cluster-wide', doc: '' }],
+    synonyms: [{ name: 'log.preallocate', dynamic: 'cluster-wide' }],
   }),
   remoteCopyLagBytes: long('remote.copy.lag.bytes', -1, {
     valid: '[-1,...]',
     supported: false,
     doc: 'Delays the copy to tiered storage by this many bytes.',
-    synonyms: [{ name: 'log.remote.copy.lag.bytes', dynamic: 'cluster-wide', doc: '' }],
+    synonyms: [{ name: 'log.remote.copy.lag.bytes', dynamic: 'cluster-wide' }],
   }),
   remoteCopyLagMs: long('remote.copy.lag.ms', 0, {
     valid: '[-1,...]',
     supported: false,
     doc: 'Delays the copy to tiered storage by this many ms.',
-    synonyms: [{ name: 'log.remote.copy.lag.ms', dynamic: 'cluster-wide', doc: '' }],
+    synonyms: [{ name: 'log.remote.copy.lag.ms', dynamic: 'cluster-wide' }],
   }),
   remoteLogCopyDisable: boolean('remote.log.copy.disable', false, {
     supported: false,
