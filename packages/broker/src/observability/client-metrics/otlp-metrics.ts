@@ -7,7 +7,7 @@
 // Kafka clients push only gauges and sums. Histograms and summaries are counted as skipped.
 //
 // The fields are read with protobufjs's wire reader, because its generated decoders cannot limit the number
-// of fields. Import this module lazily, so that a broker without metrics subscriptions never loads the library.
+// of fields. Import this module lazily, so that the library is loaded only when a client pushes.
 //
 // Invariants: for any input, decoding terminates and either returns points or throws ProtobufError.
 import protobuf from 'protobufjs/minimal.js';
