@@ -61,7 +61,7 @@ export interface Api<Request, Response> extends ApiHandler<Request, Response> {
   readonly onArrayTooLong?: (error: Outcome) => Response;
 }
 
-/** Wraps an API's handler with its guard, its chunking or length check, and its auditing. Erases its types. */
+/** Wraps an API's handler with its guard, chunking or length check, and auditing. Erases its types. */
 export function defineApi<Request, Response>(api: Api<Request, Response>): AnyApi {
   const { guard, chunking, onArrayTooLong, audit } = api;
   let wrapped: AnyApi = guard === undefined ? api : withGuard(api, guard);

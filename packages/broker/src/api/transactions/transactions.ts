@@ -54,8 +54,8 @@ export const initProducerId = defineApi<InitProducerIdRequest, InitProducerIdRes
   request: initProducerIdRequest,
   response: initProducerIdResponse,
   /**
-   * An idempotent producer without a transactional ID needs WRITE on any topic (KIP-679) or IDEMPOTENT_WRITE on
-   * the cluster.
+   * An idempotent producer without a transactional ID needs WRITE on any topic (KIP-679) or IDEMPOTENT_WRITE
+   * on the cluster.
    */
   guard(acl, request) {
     const deny = (errorCode: ErrorCode) => ({
