@@ -20,7 +20,7 @@ test('a broker becomes coordinator immediately and loads its state once the part
     },
     onResignation: () => {},
   };
-  const broker = { id: 1, groups: coordinator, transactions: coordinator, shares: { coordinator } };
+  const context = { groups: coordinator, transactions: coordinator, shares: { coordinator } };
   const topic = {
     id: 'x',
     partitions: [
@@ -35,7 +35,7 @@ test('a broker becomes coordinator immediately and loads its state once the part
     get: () => ({ drain: async () => {}, logStartOffset: 0, highWatermark: 0 }),
   };
   const placement = new CoordinatorPlacement(
-    [broker as unknown as Broker],
+    [{ id: 1, context } as unknown as Broker],
     { image, subscribe: () => () => {} } as unknown as MetadataStore,
     partitions as unknown as PartitionManager,
     clock,
