@@ -160,8 +160,8 @@ export const shortWon = (amount: number): string =>
   `₩${new Intl.NumberFormat(language(), { notation: 'compact' }).format(amount)}`;
 
 /**
- * Translates all elements with `data-i18n` and wires up the header buttons. Calls `changed` when the page must
- * be redrawn.
+ * Translates all elements with `data-i18n` and wires up the header buttons. Calls `changed` when the page
+ * must be redrawn.
  */
 export function initPage(changed: () => void): void {
   const translate = (): void => {

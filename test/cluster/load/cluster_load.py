@@ -18,7 +18,7 @@ ABORTED = 0.15
 LARGE_EVERY = 101
 SMALL, LARGE = bytes(200), bytes(200_000)
 COMMIT_EVERY_S = 0.5
-PATIENCE_S = 30
+TIMEOUT_S = 30
 
 bootstrap, name, partitions, rate = sys.argv[1], sys.argv[2], int(sys.argv[3]), int(sys.argv[4])
 written, read = threading.Event(), threading.Event()
@@ -80,7 +80,7 @@ def write():
             # Replace a producer that failed fatally. The new one reports under a new name.
             report("E", writer, error)
             waiting.release()
-            producer.flush(PATIENCE_S)
+            producer.flush(TIMEOUT_S)
             producer = idempotent()
             life += 1
             writer, mine = f"{name}.{life}", -1
@@ -100,7 +100,7 @@ def retry_on_timeout(call):
     """Retries a transactional call after a timeout. This is required, because the operation continues."""
     while True:
         try:
-            return call(PATIENCE_S)
+            return call(TIMEOUT_S)
         except KafkaException as error:
             print(f"{call.__name__}: {error}", file=sys.stderr, flush=True)
             failure = error.args[0]

@@ -13,7 +13,7 @@ import uuid
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 ABORTED = 0.1
-PATIENCE_S = 30
+TIMEOUT_S = 30
 # Keep the known brokers while all of them are down. Otherwise librdkafka 2.16 discards them, and
 # send_offsets_to_transaction waits forever for the group coordinator, with any broker implementation
 # (librdkafka issue 5511).
@@ -106,7 +106,7 @@ class Copier:
         """Seeks to the committed offsets, which reflect the outcome of any ambiguous commit."""
         while not stopped.is_set():
             try:
-                for partition in self.consumer.committed(self.consumer.assignment(), timeout=PATIENCE_S):
+                for partition in self.consumer.committed(self.consumer.assignment(), timeout=TIMEOUT_S):
                     if partition.error is not None:
                         raise KafkaException(partition.error)
                     if partition.offset < 0:
@@ -123,7 +123,7 @@ def retry_on_timeout(call, *arguments):
     """Retries a transactional call after a timeout. This is required, because the operation continues."""
     while True:
         try:
-            return call(*arguments, PATIENCE_S)
+            return call(*arguments, TIMEOUT_S)
         except KafkaException as error:
             print(f"{call.__name__}: {error}", file=sys.stderr, flush=True)
             # _CONFLICT means that an earlier call never completed. The producer cannot recover from that.
