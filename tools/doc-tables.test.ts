@@ -24,6 +24,6 @@ test('each config is in exactly one table or listed as ignored', () => {
   assert.doesNotMatch(broker ?? '', /`moldau\./);
   assert.match(moldau ?? '', /^\| `moldau\.max\.partitions` \|/m);
   assert.match(topic ?? '', /^\| `retention\.ms` \| long \| `604800000` \|/m);
-  assert.match(ignored ?? '', /^Broker configs: .*`controller\.quorum\.voters`/m);
+  assert.match(ignored ?? '', /^Broker configs: [^:]*`controller\.quorum\.voters`/m);
   assert.doesNotMatch(ignored ?? '', /`num\.partitions`/);
 });

@@ -184,7 +184,10 @@ export const CONFIG_SECTIONS: Readonly<Record<string, () => string>> = {
       `Broker configs: ${formatIgnoredNames(BROKER_CONFIG_DEFS)}.`,
       `Topic configs: ${formatIgnoredNames(TOPIC_CONFIG_DEFS)}.`,
       `Group configs: ${formatIgnoredNames(GROUP_CONFIG_DEFS)}.`,
-    ].join('\n\n'),
+    ]
+      // Wrap at 110 columns.
+      .map((paragraph) => paragraph.replaceAll(/(.{1,110})(?: |$)/g, '$1\n'))
+      .join('\n'),
   'group configs': () => definitionTable(listSupported(GROUP_CONFIG_DEFS)),
 };
 
