@@ -21,7 +21,7 @@ test('matches names by path suffix and ignores placeholders', () => {
     writeFileSync(join(directory, 'packages', 'a', 'src', 'log', 'tail.ts'), '');
     writeFileSync(
       join(directory, 'page.md'),
-      'Read `storage/tail.ts`, tail.ts and `src/storage/tail.ts`; write `handlers/NAME.ts` and `x.test.ts`.\nNot `og/tail.ts`, not gone.mjs, not `log/gone.ts`.\n',
+      'Read `log/tail.ts`, tail.ts and `src/log/tail.ts`; write `handlers/NAME.ts` and `x.test.ts`.\nNot `og/tail.ts`, not gone.mjs, not `log/gone.ts`.\n',
     );
     assert.deepEqual(findMissingFiles(directory, ['page.md']), [
       'page.md: og/tail.ts',
