@@ -1,5 +1,4 @@
-// Runs every example in docs/ and the package READMEs against its own broker, and compares the output with
-// the page.
+// Runs every example in docs/ and the READMEs against its own broker, and compares the output with the page.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -21,7 +20,7 @@ after(() => rmSync(directory, { recursive: true, force: true }));
 mkdirSync(directory, { recursive: true });
 
 const files: string[] = [];
-for (const page of globSync(['docs/**/*.md', 'packages/*/README.md'], { cwd: root }).sort()) {
+for (const page of globSync(['README.md', 'docs/**/*.md', 'packages/*/README.md'], { cwd: root }).sort()) {
   const examples = extractExamples(readFileSync(join(root, page), 'utf8'));
   if (examples.length === 0) continue;
   describe(page, () => {
