@@ -127,7 +127,7 @@ export const CONNECTOR_SECTIONS: Readonly<Record<string, () => string>> = {
   connectors: () =>
     CONNECTORS.map(
       ({ name, kind, doc, configDef }) =>
-        `## ${capitalize(name)}\n\nA ${kind}, \`connector.class: ${name}\`: ${doc}.\n\n${configTable(configDef)}`,
+        `## ${capitalize(name)}\n\nA ${kind}, \`connector.class: ${name}\`:\n${doc}.\n\n${configTable(configDef)}`,
     ).join('\n\n'),
 };
 
