@@ -5,7 +5,7 @@
 // - No child outlives the benchmark. `killAll` is synchronous and runs on every exit path, including Ctrl-C.
 // - Every wait has a timeout.
 import { basename } from 'node:path';
-import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
+import { ProgramProcess } from '@moldau/runtime/test-support';
 
 /** A process's exit code, or the signal that terminated it. */
 export interface Exit {

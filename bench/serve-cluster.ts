@@ -5,7 +5,7 @@
 import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support/program-process.ts';
+import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
 import { BUCKET, Services } from '../test/harness/services.ts';
 import { STORAGE_FILE, type ClusterStorage } from './systems/moldau.ts';
 import { serveCommand } from '../test/harness/serve-command.ts';

@@ -78,7 +78,7 @@ const brokerCodecsPlugin: Plugin = {
   name: 'messages-of-broker',
   setup(build) {
     build.onResolve(
-      { filter: /^@moldau\/protocol\/generated\/[^/]+\.ts$/ },
+      { filter: /^@moldau\/protocol\/messages\/[^/]+$/ },
       async ({ path, ...resolveOptions }) => {
         if (resolveOptions.pluginData === brokerCodecsPlugin || !BROKER_PATH.test(resolveOptions.importer))
           return undefined;

@@ -19,11 +19,11 @@ function write(path: string, ...lines: readonly string[]): void {
 test('copies only the @moldau declarations that are needed and leaves third-party imports unchanged', () => {
   write(
     'client/src/index.d.ts',
-    "/** import { b } from '@moldau/protocol/b.ts' */",
+    "/** import { b } from '@moldau/protocol/messages/b' */",
     "import { a } from './a/a.ts';",
     'export {',
     '  b,',
-    "} from '@moldau/protocol/b.ts';",
+    "} from '@moldau/protocol/messages/b';",
     "export type C = import('./a/c.ts').C;",
     "import { api } from '@opentelemetry/api';",
     "import type { Socket } from 'node:net';",
@@ -32,8 +32,8 @@ test('copies only the @moldau declarations that are needed and leaves third-part
   write('client/src/a/a.d.ts', "import { p } from '@moldau/protocol';");
   write('client/src/a/c.d.ts', "export * from '../index.ts';");
   write('client/src/unused.d.ts', '');
-  write('protocol/src/index.d.ts', "export * from './b.ts';");
-  write('protocol/src/b.d.ts', 'export declare const b: 1;');
+  write('protocol/src/index.d.ts', "export * from './generated/b.ts';");
+  write('protocol/src/generated/b.d.ts', 'export declare const b: 1;');
   const target = join(directory, 'types');
   collectTypes(emitted, 'client', target, ['@opentelemetry/api']);
   const files = globSync('**/*.d.ts', { cwd: target }).toSorted();
@@ -41,17 +41,17 @@ test('copies only the @moldau declarations that are needed and leaves third-part
     'client/a/a.d.ts',
     'client/a/c.d.ts',
     'client/index.d.ts',
-    'protocol/b.d.ts',
+    'protocol/generated/b.d.ts',
     'protocol/index.d.ts',
   ]);
   const read = (file: string): string => readFileSync(join(target, file), 'utf8');
   assert.deepEqual(read('client/index.d.ts').split('\n'), [
     '/// <reference types="node" />',
-    "/** import { b } from '@moldau/protocol/b.ts' */",
+    "/** import { b } from '@moldau/protocol/messages/b' */",
     "import { a } from './a/a.js';",
     'export {',
     '  b,',
-    "} from '../protocol/b.js';",
+    "} from '../protocol/generated/b.js';",
     "export type C = import('./a/c.js').C;",
     "import { api } from '@opentelemetry/api';",
     "import type { Socket } from 'node:net';",

@@ -3,8 +3,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'node:test';
-import { createFullProgram } from '../packages/cli/src/command/program.ts';
-import { COMMANDS } from '../packages/cli/src/commands.ts';
+import { COMMANDS, createFullProgram } from '@moldau/cli/test-support';
 import { findCommandLines, validateCommandLine } from './doc-checks.ts';
 import { RECORDINGS } from './recordings.ts';
 

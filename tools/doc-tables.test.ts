@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { BROKER_CONFIG_DEFS } from '@moldau/broker/config/definitions/all-configs.ts';
+import { BROKER_CONFIG_DEFS } from '@moldau/broker/config';
 import { CONFIG_SECTIONS } from './doc-tables.ts';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));

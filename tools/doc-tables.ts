@@ -1,30 +1,31 @@
 // Renders the generated tables of the documentation from the code. Each `…_SECTIONS` object maps the section
 // names of one page to their renderers.
-import { allApis } from '@moldau/broker/api/all-apis.ts';
-import { buildApiVersionsResponse } from '@moldau/broker/api/api-versions.ts';
-import { parseBrokerConfig } from '@moldau/broker/config/broker-config.ts';
-import type { ConfigDefinition, ConfigDefinitions } from '@moldau/broker/config/config-definition.ts';
 import {
-  BROKER_CONFIG_DEFS,
+  allApis,
+  buildApiVersionsResponse,
+  type ConfigDefinition,
+  type ConfigDefinitions,
+  DEFAULT_CLUSTER_LOG_CONFIG,
+  defaultMemoryLimit,
   GROUP_CONFIG_DEFS,
+  MANY_SEGMENTS,
+  maxResidentBytes,
   TOPIC_CONFIG_DEFS,
-} from '@moldau/broker/config/definitions/all-configs.ts';
-import { defaultMemoryLimit, maxResidentBytes } from '@moldau/broker/resources/memory-budget.ts';
-import { DEFAULT_CLUSTER_LOG_CONFIG } from '@moldau/broker/storage/cluster/config.ts';
-import { DEFAULT_LOCAL_LOG_CONFIG } from '@moldau/broker/storage/local/config.ts';
-import { MANY_SEGMENTS } from '@moldau/broker/storage/local/partition/local-partition-log.ts';
-import type { ConfigDef, ConfigKey } from '@moldau/connect/config/config-def.ts';
-import { CONNECTORS } from '@moldau/connect/connector-registry.ts';
-import { CONVERTERS } from '@moldau/connect/converters/built-in-converters.ts';
-import { REGISTRY_CONFIG_DEF } from '@moldau/connect/converters/registry/registry-converters.ts';
-import { SINK_CONFIG_DEF } from '@moldau/connect/sink/sink-config.ts';
-import { SOURCE_CONFIG_DEF } from '@moldau/connect/source/source-config.ts';
+} from '@moldau/broker/test-support/internals';
+import { BROKER_CONFIG_DEFS, parseBrokerConfig } from '@moldau/broker/config';
+import { DEFAULT_LOCAL_LOG_CONFIG } from '@moldau/broker/storage';
+import type { ConfigDef, ConfigKey } from '@moldau/connect';
 import {
   COMMON_TRANSFORM_CONFIG_DEF,
+  CONNECTORS,
+  CONVERTERS,
   PREDICATES,
+  REGISTRY_CONFIG_DEF,
+  SINK_CONFIG_DEF,
+  SOURCE_CONFIG_DEF,
   TRANSFORMS,
-} from '@moldau/connect/transforms/transform-chain.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/connect/test-support/internals';
+import { ErrorCode } from '@moldau/protocol';
 import { DIFFERENCES } from '../test/conformance/differences.ts';
 import { shortName } from '../test/conformance/outcome.ts';
 import { readTests, SUITES } from '../test/conformance/suites.ts';

@@ -39,6 +39,7 @@ const packagesInTests: Record<string, readonly string[]> = {
 const modules: Record<string, readonly string[]> = {
   broker: [
     'index.ts',
+    'entry-points',
     'process', // startup and shutdown, which wire everything together
     'network',
     'api',
@@ -56,6 +57,7 @@ const modules: Record<string, readonly string[]> = {
   ],
   client: [
     'index.ts',
+    'entry-points',
     'kafka.ts',
     'exactly-once',
     'share',

@@ -3,7 +3,7 @@
 // Prints JOINED when all workers have an assignment, and a `JobsDone` as JSON after each job count. Jobs do
 // no work.
 import { connect } from '@moldau/client';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import { waitUntil } from '@moldau/runtime/test-support';
 import { JOINED, type JobsDone } from './lines.ts';
 
 const [brokers = '', group = '', topic = '', workers = '1', jobs = '1'] = process.argv.slice(2);

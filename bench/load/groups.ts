@@ -2,7 +2,7 @@
 // core. Every broker gets the same members, so only the coordination differs.
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import { waitUntil } from '@moldau/runtime/test-support';
 import { startChild, type Child } from '../child.ts';
 import { JOINED, type JobsDone, type MemberLine } from '../groups/lines.ts';
 import { LOAD_CORE } from '../systems/system.ts';

@@ -6,16 +6,11 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 
-import { openLocalLogStore } from '@moldau/broker/storage/local/local-log-store.ts';
-import type {
-  AppendedBatch,
-  LogConfig,
-  LogObserver,
-  PartitionLog,
-} from '@moldau/broker/storage/partition-log.ts';
-import { setBatchBaseOffset, writeBatchHeader } from '@moldau/protocol/records/batch-header.ts';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
+import { type LogConfig, type LogObserver, openLocalLogStore } from '@moldau/broker/test-support/internals';
+import type { AppendedBatch, PartitionLog } from '@moldau/broker/storage';
+import { setBatchBaseOffset, writeBatchHeader } from '@moldau/protocol/records';
+import { NodeClock } from '@moldau/runtime/node';
+import { NodeDisk } from '@moldau/runtime/node/files';
 
 const MB = 1024 * 1024;
 /** Batches are reused after this many bytes, long after the log has released them. */

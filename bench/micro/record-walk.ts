@@ -3,9 +3,8 @@
 // Measures the CPU cost of validating a produced batch's records against its header, relative to the CRC-32C
 // that is computed anyway. The batches have up to 1 MB each and together exceed the CPU caches. The two
 // variants alternate, so that machine load affects both equally.
-import { batchComputedCrc, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records/batch-header.ts';
-import { RecordValidator, type RecordRules } from '@moldau/protocol/records/record-validator.ts';
-import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
+import { batchComputedCrc, buildBatch, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
+import { RecordValidator, type RecordRules } from '@moldau/protocol/records/validator';
 
 const BATCH_BYTES = 1_000_000;
 const BATCHES = 64;

@@ -1,12 +1,8 @@
 // `node authentication-rate.ts HOST:PORT CA.pem SECONDS`: opens TLS connections and authenticates with SCRAM
 // as fast as possible, closing each immediately. Prints the count.
 import { readFileSync } from 'node:fs';
-import { openConnection } from '@moldau/client/connection/open-connection.ts';
-import { Authenticator } from '@moldau/client/connection/sasl/authenticator.ts';
-import { clientError } from '@moldau/client/errors/kafka-error.ts';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import { NodeTlsNetwork } from '@moldau/runtime/node/node-tls-network.ts';
+import { Authenticator, clientError, openConnection } from '@moldau/client/test-support/internals';
+import { NodeClock, NodeRandom, NodeTlsNetwork } from '@moldau/runtime/node';
 import { MECHANISM, USER } from '../systems/secured-listener.ts';
 
 const CONCURRENCY = 16;

@@ -4,7 +4,7 @@
 import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { poll } from '@moldau/runtime/test-support/poll.ts';
+import { poll } from '@moldau/runtime/test-support';
 import { startChild } from '../child.ts';
 import { serverPort, startServer, type System, type SystemName } from './system.ts';
 import { configFlags } from '../../test/harness/serve-command.ts';

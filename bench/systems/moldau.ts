@@ -1,13 +1,11 @@
 // Moldau as a system under test. Every acknowledged record has been through fdatasync.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { openPostgres } from '@moldau/broker/storage/postgres/postgres-database.ts';
-import { withCluster } from '@moldau/storage-tools/recovery/open-recovery.ts';
-import { verifyCluster } from '@moldau/storage-tools/recovery/verify.ts';
-import { clusterStatus } from '@moldau/storage-tools/status/cluster-status.ts';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import type { BucketOptions } from '@moldau/runtime/node/open-bucket.ts';
+import { openPostgres } from '@moldau/broker/postgres';
+import { verifyCluster, withCluster } from '@moldau/storage-tools/recovery';
+import { clusterStatus } from '@moldau/storage-tools/status';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
+import type { BucketOptions } from '@moldau/runtime/node/s3';
 import { buildPackages } from '../../tools/build-packages.ts';
 import { startServer, type StorageUsage, type System } from './system.ts';
 import { configFlags, serveCommand } from '../../test/harness/serve-command.ts';

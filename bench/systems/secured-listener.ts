@@ -1,7 +1,7 @@
 // A TLS and SCRAM listener that is added to each system, and the client configs for it.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createCa, issueCertificate } from '@moldau/broker/security/tls/certificate-authority.ts';
+import { createCa, issueCertificate } from '@moldau/broker/certificates';
 import { connect } from '@moldau/client';
 
 export const MECHANISM = 'SCRAM-SHA-512';

@@ -5,8 +5,7 @@
 // - Its data is on the same disk, in a directory that was empty when the scenario started.
 // - Measurements cover all of the server's processes and exclude its start script.
 import { connect } from 'node:net';
-import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
-import { poll } from '@moldau/runtime/test-support/poll.ts';
+import { freePorts, poll } from '@moldau/runtime/test-support';
 import { startChild } from '../child.ts';
 import { processTree } from '../process-tree.ts';
 

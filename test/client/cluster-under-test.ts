@@ -11,12 +11,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { startBrokers, type RunningBrokers } from '@moldau/broker';
-import { parseBrokerConfig } from '@moldau/broker/config/broker-config.ts';
-import { createLogger } from '@moldau/broker/observability/logger.ts';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
-import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
+import { parseBrokerConfig } from '@moldau/broker/config';
+import { createLogger } from '@moldau/broker/logger';
+import { NodeClock, NodeNetwork, NodeRandom } from '@moldau/runtime/node';
+import { NodeDisk } from '@moldau/runtime/node/files';
 import { TEST_CONFIGS } from './test-configs.ts';
 
 export interface ClusterUnderTest {

@@ -2,7 +2,7 @@
 // one timer to the next. Durations measured with it do not depend on the speed of the machine.
 
 import type { Clock, Timer } from '@moldau/runtime';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
+import { NodeClock } from '@moldau/runtime/node';
 
 /** The real time between two jumps, which lets responses and connection errors arrive. */
 const JUMP_INTERVAL_MS = 2;

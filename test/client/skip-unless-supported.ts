@@ -1,13 +1,13 @@
 // Skips tests that need an API version that the brokers lack. Support is detected with ApiVersions, never
 // from the Kafka release number.
 import type { TestContext } from 'node:test';
-import { openCluster } from '@moldau/client/cluster/open-cluster.ts';
+import { openCluster } from '@moldau/client/cluster';
 import { APIS } from '@moldau/protocol';
 import {
   apiVersionsRequest,
   apiVersionsResponse,
   newApiVersionsRequest,
-} from '@moldau/protocol/generated/api-versions.ts';
+} from '@moldau/protocol/messages/api-versions';
 
 /** The minimum version that a test needs, by API name. */
 export type RequiredApis = Readonly<Record<string, number>>;

@@ -2,9 +2,9 @@
 // the history.
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Kafka } from '@moldau/client';
-import { listOffsetsOnce } from '@moldau/client/consumer/position/list-offsets.ts';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { poll, waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import { listOffsetsOnce } from '@moldau/client/test-support/internals';
+import type { SeededRandom } from '@moldau/runtime/simulated';
+import { poll, waitUntil } from '@moldau/runtime/test-support';
 import type { Brokers } from '../harness/brokers.ts';
 import { type Fault, OUTAGE_MS } from './faults.ts';
 import { END, History, LATE } from './history/history.ts';

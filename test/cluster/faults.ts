@@ -2,7 +2,7 @@
 // each.
 import { availableParallelism } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import type { SeededRandom } from '@moldau/runtime/simulated';
 import type { BrokerProcess } from '../harness/broker-process.ts';
 import type { Brokers } from '../harness/brokers.ts';
 import type { Services } from '../harness/services.ts';

@@ -1,7 +1,7 @@
 // `npm run suite -- cluster`: verifies that brokers on PostgreSQL and S3 lose no data and stay available
 // under injected faults. See README.md.
 import { parseArgs } from 'node:util';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { SeededRandom } from '@moldau/runtime/simulated';
 import { isSkippable } from '../harness/missing-tool.ts';
 import { FAULTS, type Fault } from './faults.ts';
 import { CLIENTS, installClients, type ClientName } from './load/load.ts';

@@ -2,7 +2,7 @@
 // must stay bounded unless the data grows, and unreferenced objects must be deleted.
 import { setTimeout as delay } from 'node:timers/promises';
 import type { StoredObject } from '@moldau/runtime';
-import { poll } from '@moldau/runtime/test-support/poll.ts';
+import { poll } from '@moldau/runtime/test-support';
 import type { Services } from '../harness/services.ts';
 
 const INTERVAL_MS = 15_000;

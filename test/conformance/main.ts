@@ -6,7 +6,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
+import { freePorts } from '@moldau/runtime/test-support';
 import { Services } from '../harness/services.ts';
 import { isSkippable } from '../harness/missing-tool.ts';
 import { DIFFERENCES } from './differences.ts';

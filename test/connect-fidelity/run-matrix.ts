@@ -11,19 +11,18 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type Kafka } from '@moldau/client';
 import { type DataSchema, runConnectors } from '@moldau/connect';
-import { CONVERTERS } from '@moldau/connect/converters/built-in-converters.ts';
-import { planConversion } from '@moldau/connect/conversion.ts';
+import { CONVERTERS, planConversion } from '@moldau/connect/test-support/internals';
 import {
   BOUNDARY_VALUES,
   schemaArbitrary,
+  startTestRegistry,
   type TypeSamples,
   valueArbitrary,
-} from '@moldau/connect/test-support/data-samples.ts';
-import { startTestRegistry } from '@moldau/connect/test-support/test-registry.ts';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
+} from '@moldau/connect/test-support';
+import { NodeClock } from '@moldau/runtime/node';
 import { startBroker } from '@moldau/testing';
 import fc from 'fast-check';
-import { poll } from '@moldau/runtime/test-support/poll.ts';
+import { poll } from '@moldau/runtime/test-support';
 import type { Destinations, Sink } from './destinations.ts';
 
 export interface MatrixOptions {

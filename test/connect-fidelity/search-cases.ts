@@ -2,11 +2,8 @@
 // connections.
 
 import assert from 'node:assert/strict';
-import { RetriableError, type SinkRecord } from '@moldau/connect';
-import { parseJson } from '@moldau/connect/data/json.ts';
-import { decimalSchema, TIMESTAMP } from '@moldau/connect/data/schema.ts';
-import { startDisconnectingProxy } from '@moldau/connect/test-support/disconnecting-proxy.ts';
-import { writeAndFlush, openSink, sinkRecord } from '@moldau/connect/test-support/open-sink.ts';
+import { decimalSchema, parseJson, RetriableError, type SinkRecord, TIMESTAMP } from '@moldau/connect';
+import { openSink, sinkRecord, startDisconnectingProxy, writeAndFlush } from '@moldau/connect/test-support';
 
 /** One index of a running search engine. */
 export class TestIndex {

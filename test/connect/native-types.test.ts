@@ -4,9 +4,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { ExactNumber } from '@moldau/connect/data/exact-number.ts';
-import { type DataSchema, DATE, decimalSchema, TIME } from '@moldau/connect/data/schema.ts';
-import { writeAndFlush, openSink, sinkRecord } from '@moldau/connect/test-support/open-sink.ts';
+import { type DataSchema, DATE, decimalSchema, ExactNumber, TIME } from '@moldau/connect';
+import { writeAndFlush, openSink, sinkRecord } from '@moldau/connect/test-support';
 import { runCommand } from '../harness/run-command.ts';
 import { pythonForTest } from './python-for-test.ts';
 

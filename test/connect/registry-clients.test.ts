@@ -3,12 +3,10 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { CONVERTERS } from '@moldau/connect/converters/built-in-converters.ts';
-import type { Converter } from '@moldau/connect/converters/converter.ts';
-import { type DataSchema, TIMESTAMP } from '@moldau/connect/data/schema.ts';
-import { parseConfigSection } from '@moldau/connect/config/parse-config.ts';
-import { startTestRegistry } from '@moldau/connect/test-support/test-registry.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { type Converter, CONVERTERS, parseConfigSection } from '@moldau/connect/test-support/internals';
+import { type DataSchema, TIMESTAMP } from '@moldau/connect';
+import { startTestRegistry } from '@moldau/connect/test-support';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { runCommand } from '../harness/run-command.ts';
 import { pythonForTest } from './python-for-test.ts';
 

@@ -8,9 +8,8 @@
 // incomplete.
 import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
-import { CLEAN_EXIT, type ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
+import { SeededRandom } from '@moldau/runtime/simulated';
+import { CLEAN_EXIT, freePort, type ProgramProcess } from '@moldau/runtime/test-support';
 import type { JavaPrograms } from '../crash/java-programs.ts';
 import { TopicTool } from '../crash/topic-tool.ts';
 import type { BrokerUnderTest } from '../harness/broker-under-test.ts';

@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import { connect } from '@moldau/client';
 import { runConnectors } from '@moldau/connect';
 import { startBroker } from '@moldau/testing';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import { waitUntil } from '@moldau/runtime/test-support';
 import { runCommand } from '../harness/run-command.ts';
 import { pythonForTest } from './python-for-test.ts';
 

@@ -1,8 +1,7 @@
 // Starts a Kafka Connect worker process and calls its REST API.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
-import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
+import { ProgramProcess, waitUntil } from '@moldau/runtime/test-support';
 import type { JavaPrograms } from '../crash/java-programs.ts';
 
 export interface WorkerConfig {

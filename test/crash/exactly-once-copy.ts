@@ -5,8 +5,8 @@
 //   in (6 partitions) --> copier, the official Java client (transactions version 2) --> out, same partition
 //                     \-> copier, librdkafka (transactions version 1) -----------------/
 import { join } from 'node:path';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
+import { SeededRandom } from '@moldau/runtime/simulated';
+import { ProgramProcess } from '@moldau/runtime/test-support';
 import { installConfluentKafka } from '../interop/clients/libraries.ts';
 import { JavaPrograms } from './java-programs.ts';
 import { killDuringWork, Progress } from './kill-during-work.ts';

@@ -6,9 +6,8 @@
 //   Redelivery is tolerated shortly after a fault, because clients still return records that they fetched
 //   before it.
 import { connect } from '@moldau/client';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
-import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
+import { SeededRandom } from '@moldau/runtime/simulated';
+import { ProgramProcess, waitUntil } from '@moldau/runtime/test-support';
 import type { CopyResult } from './exactly-once-copy.ts';
 import { JavaPrograms } from './java-programs.ts';
 import { killDuringWork, Progress } from './kill-during-work.ts';

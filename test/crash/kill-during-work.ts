@@ -1,7 +1,7 @@
 // Kills a broker several times while clients are working. Kills are triggered by client progress, so their
 // position in the workload does not depend on the machine's speed.
 import { setTimeout as delay } from 'node:timers/promises';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import type { SeededRandom } from '@moldau/runtime/simulated';
 import { ChangeNotifier, until } from '../harness/wait.ts';
 import type { KillableBroker } from '../harness/broker-under-test.ts';
 

@@ -9,39 +9,39 @@ import {
   createTopicsResponse,
   newCreatableTopic,
   newCreateTopicsRequest,
-} from '@moldau/protocol/generated/create-topics.ts';
-import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/create-topics';
+import { ErrorCode, errorName } from '@moldau/protocol';
 import {
   fetchRequest,
   fetchResponse,
   newFetchPartition,
   newFetchRequest,
   newFetchTopic,
-} from '@moldau/protocol/generated/fetch.ts';
+} from '@moldau/protocol/messages/fetch';
 import {
   findCoordinatorRequest,
   findCoordinatorResponse,
   newFindCoordinatorRequest,
-} from '@moldau/protocol/generated/find-coordinator.ts';
+} from '@moldau/protocol/messages/find-coordinator';
 import {
   initProducerIdRequest,
   initProducerIdResponse,
   newInitProducerIdRequest,
-} from '@moldau/protocol/generated/init-producer-id.ts';
+} from '@moldau/protocol/messages/init-producer-id';
 import {
   newOffsetCommitRequest,
   newOffsetCommitRequestPartition,
   newOffsetCommitRequestTopic,
   offsetCommitRequest,
   offsetCommitResponse,
-} from '@moldau/protocol/generated/offset-commit.ts';
+} from '@moldau/protocol/messages/offset-commit';
 import {
   newOffsetFetchRequest,
   newOffsetFetchRequestGroup,
   newOffsetFetchRequestTopics,
   offsetFetchRequest,
   offsetFetchResponse,
-} from '@moldau/protocol/generated/offset-fetch.ts';
+} from '@moldau/protocol/messages/offset-fetch';
 import {
   newPartitionProduceData,
   newProduceRequest,
@@ -49,13 +49,16 @@ import {
   type PartitionProduceResponse,
   produceRequest,
   produceResponse,
-} from '@moldau/protocol/generated/produce.ts';
-import { batchNextOffset, batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
-import { checkBatch } from '@moldau/protocol/records/check-batch.ts';
-import { concatRecords } from '@moldau/protocol/records/record-buffers.ts';
-import { readRecords } from '@moldau/protocol/records/record-reader.ts';
-import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+} from '@moldau/protocol/messages/produce';
+import {
+  batchNextOffset,
+  batchSizeInBytes,
+  buildBatch,
+  checkBatch,
+  concatRecords,
+  readRecords,
+} from '@moldau/protocol/records';
+import { SeededRandom } from '@moldau/runtime/simulated';
 import { BrokerProcess } from '../harness/broker-process.ts';
 import { WireClient } from '../harness/wire-client.ts';
 

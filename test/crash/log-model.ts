@@ -7,14 +7,8 @@
 //   [a][b][c][d]                                     [e?][f?]
 import assert from 'node:assert/strict';
 
-import {
-  LogError,
-  type AppendedBatch,
-  type LogObserver,
-  type PartitionId,
-  type PartitionLog,
-} from '@moldau/broker/storage/partition-log.ts';
-import { crc32c } from '@moldau/protocol/crc32c.ts';
+import { LogError, type AppendedBatch, type PartitionId, type PartitionLog } from '@moldau/broker/storage';
+import type { LogObserver } from '@moldau/broker/test-support/internals';
 import {
   BATCH_LEADER_EPOCH_AT,
   BATCH_MAGIC_AT,
@@ -22,7 +16,8 @@ import {
   batchCrc,
   batchLastOffset,
   batchSizeInBytes,
-} from '@moldau/protocol/records/batch-header.ts';
+  crc32c,
+} from '@moldau/protocol/records';
 
 /**
  * The observer's derived state: a rolling checksum that shows whether exactly the right batches were

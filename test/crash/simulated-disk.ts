@@ -14,13 +14,11 @@
 // writing a marker when it becomes idle, so the test flips bits only after an idle period.
 import assert from 'node:assert/strict';
 
-import { openLocalLogStore, type LocalLogStore } from '@moldau/broker/storage/local/local-log-store.ts';
-import { LogError, type LogConfig } from '@moldau/broker/storage/partition-log.ts';
-import { writeBatchHeader } from '@moldau/protocol/records/batch-header.ts';
+import { type LocalLogStore, type LogConfig, openLocalLogStore } from '@moldau/broker/test-support/internals';
+import { LogError } from '@moldau/broker/storage';
+import { writeBatchHeader } from '@moldau/protocol/records';
 import type { Disk, DiskFile } from '@moldau/runtime';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
-import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import { type SeededRandom, SimulatedDisk, SimulatedScheduler } from '@moldau/runtime/simulated';
 
 import { ModelPartition } from './log-model.ts';
 

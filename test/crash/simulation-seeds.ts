@@ -3,18 +3,14 @@
 import { availableParallelism } from 'node:os';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import {
-  runClusterSimulation,
   type ClusterSimulationResult,
-} from '@moldau/broker/test-support/simulation/cluster-simulation.ts';
-import {
+  runClusterSimulation,
   runMachinesSimulation,
   runMachinesTransactions,
-} from '@moldau/broker/test-support/machines/machines-simulation.ts';
-import { runShareSimulation } from '@moldau/broker/test-support/simulation/share-simulation.ts';
-import {
+  runShareSimulation,
   runTransactionSimulation,
   type TransactionSimulationResult,
-} from '@moldau/broker/test-support/simulation/transaction-simulation.ts';
+} from '@moldau/broker/test-support';
 
 /**
  * The workloads: produce and consume in a group, copy exactly once, or consume in a share group. The

@@ -1,14 +1,14 @@
 // The fuzzer's attacks. Only those listed in `allAttacks` run.
 import { ApiKey, ErrorCode, Reader, responseHeaderVersion } from '@moldau/protocol';
-import { responseHeader } from '@moldau/protocol/generated/response-header.ts';
+import { responseHeader } from '@moldau/protocol/messages/response-header';
 import {
   newSaslAuthenticateRequest,
   saslAuthenticateRequest,
   saslAuthenticateResponse,
-} from '@moldau/protocol/generated/sasl-authenticate.ts';
-import { newSaslHandshakeRequest, saslHandshakeRequest } from '@moldau/protocol/generated/sasl-handshake.ts';
-import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
-import type { RandomBelow } from '../../packages/protocol/test-support/random-message.ts';
+} from '@moldau/protocol/messages/sasl-authenticate';
+import { newSaslHandshakeRequest, saslHandshakeRequest } from '@moldau/protocol/messages/sasl-handshake';
+import { encodeRequestFrame } from '@moldau/protocol/request-frame';
+import type { RandomBelow } from '@moldau/protocol/test-support';
 import type { Findings } from './findings.ts';
 import { mutateFrame, randomBytes } from './mutate-frame.ts';
 import type { ApiCodecs, RandomRequest, RequestGenerator } from './random-request.ts';

@@ -3,13 +3,9 @@
 // not included.
 
 import { isZeroUuid, Reader, Writer } from '@moldau/protocol';
-import {
-  metadataRequest,
-  metadataResponse,
-  newMetadataRequest,
-} from '@moldau/protocol/generated/metadata.ts';
-import { newRequestHeader, requestHeader } from '@moldau/protocol/generated/request-header.ts';
-import { responseHeader } from '@moldau/protocol/generated/response-header.ts';
+import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
+import { newRequestHeader, requestHeader } from '@moldau/protocol/messages/request-header';
+import { responseHeader } from '@moldau/protocol/messages/response-header';
 import { pollUntil } from '../harness/wait.ts';
 import { framed, RawConnection } from './raw-connection.ts';
 

@@ -1,8 +1,7 @@
 // `npm run suite -- fuzz`: the wire protocol fuzzer. See README.md.
 import { parseArgs } from 'node:util';
-import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
-import { CLEAN_EXIT } from '@moldau/runtime/test-support/program-process.ts';
-import { randomBelow } from '../../packages/protocol/test-support/random-message.ts';
+import { CLEAN_EXIT, freePort } from '@moldau/runtime/test-support';
+import { randomBelow } from '@moldau/protocol/test-support';
 import { type MoldauProcess, startMoldau } from '../harness/broker-under-test.ts';
 import { allAttacks, type Attack, closeHalfOpen, type Target } from './attacks.ts';
 import { ControlClient } from './control-client.ts';

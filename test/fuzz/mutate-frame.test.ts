@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { randomBelow } from '../../packages/protocol/test-support/random-message.ts';
+import { randomBelow } from '@moldau/protocol/test-support';
 import { mutateFrame } from './mutate-frame.ts';
 import { framed } from './raw-connection.ts';
 

@@ -1,5 +1,5 @@
 // Mutations that corrupt a valid frame. All functions are pure, given the random source.
-import type { RandomBelow } from '../../packages/protocol/test-support/random-message.ts';
+import type { RandomBelow } from '@moldau/protocol/test-support';
 
 /** Boundary values for length and count fields. */
 const BOUNDARY_VALUES = [

@@ -1,14 +1,15 @@
 // Generates well-formed random requests for every API and version. Fields are generated from the schema, and
 // some are then replaced with plausible values so that the request passes the first validation checks.
 import { ApiKey, requestHeaderVersion, Writer } from '@moldau/protocol';
-import { newRequestHeader, requestHeader } from '@moldau/protocol/generated/request-header.ts';
-import { buildBatch } from '@moldau/protocol/records/index.ts';
+import { newRequestHeader, requestHeader } from '@moldau/protocol/messages/request-header';
+import { buildBatch } from '@moldau/protocol/records';
 import {
-  loadGeneratedCodecs,
   type CodecUnderTest,
-} from '../../packages/protocol/test-support/generated-codecs.ts';
-import type { StructValue } from '../../packages/protocol/test-support/interpreter.ts';
-import { randomMessage, type RandomBelow } from '../../packages/protocol/test-support/random-message.ts';
+  loadGeneratedCodecs,
+  type RandomBelow,
+  randomMessage,
+  type StructValue,
+} from '@moldau/protocol/test-support';
 import { framed } from './raw-connection.ts';
 import type { KnownNames } from './known-names.ts';
 

@@ -2,7 +2,7 @@
 // built on it.
 import { connect, type Socket } from 'node:net';
 import { Reader } from '@moldau/protocol';
-import { apiVersionsResponse } from '@moldau/protocol/generated/api-versions.ts';
+import { apiVersionsResponse } from '@moldau/protocol/messages/api-versions';
 
 /** A broker that does not respond within this time is considered hung. */
 export const HANG_MS = 10_000;

@@ -1,6 +1,6 @@
 // A broker process that can be killed and restarted on the same data directory and port. It runs Moldau, or
 // any command that prints "READY host:port,..." on stdout (such as Apache Kafka, as an oracle).
-import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support/program-process.ts';
+import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
 import { root } from './install-cache.ts';
 import { serveCommand } from './serve-command.ts';
 

@@ -3,7 +3,7 @@
 // directory.
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
+import { freePorts } from '@moldau/runtime/test-support';
 import { DEFAULT_PLAN, type Fault, FlakyProxy, NO_FAULTS_PLAN } from './flaky-proxy.ts';
 import { BrokerProcess } from './broker-process.ts';
 import { BUCKET, type Services } from './services.ts';

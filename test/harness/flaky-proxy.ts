@@ -8,8 +8,8 @@
 //
 // Each new connection draws a fault at random. A fault can also be injected into all open connections. The
 // proxy does not inspect the bytes.
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { type ProxyLink, type ProxyTarget, TcpProxy } from '@moldau/runtime/test-support/tcp-proxy.ts';
+import { SeededRandom } from '@moldau/runtime/simulated';
+import { type ProxyLink, type ProxyTarget, TcpProxy } from '@moldau/runtime/test-support';
 
 export type Fault = 'none' | 'cut' | 'half-close' | 'delay' | 'black hole' | 'lost responses';
 

@@ -2,8 +2,7 @@
 // it stops.
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
-import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
+import { freePort, ProgramProcess } from '@moldau/runtime/test-support';
 import { runCommand } from './run-command.ts';
 
 /**

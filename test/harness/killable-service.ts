@@ -6,8 +6,7 @@ import { chmod } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { freePorts, isFree } from '@moldau/runtime/test-support/free-ports.ts';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import { freePorts, isFree, waitUntil } from '@moldau/runtime/test-support';
 import { freeStorePort, serviceScripts } from './services.ts';
 
 const run = promisify(execFile);

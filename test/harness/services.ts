@@ -11,10 +11,9 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { StoredObject } from '@moldau/runtime';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
-import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
+import { openBucket } from '@moldau/runtime/node/s3';
+import { freePorts } from '@moldau/runtime/test-support';
 import { cacheDirectory, installOnce, root } from './install-cache.ts';
 import { findCommand, MissingToolError } from './missing-tool.ts';
 

@@ -1,6 +1,6 @@
 // Waits for conditions instead of fixed delays. State owners notify on every change, and waiters then
 // re-check their condition. A timeout error reports what was awaited and the progress so far.
-import { eventually } from '@moldau/runtime/test-support/poll.ts';
+import { eventually } from '@moldau/runtime/test-support';
 
 /** Default timeout for one wait. It is generous because it is reached only on failure. */
 export const DEFAULT_TIMEOUT_MS = 120_000;

@@ -2,7 +2,7 @@
 // client library it never retries, so the test controls every request.
 import { connect, type Socket } from 'node:net';
 import { Reader, responseHeaderVersion, type Codec } from '@moldau/protocol';
-import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
+import { encodeRequestFrame } from '@moldau/protocol/request-frame';
 
 interface PendingRequest {
   readonly resolve: (reader: Reader) => void;

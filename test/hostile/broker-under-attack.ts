@@ -3,8 +3,8 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createCa, issueCertificate } from '@moldau/broker/security/tls/certificate-authority.ts';
-import { maxResidentBytes } from '../../packages/broker/src/resources/memory-budget.ts';
+import { createCa, issueCertificate } from '@moldau/broker/certificates';
+import { maxResidentBytes } from '@moldau/broker/test-support/internals';
 import { BrokerProcess } from '../harness/broker-process.ts';
 import { processCpuMs } from './process-metrics.ts';
 

@@ -8,35 +8,35 @@ import {
   apiVersionsRequest,
   apiVersionsResponse,
   newApiVersionsRequest,
-} from '@moldau/protocol/generated/api-versions.ts';
+} from '@moldau/protocol/messages/api-versions';
 import {
   createTopicsRequest,
   createTopicsResponse,
   newCreatableTopic,
   newCreateTopicsRequest,
-} from '@moldau/protocol/generated/create-topics.ts';
+} from '@moldau/protocol/messages/create-topics';
 import {
   fetchRequest,
   fetchResponse,
   newFetchPartition,
   newFetchRequest,
   newFetchTopic,
-} from '@moldau/protocol/generated/fetch.ts';
+} from '@moldau/protocol/messages/fetch';
 import {
   metadataRequest,
   metadataResponse,
   newMetadataRequest,
   newMetadataRequestTopic,
-} from '@moldau/protocol/generated/metadata.ts';
+} from '@moldau/protocol/messages/metadata';
 import {
   newPartitionProduceData,
   newProduceRequest,
   newTopicProduceData,
   produceRequest,
   produceResponse,
-} from '@moldau/protocol/generated/produce.ts';
-import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
-import { buildBatch } from '@moldau/protocol/records/index.ts';
+} from '@moldau/protocol/messages/produce';
+import { encodeRequestFrame } from '@moldau/protocol/request-frame';
+import { buildBatch } from '@moldau/protocol/records';
 import { Connection } from './connection.ts';
 import { eventLoopMs } from './process-metrics.ts';
 

@@ -1,7 +1,7 @@
 // Sends one request, reads the response and measures the broker's CPU time. Also checks that the response
 // matches the request, can be decoded and contains no UNKNOWN_SERVER_ERROR.
 import { Reader, responseHeaderVersion } from '@moldau/protocol';
-import { responseHeader } from '@moldau/protocol/generated/response-header.ts';
+import { responseHeader } from '@moldau/protocol/messages/response-header';
 import type { ApiCodecs } from '../fuzz/random-request.ts';
 import type { AttackHarness, CaseLabel } from './harness.ts';
 import type { ReadResult, Connection } from './connection.ts';

@@ -7,36 +7,36 @@ import {
   newCreatableTopic,
   newCreatableTopicConfig,
   newCreateTopicsRequest,
-} from '@moldau/protocol/generated/create-topics.ts';
+} from '@moldau/protocol/messages/create-topics';
 import {
   findCoordinatorRequest,
   findCoordinatorResponse,
   newFindCoordinatorRequest,
-} from '@moldau/protocol/generated/find-coordinator.ts';
+} from '@moldau/protocol/messages/find-coordinator';
 import {
   initProducerIdRequest,
   initProducerIdResponse,
   newInitProducerIdRequest,
-} from '@moldau/protocol/generated/init-producer-id.ts';
+} from '@moldau/protocol/messages/init-producer-id';
 import {
   joinGroupRequest,
   joinGroupResponse,
   newJoinGroupRequest,
   newJoinGroupRequestProtocol,
-} from '@moldau/protocol/generated/join-group.ts';
+} from '@moldau/protocol/messages/join-group';
 import {
   newPartitionProduceData,
   newProduceRequest,
   newTopicProduceData,
   produceRequest,
   produceResponse,
-} from '@moldau/protocol/generated/produce.ts';
+} from '@moldau/protocol/messages/produce';
 import {
   newSyncGroupRequest,
   syncGroupRequest,
   syncGroupResponse,
-} from '@moldau/protocol/generated/sync-group.ts';
-import { buildBatch } from '@moldau/protocol/records/index.ts';
+} from '@moldau/protocol/messages/sync-group';
+import { buildBatch } from '@moldau/protocol/records';
 import { pollUntil } from '../harness/wait.ts';
 import { WireClient } from '../harness/wire-client.ts';
 

@@ -1,6 +1,6 @@
 // The harness in which attacks run. It owns the broker, its fixture and the normal clients, and checks how
 // each attack affected them.
-import { randomBelow, type RandomBelow } from '../../packages/protocol/test-support/random-message.ts';
+import { randomBelow, type RandomBelow } from '@moldau/protocol/test-support';
 import type { ApiCodecs } from '../fuzz/random-request.ts';
 import type { BrokerUnderAttack } from './broker-under-attack.ts';
 import type { LatencyReport } from './control-client-process.ts';

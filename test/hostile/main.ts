@@ -2,7 +2,7 @@
 // use it. See README.md.
 import { dirname, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
+import { freePorts } from '@moldau/runtime/test-support';
 import { allApiCodecs, type ApiCodecs } from '../fuzz/random-request.ts';
 import { probe } from '../fuzz/raw-connection.ts';
 import { allAttacks } from './attacks/all-attacks.ts';

@@ -1,7 +1,7 @@
 // The normal load's process, forked by normal-load.ts. It runs a producer and a group consumer with Moldau's
 // client, and reports errors and lost records when the parent asks.
 import { connect } from '@moldau/client';
-import { poll } from '@moldau/runtime/test-support/poll.ts';
+import { poll } from '@moldau/runtime/test-support';
 import type { Request, Report } from './normal-load.ts';
 
 const TOPIC = 'normal';

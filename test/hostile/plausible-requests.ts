@@ -1,9 +1,8 @@
 // Builds requests whose values get past the broker's first validation checks. Rules are selected by field
 // name, or by API and path where a name has several meanings.
-import { buildBatch } from '@moldau/protocol/records/index.ts';
-import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
-import type { FieldSchema } from '../../packages/protocol/gen/schema.ts';
-import type { Value } from '../../packages/protocol/test-support/interpreter.ts';
+import { buildBatch } from '@moldau/protocol/records';
+import { encodeRequestFrame } from '@moldau/protocol/request-frame';
+import type { FieldSchema, Value } from '@moldau/protocol/test-support';
 import type { ApiCodecs } from '../fuzz/random-request.ts';
 import { type BrokerFixture, FIXTURE_GROUP, FIXTURE_TRANSACTIONAL_ID, WIDE_PARTITIONS } from './fixture.ts';
 import type { AttackHarness } from './harness.ts';

@@ -4,15 +4,13 @@ import {
   contains,
   type FieldSchema,
   getStruct,
-  type MessageSchema,
-  type StructSchema,
-} from '../../packages/protocol/gen/schema.ts';
-import {
   interpretDefault,
+  type MessageSchema,
+  type RandomBelow,
+  type StructSchema,
   type StructValue,
   type Value,
-} from '../../packages/protocol/test-support/interpreter.ts';
-import type { RandomBelow } from '../../packages/protocol/test-support/random-message.ts';
+} from '@moldau/protocol/test-support';
 import type { ApiCodecs } from '../fuzz/random-request.ts';
 
 /** Dot-separated field names from the root, such as `topics.partitions`. */

@@ -1,10 +1,10 @@
 // Builds SaslHandshake and SaslAuthenticate frames.
-import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
+import { encodeRequestFrame } from '@moldau/protocol/request-frame';
 import {
   newSaslAuthenticateRequest,
   saslAuthenticateRequest,
-} from '@moldau/protocol/generated/sasl-authenticate.ts';
-import { newSaslHandshakeRequest, saslHandshakeRequest } from '@moldau/protocol/generated/sasl-handshake.ts';
+} from '@moldau/protocol/messages/sasl-authenticate';
+import { newSaslHandshakeRequest, saslHandshakeRequest } from '@moldau/protocol/messages/sasl-handshake';
 
 export const handshakeFrame = (mechanism: string): Buffer =>
   Buffer.from(

@@ -1,6 +1,6 @@
 // `npm run suite -- interop`: runs third-party clients against Moldau. Every scenario must also pass against
 // Apache Kafka (`--bootstrap`); otherwise the scenario is wrong. See README.md.
-import { CLEAN_EXIT } from '@moldau/runtime/test-support/program-process.ts';
+import { CLEAN_EXIT } from '@moldau/runtime/test-support';
 import { type MoldauProcess, startMoldau } from '../harness/broker-under-test.ts';
 import { isSkippable } from '../harness/missing-tool.ts';
 import { runAdoptSuite } from './adopt/run-adopt.ts';

@@ -1,6 +1,6 @@
 // A group member backed by a command-line tool that prints records and rebalances as lines until it is
 // stopped.
-import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
+import { ProgramProcess } from '@moldau/runtime/test-support';
 import { ChangeNotifier } from '../harness/wait.ts';
 import { type Member, type ReceivedRecord, ReceivedRecords } from './client.ts';
 

@@ -1,10 +1,14 @@
 // Compares two responses to the same request, field by field. Values that always differ between servers are
 // normalized first.
-import { CODEC_NAMES } from '@moldau/protocol/compression/codec.ts';
-import { batchBaseOffset, batchCodecId, batchTimestampType } from '@moldau/protocol/records/batch-header.ts';
-import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
-import { RecordError } from '@moldau/protocol/records/record-error.ts';
-import { openBatch } from '@moldau/protocol/records/record-reader.ts';
+import { CODEC_NAMES } from '@moldau/protocol/compression';
+import {
+  batchBaseOffset,
+  batchCodecId,
+  batchPositions,
+  batchTimestampType,
+  openBatch,
+  RecordError,
+} from '@moldau/protocol/records';
 import { errorName } from '@moldau/protocol';
 
 /** Fields with human-readable text. */

@@ -3,7 +3,7 @@
 // Sends the same requests to a real Kafka and to Moldau, and compares the responses field by field. Kafka's
 // behavior is authoritative where its documentation is silent.
 import { parseArgs } from 'node:util';
-import type { StructValue } from '../../packages/protocol/test-support/interpreter.ts';
+import type { StructValue } from '@moldau/protocol/test-support';
 import { WireClient } from '../harness/wire-client.ts';
 import { requestByName } from './request-by-name.ts';
 import { differences, type Difference } from './compare.ts';

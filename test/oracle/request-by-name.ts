@@ -1,8 +1,7 @@
 // Sends requests by API name. Fields that are not given get their defaults.
-import { buildMessage, type RequestSender } from '@moldau/broker/test-support/requests/send-request.ts';
+import { buildMessage, type RequestSender } from '@moldau/broker/test-support';
 import type { Codec } from '@moldau/protocol';
-import { loadGeneratedCodecs } from '../../packages/protocol/test-support/generated-codecs.ts';
-import type { StructValue } from '../../packages/protocol/test-support/interpreter.ts';
+import { loadGeneratedCodecs, type StructValue } from '@moldau/protocol/test-support';
 
 const codecs = new Map((await loadGeneratedCodecs()).map(({ message, codec }) => [message.name, codec]));
 

@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
+import { freePort } from '@moldau/runtime/test-support';
 import { WireClient } from '../harness/wire-client.ts';
 import { KafkaProcess } from '../harness/kafka-process.ts';
 import { installKafka } from '../interop/java/tools.ts';

@@ -1,6 +1,6 @@
 // The server (Moldau or Kafka) of the authentication comparisons. It has a plaintext listener and a SASL
 // listener.
-import type { RequestSender } from '@moldau/broker/test-support/requests/send-request.ts';
+import type { RequestSender } from '@moldau/broker/test-support';
 
 export interface SecuredServer {
   /** Opens a connection to the SASL listener or the plaintext listener. */

@@ -1,5 +1,5 @@
 // One request of the comparison, and the state that is carried from one response to later requests.
-import type { StructValue } from '../../packages/protocol/test-support/interpreter.ts';
+import type { StructValue } from '@moldau/protocol/test-support';
 
 /** Server-specific values from earlier responses, such as IDs, that later requests need. */
 export interface RunState {

@@ -10,7 +10,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect, json, type Kafka, string, topic } from '@moldau/client';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import { waitUntil } from '@moldau/runtime/test-support';
 import type { BrokerUnderTest } from '../harness/broker-under-test.ts';
 import { installPythonEnvironment, root } from '../harness/install-cache.ts';
 import type { KillableService } from '../harness/killable-service.ts';

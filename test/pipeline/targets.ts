@@ -1,7 +1,6 @@
 // The pipeline's destinations: each one's connector config and how to read back what it stored.
-import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
+import { openBucket } from '@moldau/runtime/node/s3';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { Client } from 'pg';
 import type { ServiceName } from '../harness/killable-service.ts';
 

@@ -1,5 +1,5 @@
 // The test cases: the input of each Streams application and the output that it must produce despite faults.
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { SeededRandom } from '@moldau/runtime/simulated';
 import type { ReadRecord, TopicRecord } from '../crash/topic-tool.ts';
 
 export interface StreamsCase {

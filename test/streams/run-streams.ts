@@ -1,8 +1,8 @@
 // Runs one Streams application over its input, optionally killing the broker and the application.
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { ProgramProcess, CLEAN_EXIT } from '@moldau/runtime/test-support/program-process.ts';
+import { SeededRandom } from '@moldau/runtime/simulated';
+import { ProgramProcess, CLEAN_EXIT } from '@moldau/runtime/test-support';
 import type { JavaPrograms } from '../crash/java-programs.ts';
 import { killDuringWork, Progress } from '../crash/kill-during-work.ts';
 import { TopicTool } from '../crash/topic-tool.ts';

@@ -1,3 +1,9 @@
 // The broker as a library. `startBrokers` is the entry point.
 export { startBrokers, type RunningBrokers, type StartOptions } from './process/start-brokers.ts';
 export type { Broker } from './process/broker.ts';
+export {
+  type InterceptedRequest,
+  InvalidRequestError,
+  type RequestInterceptor,
+} from './network/dispatcher.ts';
+export { ensureUser } from './process/first-user.ts';

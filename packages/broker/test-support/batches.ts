@@ -1,9 +1,14 @@
 // Builds and reads record batches in tests.
 import assert from 'node:assert/strict';
-import { batchBaseOffset, batchComputedCrc, batchCrc } from '@moldau/protocol/records/batch-header.ts';
-import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
-import { openBatch } from '@moldau/protocol/records/record-reader.ts';
-import { buildBatch, type BatchOptions } from '@moldau/protocol/records/record-writer.ts';
+import {
+  batchBaseOffset,
+  batchComputedCrc,
+  batchCrc,
+  type BatchOptions,
+  batchPositions,
+  buildBatch,
+  openBatch,
+} from '@moldau/protocol/records';
 
 /** 2026-01-01T00:00:00Z, the start of simulated time. */
 export const TEST_TIMESTAMP = 1_767_225_600_000;

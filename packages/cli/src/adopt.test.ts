@@ -6,7 +6,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
+import { buildBatch } from '@moldau/protocol/records';
 
 const MAIN = new URL('main.ts', import.meta.url).pathname;
 const SEGMENT = '00000000000000000000.log';

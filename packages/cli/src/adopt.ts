@@ -4,10 +4,9 @@
 // Exit codes: 0 success (including a successful --dry-run), 1 failure with nothing adopted, 2 invalid
 // arguments.
 import { resolve } from 'node:path';
-import type { AdoptProgress, AdoptReport } from '@moldau/storage-tools/adopt/adopt.ts';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
+import type { AdoptProgress, AdoptReport } from '@moldau/storage-tools/adopt';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
+import { NodeDisk } from '@moldau/runtime/node/files';
 import { Option, type Command } from 'commander';
 import { collect } from './command/option-values.ts';
 import { formatByteSize } from './output/format.ts';
@@ -63,8 +62,7 @@ export function addAdopt(program: Command): void {
 }
 
 async function run(options: AdoptCommandOptions): Promise<void> {
-  const { adopt } = await import('@moldau/storage-tools/adopt/adopt.ts');
-  const { AdoptError } = await import('@moldau/storage-tools/adopt/adopt-error.ts');
+  const { adopt, AdoptError } = await import('@moldau/storage-tools/adopt');
   const data = resolve(options.data);
   const progress = new StatusLine(process.stderr.isTTY);
   try {

@@ -2,10 +2,10 @@
 //
 // Exit codes: 0 all files are readable, 1 a file is corrupt or unreadable, 2 invalid arguments.
 import { resolve } from 'node:path';
-import { SUPPORTED_FILE_NAMES } from '@moldau/storage-tools/dump/supported-file-names.ts';
-import type { RecordDecoder } from '@moldau/storage-tools/dump/record-decoders.ts';
+import { SUPPORTED_FILE_NAMES } from '@moldau/storage-tools/dump/file-names';
+import type { RecordDecoder } from '@moldau/storage-tools/dump';
 import { DiskError } from '@moldau/runtime';
-import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
+import { NodeDisk } from '@moldau/runtime/node/files';
 import { Option, type Command } from 'commander';
 import { Output } from './output/output.ts';
 import { detectTerminal } from './output/terminal.ts';
@@ -49,8 +49,7 @@ export function addDumpLog(program: Command): void {
 }
 
 async function run(files: readonly string[], options: DumpLogOptions): Promise<void> {
-  const { dumpFile } = await import('@moldau/storage-tools/dump/dump-file.ts');
-  const { rowAsJson, rowAsText } = await import('@moldau/storage-tools/dump/dump-row.ts');
+  const { dumpFile, rowAsJson, rowAsText } = await import('@moldau/storage-tools/dump');
   const format = options.json === true ? rowAsJson : rowAsText;
   const { stdout, stderr, stdin, env: environment } = process;
   const output = new Output(stdout, detectTerminal({ stdout, stderr, stdin, environment }, false), 'table');

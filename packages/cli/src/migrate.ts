@@ -2,14 +2,9 @@
 // options, the progress display and the summary; the storage tools do the copying.
 import { resolve } from 'node:path';
 import { Option, type Command } from 'commander';
-import type {
-  MigrateProgress,
-  MigrateReport,
-  MigrationEndpoint,
-} from '@moldau/storage-tools/migrate/migrate.ts';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
+import type { MigrateProgress, MigrateReport, MigrationEndpoint } from '@moldau/storage-tools/migrate';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
+import { NodeDisk } from '@moldau/runtime/node/files';
 import { localCommand, commandAction } from './command/client-command.ts';
 import { usageFailure } from './command/command-failure.ts';
 import { formatByteSize, pluralize, formatCount } from './output/format.ts';
@@ -61,7 +56,7 @@ async function resolveLocation(
   location: string,
   { bucket, s3Endpoint }: MigrateCommandOptions,
 ): Promise<() => Promise<MigrationEndpoint>> {
-  const { createLogger } = await import('@moldau/broker/observability/logger.ts');
+  const { createLogger } = await import('@moldau/broker/logger');
   const clock = new NodeClock({ keepAlive: true });
   const common = {
     clock,
@@ -75,7 +70,7 @@ async function resolveLocation(
   if (POSTGRES.test(location)) {
     if (bucket === undefined)
       throw usageFailure('A cluster requires a bucket.', 'Specify it, for example --bucket s3://name');
-    const { openClusterEndpoint } = await import('@moldau/storage-tools/migrate/cluster-endpoint.ts');
+    const { openClusterEndpoint } = await import('@moldau/storage-tools/migrate/cluster');
     return () => openClusterEndpoint({ ...common, postgres: location, bucket, endpoint: s3Endpoint });
   }
   // Otherwise the URL would become a directory name, password included.
@@ -84,8 +79,8 @@ async function resolveLocation(
       '--from or --to is a URL, but neither a directory nor a PostgreSQL URL.',
       'A cluster is specified as postgres://user@host/database.',
     );
-  const { localStorageEngine } = await import('@moldau/broker/process/local-storage.ts');
-  const { parseBrokerConfig } = await import('@moldau/broker/config/broker-config.ts');
+  const { localStorageEngine } = await import('@moldau/broker/local-storage');
+  const { parseBrokerConfig } = await import('@moldau/broker/config');
   const { config } = parseBrokerConfig('', []);
   const directory = {
     disk: new NodeDisk(),
@@ -101,8 +96,8 @@ async function run(
   to: () => Promise<MigrationEndpoint>,
   terminal: Terminal,
 ): Promise<MigrateReport> {
-  const { migrate } = await import('@moldau/storage-tools/migrate/migrate.ts');
-  const { parseBrokerConfig } = await import('@moldau/broker/config/broker-config.ts');
+  const { migrate } = await import('@moldau/storage-tools/migrate');
+  const { parseBrokerConfig } = await import('@moldau/broker/config');
   const { config } = parseBrokerConfig('', []);
   const steps = { copied: new Progress(terminal, 'copy'), compared: new Progress(terminal, 'compare') };
   const onProgress = ({ step, partition, bytes, totalBytes }: MigrateProgress): void =>

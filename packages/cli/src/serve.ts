@@ -6,17 +6,13 @@ import { resolve } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { type RunningBrokers, startBrokers } from '@moldau/broker';
-import { type BrokerConfig, parseBrokerConfig } from '@moldau/broker/config/broker-config.ts';
-import { LOG_LEVELS, type LogLevel } from '@moldau/broker/observability/log-level.ts';
-import { createLogger, type Logger } from '@moldau/broker/observability/logger.ts';
-import type { OpenStorage } from '@moldau/broker/process/storage.ts';
+import { type BrokerConfig, parseBrokerConfig } from '@moldau/broker/config';
+import { LOG_LEVELS, type LogLevel } from '@moldau/broker/log-level';
+import { createLogger, type Logger } from '@moldau/broker/logger';
+import type { OpenStorage } from '@moldau/broker/local-storage';
 import type { Address, Clock } from '@moldau/runtime';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
-import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import { openFileLimit } from '@moldau/runtime/node/open-file-limit.ts';
-import { readUrl } from '@moldau/runtime/node/read-url.ts';
+import { NodeClock, NodeNetwork, NodeRandom } from '@moldau/runtime/node';
+import { NodeDisk, openFileLimit, readUrl } from '@moldau/runtime/node/files';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { collect, parseAddress, parseDuration } from './command/option-values.ts';
 import type { SecureMode } from './secure/secure-mode.ts';
@@ -98,7 +94,7 @@ export async function selectStorage(options: DeploymentOptions): Promise<OpenSto
     throw new Error('--bucket and --s3-endpoint require --cluster');
   }
   if (bucket === undefined) throw new Error('--cluster requires --bucket, for example --bucket s3://name');
-  const { clusterStorageEngine } = await import('@moldau/broker/process/cluster-storage.ts');
+  const { clusterStorageEngine } = await import('@moldau/broker/cluster-engine');
   return clusterStorageEngine({
     postgres: cluster,
     bucket,

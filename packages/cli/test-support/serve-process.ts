@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support/program-process.ts';
+import { ProgramProcess, READY_LINE } from '@moldau/runtime/test-support';
 
 const MAIN = fileURLToPath(new URL('../src/main.ts', import.meta.url));
 

@@ -11,7 +11,7 @@ import {
   newAlterConfigsResourceResponse,
   newAlterConfigsResponse,
   type AlterConfigsRequest,
-} from '@moldau/protocol/generated/alter-configs.ts';
+} from '@moldau/protocol/messages/alter-configs';
 import {
   createTopicsRequest,
   createTopicsResponse,
@@ -19,58 +19,58 @@ import {
   type CreateTopicsRequest,
   newCreatableTopicResult,
   newCreateTopicsResponse,
-} from '@moldau/protocol/generated/create-topics.ts';
+} from '@moldau/protocol/messages/create-topics';
 import {
   describeConfigsRequest,
   describeConfigsResponse,
   newDescribeConfigsResourceResult,
   newDescribeConfigsResponse,
   newDescribeConfigsResult,
-} from '@moldau/protocol/generated/describe-configs.ts';
+} from '@moldau/protocol/messages/describe-configs';
 import {
   addPartitionsToTxnRequest,
   addPartitionsToTxnResponse,
   newAddPartitionsToTxnPartitionResult,
   newAddPartitionsToTxnResponse,
   newAddPartitionsToTxnTopicResult,
-} from '@moldau/protocol/generated/add-partitions-to-txn.ts';
+} from '@moldau/protocol/messages/add-partitions-to-txn';
 import {
   addOffsetsToTxnRequest,
   addOffsetsToTxnResponse,
   newAddOffsetsToTxnResponse,
-} from '@moldau/protocol/generated/add-offsets-to-txn.ts';
+} from '@moldau/protocol/messages/add-offsets-to-txn';
 import {
   newTxnOffsetCommitResponse,
   txnOffsetCommitRequest,
   txnOffsetCommitResponse,
-} from '@moldau/protocol/generated/txn-offset-commit.ts';
-import type { InitProducerIdRequest } from '@moldau/protocol/generated/init-producer-id.ts';
-import { endTxnRequest, endTxnResponse, newEndTxnResponse } from '@moldau/protocol/generated/end-txn.ts';
+} from '@moldau/protocol/messages/txn-offset-commit';
+import type { InitProducerIdRequest } from '@moldau/protocol/messages/init-producer-id';
+import { endTxnRequest, endTxnResponse, newEndTxnResponse } from '@moldau/protocol/messages/end-txn';
 import {
   heartbeatRequest,
   heartbeatResponse,
   newHeartbeatResponse,
-} from '@moldau/protocol/generated/heartbeat.ts';
+} from '@moldau/protocol/messages/heartbeat';
 import {
   joinGroupRequest,
   joinGroupResponse,
   newJoinGroupResponse,
   newJoinGroupResponseMember,
-} from '@moldau/protocol/generated/join-group.ts';
+} from '@moldau/protocol/messages/join-group';
 import {
   leaveGroupRequest,
   leaveGroupResponse,
   newLeaveGroupResponse,
   newMemberResponse,
   type LeaveGroupRequest,
-} from '@moldau/protocol/generated/leave-group.ts';
+} from '@moldau/protocol/messages/leave-group';
 import {
   newOffsetCommitResponse,
   newOffsetCommitResponsePartition,
   newOffsetCommitResponseTopic,
   offsetCommitRequest,
   offsetCommitResponse,
-} from '@moldau/protocol/generated/offset-commit.ts';
+} from '@moldau/protocol/messages/offset-commit';
 import {
   newOffsetFetchResponse,
   newOffsetFetchResponseGroup,
@@ -80,12 +80,12 @@ import {
   newOffsetFetchResponseTopics,
   offsetFetchRequest,
   offsetFetchResponse,
-} from '@moldau/protocol/generated/offset-fetch.ts';
+} from '@moldau/protocol/messages/offset-fetch';
 import {
   newSyncGroupResponse,
   syncGroupRequest,
   syncGroupResponse,
-} from '@moldau/protocol/generated/sync-group.ts';
+} from '@moldau/protocol/messages/sync-group';
 
 import { Kafka } from './kafka.ts';
 import { forEachSeed, type ReceivedRequest } from '../test-support/scripted/scripted-broker.ts';

@@ -7,7 +7,7 @@ import { describe } from 'node:test';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
-import { endTxnRequest, endTxnResponse, newEndTxnResponse } from '@moldau/protocol/generated/end-txn.ts';
+import { endTxnRequest, endTxnResponse, newEndTxnResponse } from '@moldau/protocol/messages/end-txn';
 
 import { Kafka } from './kafka.ts';
 import { PARTITION_0, scenario } from '../test-support/consumer/consumer-scenario.ts';

@@ -9,17 +9,17 @@
 // - On a worker, no connector can read or write a secret except through a config provider.
 
 import { resolve } from 'node:path';
-import { isAllowedPath } from '@moldau/primitives/allowed-paths.ts';
 import {
-  ConfigProviderError,
   type ConfigProvider,
+  ConfigProviderError,
   type ConfigProviders,
   directoryProvider,
   type Environment,
   envProvider,
   fileProvider,
+  isAllowedPath,
   namePattern,
-} from '@moldau/primitives/config-providers.ts';
+} from '@moldau/primitives/config';
 import { type RawConfig, ConfigError } from './config/parse-config.ts';
 import type { ConfigDef, ParsedConfig } from './config/config-def.ts';
 

@@ -1,7 +1,7 @@
 // Validates a complete configuration and turns it into a plan: the connectors to run, each with a typed
 // config. Planning opens no connections and reads no records.
 
-import { hasPlaceholder } from '@moldau/primitives/config-providers.ts';
+import { hasPlaceholder } from '@moldau/primitives/config';
 import {
   boolean,
   type ConfigDef,

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import { waitUntil } from '@moldau/runtime/test-support';
 import { defineSink, defineSource, type SinkRecord, type SourceRecord } from './connector.ts';
 import { runConnectors } from './run-connectors.ts';
 

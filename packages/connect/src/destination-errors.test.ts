@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
-import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
+import { freePort } from '@moldau/runtime/test-support';
 import { ConnectorFailure } from './connector.ts';
 import { openSink } from '../test-support/open-sink.ts';
 

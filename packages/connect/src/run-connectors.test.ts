@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect, json, string, topic } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import { waitUntil } from '@moldau/runtime/test-support';
 import { defineSink, type SinkWriter, RetriableError, type SinkRecord } from './connector.ts';
 import { runConnectors, type RunningConnectors } from './run-connectors.ts';
 import type { ConnectorLogEvent } from './connector-log.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect, type ConsumerRecord, type Kafka } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import { waitUntil } from '@moldau/runtime/test-support';
 import { defineSink, defineSource } from './connector.ts';
 import { type ServedConnectors, serveConnectors } from './serve-connectors.ts';
 import { optional, secret, nonEmptyString } from './config/config-def.ts';

@@ -1,6 +1,6 @@
 // A TCP proxy that breaks the connection at a chosen request, for fault injection against a real server.
 
-import { TcpProxy } from '@moldau/runtime/test-support/tcp-proxy.ts';
+import { TcpProxy } from '@moldau/runtime/test-support';
 
 export interface DisconnectingProxy {
   readonly port: number;

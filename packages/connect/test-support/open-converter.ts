@@ -1,7 +1,7 @@
 // Test support: opens a converter from its config, as a connector would.
 
 import assert from 'node:assert/strict';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import type { Converter } from '../src/converters/converter.ts';
 import { planConversion } from '../src/conversion.ts';
 

@@ -2,8 +2,7 @@
 // without a broker.
 
 import type { TopicPartition } from '@moldau/client';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import type { BufferingSinkWriter, PartitionWriter, RejectRecord, SinkRecord } from '../src/connector.ts';
 import { trustedAccess } from '../src/connector-access.ts';
 import { planConnectors } from '../src/connector-plan.ts';

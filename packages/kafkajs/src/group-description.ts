@@ -5,7 +5,7 @@ import {
   describeGroupsRequest,
   describeGroupsResponse,
   newDescribeGroupsRequest,
-} from '@moldau/protocol/generated/describe-groups.ts';
+} from '@moldau/protocol/messages/describe-groups';
 import { errorMessage, errorName, isRetriable } from '@moldau/protocol';
 
 import { KafkaJSProtocolError } from './errors.ts';

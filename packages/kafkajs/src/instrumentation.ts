@@ -5,7 +5,7 @@
 // - An event without listeners is not created.
 
 import { KafkaError } from '@moldau/client';
-import { requestChannel, type RequestContext } from '@moldau/client/diagnostics/channels.ts';
+import { requestChannel, type RequestContext } from '@moldau/client/diagnostics';
 import { KafkaJSNonRetriableError } from './errors.ts';
 import type { Logger } from './logger.ts';
 

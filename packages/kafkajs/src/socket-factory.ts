@@ -7,7 +7,7 @@
 import type net from 'node:net';
 import type tls from 'node:tls';
 import type { Address, Connection, ConnectionHandler, Dialer } from '@moldau/runtime';
-import { destroyOnAbort, NodeConnection } from '@moldau/runtime/node/node-connection.ts';
+import { destroyOnAbort, NodeConnection } from '@moldau/runtime/node';
 
 export interface ISocketFactoryArgs {
   host: string;

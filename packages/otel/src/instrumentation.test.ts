@@ -10,7 +10,7 @@ import {
   type ProcessContext,
   sendChannel,
   type SendContext,
-} from '@moldau/client/diagnostics/channels.ts';
+} from '@moldau/client/diagnostics';
 import { context, propagation, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
 import { W3CTraceContextPropagator } from '@opentelemetry/core';

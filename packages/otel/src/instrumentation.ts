@@ -23,7 +23,7 @@ import {
   type ProcessContext,
   sendChannel,
   type SendContext,
-} from '@moldau/client/diagnostics/channels.ts';
+} from '@moldau/client/diagnostics';
 import {
   type Attributes,
   context,

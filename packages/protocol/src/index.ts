@@ -1,10 +1,10 @@
 /**
  * @moldau/protocol encodes and decodes the Kafka wire protocol. It performs no I/O and also runs in a
- *   browser.
+ * browser.
  *
  * `npm run gen` generates one codec file per API in src/generated/ from schemas/*.schema. The record formats
  * of internal topics are in generated/records/. Import only the codecs that you need:
- *   import { newProduceResponse, produceRequest } from '@moldau/protocol/generated/produce.ts';
+ *   import { newProduceResponse, produceRequest } from '@moldau/protocol/messages/produce';
  *   const request = produceRequest.decode(reader, version);
  *
  * This entry point exports the shared types and helpers. It does not load any codec.
@@ -21,7 +21,8 @@ export {
   refreshesMetadata,
 } from './generated/errors.ts';
 export { requestHeaderVersion, responseHeaderVersion } from './header-version.ts';
-export { DecodeError, EncodeError, TooManyElements } from './protocol-error.ts';
+export { DecodeError, EncodeError, TooManyElements, withMessageName } from './protocol-error.ts';
 export { DEFAULT_MAX_ELEMENTS, MAX_STRING_LENGTH, Reader, type UnknownTaggedField } from './reader.ts';
 export { isZeroUuid, UUID_LENGTH, uuidEquals, uuidFromString, uuidToString, ZERO_UUID } from './uuid.ts';
 export { ZERO_COPY_MIN_BYTES, Writer } from './writer.ts';
+export { decodeUtf8 } from './text.ts';

@@ -1,9 +1,16 @@
 // Interfaces to the environment: clock, randomness, disk, network and object storage. The real
-// implementations are in `@moldau/runtime/node/` and the simulated ones in `@moldau/runtime/simulated/`.
+// implementations are in `@moldau/runtime/node` and the simulated ones in `@moldau/runtime/simulated`.
 export { expiryNow, type Clock, type Timer } from './clock.ts';
 export type { Random } from './random.ts';
-export { DiskError } from './disk.ts';
-export type { Disk, DiskEntry, DiskErrorCode, DiskFile, DiskLock, OpenOptions } from './disk.ts';
+export {
+  type Disk,
+  type DiskEntry,
+  DiskError,
+  type DiskErrorCode,
+  type DiskFile,
+  type DiskLock,
+  type OpenOptions,
+} from './disk.ts';
 export type {
   Address,
   Connection,
@@ -14,11 +21,18 @@ export type {
   TlsPeer,
   Network,
 } from './network.ts';
-export { assertObjectKey, ObjectStoreError } from './object-store.ts';
-export type {
-  ObjectRange,
-  ObjectStore,
-  ObjectStoreErrorCode,
-  PutOptions,
-  StoredObject,
+export {
+  assertObjectKey,
+  type ObjectRange,
+  type ObjectStore,
+  ObjectStoreError,
+  type ObjectStoreErrorCode,
+  type PutOptions,
+  type StoredObject,
 } from './object-store.ts';
+export {
+  makeDurableDirectory,
+  readFileIfExists,
+  replaceFileAtomically,
+  writeFileUnsynced,
+} from './small-files.ts';

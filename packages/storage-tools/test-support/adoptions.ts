@@ -1,15 +1,13 @@
 // Test helpers that run `adopt` on a simulated disk and inspect the resulting data directory.
 import assert from 'node:assert/strict';
-import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
-import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
+import { batchBaseOffset, batchLastOffset, batchPositions } from '@moldau/protocol/records';
 import type { Disk } from '@moldau/runtime';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
-import { openLocalLogStore } from '@moldau/broker/storage/local/local-log-store.ts';
-import { TEST_CONFIG, RecordingObserver } from '@moldau/broker/test-support/storage/local-log-fixture.ts';
-import type { PartitionLog } from '@moldau/broker/storage/partition-log.ts';
-import { openLocalMetadataStore } from '@moldau/broker/metadata/local/local-metadata-store.ts';
-import type { MetadataImage } from '@moldau/broker/metadata/image/image.ts';
+import { SeededRandom, SimulatedScheduler } from '@moldau/runtime/simulated';
+import { openLocalLogStore } from '@moldau/broker/test-support/internals';
+import { TEST_CONFIG, RecordingObserver } from '@moldau/broker/test-support/storage';
+import type { PartitionLog } from '@moldau/broker/storage';
+import { openLocalMetadataStore } from '@moldau/broker/local-storage';
+import type { MetadataImage } from '@moldau/broker/metadata';
 import { KAFKA_LOG_DIR, snapshotDirectory, testTopicId } from './kafka-log-dir.ts';
 import { AdoptError, type AdoptErrorCode } from '../src/adopt/adopt-error.ts';
 import { adopt, type AdoptOptions, type AdoptReport } from '../src/adopt/adopt.ts';

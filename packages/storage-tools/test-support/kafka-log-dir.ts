@@ -1,14 +1,14 @@
 // Builds a Kafka log directory on a simulated disk, as Kafka leaves it after a clean shutdown.
 import { uuidFromString } from '@moldau/protocol';
-import { newConfigRecord } from '@moldau/protocol/generated/metadata/config-record.ts';
-import { newPartitionRecord } from '@moldau/protocol/generated/metadata/partition-record.ts';
-import { newProducerIdsRecord } from '@moldau/protocol/generated/metadata/producer-ids-record.ts';
-import { newTopicRecord } from '@moldau/protocol/generated/metadata/topic-record.ts';
-import { writeMetadataRecord } from '@moldau/protocol/records/metadata-record.ts';
-import { buildBatch, type BatchOptions } from '@moldau/protocol/records/record-writer.ts';
+import { newConfigRecord } from '@moldau/protocol/messages/metadata/config-record';
+import { newPartitionRecord } from '@moldau/protocol/messages/metadata/partition-record';
+import { newProducerIdsRecord } from '@moldau/protocol/messages/metadata/producer-ids-record';
+import { newTopicRecord } from '@moldau/protocol/messages/metadata/topic-record';
+import { writeMetadataRecord } from '@moldau/protocol/records/metadata';
+import { buildBatch, type BatchOptions } from '@moldau/protocol/records';
 import type { Disk } from '@moldau/runtime';
 
-import { offsetName } from '@moldau/broker/storage/local/partition/partition-files.ts';
+import { offsetName } from '@moldau/broker/storage';
 
 export const KAFKA_LOG_DIR = '/kafka/data';
 export const CLUSTER_ID = 'abcdefghijklmnopqrstug';

@@ -1,28 +1,24 @@
 // Simulated storage of both engines, for migration tests.
 import assert from 'node:assert/strict';
-import { type BrokerConfig, parseBrokerConfig } from '@moldau/broker/config/broker-config.ts';
-import { getTopicConfig } from '@moldau/broker/config/topic-config.ts';
-import type { MetadataImage } from '@moldau/broker/metadata/image/image.ts';
-import { openLocalMetadataStore } from '@moldau/broker/metadata/local/local-metadata-store.ts';
-import { silentLogger } from '@moldau/broker/observability/logger.ts';
-import { Partition } from '@moldau/broker/partition/partition.ts';
-import { localStorageEngine } from '@moldau/broker/process/local-storage.ts';
-import type { AbortedTransaction } from '@moldau/broker/storage/aborted-transaction.ts';
-import { ClusterLogStore } from '@moldau/broker/storage/cluster/cluster-log-store.ts';
-import type { PartitionId } from '@moldau/broker/storage/partition-log.ts';
+import { type BrokerConfig, getTopicConfig, parseBrokerConfig } from '@moldau/broker/config';
+import type { MetadataImage } from '@moldau/broker/metadata';
+import { localStorageEngine, openLocalMetadataStore, Partition } from '@moldau/broker/local-storage';
+import { silentLogger } from '@moldau/broker/logger';
+import type { AbortedTransaction, PartitionId } from '@moldau/broker/storage';
+import { ClusterLogStore } from '@moldau/broker/test-support/internals';
 import {
   databaseFaults,
   FaultyConnection,
-} from '@moldau/broker/test-support/storage/cluster/faulty-connection.ts';
-import {
   SimulatedMaintenance,
   SimulatedSequencer,
-} from '@moldau/broker/test-support/storage/cluster/simulated-sequencer.ts';
+} from '@moldau/broker/test-support/storage';
 import type { Clock, Disk } from '@moldau/runtime';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
-import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
-import type { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import {
+  SimulatedClock,
+  SimulatedDisk,
+  SimulatedObjectStore,
+  type SimulatedScheduler,
+} from '@moldau/runtime/simulated';
 import { computeDigest, type PartitionDigest } from '../src/migrate/copy-partition.ts';
 import type { MigrationEndpoint } from '../src/migrate/migrate.ts';
 

@@ -1,6 +1,6 @@
 // Creates a topic inside the broker, with the same validation as CreateTopics.
 import type { Broker } from '@moldau/broker';
-import { createTopics } from '@moldau/broker/metadata/controller/topics.ts';
+import { createTopics } from '@moldau/broker/metadata';
 
 /** A partition count, or an object with the partition count (default: 1) and Kafka topic configs. */
 export type NewTopic =

@@ -1,119 +1,118 @@
 // Builds error responses for `faults.reject`. Each sets the error code for every item of the request and
 // contains no other data.
-import type { ApiKey } from '@moldau/protocol';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { newAddOffsetsToTxnResponse } from '@moldau/protocol/generated/add-offsets-to-txn.ts';
+import { type ApiKey, ErrorCode } from '@moldau/protocol';
+import { newAddOffsetsToTxnResponse } from '@moldau/protocol/messages/add-offsets-to-txn';
 import {
   newAddPartitionsToTxnResponse,
   newAddPartitionsToTxnResult,
   newAddPartitionsToTxnTopicResult,
   newAddPartitionsToTxnPartitionResult,
   type AddPartitionsToTxnRequest,
-} from '@moldau/protocol/generated/add-partitions-to-txn.ts';
-import { newApiVersionsResponse } from '@moldau/protocol/generated/api-versions.ts';
-import { newConsumerGroupHeartbeatResponse } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
+} from '@moldau/protocol/messages/add-partitions-to-txn';
+import { newApiVersionsResponse } from '@moldau/protocol/messages/api-versions';
+import { newConsumerGroupHeartbeatResponse } from '@moldau/protocol/messages/consumer-group-heartbeat';
 import {
   newCreatePartitionsResponse,
   newCreatePartitionsTopicResult,
   type CreatePartitionsRequest,
-} from '@moldau/protocol/generated/create-partitions.ts';
+} from '@moldau/protocol/messages/create-partitions';
 import {
   newCreateTopicsResponse,
   newCreatableTopicResult,
   type CreateTopicsRequest,
-} from '@moldau/protocol/generated/create-topics.ts';
+} from '@moldau/protocol/messages/create-topics';
 import {
   newDeleteGroupsResponse,
   newDeletableGroupResult,
   type DeleteGroupsRequest,
-} from '@moldau/protocol/generated/delete-groups.ts';
+} from '@moldau/protocol/messages/delete-groups';
 import {
   newDeleteRecordsResponse,
   newDeleteRecordsTopicResult,
   newDeleteRecordsPartitionResult,
   type DeleteRecordsRequest,
-} from '@moldau/protocol/generated/delete-records.ts';
+} from '@moldau/protocol/messages/delete-records';
 import {
   newDeleteTopicsResponse,
   newDeletableTopicResult,
   type DeleteTopicsRequest,
-} from '@moldau/protocol/generated/delete-topics.ts';
-import { newDescribeClusterResponse } from '@moldau/protocol/generated/describe-cluster.ts';
+} from '@moldau/protocol/messages/delete-topics';
+import { newDescribeClusterResponse } from '@moldau/protocol/messages/describe-cluster';
 import {
   newDescribeConfigsResponse,
   newDescribeConfigsResult,
   type DescribeConfigsRequest,
-} from '@moldau/protocol/generated/describe-configs.ts';
+} from '@moldau/protocol/messages/describe-configs';
 import {
   newDescribeGroupsResponse,
   newDescribedGroup,
   type DescribeGroupsRequest,
-} from '@moldau/protocol/generated/describe-groups.ts';
-import { newEndTxnResponse } from '@moldau/protocol/generated/end-txn.ts';
+} from '@moldau/protocol/messages/describe-groups';
+import { newEndTxnResponse } from '@moldau/protocol/messages/end-txn';
 import {
   newFetchResponse,
   newFetchableTopicResponse,
   newPartitionData,
   type FetchRequest,
-} from '@moldau/protocol/generated/fetch.ts';
+} from '@moldau/protocol/messages/fetch';
 import {
   newFindCoordinatorResponse,
   newCoordinator,
   type FindCoordinatorRequest,
-} from '@moldau/protocol/generated/find-coordinator.ts';
-import { newHeartbeatResponse } from '@moldau/protocol/generated/heartbeat.ts';
+} from '@moldau/protocol/messages/find-coordinator';
+import { newHeartbeatResponse } from '@moldau/protocol/messages/heartbeat';
 import {
   newIncrementalAlterConfigsResponse,
   newAlterConfigsResourceResponse,
   type IncrementalAlterConfigsRequest,
-} from '@moldau/protocol/generated/incremental-alter-configs.ts';
-import { newInitProducerIdResponse } from '@moldau/protocol/generated/init-producer-id.ts';
-import { newJoinGroupResponse, type JoinGroupRequest } from '@moldau/protocol/generated/join-group.ts';
-import { newLeaveGroupResponse } from '@moldau/protocol/generated/leave-group.ts';
-import { newListGroupsResponse } from '@moldau/protocol/generated/list-groups.ts';
+} from '@moldau/protocol/messages/incremental-alter-configs';
+import { newInitProducerIdResponse } from '@moldau/protocol/messages/init-producer-id';
+import { newJoinGroupResponse, type JoinGroupRequest } from '@moldau/protocol/messages/join-group';
+import { newLeaveGroupResponse } from '@moldau/protocol/messages/leave-group';
+import { newListGroupsResponse } from '@moldau/protocol/messages/list-groups';
 import {
   newListOffsetsResponse,
   newListOffsetsTopicResponse,
   newListOffsetsPartitionResponse,
   type ListOffsetsRequest,
-} from '@moldau/protocol/generated/list-offsets.ts';
+} from '@moldau/protocol/messages/list-offsets';
 import {
   newMetadataResponse,
   newMetadataResponseTopic,
   type MetadataRequest,
-} from '@moldau/protocol/generated/metadata.ts';
+} from '@moldau/protocol/messages/metadata';
 import {
   newOffsetCommitResponse,
   newOffsetCommitResponseTopic,
   newOffsetCommitResponsePartition,
   type OffsetCommitRequest,
-} from '@moldau/protocol/generated/offset-commit.ts';
+} from '@moldau/protocol/messages/offset-commit';
 import {
   newOffsetFetchResponse,
   newOffsetFetchResponseGroup,
   newOffsetFetchResponsePartition,
   newOffsetFetchResponseTopic,
   type OffsetFetchRequest,
-} from '@moldau/protocol/generated/offset-fetch.ts';
+} from '@moldau/protocol/messages/offset-fetch';
 import {
   newOffsetForLeaderEpochResponse,
   newOffsetForLeaderTopicResult,
   newEpochEndOffset,
   type OffsetForLeaderEpochRequest,
-} from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
+} from '@moldau/protocol/messages/offset-for-leader-epoch';
 import {
   newProduceResponse,
   newTopicProduceResponse,
   newPartitionProduceResponse,
   type ProduceRequest,
-} from '@moldau/protocol/generated/produce.ts';
-import { newSyncGroupResponse } from '@moldau/protocol/generated/sync-group.ts';
+} from '@moldau/protocol/messages/produce';
+import { newSyncGroupResponse } from '@moldau/protocol/messages/sync-group';
 import {
   newTxnOffsetCommitResponse,
   newTxnOffsetCommitResponseTopic,
   newTxnOffsetCommitResponsePartition,
   type TxnOffsetCommitRequest,
-} from '@moldau/protocol/generated/txn-offset-commit.ts';
+} from '@moldau/protocol/messages/txn-offset-commit';
 
 const NO_RECORDS = new Uint8Array(0);
 

@@ -1,18 +1,13 @@
 // Each test injects faults, sends requests and checks the outcome of each request.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { testBatch } from '@moldau/broker/test-support/batches.ts';
-import { fetch, produce, readAll } from '@moldau/broker/test-support/requests/topics.ts';
-import {
-  DisconnectedError,
-  SimulatedClient,
-} from '@moldau/broker/test-support/simulation/simulated-client.ts';
-import { ApiKey } from '@moldau/protocol';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { newMetadataRequest, newMetadataRequestTopic } from '@moldau/protocol/generated/metadata.ts';
-import { newProduceRequest, newTopicProduceData } from '@moldau/protocol/generated/produce.ts';
-import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { testBatch } from '@moldau/broker/test-support/storage';
+import { DisconnectedError, fetch, produce, readAll, SimulatedClient } from '@moldau/broker/test-support';
+import { ApiKey, ErrorCode } from '@moldau/protocol';
+import { newMetadataRequest, newMetadataRequestTopic } from '@moldau/protocol/messages/metadata';
+import { newProduceRequest, newTopicProduceData } from '@moldau/protocol/messages/produce';
+import { NodeNetwork } from '@moldau/runtime/node';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { Faults, type ErrorName } from './faults.ts';
 import { startBroker, type TestBroker } from './start-broker.ts';
 

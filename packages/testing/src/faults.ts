@@ -7,14 +7,9 @@
 // Requests between brokers are never affected.
 //
 // Invariant: requests on one connection are handled in order, even if some responses are delayed.
-import {
-  type InterceptedRequest,
-  InvalidRequestError,
-  type RequestInterceptor,
-} from '@moldau/broker/network/dispatcher.ts';
+import { type InterceptedRequest, InvalidRequestError, type RequestInterceptor } from '@moldau/broker';
 import { sleep } from '@moldau/primitives';
-import { ApiKey, type ApiName, uuidEquals, ZERO_UUID } from '@moldau/protocol';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ApiKey, type ApiName, ErrorCode, uuidEquals, ZERO_UUID } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import { createErrorResponse, isRejectable, type RejectableApi } from './error-responses.ts';
 

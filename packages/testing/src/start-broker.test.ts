@@ -1,21 +1,22 @@
 // Tests the broker through wire-protocol requests over a real socket.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { describeTopic, fetch, produce, readAll } from '@moldau/broker/test-support/requests/topics.ts';
-import { testBatch } from '@moldau/broker/test-support/batches.ts';
 import {
   commitOffset,
   committedOffset,
+  describeTopic,
+  DisconnectedError,
+  fetch,
   findCoordinator,
   heartbeat,
   joinAsOnlyMember,
-} from '@moldau/broker/test-support/requests/groups.ts';
-import {
-  DisconnectedError,
+  produce,
+  readAll,
   SimulatedClient,
-} from '@moldau/broker/test-support/simulation/simulated-client.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
+} from '@moldau/broker/test-support';
+import { testBatch } from '@moldau/broker/test-support/storage';
+import { ErrorCode } from '@moldau/protocol';
+import { NodeNetwork } from '@moldau/runtime/node';
 import { startBroker, type TestBroker } from './start-broker.ts';
 
 const network = new NodeNetwork();

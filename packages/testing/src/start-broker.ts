@@ -9,15 +9,14 @@
 // - Acknowledged data survives even a simulated power failure.
 // - `close` releases all resources.
 import assert from 'node:assert/strict';
-import { ensureUser } from '@moldau/broker/process/first-user.ts';
-import { startBrokers, type Broker, type RunningBrokers } from '@moldau/broker';
-import { parseBrokerConfig, type BrokerConfig } from '@moldau/broker/config/broker-config.ts';
-import type { LogLevel } from '@moldau/broker/observability/log-level.ts';
-import { createLogger, type Logger } from '@moldau/broker/observability/logger.ts';
+import { type Broker, ensureUser, type RunningBrokers, startBrokers } from '@moldau/broker';
+import { parseBrokerConfig, type BrokerConfig } from '@moldau/broker/config';
+import type { LogLevel } from '@moldau/broker/log-level';
+import { createLogger, type Logger } from '@moldau/broker/logger';
 import { uuidToString } from '@moldau/protocol';
-import { readUrl } from '@moldau/runtime/node/read-url.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
+import { readUrl } from '@moldau/runtime/node/files';
+import { NodeRandom } from '@moldau/runtime/node';
+import { SimulatedDisk } from '@moldau/runtime/simulated';
 import { createTopic, type NewTopic } from './create-topic.ts';
 import { Faults } from './faults.ts';
 import { createTestSecurity, type TestSecurity, type TestConnection } from './test-security.ts';

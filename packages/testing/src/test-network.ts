@@ -21,7 +21,7 @@ import type {
   Network,
   TlsPeer,
 } from '@moldau/runtime';
-import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
+import { NodeNetwork } from '@moldau/runtime/node';
 
 type Accept = (connection: Connection) => ConnectionHandler | undefined;
 

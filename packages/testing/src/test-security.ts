@@ -1,7 +1,7 @@
 // Secures a test broker with a fresh CA and certificate, an admin user and deny-by-default ACLs. It is the
 // in-memory equivalent of `moldau serve --secure`.
 import { randomBytes } from 'node:crypto';
-import { createCa, issueCertificate } from '@moldau/broker/security/tls/certificate-authority.ts';
+import { createCa, issueCertificate } from '@moldau/broker/certificates';
 
 /** Connection options that can be passed to `connect()` of @moldau/client. */
 export interface TestConnection {

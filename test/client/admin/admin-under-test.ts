@@ -1,7 +1,8 @@
 // The shared fixture of the admin tests: a cluster, a connection to it, and an admin client.
 import { after, before } from 'node:test';
-import { createAdmin, type Admin } from '@moldau/client/admin/admin.ts';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
+import { createAdmin } from '@moldau/client/admin';
+import type { Admin } from '@moldau/client';
+import { openCluster, type OpenCluster } from '@moldau/client/cluster';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 
 export interface AdminUnderTest {

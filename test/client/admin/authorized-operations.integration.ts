@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '@moldau/client';
-import { eventually } from '@moldau/runtime/test-support/poll.ts';
+import { eventually } from '@moldau/runtime/test-support';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { adminUnderTest } from './admin-under-test.ts';
 

@@ -6,8 +6,8 @@ import {
   initProducerIdRequest,
   initProducerIdResponse,
   newInitProducerIdRequest,
-} from '@moldau/protocol/generated/init-producer-id.ts';
-import { eventually, waitUntil } from '@moldau/runtime/test-support/poll.ts';
+} from '@moldau/protocol/messages/init-producer-id';
+import { eventually, waitUntil } from '@moldau/runtime/test-support';
 import { adminUnderTest } from './admin-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 

@@ -6,21 +6,21 @@ import {
   addPartitionsToTxnRequest,
   addPartitionsToTxnResponse,
   newAddPartitionsToTxnRequest,
-} from '@moldau/protocol/generated/add-partitions-to-txn.ts';
+} from '@moldau/protocol/messages/add-partitions-to-txn';
 import {
   initProducerIdRequest,
   initProducerIdResponse,
   newInitProducerIdRequest,
-} from '@moldau/protocol/generated/init-producer-id.ts';
+} from '@moldau/protocol/messages/init-producer-id';
 import {
   newPartitionProduceData,
   newProduceRequest,
   newTopicProduceData,
   produceRequest,
   produceResponse,
-} from '@moldau/protocol/generated/produce.ts';
-import { buildBatch } from '@moldau/protocol/records/index.ts';
-import { eventually } from '@moldau/runtime/test-support/poll.ts';
+} from '@moldau/protocol/messages/produce';
+import { buildBatch } from '@moldau/protocol/records';
+import { eventually } from '@moldau/runtime/test-support';
 import { adminUnderTest } from './admin-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 

@@ -3,8 +3,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { KafkaError } from '@moldau/client/errors/kafka-error.ts';
-import { eventually } from '@moldau/runtime/test-support/poll.ts';
+import { KafkaError } from '@moldau/client';
+import { eventually } from '@moldau/runtime/test-support';
 import { adminUnderTest } from './admin-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 

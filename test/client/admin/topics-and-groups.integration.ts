@@ -6,8 +6,8 @@ import {
   joinGroupRequest,
   joinGroupResponse,
   newJoinGroupRequest,
-} from '@moldau/protocol/generated/join-group.ts';
-import { eventually } from '@moldau/runtime/test-support/poll.ts';
+} from '@moldau/protocol/messages/join-group';
+import { eventually } from '@moldau/runtime/test-support';
 import { adminUnderTest } from './admin-under-test.ts';
 import { highestVersions, skipUnlessSupported } from '../skip-unless-supported.ts';
 

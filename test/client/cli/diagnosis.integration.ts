@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { eventually } from '@moldau/runtime/test-support/poll.ts';
+import { eventually } from '@moldau/runtime/test-support';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { createCli } from './run-cli.ts';
 

@@ -1,27 +1,27 @@
 // Tests request routing to every kind of target on a real cluster, including after disconnects.
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
-import { requestChannel, type RequestContext } from '@moldau/client/diagnostics/channels.ts';
+import { openCluster, type OpenCluster } from '@moldau/client/cluster';
+import { requestChannel, type RequestContext } from '@moldau/client/diagnostics';
 import { KafkaError } from '@moldau/client';
 import {
   createTopicsRequest,
   createTopicsResponse,
   newCreatableTopic,
   newCreateTopicsRequest,
-} from '@moldau/protocol/generated/create-topics.ts';
+} from '@moldau/protocol/messages/create-topics';
 import {
   describeGroupsRequest,
   describeGroupsResponse,
   newDescribeGroupsRequest,
-} from '@moldau/protocol/generated/describe-groups.ts';
+} from '@moldau/protocol/messages/describe-groups';
 import {
   listGroupsRequest,
   listGroupsResponse,
   newListGroupsRequest,
-} from '@moldau/protocol/generated/list-groups.ts';
+} from '@moldau/protocol/messages/list-groups';
 import type { Connection, Dialer } from '@moldau/runtime';
-import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
+import { NodeNetwork } from '@moldau/runtime/node';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { highestVersions } from '../skip-unless-supported.ts';
 

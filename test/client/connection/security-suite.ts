@@ -4,21 +4,21 @@ import assert from 'node:assert/strict';
 import { pbkdf2Sync } from 'node:crypto';
 import { after, before, describe, it, type TestContext } from 'node:test';
 import { connect } from '@moldau/client';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
-import type { ClusterOptions } from '@moldau/client/cluster/cluster-options.ts';
-import { connectionChannel, type ConnectionMessage } from '@moldau/client/diagnostics/channels.ts';
+import { openCluster, type OpenCluster } from '@moldau/client/cluster';
+import type { ClusterOptions } from '@moldau/client/test-support/internals';
+import { connectionChannel, type ConnectionMessage } from '@moldau/client/diagnostics';
 import {
   alterUserScramCredentialsRequest,
   alterUserScramCredentialsResponse,
   newAlterUserScramCredentialsRequest,
   newScramCredentialUpsertion,
-} from '@moldau/protocol/generated/alter-user-scram-credentials.ts';
+} from '@moldau/protocol/messages/alter-user-scram-credentials';
 import {
   findCoordinatorRequest,
   findCoordinatorResponse,
   newFindCoordinatorRequest,
-} from '@moldau/protocol/generated/find-coordinator.ts';
-import { TcpProxy } from '@moldau/runtime/test-support/tcp-proxy.ts';
+} from '@moldau/protocol/messages/find-coordinator';
+import { TcpProxy } from '@moldau/runtime/test-support';
 import { isSkippable } from '../../harness/missing-tool.ts';
 import { selectedBroker } from './secured-broker.ts';
 import { SESSION_MS, type SecuredKafka } from './secured-kafka.ts';

@@ -1,6 +1,6 @@
 // A test issuer of JWTs for OAUTHBEARER.
 import { generateKeyPairSync, sign } from 'node:crypto';
-import type { OauthToken } from '@moldau/client/connection/sasl/sasl-options.ts';
+import type { OauthToken } from '@moldau/client';
 
 export interface TokenIssuer {
   /** The public keys as a JWKS document. */

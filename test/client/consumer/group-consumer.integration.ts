@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 
-import { createConsumer } from '@moldau/client/consumer/consumer.ts';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import { createConsumer } from '@moldau/client/test-support/internals';
+import { waitUntil } from '@moldau/runtime/test-support';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { RawProducer } from './raw-producer.ts';

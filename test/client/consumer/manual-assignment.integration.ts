@@ -3,11 +3,9 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 
-import { createConsumer } from '@moldau/client/consumer/consumer.ts';
-import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
-import type { CommonConsumerOptions } from '@moldau/client/consumer/consumer-options.ts';
-import { topic, type ConsumerRecord, type KafkaError } from '@moldau/client';
-import { string } from '@moldau/client/serde/primitives.ts';
+import { createConsumer } from '@moldau/client/test-support/internals';
+import { type Consumer, type ConsumerRecord, type KafkaError, string, topic } from '@moldau/client';
+import type { CommonConsumerOptions } from '@moldau/client/internal';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { RawProducer } from './raw-producer.ts';

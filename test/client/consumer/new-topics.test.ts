@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import { simulate, type SimulatedCluster } from '@moldau/broker/test-support/simulation/simulated-cluster.ts';
+import { simulate, type SimulatedCluster } from '@moldau/broker/test-support';
 import { connect, type StartPosition, type Kafka } from '@moldau/client';
 
 const COUNT = 40;

@@ -1,29 +1,29 @@
 // Sends handcrafted batches without the producer, so that a test controls codecs, transactions and sizes.
 import assert from 'node:assert/strict';
 
-import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
+import { openCluster, type OpenCluster } from '@moldau/client/cluster';
 import {
   createTopicsRequest,
   createTopicsResponse,
   newCreatableTopic,
   newCreateTopicsRequest,
-} from '@moldau/protocol/generated/create-topics.ts';
+} from '@moldau/protocol/messages/create-topics';
 import {
   newPartitionProduceData,
   newProduceRequest,
   newTopicProduceData,
   produceRequest,
   produceResponse,
-} from '@moldau/protocol/generated/produce.ts';
+} from '@moldau/protocol/messages/produce';
 import {
   deleteRecordsRequest,
   deleteRecordsResponse,
   newDeleteRecordsPartition,
   newDeleteRecordsRequest,
   newDeleteRecordsTopic,
-} from '@moldau/protocol/generated/delete-records.ts';
+} from '@moldau/protocol/messages/delete-records';
 import { isRetriable } from '@moldau/protocol';
-import { buildBatch, type BatchOptions, type NewRecord } from '@moldau/protocol/records/index.ts';
+import { buildBatch, type BatchOptions, type NewRecord } from '@moldau/protocol/records';
 
 const utf8 = new TextEncoder();
 

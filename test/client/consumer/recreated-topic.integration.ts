@@ -5,7 +5,7 @@ import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { connect, type Kafka } from '@moldau/client';
-import { eventually, poll } from '@moldau/runtime/test-support/poll.ts';
+import { eventually, poll } from '@moldau/runtime/test-support';
 
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';

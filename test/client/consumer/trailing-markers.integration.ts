@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 
 import { connect, type Consumer, type Kafka } from '@moldau/client';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import { waitUntil } from '@moldau/runtime/test-support';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 

@@ -4,7 +4,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
+import { freePorts } from '@moldau/runtime/test-support';
 import { BrokerProcess } from '../../harness/broker-process.ts';
 import { KafkaProcess } from '../../harness/kafka-process.ts';
 import { installKafka } from '../../interop/java/tools.ts';

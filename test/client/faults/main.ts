@@ -11,8 +11,8 @@
 // - memory use keeps growing.
 import { inspect, parseArgs } from 'node:util';
 import { connect } from '@moldau/client';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { poll } from '@moldau/runtime/test-support/poll.ts';
+import { SeededRandom } from '@moldau/runtime/simulated';
+import { poll } from '@moldau/runtime/test-support';
 import { FaultyCluster } from './faulty-cluster.ts';
 import { Ledger } from './ledger.ts';
 import { memoryInUse, memoryTrend, mib, type Sample } from './memory-trend.ts';

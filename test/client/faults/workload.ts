@@ -6,7 +6,7 @@ import {
   newAlterPartitionReassignmentsRequest,
   newReassignablePartition,
   newReassignableTopic,
-} from '@moldau/protocol/generated/alter-partition-reassignments.ts';
+} from '@moldau/protocol/messages/alter-partition-reassignments';
 import { decodeValue, encodeValue, type Ledger } from './ledger.ts';
 
 export interface WriterOptions {

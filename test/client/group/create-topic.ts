@@ -1,12 +1,12 @@
 // Creates a topic and waits until it appears in the metadata.
 import assert from 'node:assert/strict';
-import type { Cluster } from '@moldau/client/cluster/cluster.ts';
+import type { Cluster } from '@moldau/client/test-support/internals';
 import {
   createTopicsRequest,
   createTopicsResponse,
   newCreatableTopic,
   newCreateTopicsRequest,
-} from '@moldau/protocol/generated/create-topics.ts';
+} from '@moldau/protocol/messages/create-topics';
 
 export async function createTopic(cluster: Cluster, name: string, partitions: number): Promise<void> {
   const { message } = await cluster.request(

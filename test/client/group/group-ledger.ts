@@ -1,8 +1,8 @@
 // Tracks partition ownership from the rebalance callbacks of the members.
 //
 // A member owns a partition from `assigned` until its `revoke` callback resolves or `lost` is called.
-import type { MembershipHandler, MembershipState } from '@moldau/client/consumer/membership.ts';
-import type { TopicPartition } from '@moldau/client/record.ts';
+import type { MembershipHandler, MembershipState } from '@moldau/client/test-support/internals';
+import type { TopicPartition } from '@moldau/client';
 
 export class GroupLedger {
   readonly owners = new Map<string, string>();

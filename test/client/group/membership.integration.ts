@@ -1,11 +1,11 @@
 // Tests one or two members against a real cluster: group protocols, static membership and commits.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
-import { createMembership, createOffsetStore } from '@moldau/client/consumer/group/group-membership.ts';
-import type { GroupOptions, Membership } from '@moldau/client/consumer/membership.ts';
-import { KafkaError } from '@moldau/client/errors/kafka-error.ts';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import { openCluster, type OpenCluster } from '@moldau/client/cluster';
+import { createMembership, type Membership } from '@moldau/client/internal';
+import { createOffsetStore, type GroupOptions } from '@moldau/client/test-support/internals';
+import { KafkaError } from '@moldau/client';
+import { waitUntil } from '@moldau/runtime/test-support';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { createTopic } from './create-topic.ts';

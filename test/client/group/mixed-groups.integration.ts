@@ -2,10 +2,9 @@
 // every join or leave, each partition must have one owner and the assignment must be balanced.
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
-import { createMembership } from '@moldau/client/consumer/group/group-membership.ts';
-import type { Membership } from '@moldau/client/consumer/membership.ts';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import { openCluster, type OpenCluster } from '@moldau/client/cluster';
+import { createMembership, type Membership } from '@moldau/client/internal';
+import { waitUntil } from '@moldau/runtime/test-support';
 import { isSkippable } from '../../harness/missing-tool.ts';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { createTopic } from './create-topic.ts';
@@ -149,8 +148,7 @@ describe('groups with third-party members', { concurrency: 4 }, () => {
   test('java, consumer protocol (KIP-848)', async (t) => {
     const version = await cluster.version(
       'any',
-      (await import('@moldau/client/consumer/group/consumer-protocol/running-consumer-protocol-member.ts'))
-        .CONSUMER_GROUP_HEARTBEAT,
+      (await import('@moldau/client/test-support/internals')).CONSUMER_GROUP_HEARTBEAT,
     );
     if (version === undefined || cluster.feature('group.version') < 1) {
       t.skip('these brokers do not support the consumer protocol');

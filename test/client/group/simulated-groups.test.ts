@@ -5,17 +5,12 @@
 //   GROUP_SEEDS=1000 node --test test/client/group/simulated-groups.test.ts     runs more seeds
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import {
-  BROKER_HOST,
-  simulate,
-  type SimulatedCluster,
-} from '@moldau/broker/test-support/simulation/simulated-cluster.ts';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
-import { createMembership } from '@moldau/client/consumer/group/group-membership.ts';
-import type { GroupOptions, Membership } from '@moldau/client/consumer/membership.ts';
-import type { TopicPartition } from '@moldau/client/record.ts';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import type { SimulatedProcessClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { BROKER_HOST, simulate, type SimulatedCluster } from '@moldau/broker/test-support';
+import { openCluster, type OpenCluster } from '@moldau/client/cluster';
+import { createMembership, type Membership } from '@moldau/client/internal';
+import type { GroupOptions } from '@moldau/client/test-support/internals';
+import type { TopicPartition } from '@moldau/client';
+import type { SeededRandom, SimulatedProcessClock } from '@moldau/runtime/simulated';
 import { createTopic } from './create-topic.ts';
 import { GroupLedger } from './group-ledger.ts';
 

@@ -1,7 +1,7 @@
 // Runs a group member from a third-party client in its own process, and parses its assignment from its
 // output.
 import { join } from 'node:path';
-import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
+import { ProgramProcess } from '@moldau/runtime/test-support';
 import { JavaPrograms } from '../../crash/java-programs.ts';
 import { requireCommand } from '../../harness/missing-tool.ts';
 

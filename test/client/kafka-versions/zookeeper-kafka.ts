@@ -1,8 +1,7 @@
 // Runs a single-node Kafka and its ZooKeeper as two processes on free ports.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
-import type { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
+import { freePort, type ProgramProcess } from '@moldau/runtime/test-support';
 import { startJavaServer, type KafkaInstallation, NODE_CONFIGS } from '../../harness/kafka-process.ts';
 
 const JVM = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Dorg.slf4j.simpleLogger.defaultLogLevel=error'];

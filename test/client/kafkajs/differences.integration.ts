@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-import { processChannel, type ProcessContext } from '@moldau/client/diagnostics/channels.ts';
+import { processChannel, type ProcessContext } from '@moldau/client/diagnostics';
 import * as ours from '@moldau/kafkajs';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 
 import { Kafka, logLevel, type Consumer } from '@moldau/kafkajs';
 import { startBroker } from '@moldau/testing';
-import { eventually } from '@moldau/runtime/test-support/poll.ts';
+import { eventually } from '@moldau/runtime/test-support';
 
 /**
  * Runs `first` with the first consumer of a new group, then checks that the next consumer receives the

@@ -2,8 +2,8 @@
 // buffer memory must be released.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { openCluster } from '@moldau/client/cluster/open-cluster.ts';
-import { createProducer } from '@moldau/client/producer/producer.ts';
+import { openCluster } from '@moldau/client/cluster';
+import { createProducer } from '@moldau/client/test-support/internals';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { DisconnectingNetwork } from '../transactions/disconnecting-network.ts';
 import { createTopic, storedRecords } from './stored-records.ts';

@@ -5,7 +5,7 @@ import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { connect } from '@moldau/client';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
+import { NodeClock } from '@moldau/runtime/node';
 import type { Timer } from '@moldau/runtime';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';

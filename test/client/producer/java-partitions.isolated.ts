@@ -3,8 +3,9 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { test } from 'node:test';
-import { murmur2, partitionForKey } from '@moldau/client/producer/partitioner.ts';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { murmur2 } from '@moldau/client';
+import { partitionForKey } from '@moldau/client/test-support/internals';
+import { SeededRandom } from '@moldau/runtime/simulated';
 import { installKafka } from '../../interop/java/tools.ts';
 import { isSkippable } from '../../harness/missing-tool.ts';
 

@@ -3,13 +3,11 @@ import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { after, before, describe, it } from 'node:test';
-import { type KafkaError, topic } from '@moldau/client';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
-import { sendChannel } from '@moldau/client/diagnostics/channels.ts';
-import { partitionForKey } from '@moldau/client/producer/partitioner.ts';
-import { createProducer } from '@moldau/client/producer/producer.ts';
-import { string } from '@moldau/client/serde/primitives.ts';
-import { eventually } from '@moldau/runtime/test-support/poll.ts';
+import { type KafkaError, string, topic } from '@moldau/client';
+import { openCluster, type OpenCluster } from '@moldau/client/cluster';
+import { sendChannel } from '@moldau/client/diagnostics';
+import { createProducer, partitionForKey } from '@moldau/client/test-support/internals';
+import { eventually } from '@moldau/runtime/test-support';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { createTopic, storedRecords } from './stored-records.ts';
 

@@ -1,27 +1,27 @@
 // Reads a partition with plain Fetch requests, so that the producer tests do not depend on the consumer.
 import assert from 'node:assert/strict';
-import type { OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
+import type { OpenCluster } from '@moldau/client/cluster';
 import {
   createTopicsRequest,
   createTopicsResponse,
   newCreatableTopic,
   newCreatableTopicConfig,
   newCreateTopicsRequest,
-} from '@moldau/protocol/generated/create-topics.ts';
+} from '@moldau/protocol/messages/create-topics';
 import {
   fetchRequest,
   fetchResponse,
   newFetchPartition,
   newFetchRequest,
   newFetchTopic,
-} from '@moldau/protocol/generated/fetch.ts';
-import { concatRecords } from '@moldau/protocol/records/record-buffers.ts';
+} from '@moldau/protocol/messages/fetch';
 import {
   batchCodecId,
   batchSizeInBytes,
+  concatRecords,
   openBatch,
   type RecordHeader,
-} from '@moldau/protocol/records/index.ts';
+} from '@moldau/protocol/records';
 
 export interface StoredRecord {
   readonly offset: number;

@@ -3,16 +3,19 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { topic as topicOf, type ConsumerRecord } from '@moldau/client';
-import { createAdmin } from '@moldau/client/admin/admin.ts';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
-import { createConsumer } from '@moldau/client/consumer/consumer.ts';
-import { createMembership } from '@moldau/client/consumer/group/group-membership.ts';
-import { deadLetter } from '@moldau/client/consumer/run/dead-letter.ts';
-import { createProducer, type Producer } from '@moldau/client/producer/producer.ts';
-import { json } from '@moldau/client/serde/json.ts';
-import { string } from '@moldau/client/serde/primitives.ts';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import {
+  type ConsumerRecord,
+  deadLetter,
+  json,
+  type Producer,
+  string,
+  topic as topicOf,
+} from '@moldau/client';
+import { createAdmin } from '@moldau/client/admin';
+import { openCluster, type OpenCluster } from '@moldau/client/cluster';
+import { createConsumer, createProducer } from '@moldau/client/test-support/internals';
+import { createMembership } from '@moldau/client/internal';
+import { waitUntil } from '@moldau/runtime/test-support';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 
 let testCluster: ClusterUnderTest;

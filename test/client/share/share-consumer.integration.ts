@@ -2,15 +2,15 @@
 
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { type Admin, createAdmin } from '@moldau/client/admin/admin.ts';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
-import { createProducer, type Producer } from '@moldau/client/producer/producer.ts';
-import { bytes, string } from '@moldau/client/serde/primitives.ts';
-import { nullable } from '@moldau/client/serde/serde.ts';
-import { createShareConsumer } from '@moldau/client/share/share-consumer.ts';
-import type { AcknowledgeResult } from '@moldau/client/share/share-options.ts';
-import { topic, type Topic } from '@moldau/client/topic.ts';
-import { eventually } from '@moldau/runtime/test-support/poll.ts';
+import { type Admin, bytes, nullable, type Producer, string, topic, type Topic } from '@moldau/client';
+import { createAdmin } from '@moldau/client/admin';
+import { openCluster, type OpenCluster } from '@moldau/client/cluster';
+import {
+  type AcknowledgeResult,
+  createProducer,
+  createShareConsumer,
+} from '@moldau/client/test-support/internals';
+import { eventually } from '@moldau/runtime/test-support';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 
 let testCluster: ClusterUnderTest;

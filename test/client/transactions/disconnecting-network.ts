@@ -2,7 +2,7 @@
 // unknown.
 
 import type { Connection, ConnectionHandler, Network } from '@moldau/runtime';
-import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
+import { NodeNetwork } from '@moldau/runtime/node';
 
 export class DisconnectingNetwork implements Network {
   readonly #inner: Network = new NodeNetwork();

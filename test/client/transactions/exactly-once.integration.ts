@@ -3,17 +3,18 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { createAdmin } from '@moldau/client/admin/admin.ts';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
-import { createConsumer } from '@moldau/client/consumer/consumer.ts';
-import { createMembership } from '@moldau/client/consumer/group/group-membership.ts';
-import { exactlyOnce } from '@moldau/client/exactly-once/exactly-once.ts';
-import { createProducer } from '@moldau/client/producer/producer.ts';
-import { createTransactionalProducer } from '@moldau/client/producer/transaction/transactional-producer.ts';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import { createAdmin } from '@moldau/client/admin';
+import { openCluster, type OpenCluster } from '@moldau/client/cluster';
+import {
+  createConsumer,
+  createProducer,
+  createTransactionalProducer,
+  exactlyOnce,
+} from '@moldau/client/test-support/internals';
+import { createMembership } from '@moldau/client/internal';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
+import { SeededRandom } from '@moldau/runtime/simulated';
+import { waitUntil } from '@moldau/runtime/test-support';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { skipUnlessSupported } from '../skip-unless-supported.ts';
 import { DisconnectingNetwork } from './disconnecting-network.ts';

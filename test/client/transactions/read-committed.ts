@@ -1,8 +1,7 @@
 // Reads a topic as a read_committed consumer.
 
-import type { Cluster } from '@moldau/client/cluster/cluster.ts';
-import { createConsumer } from '@moldau/client/consumer/consumer.ts';
-import { createMembership } from '@moldau/client/consumer/group/group-membership.ts';
+import { type Cluster, createConsumer } from '@moldau/client/test-support/internals';
+import { createMembership } from '@moldau/client/internal';
 
 /**
  * Returns the values of all committed records as sorted strings. Waits for in-flight transaction markers

@@ -2,15 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { KafkaError } from '@moldau/client';
-import { createAdmin } from '@moldau/client/admin/admin.ts';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
-import {
-  createTransactionalProducer,
-  type Transaction,
-  type TransactionalProducer,
-} from '@moldau/client/producer/transaction/transactional-producer.ts';
-import { eventually } from '@moldau/runtime/test-support/poll.ts';
+import { KafkaError, type Transaction, type TransactionalProducer } from '@moldau/client';
+import { createAdmin } from '@moldau/client/admin';
+import { openCluster, type OpenCluster } from '@moldau/client/cluster';
+import { createTransactionalProducer } from '@moldau/client/test-support/internals';
+import { eventually } from '@moldau/runtime/test-support';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { highestVersions, skipUnlessSupported } from '../skip-unless-supported.ts';
 import { readCommitted } from './read-committed.ts';

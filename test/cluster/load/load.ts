@@ -2,7 +2,7 @@
 // forwards their reports.
 import { createWriteStream, type WriteStream } from 'node:fs';
 import { join } from 'node:path';
-import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
+import { ProgramProcess } from '@moldau/runtime/test-support';
 import { JavaPrograms } from '../../crash/java-programs.ts';
 import { installConfluentKafka } from '../../interop/clients/libraries.ts';
 import { ChangeNotifier, until } from '../../harness/wait.ts';

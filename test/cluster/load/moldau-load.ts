@@ -4,7 +4,7 @@
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Transaction } from '@moldau/client';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { SeededRandom } from '@moldau/runtime/simulated';
 
 const MAX_IN_FLIGHT = 2000;
 const MAX_TRANSACTION = 20;

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
+import { freePort } from '@moldau/runtime/test-support';
 import { MissingToolError } from '../../harness/missing-tool.ts';
 import { type Deployment, numberedValues, type OperationsCase, until } from './deployment.ts';
 

@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
-import { CLEAN_EXIT } from '@moldau/runtime/test-support/program-process.ts';
+import { CLEAN_EXIT } from '@moldau/runtime/test-support';
 import { cacheDirectory } from '../../harness/install-cache.ts';
 import { startMoldau } from '../../harness/broker-under-test.ts';
 import {

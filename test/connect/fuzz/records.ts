@@ -1,17 +1,20 @@
 // Generates the input of the fuzz suite: valid records of random schemas, mutations of them, and known
 // attacks.
-import { trustedAccess } from '@moldau/connect/connector-access.ts';
-import type { Converter } from '@moldau/connect/converters/converter.ts';
-import type { Data, DataSchema } from '@moldau/connect/data/schema.ts';
-import { planConnectors } from '@moldau/connect/connector-plan.ts';
+import {
+  type Converter,
+  type Data,
+  planConnectors,
+  trustedAccess,
+} from '@moldau/connect/test-support/internals';
+import type { DataSchema } from '@moldau/connect';
 import {
   jsonArbitrary,
   structSchemaArbitrary,
+  type TestRegistry,
   valueArbitrary,
-} from '@moldau/connect/test-support/data-samples.ts';
-import type { TestRegistry } from '@moldau/connect/test-support/test-registry.ts';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+} from '@moldau/connect/test-support';
+import { NodeClock } from '@moldau/runtime/node';
+import { SeededRandom } from '@moldau/runtime/simulated';
 import fc from 'fast-check';
 
 export const INPUTS = ['json', 'envelope', 'avro', 'protobuf'] as const;

@@ -2,9 +2,8 @@
 //
 // Invariants: the cases depend only on the seed and the count. Kafka's data model can hold every input value.
 
-import { JavaDateFormat } from '@moldau/connect/data/java-date-format.ts';
-import { toPayload } from '@moldau/connect/data/payload.ts';
-import { type Data, type DataSchema, isPlainObject } from '@moldau/connect/data/schema.ts';
+import { type Data, isPlainObject, JavaDateFormat, toPayload } from '@moldau/connect/test-support/internals';
+import type { DataSchema } from '@moldau/connect';
 import {
   BOUNDARY_VALUES,
   fieldNameArbitrary,
@@ -13,7 +12,7 @@ import {
   schemaArbitrary,
   structSchemaArbitrary,
   valueArbitrary,
-} from '@moldau/connect/test-support/data-samples.ts';
+} from '@moldau/connect/test-support';
 import fc from 'fast-check';
 import { toNotation } from './notation.ts';
 

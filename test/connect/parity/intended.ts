@@ -3,10 +3,14 @@
 //
 // Invariants: a rule checks the input or both results, so that it does not hide other differences.
 
-import { getDefault } from '@moldau/connect/data/conform.ts';
-import { canonicalDigits, ExactNumber, isNumeric } from '@moldau/connect/data/exact-number.ts';
-import { isTime, getTemporalType } from '@moldau/connect/data/logical-type.ts';
-import { type DataSchema, getField } from '@moldau/connect/data/schema.ts';
+import {
+  canonicalDigits,
+  getDefault,
+  getTemporalType,
+  isNumeric,
+  isTime,
+} from '@moldau/connect/test-support/internals';
+import { type DataSchema, ExactNumber, getField } from '@moldau/connect';
 import { type Case, JSON_CONVERTER, STRING_CONVERTER } from './cases.ts';
 import type { Difference } from './notation.ts';
 import { caseText } from './results.ts';

@@ -10,8 +10,8 @@ import {
   isIntegerLiteral,
   isNumeric,
   shortestFloat32,
-} from '@moldau/connect/data/exact-number.ts';
-import { type DataSchema, DECIMAL } from '@moldau/connect/data/schema.ts';
+} from '@moldau/connect/test-support/internals';
+import { type DataSchema, DECIMAL } from '@moldau/connect';
 
 const floatText = (value: number): string => (Object.is(value, -0) ? '-0' : String(value));
 

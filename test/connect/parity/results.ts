@@ -3,12 +3,9 @@
 // Invariants: only a DataError is treated as a rejected record. Any other error from Moldau aborts the suite.
 
 import assert from 'node:assert/strict';
-import { envelopeSchemaText } from '@moldau/connect/converters/json-converter.ts';
-import { DataError } from '@moldau/connect/data/data-error.ts';
-import { parseJson } from '@moldau/connect/data/json.ts';
-import type { Data } from '@moldau/connect/data/schema.ts';
-import { openConverter } from '@moldau/connect/test-support/open-converter.ts';
-import { planTransforms } from '@moldau/connect/transforms/transform-chain.ts';
+import { type Data, envelopeSchemaText, planTransforms } from '@moldau/connect/test-support/internals';
+import { DataError, parseJson } from '@moldau/connect';
+import { openConverter } from '@moldau/connect/test-support';
 import type { JavaPrograms } from '../../crash/java-programs.ts';
 import { type Case, JSON_CONVERTER } from './cases.ts';
 import { normalize, toNotation } from './notation.ts';

@@ -1,6 +1,6 @@
 // Resets connections during a request, immediately after it, or while responses are in flight. The broker
 // must release all their resources.
-import { poll } from '@moldau/runtime/test-support/poll.ts';
+import { poll } from '@moldau/runtime/test-support';
 import { Connection } from '../connection.ts';
 import type { Attack, AttackHarness } from '../harness.ts';
 import { plausibleRequest } from '../plausible-requests.ts';

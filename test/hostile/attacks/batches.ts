@@ -1,21 +1,20 @@
 // Sends record batches whose header contradicts their records, and decompression bombs. Any batch that the
 // broker accepts must leave the partition readable from start to end.
-import { codecId, type CodecName } from '@moldau/protocol/compression/codec.ts';
-import { compress } from '@moldau/protocol/compression/compression.ts';
+import { codecId, type CodecName, compress } from '@moldau/protocol/compression';
 import {
   fetchRequest,
   fetchResponse,
   newFetchPartition,
   newFetchRequest,
   newFetchTopic,
-} from '@moldau/protocol/generated/fetch.ts';
+} from '@moldau/protocol/messages/fetch';
 import {
   batchPositions,
   buildBatch,
   readRecords,
   RECORD_BATCH_OVERHEAD,
   writeBatchHeader,
-} from '@moldau/protocol/records/index.ts';
+} from '@moldau/protocol/records';
 import { WireClient } from '../../harness/wire-client.ts';
 import { createTopic, produceBatch } from '../fixture.ts';
 import type { Attack, AttackHarness, CaseLabel } from '../harness.ts';

@@ -5,8 +5,8 @@ import {
   newFetchPartition,
   newFetchRequest,
   newFetchTopic,
-} from '@moldau/protocol/generated/fetch.ts';
-import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
+} from '@moldau/protocol/messages/fetch';
+import { encodeRequestFrame } from '@moldau/protocol/request-frame';
 import { Connection } from '../connection.ts';
 import { readResponse } from '../exchange.ts';
 import { fillTopic } from '../fixture.ts';

@@ -1,6 +1,6 @@
 // Unauthenticated clients on the SASL listener: connections that stall at different points of the exchange,
 // and a flood of wrong passwords.
-import { AUTHENTICATION_TIMEOUT_MS } from '@moldau/broker/network/client-session.ts';
+import { AUTHENTICATION_TIMEOUT_MS } from '@moldau/broker/test-support/internals';
 import { Connection } from '../connection.ts';
 import type { Attack, AttackHarness } from '../harness.ts';
 import { authenticateFrame, handshakeFrame } from '../sasl-frames.ts';

@@ -1,7 +1,6 @@
 // Sends extreme values in every non-array field of every API version: minimum and maximum numbers, and
 // strings and bytes of boundary lengths. Each request must get a response, which may be an error.
-import type { FieldSchema, PrimitiveName } from '../../../packages/protocol/gen/schema.ts';
-import type { Value } from '../../../packages/protocol/test-support/interpreter.ts';
+import type { FieldSchema, PrimitiveName, Value } from '@moldau/protocol/test-support';
 import type { ApiCodecs } from '../../fuzz/random-request.ts';
 import { Connection } from '../connection.ts';
 import { exchange } from '../exchange.ts';

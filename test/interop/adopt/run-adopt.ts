@@ -13,7 +13,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { CLEAN_EXIT } from '@moldau/runtime/test-support/program-process.ts';
+import { CLEAN_EXIT } from '@moldau/runtime/test-support';
 import { startMoldau } from '../../harness/broker-under-test.ts';
 import { cacheDirectory, installOnce, root } from '../../harness/install-cache.ts';
 import { requireCommand } from '../../harness/missing-tool.ts';

@@ -1,5 +1,5 @@
 // A running agent. Matches responses to operations and collects the consumer's events.
-import { ProgramProcess } from '@moldau/runtime/test-support/program-process.ts';
+import { ProgramProcess } from '@moldau/runtime/test-support';
 import { ChangeNotifier, DeadlineError, DEFAULT_TIMEOUT_MS, until } from '../../harness/wait.ts';
 import { ReceivedRecords } from '../client.ts';
 import type { AgentResponse, AgentEvent, AgentOperations } from './agent-messages.ts';

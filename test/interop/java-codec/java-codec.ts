@@ -13,11 +13,12 @@ import { spawn } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import {
-  loadGeneratedCodecs,
   type CodecUnderTest,
-} from '../../../packages/protocol/test-support/generated-codecs.ts';
-import { randomBelow, randomMessage } from '../../../packages/protocol/test-support/random-message.ts';
-import { Reader, Writer } from '../../../packages/protocol/src/index.ts';
+  loadGeneratedCodecs,
+  randomBelow,
+  randomMessage,
+} from '@moldau/protocol/test-support';
+import { Reader, Writer } from '@moldau/protocol';
 import { cacheDirectory, installOnce, nameForPom } from '../../harness/install-cache.ts';
 import { requireCommand } from '../../harness/missing-tool.ts';
 import { runCommand } from '../../harness/run-command.ts';

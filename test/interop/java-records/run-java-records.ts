@@ -11,12 +11,17 @@
 
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { CODEC_NAMES } from '@moldau/protocol/compression/codec.ts';
-import { dumpBatch, dumpRecord } from '@moldau/protocol/records/batch-dump.ts';
-import { batchNextOffset, batchRecordCount } from '@moldau/protocol/records/batch-header.ts';
-import { checkBatch } from '@moldau/protocol/records/check-batch.ts';
-import { buildEndTransactionBatch } from '@moldau/protocol/records/control-record.ts';
-import { type BatchOptions, buildBatch, type NewRecord } from '@moldau/protocol/records/record-writer.ts';
+import { CODEC_NAMES } from '@moldau/protocol/compression';
+import { dumpBatch, dumpRecord } from '@moldau/protocol/test-support';
+import {
+  batchNextOffset,
+  type BatchOptions,
+  batchRecordCount,
+  buildBatch,
+  buildEndTransactionBatch,
+  checkBatch,
+  type NewRecord,
+} from '@moldau/protocol/records';
 import fc from 'fast-check';
 import { cacheDirectory, installOnce } from '../../harness/install-cache.ts';
 import { requireCommand } from '../../harness/missing-tool.ts';

@@ -9,17 +9,10 @@
 // must have no effect in any round, unless a cluster permission covers it.
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { ensureInternalTopic } from '@moldau/broker/api/auto-create-topic.ts';
-import type { BrokerContext } from '@moldau/broker/api/context.ts';
-import {
-  AclOperation,
-  PatternType,
-  PermissionType,
-  ResourceType,
-} from '@moldau/broker/metadata/image/acl-binding.ts';
-import { testBatch } from '@moldau/broker/test-support/batches.ts';
-import { createTopic, produce } from '@moldau/broker/test-support/requests/topics.ts';
-import { simulate, type SimulatedCluster } from '@moldau/broker/test-support/simulation/simulated-cluster.ts';
+import { type BrokerContext, ensureInternalTopic } from '@moldau/broker/test-support/internals';
+import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau/broker/acls';
+import { testBatch } from '@moldau/broker/test-support/storage';
+import { createTopic, produce, simulate, type SimulatedCluster } from '@moldau/broker/test-support';
 import { requestByName } from '../request-by-name.ts';
 import { PREFIX, ROUNDS, type Acl } from './rounds.ts';
 

@@ -5,7 +5,7 @@
 // explains how to start Kafka.
 import { parseArgs } from 'node:util';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { StructValue } from '../../../packages/protocol/test-support/interpreter.ts';
+import type { StructValue } from '@moldau/protocol/test-support';
 import { WireClient } from '../../harness/wire-client.ts';
 import { requestByName } from '../request-by-name.ts';
 import { writeResponses } from '../recorded-responses.ts';

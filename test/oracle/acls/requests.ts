@@ -6,7 +6,7 @@
 // - Even if it is allowed, a request changes nothing that shows in a later response. Requests therefore use
 //   validateOnly, unknown members and the like.
 // - The API, version and variant form the request's key in kafka-responses.txt.
-import { testBatch } from '@moldau/broker/test-support/batches.ts';
+import { testBatch } from '@moldau/broker/test-support/storage';
 
 /** Server-specific IDs that the requests need. */
 export interface ServerIds {

@@ -2,9 +2,8 @@
 // granted alone and denied alone.
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { allApis } from '@moldau/broker/api/all-apis.ts';
-import type { SimulatedClient } from '@moldau/broker/test-support/simulation/simulated-client.ts';
-import { simulate, type SimulatedCluster } from '@moldau/broker/test-support/simulation/simulated-cluster.ts';
+import { allApis } from '@moldau/broker/test-support/internals';
+import { simulate, type SimulatedClient, type SimulatedCluster } from '@moldau/broker/test-support';
 import { requestByName, requestCodec } from '../request-by-name.ts';
 import { differences, readResponses, type RecordedResponses } from '../recorded-responses.ts';
 import { INTENDED } from './intended.ts';

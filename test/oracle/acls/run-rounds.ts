@@ -7,9 +7,9 @@
 // The administrator and the client are both `User:ANONYMOUS` and differ only by source address. The
 // comparison therefore needs no authentication.
 import assert from 'node:assert/strict';
-import { PermissionType, ResourceType } from '@moldau/broker/metadata/image/acl-binding.ts';
-import type { StructValue } from '../../../packages/protocol/test-support/interpreter.ts';
-import { uuidToString } from '@moldau/protocol/uuid.ts';
+import { PermissionType, ResourceType } from '@moldau/broker/acls';
+import type { StructValue } from '@moldau/protocol/test-support';
+import { uuidToString } from '@moldau/protocol';
 import { normalizedFields } from '../compare.ts';
 import type { RecordedResponses } from '../recorded-responses.ts';
 import { list } from '../steps/requests.ts';

@@ -4,22 +4,27 @@
 //
 // The attempt names and field names are keys in kafka-responses.txt.
 import { pbkdf2Sync } from 'node:crypto';
-import { authenticate, computeScramProof, handshake } from '@moldau/broker/test-support/requests/sasl.ts';
-import { type RequestSender, sendRequest } from '@moldau/broker/test-support/requests/send-request.ts';
+import {
+  authenticate,
+  computeScramProof,
+  handshake,
+  type RequestSender,
+  sendRequest,
+} from '@moldau/broker/test-support';
 import {
   alterUserScramCredentialsRequest,
   alterUserScramCredentialsResponse,
-} from '@moldau/protocol/generated/alter-user-scram-credentials.ts';
+} from '@moldau/protocol/messages/alter-user-scram-credentials';
 import {
   createDelegationTokenRequest,
   createDelegationTokenResponse,
-} from '@moldau/protocol/generated/create-delegation-token.ts';
-import { errorName } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/create-delegation-token';
+import { errorName } from '@moldau/protocol';
 import {
   expireDelegationTokenRequest,
   expireDelegationTokenResponse,
-} from '@moldau/protocol/generated/expire-delegation-token.ts';
-import { metadataRequest, metadataResponse } from '@moldau/protocol/generated/metadata.ts';
+} from '@moldau/protocol/messages/expire-delegation-token';
+import { metadataRequest, metadataResponse } from '@moldau/protocol/messages/metadata';
 import { createTokenIssuer } from '../../client/connection/token-issuer.ts';
 import type { RecordedResponses } from '../recorded-responses.ts';
 import type { SecuredServer } from '../secured-server.ts';

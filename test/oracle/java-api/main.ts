@@ -4,7 +4,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
+import { freePort } from '@moldau/runtime/test-support';
 import { BrokerProcess } from '../../harness/broker-process.ts';
 import { JavaPrograms } from '../../crash/java-programs.ts';
 import { KafkaProcess, NODE_CONFIGS } from '../../harness/kafka-process.ts';

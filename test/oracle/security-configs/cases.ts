@@ -1,8 +1,10 @@
 // Inputs on which Moldau must agree with Kafka: JAAS configs, principal mapping rules and certificate
 // subjects.
-import { readSubject } from '@moldau/broker/security/tls/distinguished-name.ts';
-import { compilePrincipalMapping } from '@moldau/broker/security/tls/principal-mapping.ts';
-import { parseJaasOptions } from '@moldau/broker/config/sasl-config.ts';
+import {
+  compilePrincipalMapping,
+  parseJaasOptions,
+  readSubject,
+} from '@moldau/broker/test-support/internals';
 
 export type Case = readonly [kind: 'jaas' | 'mapping' | 'subject', ...args: string[]];
 

@@ -4,7 +4,7 @@
 // authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer and
 // allow.everyone.if.no.acl.found=true. The steps delete all ACLs afterwards, because other steps use the same
 // Kafka.
-import type { StructValue } from '../../../packages/protocol/test-support/interpreter.ts';
+import type { StructValue } from '@moldau/protocol/test-support';
 import type { RunState, Step } from '../step.ts';
 import { list } from './requests.ts';
 

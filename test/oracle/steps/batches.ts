@@ -8,10 +8,11 @@ import {
   BATCH_MAX_TIMESTAMP_AT,
   BATCH_RECORD_COUNT_AT,
   batchComputedCrc,
+  type BatchOptions,
+  buildBatch,
   RECORD_BATCH_OVERHEAD,
-} from '@moldau/protocol/records/batch-header.ts';
-import { CODEC_NAMES, type CodecName } from '@moldau/protocol/compression/codec.ts';
-import { buildBatch, type BatchOptions } from '@moldau/protocol/records/record-writer.ts';
+} from '@moldau/protocol/records';
+import { CODEC_NAMES, type CodecName } from '@moldau/protocol/compression';
 import type { RunState, Step } from '../step.ts';
 
 const PRODUCE_BY_NAME = 12;

@@ -1,6 +1,6 @@
 // Steps that describe, upgrade and downgrade features. Every downgrade is reverted, because other tests use
 // the same Kafka.
-import type { StructValue } from '../../../packages/protocol/test-support/interpreter.ts';
+import type { StructValue } from '@moldau/protocol/test-support';
 import type { Step } from '../step.ts';
 
 const UPGRADE = 1;

@@ -1,7 +1,7 @@
 // Steps for the requests, versions and configs that Kafka 4.4 added. Streams groups are in streams-groups.ts.
-import type { CodecName } from '@moldau/protocol/compression/codec.ts';
-import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
-import type { StructValue } from '../../../packages/protocol/test-support/interpreter.ts';
+import type { CodecName } from '@moldau/protocol/compression';
+import { buildBatch } from '@moldau/protocol/records';
+import type { StructValue } from '@moldau/protocol/test-support';
 import type { RunState, Step } from '../step.ts';
 import { alter, GROUP } from './requests.ts';
 

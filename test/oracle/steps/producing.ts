@@ -1,5 +1,5 @@
 // Steps for Produce, including idempotent producers.
-import { BATCH_CRC_AT } from '@moldau/protocol/records/batch-header.ts';
+import { BATCH_CRC_AT } from '@moldau/protocol/records';
 import type { RunState, Step } from '../step.ts';
 import {
   INIT_PRODUCER_ID_VERSION,

@@ -1,5 +1,5 @@
 // Steps for DescribeQuorum and UnregisterBroker.
-import type { StructValue } from '../../../packages/protocol/test-support/interpreter.ts';
+import type { StructValue } from '@moldau/protocol/test-support';
 import type { Step } from '../step.ts';
 import { list, topic } from './requests.ts';
 

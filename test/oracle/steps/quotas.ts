@@ -1,6 +1,6 @@
 // Steps for client quotas. Entity names are unique to the run, and all quotas are removed at the end, because
 // other tests use the same Kafka.
-import type { StructValue } from '../../../packages/protocol/test-support/interpreter.ts';
+import type { StructValue } from '@moldau/protocol/test-support';
 import type { RunState, Step } from '../step.ts';
 
 const EXACT = 0;

@@ -1,6 +1,6 @@
 // Builders and constants shared by the steps.
-import { buildBatch, type BatchOptions } from '@moldau/protocol/records/record-writer.ts';
-import type { StructValue } from '../../../packages/protocol/test-support/interpreter.ts';
+import { buildBatch, type BatchOptions } from '@moldau/protocol/records';
+import type { StructValue } from '@moldau/protocol/test-support';
 import type { RunState, Step } from '../step.ts';
 
 export const TOPIC = 2;

@@ -1,6 +1,6 @@
 // Steps for the share coordinator's inter-broker APIs (KIP-932), which initialize, write, read and delete
 // share partition state.
-import { uuidToString } from '@moldau/protocol/uuid.ts';
+import { uuidToString } from '@moldau/protocol';
 import type { RunState, Step } from '../step.ts';
 import { create, group, list, UNKNOWN_TOPIC_ID } from './requests.ts';
 import { shareTopic } from './share-records.ts';

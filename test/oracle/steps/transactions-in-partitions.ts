@@ -1,7 +1,7 @@
 // Steps for transactions on a partition: batch verification, markers from the coordinator and from
 // WriteTxnMarkers, and what read_committed consumers see.
-import type { StructValue } from '../../../packages/protocol/test-support/interpreter.ts';
-import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
+import type { StructValue } from '@moldau/protocol/test-support';
+import { buildBatch } from '@moldau/protocol/records';
 import type { RunState, Step } from '../step.ts';
 
 /**

@@ -1,6 +1,6 @@
 // Steps for the transaction coordinator: epoch assignment, fencing, rejections, and describing and listing
 // transactions.
-import type { StructValue } from '../../../packages/protocol/test-support/interpreter.ts';
+import type { StructValue } from '@moldau/protocol/test-support';
 import type { RunState, Step } from '../step.ts';
 
 const ID_PREFIX = 'oracle-coordinated';

@@ -4,9 +4,13 @@
 //
 // The request, token and principal names are keys in kafka-responses.txt.
 import assert from 'node:assert/strict';
-import { authenticate, authenticateWithScram, handshake } from '@moldau/broker/test-support/requests/sasl.ts';
-import type { RequestSender } from '@moldau/broker/test-support/requests/send-request.ts';
-import type { StructValue } from '../../../packages/protocol/test-support/interpreter.ts';
+import {
+  authenticate,
+  authenticateWithScram,
+  handshake,
+  type RequestSender,
+} from '@moldau/broker/test-support';
+import type { StructValue } from '@moldau/protocol/test-support';
 import { normalizedFields } from '../compare.ts';
 import type { RecordedResponses } from '../recorded-responses.ts';
 import { requestByName } from '../request-by-name.ts';

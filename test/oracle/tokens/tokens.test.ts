@@ -1,7 +1,7 @@
 // Compares the responses to delegation token requests from each principal with those recorded from Kafka.
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { simulate } from '@moldau/broker/test-support/simulation/simulated-cluster.ts';
+import { simulate } from '@moldau/broker/test-support';
 import { differences, readResponses } from '../recorded-responses.ts';
 import { securedConfigs } from '../secured-server.ts';
 import { connectPrincipals, runScenario } from './scenario.ts';

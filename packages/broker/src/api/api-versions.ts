@@ -1,6 +1,6 @@
 // ApiVersions: the supported APIs, versions and features. It is the only API that responds to an unknown
 // version (KIP-511); see network/dispatcher.ts.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ApiKey, ErrorCode } from '@moldau/protocol';
 import {
   apiVersionsRequest,
   apiVersionsResponse,
@@ -10,8 +10,7 @@ import {
   newSupportedFeatureKey,
   type ApiVersionsRequest,
   type ApiVersionsResponse,
-} from '@moldau/protocol/generated/api-versions.ts';
-import { ApiKey } from '@moldau/protocol';
+} from '@moldau/protocol/messages/api-versions';
 import { SUPPORTED_FEATURES } from '../metadata/image/features.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
 import type { AnyApi } from './context.ts';

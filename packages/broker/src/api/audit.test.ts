@@ -4,16 +4,16 @@ import { mock, test } from 'node:test';
 import {
   alterUserScramCredentialsRequest,
   alterUserScramCredentialsResponse,
-} from '@moldau/protocol/generated/alter-user-scram-credentials.ts';
-import { createAclsRequest, createAclsResponse } from '@moldau/protocol/generated/create-acls.ts';
-import { createTopicsRequest, createTopicsResponse } from '@moldau/protocol/generated/create-topics.ts';
-import { deleteTopicsRequest, deleteTopicsResponse } from '@moldau/protocol/generated/delete-topics.ts';
+} from '@moldau/protocol/messages/alter-user-scram-credentials';
+import { createAclsRequest, createAclsResponse } from '@moldau/protocol/messages/create-acls';
+import { createTopicsRequest, createTopicsResponse } from '@moldau/protocol/messages/create-topics';
+import { deleteTopicsRequest, deleteTopicsResponse } from '@moldau/protocol/messages/delete-topics';
 import {
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
-} from '@moldau/protocol/generated/incremental-alter-configs.ts';
-import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/generated/list-groups.ts';
-import { metadataRequest, metadataResponse } from '@moldau/protocol/generated/metadata.ts';
+} from '@moldau/protocol/messages/incremental-alter-configs';
+import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/messages/list-groups';
+import { metadataRequest, metadataResponse } from '@moldau/protocol/messages/metadata';
 import type { Broker } from '../process/broker.ts';
 import { AclOperation, PatternType, PermissionType, ResourceType } from '../metadata/image/acl-binding.ts';
 import { sendRequest } from '../../test-support/requests/send-request.ts';

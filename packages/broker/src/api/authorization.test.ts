@@ -1,39 +1,26 @@
 // Tests ACL enforcement through the wire protocol, API by API.
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { createAclsRequest, createAclsResponse } from '@moldau/protocol/generated/create-acls.ts';
-import { createTopicsRequest, createTopicsResponse } from '@moldau/protocol/generated/create-topics.ts';
-import { deleteTopicsRequest, deleteTopicsResponse } from '@moldau/protocol/generated/delete-topics.ts';
-import {
-  describeClusterRequest,
-  describeClusterResponse,
-} from '@moldau/protocol/generated/describe-cluster.ts';
-import {
-  describeConfigsRequest,
-  describeConfigsResponse,
-} from '@moldau/protocol/generated/describe-configs.ts';
-import { endTxnRequest, endTxnResponse } from '@moldau/protocol/generated/end-txn.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { fetchRequest, fetchResponse } from '@moldau/protocol/generated/fetch.ts';
-import {
-  findCoordinatorRequest,
-  findCoordinatorResponse,
-} from '@moldau/protocol/generated/find-coordinator.ts';
-import {
-  initProducerIdRequest,
-  initProducerIdResponse,
-} from '@moldau/protocol/generated/init-producer-id.ts';
-import { joinGroupRequest, joinGroupResponse } from '@moldau/protocol/generated/join-group.ts';
-import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/generated/list-groups.ts';
+import { createAclsRequest, createAclsResponse } from '@moldau/protocol/messages/create-acls';
+import { createTopicsRequest, createTopicsResponse } from '@moldau/protocol/messages/create-topics';
+import { deleteTopicsRequest, deleteTopicsResponse } from '@moldau/protocol/messages/delete-topics';
+import { describeClusterRequest, describeClusterResponse } from '@moldau/protocol/messages/describe-cluster';
+import { describeConfigsRequest, describeConfigsResponse } from '@moldau/protocol/messages/describe-configs';
+import { endTxnRequest, endTxnResponse } from '@moldau/protocol/messages/end-txn';
+import { ErrorCode, uuidFromString } from '@moldau/protocol';
+import { fetchRequest, fetchResponse } from '@moldau/protocol/messages/fetch';
+import { findCoordinatorRequest, findCoordinatorResponse } from '@moldau/protocol/messages/find-coordinator';
+import { initProducerIdRequest, initProducerIdResponse } from '@moldau/protocol/messages/init-producer-id';
+import { joinGroupRequest, joinGroupResponse } from '@moldau/protocol/messages/join-group';
+import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/messages/list-groups';
 import {
   metadataRequest,
   metadataResponse,
   type MetadataRequestTopic,
-} from '@moldau/protocol/generated/metadata.ts';
-import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/generated/offset-commit.ts';
-import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/generated/offset-fetch.ts';
-import { produceRequest, produceResponse } from '@moldau/protocol/generated/produce.ts';
-import { uuidFromString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/metadata';
+import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/messages/offset-commit';
+import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/messages/offset-fetch';
+import { produceRequest, produceResponse } from '@moldau/protocol/messages/produce';
 import { AclOperation, PatternType, PermissionType, ResourceType } from '../metadata/image/acl-binding.ts';
 import { sendRequest, type Fields } from '../../test-support/requests/send-request.ts';
 import { testBatch } from '../../test-support/batches.ts';

@@ -1,5 +1,5 @@
 // Creates topics on demand: those that a Metadata request names, and the broker's internal topics.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { createTopics, type TopicToCreate } from '../metadata/controller/topics.ts';
 import { INTERNAL_TOPICS, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC } from '../config/internal-topics.ts';
 import { validateTopicName } from '../metadata/image/topic-name.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/generated/list-groups.ts';
-import { updateFeaturesRequest, updateFeaturesResponse } from '@moldau/protocol/generated/update-features.ts';
+import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/messages/list-groups';
+import { updateFeaturesRequest, updateFeaturesResponse } from '@moldau/protocol/messages/update-features';
 import { sendRequest } from '../../test-support/requests/send-request.ts';
 import { simulate } from '../../test-support/simulation/simulated-cluster.ts';
 import { MAX_UNCHUNKED_ELEMENTS } from './define-api.ts';

@@ -1,7 +1,7 @@
 // Defines an API: its codecs, ACL check, audit entries and handler. `defineApi` composes them:
 //
 //   dispatcher -> audit -> chunking or length check -> guard -> handler
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { errorOutcome, type Outcome } from '../config/outcome.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
 import { type ChunkSpec, withChunking } from './chunking.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { metadataRequest, metadataResponse } from '@moldau/protocol/generated/metadata.ts';
-import { createAclsRequest, createAclsResponse } from '@moldau/protocol/generated/create-acls.ts';
+import { metadataRequest, metadataResponse } from '@moldau/protocol/messages/metadata';
+import { createAclsRequest, createAclsResponse } from '@moldau/protocol/messages/create-acls';
 import { AclOperation } from '../metadata/image/acl-binding.ts';
 import { testAcl } from '../../test-support/acls.ts';
 import { sendRequest } from '../../test-support/requests/send-request.ts';

@@ -1,6 +1,6 @@
 // FindCoordinator: finds the coordinator of a group, transactional ID or share partition. Creates the
 // coordinator's internal topic on first use.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   type Coordinator,
   findCoordinatorRequest,
@@ -9,7 +9,7 @@ import {
   type FindCoordinatorResponse,
   newCoordinator,
   newFindCoordinatorResponse,
-} from '@moldau/protocol/generated/find-coordinator.ts';
+} from '@moldau/protocol/messages/find-coordinator';
 import {
   GROUP_METADATA_TOPIC,
   SHARE_STATE_TOPIC,

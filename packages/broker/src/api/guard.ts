@@ -10,7 +10,7 @@
 // Invariants:
 // - Where Kafka does so, a resource that the client may not describe appears not to exist.
 // - A denial produces a response and never closes the connection.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { AclOperation, CLUSTER_NAME, ResourceType } from '../metadata/image/acl-binding.ts';
 import { type Actor, type AuditLog, enumName } from '../observability/audit-log.ts';
 import type { ApiHandler, RequestContext, BrokerContext } from './context.ts';

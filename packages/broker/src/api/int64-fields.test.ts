@@ -7,32 +7,23 @@ import { errorName, Reader, responseHeaderVersion, type Codec } from '@moldau/pr
 import {
   addOffsetsToTxnRequest,
   addOffsetsToTxnResponse,
-} from '@moldau/protocol/generated/add-offsets-to-txn.ts';
+} from '@moldau/protocol/messages/add-offsets-to-txn';
 import {
   addPartitionsToTxnRequest,
   addPartitionsToTxnResponse,
-} from '@moldau/protocol/generated/add-partitions-to-txn.ts';
-import { deleteRecordsRequest, deleteRecordsResponse } from '@moldau/protocol/generated/delete-records.ts';
-import { endTxnRequest, endTxnResponse } from '@moldau/protocol/generated/end-txn.ts';
-import { fetchRequest, fetchResponse } from '@moldau/protocol/generated/fetch.ts';
-import {
-  initProducerIdRequest,
-  initProducerIdResponse,
-} from '@moldau/protocol/generated/init-producer-id.ts';
-import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/generated/list-offsets.ts';
+} from '@moldau/protocol/messages/add-partitions-to-txn';
+import { deleteRecordsRequest, deleteRecordsResponse } from '@moldau/protocol/messages/delete-records';
+import { endTxnRequest, endTxnResponse } from '@moldau/protocol/messages/end-txn';
+import { fetchRequest, fetchResponse } from '@moldau/protocol/messages/fetch';
+import { initProducerIdRequest, initProducerIdResponse } from '@moldau/protocol/messages/init-producer-id';
+import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/messages/list-offsets';
 import {
   listTransactionsRequest,
   listTransactionsResponse,
-} from '@moldau/protocol/generated/list-transactions.ts';
-import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/generated/offset-commit.ts';
-import {
-  txnOffsetCommitRequest,
-  txnOffsetCommitResponse,
-} from '@moldau/protocol/generated/txn-offset-commit.ts';
-import {
-  writeTxnMarkersRequest,
-  writeTxnMarkersResponse,
-} from '@moldau/protocol/generated/write-txn-markers.ts';
+} from '@moldau/protocol/messages/list-transactions';
+import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/messages/offset-commit';
+import { txnOffsetCommitRequest, txnOffsetCommitResponse } from '@moldau/protocol/messages/txn-offset-commit';
+import { writeTxnMarkersRequest, writeTxnMarkersResponse } from '@moldau/protocol/messages/write-txn-markers';
 import { createTopic } from '../../test-support/requests/topics.ts';
 import { committedOffset, findCoordinator } from '../../test-support/requests/groups.ts';
 import { encodeRequest, type SimulatedClient } from '../../test-support/simulation/simulated-client.ts';

@@ -3,18 +3,15 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { createTopicsRequest, createTopicsResponse } from '@moldau/protocol/generated/create-topics.ts';
-import {
-  describeConfigsRequest,
-  describeConfigsResponse,
-} from '@moldau/protocol/generated/describe-configs.ts';
+import { createTopicsRequest, createTopicsResponse } from '@moldau/protocol/messages/create-topics';
+import { describeConfigsRequest, describeConfigsResponse } from '@moldau/protocol/messages/describe-configs';
 import {
   describeTopicPartitionsRequest,
   describeTopicPartitionsResponse,
-} from '@moldau/protocol/generated/describe-topic-partitions.ts';
-import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/generated/list-offsets.ts';
-import { metadataRequest, metadataResponse } from '@moldau/protocol/generated/metadata.ts';
-import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/generated/offset-fetch.ts';
+} from '@moldau/protocol/messages/describe-topic-partitions';
+import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/messages/list-offsets';
+import { metadataRequest, metadataResponse } from '@moldau/protocol/messages/metadata';
+import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/messages/offset-fetch';
 import { ConfigResourceType } from '../config/config-resource.ts';
 import { sendRequest } from '../../test-support/requests/send-request.ts';
 import { createTopic } from '../../test-support/requests/topics.ts';

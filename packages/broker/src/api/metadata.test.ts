@@ -1,11 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import {
-  metadataRequest,
-  metadataResponse,
-  type MetadataRequest,
-} from '@moldau/protocol/generated/metadata.ts';
+import { metadataRequest, metadataResponse, type MetadataRequest } from '@moldau/protocol/messages/metadata';
 import { sendRequest, type Fields } from '../../test-support/requests/send-request.ts';
 import { createTopic } from '../../test-support/requests/topics.ts';
 import { findCoordinator } from '../../test-support/requests/groups.ts';

@@ -1,7 +1,6 @@
 // Metadata: returns the brokers and the partition leaders of the requested topics. Creates missing topics if
 // both the request and the broker config allow it.
-import { uuidFromString } from '@moldau/protocol';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, isZeroUuid, uuidFromString, uuidToString } from '@moldau/protocol';
 import {
   type MetadataRequest,
   metadataRequest,
@@ -13,8 +12,7 @@ import {
   newMetadataResponseBroker,
   newMetadataResponsePartition,
   newMetadataResponseTopic,
-} from '@moldau/protocol/generated/metadata.ts';
-import { isZeroUuid, uuidToString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/metadata';
 import { AclOperation } from '../metadata/image/acl-binding.ts';
 import { listBrokerNodes, type MetadataImage, type TopicImage } from '../metadata/image/image.ts';
 import { autoCreateTopic } from './auto-create-topic.ts';

@@ -1,5 +1,5 @@
 // Applies a metadata change on behalf of a request.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import type { MetadataChange } from '../metadata/image/change.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
 import { MetadataError } from '../metadata/metadata-store.ts';

@@ -8,8 +8,8 @@ import {
   newOffsetFetchRequestTopic,
   offsetFetchRequest,
   offsetFetchResponse,
-} from '@moldau/protocol/generated/offset-fetch.ts';
-import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/generated/list-offsets.ts';
+} from '@moldau/protocol/messages/offset-fetch';
+import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/messages/list-offsets';
 import { sendRequest } from '../../test-support/requests/send-request.ts';
 import { createTopic, fetch, findLeaderIndex } from '../../test-support/requests/topics.ts';
 import { findCoordinator } from '../../test-support/requests/groups.ts';

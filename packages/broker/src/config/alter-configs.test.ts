@@ -1,7 +1,7 @@
 // The expected error codes and messages were recorded from a Kafka 4.4.0 broker.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
 import { alterConfigs, type AlterConfigsResult } from './alter-configs.ts';

@@ -4,7 +4,7 @@
 // Each resource succeeds or fails atomically and independently. Error codes and messages match Kafka's,
 // including its inconsistencies. For example, an invalid broker config is INVALID_REQUEST, but an invalid
 // topic config is INVALID_CONFIG.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import type { ConfigResource, MetadataChange } from '../metadata/image/change.ts';
 import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
 import { validateTopicName } from '../metadata/image/topic-name.ts';

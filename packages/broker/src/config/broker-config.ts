@@ -4,8 +4,7 @@
 //
 // `withDynamicConfigs` applies dynamic broker configs (KIP-226) on top of it. topic-config.ts applies topic
 // overrides.
-import type { Environment } from '@moldau/primitives/config-providers.ts';
-import { parseProperties } from '@moldau/primitives/properties.ts';
+import { type Environment, parseProperties } from '@moldau/primitives/config';
 import type { ConfigOverrides } from '../metadata/image/image.ts';
 import type { ConfigOf, ConfigValue } from './config-definition.ts';
 import { type ConfigError, ConfigValues, findBrokerDefinition, unprefixedName } from './config-lookup.ts';

@@ -1,7 +1,7 @@
 // The expected error codes and messages were recorded from a Kafka 4.3.1 broker.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { alterBrokerLogger, describeBrokerLogger } from './broker-logger-config.ts';
 import { ConfigSource } from './config-resource.ts';
 

@@ -1,7 +1,7 @@
 // The broker's log level as a config resource (KIP-412). There is one logger, `root`, whose level can be
 // described and changed at run time. The level is not persisted across restarts. All brokers in a process
 // share the logger.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   type AlterConfigsResource,
   AlterOperation,

@@ -1,6 +1,6 @@
 // Validates the configs of client metrics subscriptions (KIP-714), and parses them for matching against
 // clients.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { RE2JS } from 're2js';
 import { compileBoundedPattern } from '../resources/bounded-pattern.ts';
 import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';

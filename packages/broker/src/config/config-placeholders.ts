@@ -14,7 +14,7 @@ import {
   resolvePlaceholders,
   type ConfigProviders,
   type Environment,
-} from '@moldau/primitives/config-providers.ts';
+} from '@moldau/primitives/config';
 import type { ConfigOverrides } from '../metadata/image/image.ts';
 import { parseConfigValue } from './config-value.ts';
 import { findBrokerDefinition } from './config-lookup.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
 import { parseBrokerConfig } from './broker-config.ts';
 import { ConfigResourceType, ConfigSource, type DescribedConfig } from './config-resource.ts';

@@ -4,8 +4,8 @@
 // A config's synonyms are all sources that could provide its value, in order of precedence. As in Kafka, the
 // list starts at the broker config that corresponds to it. Synonyms with higher precedence are listed only
 // under their own name.
-import { hasPlaceholder } from '@moldau/primitives/config-providers.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { hasPlaceholder } from '@moldau/primitives/config';
+import { ErrorCode } from '@moldau/protocol';
 import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
 import { validateTopicName } from '../metadata/image/topic-name.ts';
 import type { BrokerConfig } from './broker-config.ts';

@@ -1,6 +1,6 @@
 // Dynamic broker configs (KIP-226). Validates which configs can change at run time, per broker or
 // cluster-wide, and tracks the resulting broker config.
-import { hasPlaceholder } from '@moldau/primitives/config-providers.ts';
+import { hasPlaceholder } from '@moldau/primitives/config';
 import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
 import { applyDynamicConfigs, type BrokerConfig, withDynamicConfigs } from './broker-config.ts';
 import { isProviderConfig } from './config-placeholders.ts';

@@ -1,5 +1,5 @@
 // The result for one resource of an admin request: a Kafka error code and an optional message.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 
 export interface Outcome {
   readonly errorCode: ErrorCode;

@@ -2,19 +2,19 @@
 import assert from 'node:assert/strict';
 import { pbkdf2Sync } from 'node:crypto';
 import test from 'node:test';
-import { errorName } from '@moldau/protocol/generated/errors.ts';
+import { errorName } from '@moldau/protocol';
 import {
   alterUserScramCredentialsRequest,
   alterUserScramCredentialsResponse,
   newScramCredentialUpsertion,
-} from '@moldau/protocol/generated/alter-user-scram-credentials.ts';
-import { apiVersionsRequest, apiVersionsResponse } from '@moldau/protocol/generated/api-versions.ts';
-import { metadataRequest, metadataResponse } from '@moldau/protocol/generated/metadata.ts';
+} from '@moldau/protocol/messages/alter-user-scram-credentials';
+import { apiVersionsRequest, apiVersionsResponse } from '@moldau/protocol/messages/api-versions';
+import { metadataRequest, metadataResponse } from '@moldau/protocol/messages/metadata';
 import {
   newSaslHandshakeRequest,
   saslHandshakeRequest,
   saslHandshakeResponse,
-} from '@moldau/protocol/generated/sasl-handshake.ts';
+} from '@moldau/protocol/messages/sasl-handshake';
 import { sendRequest } from '../../test-support/requests/send-request.ts';
 import { authenticate, handshake, computeScramProof } from '../../test-support/requests/sasl.ts';
 import { DisconnectedError, type SimulatedClient } from '../../test-support/simulation/simulated-client.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ApiKey, ErrorCode, Reader } from '@moldau/protocol';
-import { apiVersionsRequest, apiVersionsResponse } from '@moldau/protocol/generated/api-versions.ts';
-import { fetchRequest } from '@moldau/protocol/generated/fetch.ts';
+import { apiVersionsRequest, apiVersionsResponse } from '@moldau/protocol/messages/api-versions';
+import { fetchRequest } from '@moldau/protocol/messages/fetch';
 import { allApis } from '../api/all-apis.ts';
 import { sendRequest } from '../../test-support/requests/send-request.ts';
 import { testBatch } from '../../test-support/batches.ts';

@@ -6,8 +6,8 @@ import {
   newMetadataResponse,
   type MetadataRequest,
   type MetadataResponse,
-} from '@moldau/protocol/generated/metadata.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+} from '@moldau/protocol/messages/metadata';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { defineApi } from '../api/define-api.ts';
 import { createAnonymousAuthenticator } from '../security/sasl/authenticator.ts';
 import type { BrokerContext } from '../api/context.ts';

@@ -18,18 +18,18 @@ import {
   ApiKey,
   type Codec,
   DecodeError,
+  ErrorCode,
   Reader,
   requestHeaderVersion,
   responseHeaderVersion,
   TooManyElements,
+  withMessageName,
   Writer,
 } from '@moldau/protocol';
-import { apiVersionsResponse } from '@moldau/protocol/generated/api-versions.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { INCREMENTAL_CODECS } from '@moldau/protocol/generated/incremental-codecs.ts';
-import { requestHeader } from '@moldau/protocol/generated/request-header.ts';
-import { MAX_SYNC_ELEMENTS } from '@moldau/protocol/incremental.ts';
-import { withMessageName } from '@moldau/protocol/protocol-error.ts';
+import { apiVersionsResponse } from '@moldau/protocol/messages/api-versions';
+import { INCREMENTAL_CODECS } from '@moldau/protocol/messages/incremental-codecs';
+import { requestHeader } from '@moldau/protocol/messages/request-header';
+import { MAX_SYNC_ELEMENTS } from '@moldau/protocol/incremental';
 import type { Clock } from '@moldau/runtime';
 import { buildApiVersionsResponse } from '../api/api-versions.ts';
 import type { AnyApi, ClientConnection, RequestContext, BrokerContext } from '../api/context.ts';

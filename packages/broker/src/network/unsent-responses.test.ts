@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Connection } from '@moldau/runtime';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { ConnectionMemoryPools } from './connection-memory-pools.ts';
 import {
   FAST_READ_MS,

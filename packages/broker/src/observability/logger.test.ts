@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { it, test } from 'node:test';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { pino } from 'pino';
 import { createRateLimitHook, formatForTerminal, serializeError } from './logger.ts';
 

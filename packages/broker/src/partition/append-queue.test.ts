@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { batchCodecId } from '@moldau/protocol/records/batch-header.ts';
-import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { ErrorCode } from '@moldau/protocol';
+import { batchCodecId, buildBatch } from '@moldau/protocol/records';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { emptyImage } from '../metadata/image/apply-change.ts';
 import { parseBrokerConfig } from '../config/broker-config.ts';

@@ -8,7 +8,7 @@
 // Invariants:
 // - Every batch is appended or rejected exactly once.
 // - Batches of one connection keep their order. Connections never wait for each other.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import type { PooledBuffer } from '../storage/buffer-pool.ts';
 import type { TopicConfig } from '../config/topic-config.ts';
 import { appendError, type AppendResult } from './append-result.ts';

@@ -1,7 +1,7 @@
 // The result of an append, and the validation errors that reject a produced batch.
-import type { CompressionError } from '@moldau/protocol/compression/codec.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import type { RecordError } from '@moldau/protocol/records/record-error.ts';
+import type { CompressionError } from '@moldau/protocol/compression';
+import { ErrorCode } from '@moldau/protocol';
+import type { RecordError } from '@moldau/protocol/records';
 import type { LogError } from '../storage/partition-log.ts';
 
 /** The reason for rejecting a produced batch. */

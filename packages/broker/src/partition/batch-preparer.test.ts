@@ -11,27 +11,26 @@ import {
   boolean,
   asyncProperty,
 } from 'fast-check';
-import { CODEC_NAMES, type CodecName } from '@moldau/protocol/compression/codec.ts';
-import { compress, MAX_DECOMPRESSED_SIZE } from '@moldau/protocol/compression/compression.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { CODEC_NAMES, type CodecName, compress, MAX_DECOMPRESSED_SIZE } from '@moldau/protocol/compression';
+import { ErrorCode } from '@moldau/protocol';
 import {
   BATCH_CRC_AT,
+  BATCH_LAST_OFFSET_DELTA_AT,
   BATCH_MAX_TIMESTAMP_AT,
   BATCH_RECORD_COUNT_AT,
-  BATCH_LAST_OFFSET_DELTA_AT,
+  batchBaseSequence,
   batchCodecId,
   batchComputedCrc,
   batchIsTransactional,
   batchMaxTimestamp,
   batchProducerEpoch,
   batchProducerId,
-  batchBaseSequence,
+  buildBatch,
+  checkBatch,
+  readRecords,
   RECORD_BATCH_OVERHEAD,
-} from '@moldau/protocol/records/batch-header.ts';
-import { checkBatch } from '@moldau/protocol/records/check-batch.ts';
-import { readRecords } from '@moldau/protocol/records/record-reader.ts';
-import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+} from '@moldau/protocol/records';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { emptyImage } from '../metadata/image/apply-change.ts';
 import { parseBrokerConfig } from '../config/broker-config.ts';

@@ -12,20 +12,20 @@
 //   pool holds a few chunks, or one decompressed copy (at most MAX_DECOMPRESSED_SIZE) and one compressed
 //   copy.
 // - One connection's backlog does not delay the batches of other connections.
-import { CompressionError } from '@moldau/protocol/compression/codec.ts';
 import {
   compress,
   compressAsync,
+  CompressionError,
   decompressAsync,
   decompressChunks,
-} from '@moldau/protocol/compression/compression.ts';
+} from '@moldau/protocol/compression';
 import {
   batchCodecId,
   batchMaxTimestamp,
   RECORD_BATCH_OVERHEAD,
+  RecordError,
   setBatchMaxTimestamp,
-} from '@moldau/protocol/records/batch-header.ts';
-import { RecordError } from '@moldau/protocol/records/record-error.ts';
+} from '@moldau/protocol/records';
 import type { TopicConfig } from '../config/topic-config.ts';
 import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { Decompressor, decompressSmall } from '../resources/decompressor.ts';

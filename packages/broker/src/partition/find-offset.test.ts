@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { buildBatch } from '@moldau/protocol/records';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { Decompressor } from '../resources/decompressor.ts';
 import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import { CountingSemaphore } from '../../test-support/counting-semaphore.ts';

@@ -2,10 +2,9 @@
 //
 // The log finds the batch through its indexes, and this module scans that batch for the record. A few KB can
 // hold millions of records, so a large batch is decompressed off the event loop and scanned in time slices.
-import { CompressionError } from '@moldau/protocol/compression/codec.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { CompressionError } from '@moldau/protocol/compression';
+import { ErrorCode } from '@moldau/protocol';
 import {
-  RECORD_BATCH_OVERHEAD,
   batchBaseOffset,
   batchCodecId,
   batchLeaderEpoch,
@@ -13,9 +12,10 @@ import {
   batchNextOffset,
   batchRecordCount,
   batchSizeInBytes,
-} from '@moldau/protocol/records/batch-header.ts';
-import { RecordError } from '@moldau/protocol/records/record-error.ts';
-import { RecordCursor } from '@moldau/protocol/records/record-reader.ts';
+  RECORD_BATCH_OVERHEAD,
+  RecordCursor,
+  RecordError,
+} from '@moldau/protocol/records';
 import type { Decompressor } from '../resources/decompressor.ts';
 import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import type { FoundBatch } from '../storage/partition-log.ts';

@@ -1,29 +1,27 @@
 // Validates produced batches, like Kafka's LogValidator. The header and size are checked first, and then the
 // records.
-import { codecId, type CodecName } from '@moldau/protocol/compression/codec.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { codecId, type CodecName } from '@moldau/protocol/compression';
+import { ErrorCode } from '@moldau/protocol';
 import {
+  BATCH_FAILURE_ERRORS,
   batchAttributes,
   batchBaseOffset,
   batchBaseSequence,
   batchBaseTimestamp,
   batchCodecId,
+  type BatchFailure,
   batchLastOffsetDelta,
   batchLeaderEpoch,
   batchProducerEpoch,
   batchProducerId,
   batchRecordCount,
   batchSizeInBytes,
+  checkBatch,
   CODEC_MASK,
   RECORD_BATCH_OVERHEAD,
   writeBatchHeader,
-} from '@moldau/protocol/records/batch-header.ts';
-import { BATCH_FAILURE_ERRORS, type BatchFailure, checkBatch } from '@moldau/protocol/records/check-batch.ts';
-import {
-  type RecordRules,
-  RecordValidator,
-  type RecordViolation,
-} from '@moldau/protocol/records/record-validator.ts';
+} from '@moldau/protocol/records';
+import { type RecordRules, RecordValidator, type RecordViolation } from '@moldau/protocol/records/validator';
 import type { TopicConfig } from '../config/topic-config.ts';
 import type { BatchValidationError, InvalidRecord } from './append-result.ts';
 

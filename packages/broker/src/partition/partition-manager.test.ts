@@ -1,7 +1,7 @@
 // Tests which partitions a cluster process opens as leadership moves. A fake log store records the calls.
 import assert from 'node:assert/strict';
 import { beforeEach, test } from 'node:test';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
 import type { MetadataChange } from '../metadata/image/change.ts';
 import { LogError, type PartitionLog, type SharedLogStore } from '../storage/partition-log.ts';

@@ -14,7 +14,7 @@ import {
   batchIsControl,
   batchMaxTimestamp,
   batchProducerId,
-} from '@moldau/protocol/records/batch-header.ts';
+} from '@moldau/protocol/records';
 import type { AbortedTransaction } from '../storage/aborted-transaction.ts';
 import { readMarker } from '../storage/batches.ts';
 import type { LogError, LogObserver, PartitionLog, ProducerLastRecord } from '../storage/partition-log.ts';

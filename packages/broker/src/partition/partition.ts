@@ -8,18 +8,18 @@
 // - Nothing that a client can observe changes before the batch is durable.
 // - Every append completes exactly once, in offset order.
 // - A duplicate batch of an idempotent producer gets the original's offset, once the original is durable.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   batchIsTransactional,
   batchLastOffsetDelta,
   batchMaxTimestamp,
   batchProducerId,
+  buildEndTransactionBatch,
   setBatchBaseOffset,
   setBatchLeaderEpoch,
   setBatchMaxTimestamp,
   type TimestampType,
-} from '@moldau/protocol/records/batch-header.ts';
-import { buildEndTransactionBatch } from '@moldau/protocol/records/control-record.ts';
+} from '@moldau/protocol/records';
 import { type Clock, expiryNow } from '@moldau/runtime';
 import type { TopicConfig } from '../config/topic-config.ts';
 import { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';

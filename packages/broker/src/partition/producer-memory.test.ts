@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { ProducerMemory, ProducerStateManager } from './producer-state-manager.ts';
 
 const MAX_BYTES = 500_000;

@@ -17,8 +17,7 @@
 // trailer stores the whole deduplication window. Files without a trailer are also accepted.
 //
 // Invariants: Kafka's tools can read the file, and a corrupt file is rejected as a whole.
-import { crc32c } from '@moldau/protocol/crc32c.ts';
-import { addToSequence } from '@moldau/protocol/records/batch-header.ts';
+import { addToSequence, crc32c } from '@moldau/protocol/records';
 import {
   type BatchMetadata,
   NO_CLIENT,

@@ -10,7 +10,7 @@
 // - Sequences wrap from 2^31 - 1 to 0.
 // - A producer with an open transaction is never removed, because its marker must find it.
 // - Non-durable appends can be undone completely, in reverse order.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   addToSequence,
   batchBaseSequence,
@@ -18,7 +18,7 @@ import {
   batchLastOffsetDelta,
   batchProducerEpoch,
   batchProducerId,
-} from '@moldau/protocol/records/batch-header.ts';
+} from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
 import type { AbortedTransaction } from '../storage/aborted-transaction.ts';
 import type { LoggedMarker } from '../storage/batches.ts';

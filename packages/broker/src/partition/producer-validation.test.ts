@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   checkMarker,
   checkSequenced,

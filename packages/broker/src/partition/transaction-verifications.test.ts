@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { MAX_PENDING_PER_PARTITION } from './pending-producers.ts';
 import type { SequencedBatch } from './producer-state-manager.ts';
 import { MAX_QUEUED_BATCHES, TransactionVerifications, type Verified } from './transaction-verifications.ts';

@@ -19,7 +19,7 @@
 // - A producer's batches are appended in arrival order.
 // - A response is used only if no marker was appended since the request.
 // - This state is not part of the log and is never rolled back.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { PendingProducerLimit } from './pending-producers.ts';
 import type { SequencedBatch, Verification } from './producer-state-manager.ts';
 

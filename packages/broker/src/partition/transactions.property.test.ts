@@ -2,9 +2,8 @@
 // deletions and restarts.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { batchBaseOffset, batchNextOffset, batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
-import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
+import { ErrorCode } from '@moldau/protocol';
+import { batchBaseOffset, batchNextOffset, batchPositions, batchSizeInBytes } from '@moldau/protocol/records';
 import fc from 'fast-check';
 import {
   DIRECTORY,

@@ -14,13 +14,13 @@ import {
   newSaslAuthenticateRequest,
   saslAuthenticateRequest,
   saslAuthenticateResponse,
-} from '@moldau/protocol/generated/sasl-authenticate.ts';
+} from '@moldau/protocol/messages/sasl-authenticate';
 import {
   newSaslHandshakeRequest,
   saslHandshakeRequest,
   saslHandshakeResponse,
-} from '@moldau/protocol/generated/sasl-handshake.ts';
-import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
+} from '@moldau/protocol/messages/sasl-handshake';
+import { encodeRequestFrame } from '@moldau/protocol/request-frame';
 import type { Address, Clock, Connection, ConnectionHandler, Dialer, Random, Timer } from '@moldau/runtime';
 import {
   computePeerProof,

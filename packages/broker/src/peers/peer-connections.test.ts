@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ApiKey, Reader, requestHeaderVersion, responseHeaderVersion, Writer } from '@moldau/protocol';
-import { requestHeader } from '@moldau/protocol/generated/request-header.ts';
+import { requestHeader } from '@moldau/protocol/messages/request-header';
 import {
   newWriteTxnMarkersRequest,
   newWriteTxnMarkersResponse,
@@ -10,10 +10,9 @@ import {
   type WriteTxnMarkersRequest,
   writeTxnMarkersResponse,
   type WriteTxnMarkersResponse,
-} from '@moldau/protocol/generated/write-txn-markers.ts';
+} from '@moldau/protocol/messages/write-txn-markers';
 import type { Connection } from '@moldau/runtime';
-import { SimulatedNetwork } from '@moldau/runtime/simulated/simulated-network.ts';
-import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import { SimulatedNetwork, SimulatedScheduler } from '@moldau/runtime/simulated';
 import { PeerConnections } from './peer-connections.ts';
 import { InProcessConnections, PeerError } from './peers.ts';
 

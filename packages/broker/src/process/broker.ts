@@ -1,10 +1,6 @@
 // One broker: its listeners, API handlers and coordinators. The ProcessContext and the NetworkContext are
 // shared by all brokers of the process.
-import {
-  metadataRequest,
-  metadataResponse,
-  newMetadataRequest,
-} from '@moldau/protocol/generated/metadata.ts';
+import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
 import type { Address } from '@moldau/runtime';
 import { allApis } from '../api/all-apis.ts';
 import { DELAYED_FETCH_PARTITION_BYTES, DelayedFetches } from '../api/fetch/delayed-fetches.ts';

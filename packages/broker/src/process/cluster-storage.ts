@@ -2,7 +2,7 @@
 // The data directory holds only the process's identity.
 //
 // This module is loaded only in cluster mode.
-import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
+import { openBucket } from '@moldau/runtime/node/s3';
 import { admitToBucket, isDataLoss } from './bucket-admission.ts';
 import { openDataDirectory } from './data-directory.ts';
 import { checkPostgresConnections, openPostgres } from '../storage/postgres/postgres-database.ts';

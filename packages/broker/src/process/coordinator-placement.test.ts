@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import { SimulatedScheduler } from '@moldau/runtime/simulated';
 import type { Broker } from './broker.ts';
 import { CoordinatorPlacement } from './coordinator-placement.ts';
 import type { CoordinatorLog } from '../coordinator/runtime/coordinator-log.ts';

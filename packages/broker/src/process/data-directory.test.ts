@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { SeededRandom, SimulatedDisk } from '@moldau/runtime/simulated';
 import { openDataDirectory, type DataDirectoryError } from './data-directory.ts';
 
 test('a newly created data directory and its parents survive a power failure', async () => {

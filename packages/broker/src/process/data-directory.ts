@@ -8,8 +8,13 @@
 //   <data>/adopting/    staging area of `moldau adopt`; leftovers are removed on open
 //
 // Invariants: no data is read or written before the lock is held and the version has been checked.
-import { DiskError, type Disk, type DiskLock } from '@moldau/runtime';
-import { makeDurableDirectory, replaceFileAtomically } from '@moldau/runtime/small-files.ts';
+import {
+  type Disk,
+  DiskError,
+  type DiskLock,
+  makeDurableDirectory,
+  replaceFileAtomically,
+} from '@moldau/runtime';
 
 /** The format version of the data directory. Increase it for changes that older releases cannot read. */
 export const DATA_FORMAT = 1;

@@ -1,13 +1,12 @@
 // Assembles a broker's share group components: the share coordinator, share partitions and share sessions.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, uuidFromString } from '@moldau/protocol';
 import {
   listOffsetsRequest,
   listOffsetsResponse,
   newListOffsetsPartition,
   newListOffsetsRequest,
-} from '@moldau/protocol/generated/list-offsets.ts';
-import { newProduceRequest, produceRequest, produceResponse } from '@moldau/protocol/generated/produce.ts';
-import { uuidFromString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/list-offsets';
+import { newProduceRequest, produceRequest, produceResponse } from '@moldau/protocol/messages/produce';
 import { createDeadLetterTopic, ensureInternalTopic } from '../api/auto-create-topic.ts';
 import type { BaseBrokerContext, BrokerContext } from '../api/context.ts';
 import { TARGET_BYTES } from '../api/fetch/fetch-targets.ts';

@@ -2,11 +2,8 @@
 import {
   addPartitionsToTxnRequest,
   addPartitionsToTxnResponse,
-} from '@moldau/protocol/generated/add-partitions-to-txn.ts';
-import {
-  writeTxnMarkersRequest,
-  writeTxnMarkersResponse,
-} from '@moldau/protocol/generated/write-txn-markers.ts';
+} from '@moldau/protocol/messages/add-partitions-to-txn';
+import { writeTxnMarkersRequest, writeTxnMarkersResponse } from '@moldau/protocol/messages/write-txn-markers';
 import type { BaseBrokerContext } from '../api/context.ts';
 import { coordinatorPartition } from '../coordinator/runtime/coordinator-partition.ts';
 import type { MarkerLeader } from '../coordinator/transaction/marker-sender.ts';

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { codecId, CompressionError, CODEC_NAMES } from '@moldau/protocol/compression/codec.ts';
-import { compress } from '@moldau/protocol/compression/compression.ts';
+import { CODEC_NAMES, codecId, compress, CompressionError } from '@moldau/protocol/compression';
 import { Decompressor, decompressSmall } from './decompressor.ts';
 import { CountingSemaphore } from '../../test-support/counting-semaphore.ts';
 

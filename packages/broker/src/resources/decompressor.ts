@@ -8,12 +8,12 @@
 // Invariants:
 // - The event loop only decompresses small inputs.
 // - The number of large outputs in memory never exceeds the semaphore's permits.
-import { CompressionError } from '@moldau/protocol/compression/codec.ts';
 import {
+  CompressionError,
   decompress,
   decompressAsync,
   MAX_DECOMPRESSED_SIZE,
-} from '@moldau/protocol/compression/compression.ts';
+} from '@moldau/protocol/compression';
 import { FairSemaphore } from './fair-semaphore.ts';
 
 /** Half of the thread pool's four threads. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { MemoryPool, STALLED_MS, type MemoryReservation } from './memory-pool.ts';
 
 /** A client of a 1,000-byte pool. It releases its memory when evicted. */

@@ -6,16 +6,16 @@ import test from 'node:test';
 import {
   alterUserScramCredentialsRequest,
   alterUserScramCredentialsResponse,
-} from '@moldau/protocol/generated/alter-user-scram-credentials.ts';
+} from '@moldau/protocol/messages/alter-user-scram-credentials';
 import {
   createDelegationTokenRequest,
   createDelegationTokenResponse,
-} from '@moldau/protocol/generated/create-delegation-token.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/create-delegation-token';
+import { ErrorCode } from '@moldau/protocol';
 import {
   expireDelegationTokenRequest,
   expireDelegationTokenResponse,
-} from '@moldau/protocol/generated/expire-delegation-token.ts';
+} from '@moldau/protocol/messages/expire-delegation-token';
 import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
 import { scramKey } from '../metadata/image/credentials.ts';

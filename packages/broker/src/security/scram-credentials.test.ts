@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { pbkdf2Sync } from 'node:crypto';
 import { test } from 'node:test';
-import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, errorName } from '@moldau/protocol';
 import { applyChanges, emptyImage } from '../metadata/image/apply-change.ts';
 import { ScramMechanism } from '../metadata/image/credentials.ts';
 import { decodeSnapshot, encodeSnapshot } from '../metadata/image/snapshot.ts';

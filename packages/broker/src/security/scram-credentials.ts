@@ -5,7 +5,7 @@
 // password can be changed even when the credential pool is full.
 import { createHash, createHmac, pbkdf2, pbkdf2Sync } from 'node:crypto';
 import { promisify } from 'node:util';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { errorOutcome, type Outcome, SUCCESS } from '../config/outcome.ts';
 import type { MetadataChange } from '../metadata/image/change.ts';
 import { type ScramCredential, scramKey, ScramMechanism } from '../metadata/image/credentials.ts';

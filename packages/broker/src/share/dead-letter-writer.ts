@@ -8,19 +8,20 @@
 //   duplicate, never a loss.
 // - Retries are limited. If they all fail, the loss is reported and the record is archived anyway.
 import { backoff, sleep } from '@moldau/primitives';
-import { CompressionError } from '@moldau/protocol/compression/codec.ts';
-import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
+import { CompressionError } from '@moldau/protocol/compression';
+import { ErrorCode, errorName } from '@moldau/protocol';
 import {
+  BatchBuilder,
   batchCodecId,
   batchIsControl,
   batchNextOffset,
   batchSizeInBytes,
+  MAX_RECORD_HEADERS,
   RECORD_BATCH_OVERHEAD,
-} from '@moldau/protocol/records/batch-header.ts';
-import { RecordError } from '@moldau/protocol/records/record-error.ts';
-import { MAX_RECORD_HEADERS } from '@moldau/protocol/records/record-headers.ts';
-import { RecordCursor } from '@moldau/protocol/records/record-reader.ts';
-import { BatchBuilder, type RecordHeader } from '@moldau/protocol/records/record-writer.ts';
+  RecordCursor,
+  RecordError,
+  type RecordHeader,
+} from '@moldau/protocol/records';
 import type { Clock, Random } from '@moldau/runtime';
 import type { SharePartitionId } from '../coordinator/share/share-records.ts';
 import type { Decompressor } from '../resources/decompressor.ts';

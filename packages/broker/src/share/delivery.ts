@@ -1,5 +1,5 @@
 // Types for acquiring and acknowledging the records of a share partition.
-import type { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import type { ErrorCode } from '@moldau/protocol';
 import type { StateBatch } from '../coordinator/share/state-batches.ts';
 
 /** The values used on the wire. */

@@ -18,7 +18,7 @@
 // - A record leaves `acquired` only through its own member, lock expiry or deletion from the log. `done` is
 //   final.
 // - There are at most 2n + 1 spans for n records in flight.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { type StateBatch, StoredDeliveryState } from '../coordinator/share/state-batches.ts';
 import {
   type AcknowledgedBatch,

@@ -3,7 +3,7 @@
 // A share partition is loaded from the share coordinator on first use. It is closed when its group's last
 // session on this broker ends. Its state is persisted, and an administrator may reset the group's offsets
 // while it is closed.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import type { ShareGroupConfig } from '../config/definitions/group-configs.ts';
 import { shareKey, type SharePartitionId } from '../coordinator/share/share-records.ts';

@@ -14,7 +14,7 @@
 //   request reloads the state.
 // - One waiting fetch is woken at a time, and it wakes the next when it is done. This avoids a thundering
 //   herd.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import { EarliestTimer } from '../coordinator/runtime/earliest-timer.ts';
 import type { SharePartitionId } from '../coordinator/share/share-records.ts';

@@ -8,7 +8,7 @@
 // - A member has at most one session on this broker, and a session never outlives its connection.
 // - There are at most `maxSessions` sessions with `maxPartitions` partitions in total. At either limit, the
 //   client that holds the most loses a session (resources/fair-pool.ts).
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { FairPool, toHolderPath, type HolderPath, type PoolClient } from '../resources/fair-pool.ts';
 
 export const FINAL_EPOCH = -1;

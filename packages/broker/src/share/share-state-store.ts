@@ -7,25 +7,24 @@ import { backoff, sleep } from '@moldau/primitives';
 import {
   deleteShareGroupStateRequest,
   deleteShareGroupStateResponse,
-} from '@moldau/protocol/generated/delete-share-group-state.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/delete-share-group-state';
+import { ErrorCode, uuidFromString } from '@moldau/protocol';
 import {
   initializeShareGroupStateRequest,
   initializeShareGroupStateResponse,
-} from '@moldau/protocol/generated/initialize-share-group-state.ts';
+} from '@moldau/protocol/messages/initialize-share-group-state';
 import {
   readShareGroupStateSummaryRequest,
   readShareGroupStateSummaryResponse,
-} from '@moldau/protocol/generated/read-share-group-state-summary.ts';
+} from '@moldau/protocol/messages/read-share-group-state-summary';
 import {
   readShareGroupStateRequest,
   readShareGroupStateResponse,
-} from '@moldau/protocol/generated/read-share-group-state.ts';
+} from '@moldau/protocol/messages/read-share-group-state';
 import {
   writeShareGroupStateRequest,
   writeShareGroupStateResponse,
-} from '@moldau/protocol/generated/write-share-group-state.ts';
-import { uuidFromString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/write-share-group-state';
 import type { Clock, Random } from '@moldau/runtime';
 import type {
   InitializeStateRequest,

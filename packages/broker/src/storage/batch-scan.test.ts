@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
-import { batchBaseOffset } from '@moldau/protocol/records/batch-header.ts';
-import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
+import { batchBaseOffset, buildBatch } from '@moldau/protocol/records';
+import { SimulatedDisk } from '@moldau/runtime/simulated';
 
-import { batchAt } from '@moldau/storage-tools/test-support/kafka-log-dir.ts';
+import { batchAt } from '@moldau/storage-tools/test-support';
 import { scanBatches, type ScanResult } from './batch-scan.ts';
 
 async function scan(content: Uint8Array, from?: number): Promise<ScanResult & { offsets: number[] }> {

@@ -10,10 +10,12 @@
 import { crc32 } from 'node:zlib';
 import {
   batchBaseOffset,
+  type BatchFailure,
   batchSizeInBytes,
+  checkBatch,
+  checkBatchHeader,
   RECORD_BATCH_OVERHEAD,
-} from '@moldau/protocol/records/batch-header.ts';
-import { type BatchFailure, checkBatch, checkBatchHeader } from '@moldau/protocol/records/check-batch.ts';
+} from '@moldau/protocol/records';
 import type { DiskFile } from '@moldau/runtime';
 
 const BLOCK_BYTES = 1024 * 1024;

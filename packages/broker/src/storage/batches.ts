@@ -1,5 +1,5 @@
 // Helpers that validate and inspect stored record batches.
-import { CompressionError } from '@moldau/protocol/compression/codec.ts';
+import { CompressionError } from '@moldau/protocol/compression';
 import {
   BATCH_MAGIC,
   batchBaseOffset,
@@ -17,12 +17,12 @@ import {
   NO_PRODUCER_ID,
   NO_SEQUENCE,
   NO_TIMESTAMP,
+  openBatch,
+  readEndTransactionMarker,
   RECORD_BATCH_OVERHEAD,
+  RecordError,
   writeBatchHeader,
-} from '@moldau/protocol/records/batch-header.ts';
-import { readEndTransactionMarker } from '@moldau/protocol/records/control-record.ts';
-import { RecordError } from '@moldau/protocol/records/record-error.ts';
-import { openBatch } from '@moldau/protocol/records/record-reader.ts';
+} from '@moldau/protocol/records';
 import type { AppendedBatch } from './partition-log.ts';
 
 /**

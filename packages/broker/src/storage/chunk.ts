@@ -2,7 +2,7 @@
 // stores chunks, `sliceChunk` returns parts of them to readers, and `ReadAhead` prefetches the next ones.
 //
 // Invariants: an engine verifies a chunk before it inserts the chunk into the cache.
-import { batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
+import { batchLastOffset } from '@moldau/protocol/records';
 import type { PoolAllocation } from './buffer-pool.ts';
 import type { LogSlice, ReadLimits } from './partition-log.ts';
 

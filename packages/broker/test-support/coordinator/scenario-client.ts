@@ -1,9 +1,8 @@
 // Sends a scenario's requests to a broker over TCP. Each request uses its own connection, so that a delayed
 // response does not block other requests.
 import { connect } from 'node:net';
-import { responseHeaderVersion, type Codec } from '@moldau/protocol';
-import { Reader } from '@moldau/protocol/reader.ts';
-import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
+import { type Codec, Reader, responseHeaderVersion } from '@moldau/protocol';
+import { encodeRequestFrame } from '@moldau/protocol/request-frame';
 
 /** The API version and client ID of a request. */
 export interface ScenarioClient {

@@ -10,15 +10,15 @@
 // - A crashed process does nothing further, but operations that it had already sent may still take effect.
 import assert from 'node:assert/strict';
 import type { Address } from '@moldau/runtime';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import type { SimulatedProcessClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
-import { SimulatedNetwork } from '@moldau/runtime/simulated/simulated-network.ts';
 import {
+  type SeededRandom,
+  SimulatedDisk,
+  SimulatedNetwork,
   SimulatedObjectStore,
+  type SimulatedProcessClock,
   type SimulatedProcessObjectStore,
-} from '@moldau/runtime/simulated/simulated-object-store.ts';
-import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+  SimulatedScheduler,
+} from '@moldau/runtime/simulated';
 import { parseBrokerConfig } from '../../src/config/broker-config.ts';
 import type { Broker } from '../../src/process/broker.ts';
 import { type RunningBrokers, startBrokers } from '../../src/process/start-brokers.ts';

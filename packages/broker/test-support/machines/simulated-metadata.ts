@@ -9,8 +9,7 @@
 //
 // Invariants: as in PostgreSQL, a leader change and its fencing are atomic.
 import assert from 'node:assert/strict';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import type { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import type { SeededRandom, SimulatedScheduler } from '@moldau/runtime/simulated';
 import { planMembershipChange } from '../../src/metadata/controller/membership.ts';
 import { applyChanges, emptyImage } from '../../src/metadata/image/apply-change.ts';
 import type { MetadataChange } from '../../src/metadata/image/change.ts';

@@ -4,10 +4,10 @@ import {
   batchIsControl,
   batchIsTransactional,
   batchLastOffset,
+  batchPositions,
   batchProducerId,
-} from '@moldau/protocol/records/batch-header.ts';
-import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
-import { openBatch } from '@moldau/protocol/records/record-reader.ts';
+  openBatch,
+} from '@moldau/protocol/records';
 import type { AbortedTransaction } from '../../src/storage/aborted-transaction.ts';
 import { readMarker } from '../../src/storage/batches.ts';
 

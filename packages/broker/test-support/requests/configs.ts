@@ -1,12 +1,9 @@
 // Helpers that set and read a single config.
-import {
-  describeConfigsRequest,
-  describeConfigsResponse,
-} from '@moldau/protocol/generated/describe-configs.ts';
+import { describeConfigsRequest, describeConfigsResponse } from '@moldau/protocol/messages/describe-configs';
 import {
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
-} from '@moldau/protocol/generated/incremental-alter-configs.ts';
+} from '@moldau/protocol/messages/incremental-alter-configs';
 import type { ErrorCode } from '@moldau/protocol';
 import { ConfigResourceType } from '../../src/config/config-resource.ts';
 import { sendRequest } from './send-request.ts';

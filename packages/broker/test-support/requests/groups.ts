@@ -5,12 +5,12 @@ import {
   findCoordinatorResponse,
   newFindCoordinatorRequest,
   type Coordinator,
-} from '@moldau/protocol/generated/find-coordinator.ts';
+} from '@moldau/protocol/messages/find-coordinator';
 import {
   heartbeatRequest,
   heartbeatResponse,
   newHeartbeatRequest,
-} from '@moldau/protocol/generated/heartbeat.ts';
+} from '@moldau/protocol/messages/heartbeat';
 import {
   joinGroupRequest,
   joinGroupResponse,
@@ -18,28 +18,28 @@ import {
   newJoinGroupRequestProtocol,
   type JoinGroupRequest,
   type JoinGroupResponse,
-} from '@moldau/protocol/generated/join-group.ts';
+} from '@moldau/protocol/messages/join-group';
 import {
   newOffsetCommitRequest,
   newOffsetCommitRequestPartition,
   newOffsetCommitRequestTopic,
   offsetCommitRequest,
   offsetCommitResponse,
-} from '@moldau/protocol/generated/offset-commit.ts';
+} from '@moldau/protocol/messages/offset-commit';
 import {
   newOffsetFetchRequest,
   newOffsetFetchRequestGroup,
   newOffsetFetchRequestTopics,
   offsetFetchRequest,
   offsetFetchResponse,
-} from '@moldau/protocol/generated/offset-fetch.ts';
+} from '@moldau/protocol/messages/offset-fetch';
 import {
   newSyncGroupRequest,
   newSyncGroupRequestAssignment,
   syncGroupRequest,
   syncGroupResponse,
   type SyncGroupResponse,
-} from '@moldau/protocol/generated/sync-group.ts';
+} from '@moldau/protocol/messages/sync-group';
 import type { SimulatedClient } from '../simulation/simulated-client.ts';
 
 /** The last OffsetCommit and OffsetFetch version that identifies topics by name. */

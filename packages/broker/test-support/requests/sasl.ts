@@ -5,12 +5,12 @@ import {
   saslAuthenticateRequest,
   saslAuthenticateResponse,
   type SaslAuthenticateResponse,
-} from '@moldau/protocol/generated/sasl-authenticate.ts';
+} from '@moldau/protocol/messages/sasl-authenticate';
 import {
   saslHandshakeRequest,
   saslHandshakeResponse,
   type SaslHandshakeResponse,
-} from '@moldau/protocol/generated/sasl-handshake.ts';
+} from '@moldau/protocol/messages/sasl-handshake';
 import { sendRequest, type RequestSender } from './send-request.ts';
 
 export const handshake = (client: RequestSender, mechanism: string): Promise<SaslHandshakeResponse> =>

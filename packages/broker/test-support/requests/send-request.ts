@@ -1,9 +1,13 @@
 // Sends a request that is built from only the relevant fields. All other fields get their schema defaults.
 import assert from 'node:assert/strict';
 import type { Codec } from '@moldau/protocol';
-import { loadGeneratedCodecs } from '@moldau/protocol/test-support/generated-codecs.ts';
-import { interpretDefault, type StructValue } from '@moldau/protocol/test-support/interpreter.ts';
-import { getStruct, type StructSchema } from '../../../protocol/gen/schema.ts';
+import {
+  getStruct,
+  interpretDefault,
+  loadGeneratedCodecs,
+  type StructSchema,
+  type StructValue,
+} from '@moldau/protocol/test-support';
 import type { SimulatedClient } from '../simulation/simulated-client.ts';
 
 // Completes partial messages with their schema defaults, for any API, without naming its generated builders.

@@ -1,20 +1,20 @@
 // Helpers for share group requests.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, uuidFromString, uuidToString } from '@moldau/protocol';
 import {
   findCoordinatorRequest,
   findCoordinatorResponse,
   newFindCoordinatorRequest,
-} from '@moldau/protocol/generated/find-coordinator.ts';
+} from '@moldau/protocol/messages/find-coordinator';
 import {
   initializeShareGroupStateRequest,
   initializeShareGroupStateResponse,
-} from '@moldau/protocol/generated/initialize-share-group-state.ts';
+} from '@moldau/protocol/messages/initialize-share-group-state';
 import {
   newShareAcknowledgeRequest,
   shareAcknowledgeRequest,
   shareAcknowledgeResponse,
   type ShareAcknowledgeResponse,
-} from '@moldau/protocol/generated/share-acknowledge.ts';
+} from '@moldau/protocol/messages/share-acknowledge';
 import {
   newShareFetchRequest,
   shareFetchRequest,
@@ -22,10 +22,8 @@ import {
   type AcknowledgementBatch,
   type ShareFetchRequest,
   type ShareFetchResponse,
-} from '@moldau/protocol/generated/share-fetch.ts';
-import { batchBaseOffset, batchIsControl } from '@moldau/protocol/records/batch-header.ts';
-import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
-import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/share-fetch';
+import { batchBaseOffset, batchIsControl, batchPositions } from '@moldau/protocol/records';
 import { recordsIn } from '../batches.ts';
 import { describeTopic } from './topics.ts';
 import type { SimulatedClient } from '../simulation/simulated-client.ts';

@@ -1,5 +1,5 @@
 // One-line helpers for the most common requests. Each addresses one topic by name, and one partition.
-import { concatRecords } from '@moldau/protocol/records/record-buffers.ts';
+import { concatRecords } from '@moldau/protocol/records';
 import type { ErrorCode } from '@moldau/protocol';
 import {
   createTopicsRequest,
@@ -8,13 +8,13 @@ import {
   newCreatableTopicConfig,
   newCreateTopicsRequest,
   type CreatableTopicResult,
-} from '@moldau/protocol/generated/create-topics.ts';
+} from '@moldau/protocol/messages/create-topics';
 import {
   deleteTopicsRequest,
   deleteTopicsResponse,
   newDeleteTopicState,
   newDeleteTopicsRequest,
-} from '@moldau/protocol/generated/delete-topics.ts';
+} from '@moldau/protocol/messages/delete-topics';
 import {
   fetchRequest,
   fetchResponse,
@@ -24,26 +24,26 @@ import {
   type FetchRequest,
   type FetchResponse,
   type PartitionData,
-} from '@moldau/protocol/generated/fetch.ts';
+} from '@moldau/protocol/messages/fetch';
 import {
   initProducerIdRequest,
   initProducerIdResponse,
   newInitProducerIdRequest,
-} from '@moldau/protocol/generated/init-producer-id.ts';
+} from '@moldau/protocol/messages/init-producer-id';
 import {
   listOffsetsRequest,
   listOffsetsResponse,
   newListOffsetsPartition,
   newListOffsetsRequest,
   newListOffsetsTopic,
-} from '@moldau/protocol/generated/list-offsets.ts';
+} from '@moldau/protocol/messages/list-offsets';
 import {
   metadataRequest,
   metadataResponse,
   newMetadataRequest,
   newMetadataRequestTopic,
   type MetadataResponseTopic,
-} from '@moldau/protocol/generated/metadata.ts';
+} from '@moldau/protocol/messages/metadata';
 import {
   newPartitionProduceData,
   newProduceRequest,
@@ -52,7 +52,7 @@ import {
   produceResponse,
   type PartitionProduceResponse,
   type ProduceRequest,
-} from '@moldau/protocol/generated/produce.ts';
+} from '@moldau/protocol/messages/produce';
 import { recordsIn } from '../batches.ts';
 import type { SimulatedBrokers } from '../simulation/run-state.ts';
 import type { SimulatedClient } from '../simulation/simulated-client.ts';

@@ -3,28 +3,26 @@ import { errorName } from '@moldau/protocol';
 import {
   addOffsetsToTxnRequest,
   addOffsetsToTxnResponse,
-} from '@moldau/protocol/generated/add-offsets-to-txn.ts';
+} from '@moldau/protocol/messages/add-offsets-to-txn';
 import {
   addPartitionsToTxnRequest,
   addPartitionsToTxnResponse,
-} from '@moldau/protocol/generated/add-partitions-to-txn.ts';
+} from '@moldau/protocol/messages/add-partitions-to-txn';
 import {
   describeTransactionsRequest,
   describeTransactionsResponse,
-} from '@moldau/protocol/generated/describe-transactions.ts';
-import { endTxnRequest, endTxnResponse } from '@moldau/protocol/generated/end-txn.ts';
+} from '@moldau/protocol/messages/describe-transactions';
+import { endTxnRequest, endTxnResponse } from '@moldau/protocol/messages/end-txn';
+import { findCoordinatorRequest, findCoordinatorResponse } from '@moldau/protocol/messages/find-coordinator';
+import { initProducerIdRequest, initProducerIdResponse } from '@moldau/protocol/messages/init-producer-id';
+import type { PartitionData } from '@moldau/protocol/messages/fetch';
 import {
-  findCoordinatorRequest,
-  findCoordinatorResponse,
-} from '@moldau/protocol/generated/find-coordinator.ts';
-import {
-  initProducerIdRequest,
-  initProducerIdResponse,
-} from '@moldau/protocol/generated/init-producer-id.ts';
-import type { PartitionData } from '@moldau/protocol/generated/fetch.ts';
-import { batchIsControl, batchProducerId, batchBaseOffset } from '@moldau/protocol/records/batch-header.ts';
-import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
-import { openBatch } from '@moldau/protocol/records/record-reader.ts';
+  batchBaseOffset,
+  batchIsControl,
+  batchPositions,
+  batchProducerId,
+  openBatch,
+} from '@moldau/protocol/records';
 import { sendRequest } from './send-request.ts';
 import { testBatch, concatRecords } from '../batches.ts';
 import type { SimulatedBrokers } from '../simulation/run-state.ts';

@@ -4,10 +4,7 @@
 // Invariants: requests from a failed connection never arrive after those from its replacement. A new
 // connection is therefore used only after a delay.
 import type { Codec } from '@moldau/protocol';
-import {
-  findCoordinatorRequest,
-  findCoordinatorResponse,
-} from '@moldau/protocol/generated/find-coordinator.ts';
+import { findCoordinatorRequest, findCoordinatorResponse } from '@moldau/protocol/messages/find-coordinator';
 import { sendRequest } from '../requests/send-request.ts';
 import { describeTopic } from '../requests/topics.ts';
 import { findCoordinator } from '../requests/groups.ts';

@@ -1,10 +1,9 @@
 // Continuously reads one output partition with read_committed, and verifies the records against
 // copy-history.ts.
 import { ErrorCode } from '@moldau/protocol';
-import type { PartitionData } from '@moldau/protocol/generated/fetch.ts';
-import { batchNextOffset } from '@moldau/protocol/records/batch-header.ts';
-import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import type { PartitionData } from '@moldau/protocol/messages/fetch';
+import { batchNextOffset, batchPositions } from '@moldau/protocol/records';
+import type { SeededRandom } from '@moldau/runtime/simulated';
 import { concatRecords } from '../batches.ts';
 import { fetch } from '../requests/topics.ts';
 import { consumedRecords } from '../requests/transactions.ts';

@@ -7,16 +7,16 @@ import {
   newAlterClientQuotasRequestEntityData,
   newAlterClientQuotasRequestEntryData,
   newOpData,
-} from '@moldau/protocol/generated/alter-client-quotas.ts';
+} from '@moldau/protocol/messages/alter-client-quotas';
 import {
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
   newAlterableConfig,
   newAlterConfigsResource,
   newIncrementalAlterConfigsRequest,
-} from '@moldau/protocol/generated/incremental-alter-configs.ts';
+} from '@moldau/protocol/messages/incremental-alter-configs';
 import { ErrorCode } from '@moldau/protocol';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import type { SeededRandom } from '@moldau/runtime/simulated';
 import { ConfigResourceType } from '../../src/config/config-resource.ts';
 import { retryUntilResponse, type BrokerConnections } from './broker-connections.ts';
 import { randomBetween, checkRetriable, type ClusterRun } from './run-state.ts';

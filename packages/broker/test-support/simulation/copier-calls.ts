@@ -4,22 +4,16 @@ import { ErrorCode } from '@moldau/protocol';
 import {
   addOffsetsToTxnRequest,
   addOffsetsToTxnResponse,
-} from '@moldau/protocol/generated/add-offsets-to-txn.ts';
+} from '@moldau/protocol/messages/add-offsets-to-txn';
 import {
   addPartitionsToTxnRequest,
   addPartitionsToTxnResponse,
-} from '@moldau/protocol/generated/add-partitions-to-txn.ts';
-import { endTxnRequest, endTxnResponse } from '@moldau/protocol/generated/end-txn.ts';
-import {
-  initProducerIdRequest,
-  initProducerIdResponse,
-} from '@moldau/protocol/generated/init-producer-id.ts';
-import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/generated/offset-fetch.ts';
-import { produceRequest, produceResponse } from '@moldau/protocol/generated/produce.ts';
-import {
-  txnOffsetCommitRequest,
-  txnOffsetCommitResponse,
-} from '@moldau/protocol/generated/txn-offset-commit.ts';
+} from '@moldau/protocol/messages/add-partitions-to-txn';
+import { endTxnRequest, endTxnResponse } from '@moldau/protocol/messages/end-txn';
+import { initProducerIdRequest, initProducerIdResponse } from '@moldau/protocol/messages/init-producer-id';
+import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/messages/offset-fetch';
+import { produceRequest, produceResponse } from '@moldau/protocol/messages/produce';
+import { txnOffsetCommitRequest, txnOffsetCommitResponse } from '@moldau/protocol/messages/txn-offset-commit';
 import { sendRequest } from '../requests/send-request.ts';
 import { testBatch } from '../batches.ts';
 import type { BrokerConnections } from './broker-connections.ts';

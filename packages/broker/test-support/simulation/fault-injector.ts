@@ -2,7 +2,7 @@
 // broker whenever it is down. The next fault may hit during that startup.
 import { LogError } from '../../src/storage/partition-log.ts';
 import { MetadataError } from '../../src/metadata/metadata-store.ts';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import type { SeededRandom } from '@moldau/runtime/simulated';
 import { BROKER_HOST, type SimulatedCluster } from './simulated-cluster.ts';
 import { recordViolation, type SimulatedRun } from './run-state.ts';
 

@@ -7,9 +7,9 @@ import {
   leaveGroupResponse,
   newLeaveGroupRequest,
   newMemberIdentity,
-} from '@moldau/protocol/generated/leave-group.ts';
-import type { JoinGroupResponse } from '@moldau/protocol/generated/join-group.ts';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+} from '@moldau/protocol/messages/leave-group';
+import type { JoinGroupResponse } from '@moldau/protocol/messages/join-group';
+import type { SeededRandom } from '@moldau/runtime/simulated';
 import { recordsIn } from '../batches.ts';
 import { fetch } from '../requests/topics.ts';
 import {

@@ -5,9 +5,9 @@ import {
   initProducerIdRequest,
   initProducerIdResponse,
   newInitProducerIdRequest,
-} from '@moldau/protocol/generated/init-producer-id.ts';
-import { produceRequest, produceResponse } from '@moldau/protocol/generated/produce.ts';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+} from '@moldau/protocol/messages/init-producer-id';
+import { produceRequest, produceResponse } from '@moldau/protocol/messages/produce';
+import type { SeededRandom } from '@moldau/runtime/simulated';
 import { idempotentBatch } from '../batches.ts';
 import { PRODUCE_BY_NAME, buildProduceRequest } from '../requests/topics.ts';
 import { NoResponseError, retryUntilResponse, type BrokerConnections } from './broker-connections.ts';

@@ -3,9 +3,9 @@
 import {
   alterPartitionReassignmentsRequest,
   alterPartitionReassignmentsResponse,
-} from '@moldau/protocol/generated/alter-partition-reassignments.ts';
-import { electLeadersRequest, electLeadersResponse } from '@moldau/protocol/generated/elect-leaders.ts';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+} from '@moldau/protocol/messages/alter-partition-reassignments';
+import { electLeadersRequest, electLeadersResponse } from '@moldau/protocol/messages/elect-leaders';
+import type { SeededRandom } from '@moldau/runtime/simulated';
 import { sendRequest } from '../requests/send-request.ts';
 import { NoResponseError, type BrokerConnections } from './broker-connections.ts';
 import type { SimulatedRun } from './run-state.ts';

@@ -1,8 +1,7 @@
 // The state that all actors of a simulation share: the cluster, the models of partitions and groups, and the
 // violations found.
 import { ErrorCode, errorName } from '@moldau/protocol';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import type { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import type { SeededRandom, SimulatedScheduler } from '@moldau/runtime/simulated';
 import type { SimulatedClient } from './simulated-client.ts';
 import type { GroupHistory } from './group-history.ts';
 import type { PartitionHistory } from './partition-history.ts';

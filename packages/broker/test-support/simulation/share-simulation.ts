@@ -5,7 +5,7 @@
 // - a record is never held by two members at the same time;
 // - every record is eventually delivered and completed.
 import { ErrorCode } from '@moldau/protocol';
-import type { ShareFetchResponse } from '@moldau/protocol/generated/share-fetch.ts';
+import type { ShareFetchResponse } from '@moldau/protocol/messages/share-fetch';
 import { testBatch } from '../batches.ts';
 import { createTopic, produce } from '../requests/topics.ts';
 import { ShareMember } from '../requests/share.ts';

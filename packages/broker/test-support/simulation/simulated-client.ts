@@ -4,7 +4,7 @@
 // It asserts that responses arrive in request order and that each is decoded completely.
 import assert from 'node:assert/strict';
 import { Reader, responseHeaderVersion, type Codec } from '@moldau/protocol';
-import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
+import { encodeRequestFrame } from '@moldau/protocol/request-frame';
 import type { Address, Connection, ConnectionHandler, Network } from '@moldau/runtime';
 
 /** The connection closed before the response arrived. */

@@ -12,11 +12,13 @@
 // - A crashed process has no further effects.
 import assert from 'node:assert/strict';
 import type { Address, Disk } from '@moldau/runtime';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import type { SimulatedProcessClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
-import { SimulatedNetwork } from '@moldau/runtime/simulated/simulated-network.ts';
-import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import {
+  type SeededRandom,
+  SimulatedDisk,
+  SimulatedNetwork,
+  type SimulatedProcessClock,
+  SimulatedScheduler,
+} from '@moldau/runtime/simulated';
 import { parseBrokerConfig } from '../../src/config/broker-config.ts';
 import { startBrokers, type RunningBrokers } from '../../src/process/start-brokers.ts';
 import { silentLogger, type Logger } from '../../src/observability/logger.ts';

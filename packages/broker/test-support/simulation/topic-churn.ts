@@ -2,7 +2,7 @@
 // checks that a created topic exists, a deleted topic does not, and a recreated topic has no records from its
 // predecessor.
 import { ErrorCode } from '@moldau/protocol';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import type { SeededRandom } from '@moldau/runtime/simulated';
 import { testBatch } from '../batches.ts';
 import { createTopic, deleteTopic, describeTopic, produce, readAll } from '../requests/topics.ts';
 import { retryUntilResponse, type BrokerConnections } from './broker-connections.ts';

@@ -12,7 +12,7 @@
 // - neither committed offsets nor the last stable offset go backwards;
 // - no transaction stays open after the faults.
 import type { Disk } from '@moldau/runtime';
-import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/generated/list-offsets.ts';
+import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/messages/list-offsets';
 import { sendRequest } from '../requests/send-request.ts';
 import { createTopic, fetch, findLeaderIndex } from '../requests/topics.ts';
 import { findCoordinator } from '../requests/groups.ts';

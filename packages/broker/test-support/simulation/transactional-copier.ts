@@ -8,7 +8,7 @@
 // successor has started. It uses either the protocol before KIP-890 or transaction version 2. copy-history.ts
 // verifies the results.
 import { ErrorCode, errorName } from '@moldau/protocol';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import type { SeededRandom } from '@moldau/runtime/simulated';
 import { NoResponseError, type BrokerConnections } from './broker-connections.ts';
 import {
   AUDIT,

@@ -1,7 +1,7 @@
 // Compaction test helpers for both engines: a writer of keyed records and transactions, and a model of what
 // compaction must retain.
 import assert from 'node:assert/strict';
-import type { CodecName } from '@moldau/protocol/compression/codec.ts';
+import type { CodecName } from '@moldau/protocol/compression';
 import {
   batchBaseOffset,
   batchBaseSequence,
@@ -9,15 +9,16 @@ import {
   batchIsTransactional,
   batchLastOffset,
   batchMaxTimestamp,
+  type BatchOptions,
   batchProducerId,
   batchRecordCount,
   batchSizeInBytes,
-} from '@moldau/protocol/records/batch-header.ts';
-import { checkBatch } from '@moldau/protocol/records/check-batch.ts';
-import { buildEndTransactionBatch } from '@moldau/protocol/records/control-record.ts';
-import { readRecords } from '@moldau/protocol/records/record-reader.ts';
-import { type BatchOptions, buildBatch } from '@moldau/protocol/records/record-writer.ts';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+  buildBatch,
+  buildEndTransactionBatch,
+  checkBatch,
+  readRecords,
+} from '@moldau/protocol/records';
+import type { SeededRandom } from '@moldau/runtime/simulated';
 import type { AbortedTransaction } from '../../src/storage/aborted-transaction.ts';
 import { readMarker, recordsMaxTimestamp } from '../../src/storage/batches.ts';
 import type { LogConfig, PartitionLog } from '../../src/storage/partition-log.ts';

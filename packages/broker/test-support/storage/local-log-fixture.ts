@@ -1,7 +1,6 @@
 // A local log store on a simulated disk and clock, for tests.
 import type { Disk, DiskFile } from '@moldau/runtime';
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
-import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import { SimulatedDisk, SimulatedScheduler } from '@moldau/runtime/simulated';
 import type { CleanerConfig } from '../../src/storage/compaction/compactor.ts';
 import type { LocalLogConfig } from '../../src/storage/local/config.ts';
 import { type LocalLogStore, openLocalLogStore } from '../../src/storage/local/local-log-store.ts';

@@ -2,10 +2,10 @@
 import {
   batchBaseOffset,
   batchLastOffset,
+  batchPositions,
   batchSizeInBytes,
   writeBatchHeader,
-} from '@moldau/protocol/records/batch-header.ts';
-import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
+} from '@moldau/protocol/records';
 
 import type {
   AppendedBatch,

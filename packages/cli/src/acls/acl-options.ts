@@ -2,8 +2,7 @@
 // permission.
 
 import { Option, type Command } from 'commander';
-import type { Acl, AclOperation, AclResourceType } from '@moldau/client/admin/security/acls.ts';
-import { ACL_OPERATIONS } from '@moldau/client/admin/security/operations.ts';
+import { type Acl, ACL_OPERATIONS, type AclOperation, type AclResourceType } from '@moldau/client/admin';
 import { usageFailure } from '../command/command-failure.ts';
 import type { TableView } from '../output/output.ts';
 import { collectList } from '../command/option-values.ts';

@@ -1,7 +1,7 @@
 // `moldau acls add`: creates ACLs from a sentence, or from options like those of kafka-acls.sh.
 
 import type { Command } from 'commander';
-import type { Acl } from '@moldau/client/admin/security/acls.ts';
+import type { Acl } from '@moldau/client/admin';
 import { usageFailure } from '../command/command-failure.ts';
 import { clientCommand, commandAction } from '../command/client-command.ts';
 import { collectResults } from '../command/batch-results.ts';

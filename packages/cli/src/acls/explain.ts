@@ -3,16 +3,17 @@
 
 import type { Command } from 'commander';
 import {
+  type AclBinding,
   aclKey,
   AclOperation,
+  type AuthorizationDecision,
+  Authorizer,
   PatternType,
   PermissionType,
   ResourceType,
-  type AclBinding,
-} from '@moldau/broker/metadata/image/acl-binding.ts';
-import { Authorizer, type AuthorizationDecision } from '@moldau/broker/security/acls/authorizer.ts';
-import type { Acl, AclResourceType } from '@moldau/client/admin/security/acls.ts';
-import type { Admin } from '@moldau/client/admin/admin.ts';
+} from '@moldau/broker/acls';
+import type { Acl, AclResourceType } from '@moldau/client/admin';
+import type { Admin } from '@moldau/client';
 import { usageFailure } from '../command/command-failure.ts';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
 import { formatPrincipal, formatAclSentence, parsePrincipal } from './sentence.ts';

@@ -1,7 +1,7 @@
 // `moldau acls remove`: deletes the ACLs described by a sentence, or all ACLs that match the options.
 
 import type { Command } from 'commander';
-import type { AclFilter } from '@moldau/client/admin/security/acls.ts';
+import type { AclFilter } from '@moldau/client/admin';
 import { usageFailure } from '../command/command-failure.ts';
 import { clientCommand, addYesOption, commandAction } from '../command/client-command.ts';
 import { parseAclSentence } from './sentence.ts';

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import type { Acl } from '@moldau/client/admin/security/acls.ts';
-import { ACL_OPERATIONS } from '@moldau/client/admin/security/operations.ts';
+import { type Acl, ACL_OPERATIONS } from '@moldau/client/admin';
 import { formatAclSentence, parseAclSentence } from './sentence.ts';
 
 const ACL: Required<Acl> = {

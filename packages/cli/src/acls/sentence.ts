@@ -11,8 +11,7 @@
 // Invariant: the output of `formatAclSentence` parses back to the same ACL. The exception is a literal name
 // that ends in *, which only options can express.
 
-import type { Acl, AclOperation, AclResourceType } from '@moldau/client/admin/security/acls.ts';
-import { ACL_OPERATIONS } from '@moldau/client/admin/security/operations.ts';
+import { type Acl, ACL_OPERATIONS, type AclOperation, type AclResourceType } from '@moldau/client/admin';
 import { usageFailure } from '../command/command-failure.ts';
 
 const RESOURCE_TYPES: readonly AclResourceType[] = [

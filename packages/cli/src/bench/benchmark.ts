@@ -2,7 +2,7 @@
 // and never deleted.
 
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
-import type { Kafka } from '@moldau/client/kafka.ts';
+import type { Kafka } from '@moldau/client';
 import { type Command, Option } from 'commander';
 import { clientCommand, type CommandContext } from '../command/client-command.ts';
 import { integerInRange, parseSize } from '../command/option-values.ts';

@@ -1,6 +1,6 @@
 // `moldau bench consume`: measures consume throughput, like kafka-consumer-perf-test.
 
-import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
+import type { Consumer } from '@moldau/client';
 import type { Command } from 'commander';
 import { commandAction } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';

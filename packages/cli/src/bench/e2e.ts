@@ -1,6 +1,6 @@
 // `moldau bench e2e`: measures produce-to-consume latency one record at a time, like Kafka's EndToEndLatency.
 
-import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
+import type { Consumer } from '@moldau/client';
 import type { Command } from 'commander';
 import { commandAction } from '../command/client-command.ts';
 import { CommandFailure } from '../command/command-failure.ts';

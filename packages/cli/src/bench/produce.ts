@@ -2,7 +2,7 @@
 // kafka-producer-perf-test. It runs at full speed or at a fixed rate.
 
 import { setTimeout as pause } from 'node:timers/promises';
-import type { ProducerOptions } from '@moldau/client/producer/producer-options.ts';
+import type { ProducerOptions } from '@moldau/client';
 import { type Command, Option } from 'commander';
 import { waitOrAbort } from '../command/abort.ts';
 import { commandAction } from '../command/client-command.ts';

@@ -7,7 +7,7 @@ import {
   apiVersionsRequest,
   apiVersionsResponse,
   newApiVersionsRequest,
-} from '@moldau/protocol/generated/api-versions.ts';
+} from '@moldau/protocol/messages/api-versions';
 import { clientCommand, commandAction } from '../command/client-command.ts';
 import { parseNumberList } from '../command/option-values.ts';
 import { expectBrokers } from './expect-brokers.ts';

@@ -5,7 +5,7 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
-import { getCommonName, issueCertificate } from '@moldau/broker/security/tls/certificate-authority.ts';
+import { getCommonName, issueCertificate } from '@moldau/broker/certificates';
 import { notFound, usageFailure } from '../command/command-failure.ts';
 import { localCommand, commandAction } from '../command/client-command.ts';
 import { getCertificateHosts, normalizeHost, SecurityDirectory } from '../secure/security-directory.ts';

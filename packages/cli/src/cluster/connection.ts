@@ -1,10 +1,9 @@
 // Options and connections (PostgreSQL and the bucket) shared by the `moldau cluster` commands.
 
-import type { Database } from '@moldau/broker/storage/postgres/database.ts';
+import type { Database } from '@moldau/broker/cluster-storage';
 import type { Clock, Random } from '@moldau/runtime';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import type { RecoveryContext } from '@moldau/storage-tools/recovery/open-recovery.ts';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
+import type { RecoveryContext } from '@moldau/storage-tools/recovery';
 import { type Command, Option } from 'commander';
 import { notFound, usageFailure } from '../command/command-failure.ts';
 
@@ -30,8 +29,8 @@ export async function withClusterDatabase<Result>(
       'No cluster was specified.',
       'Pass its PostgreSQL URL with --cluster or MOLDAU_CLUSTER.',
     );
-  const { openPostgres } = await import('@moldau/broker/storage/postgres/postgres-database.ts');
-  const { hasCluster } = await import('@moldau/storage-tools/status/cluster-status.ts');
+  const { openPostgres } = await import('@moldau/broker/postgres');
+  const { hasCluster } = await import('@moldau/storage-tools/status');
   const clock = new NodeClock({ keepAlive: true });
   const database = await openPostgres({ url, clock });
   try {
@@ -75,6 +74,6 @@ export async function withClusterAndBucket<Result>(
 ): Promise<Result> {
   const { cluster, s3Endpoint: endpoint } = options;
   const bucket = requireBucket(options);
-  const { withCluster } = await import('@moldau/storage-tools/recovery/open-recovery.ts');
+  const { withCluster } = await import('@moldau/storage-tools/recovery');
   return withClusterDatabase(cluster, (deps) => withCluster({ ...deps, bucket, endpoint }, work));
 }

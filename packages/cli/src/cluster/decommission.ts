@@ -27,7 +27,7 @@ export function addClusterDecommission(parent: Command): void {
     )
     .action(
       commandAction<DecommissionOptions>(async ({ output }, options, brokerId: number) => {
-        const { decommission } = await import('@moldau/storage-tools/status/decommission.ts');
+        const { decommission } = await import('@moldau/storage-tools/status');
         const reduceReplicationFactor = options.reduceReplicationFactor === true;
         const result = await withClusterDatabase(options.cluster, (deps) =>
           decommission({ ...deps, brokerId, reduceReplicationFactor }),

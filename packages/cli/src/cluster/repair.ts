@@ -2,7 +2,7 @@
 // the partition is served again.
 
 import type { Command } from 'commander';
-import type { LostOffsets } from '@moldau/storage-tools/repair/repair-cluster-partition.ts';
+import type { LostOffsets } from '@moldau/storage-tools/repair/cluster';
 import { localCommand, commandAction } from '../command/client-command.ts';
 import { notFound } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
@@ -44,8 +44,8 @@ async function repair(
 ): Promise<LostOffsets[] | undefined> {
   const { cluster, s3Endpoint: endpoint, acceptDataLoss = false } = options;
   const bucket = requireBucket(options);
-  const { openBucket } = await import('@moldau/runtime/node/open-bucket.ts');
-  const { repairClusterPartition } = await import('@moldau/storage-tools/repair/repair-cluster-partition.ts');
+  const { openBucket } = await import('@moldau/runtime/node/s3');
+  const { repairClusterPartition } = await import('@moldau/storage-tools/repair/cluster');
   return withClusterDatabase(cluster, async (deps) => {
     const objects = await openBucket({ ...deps, bucket, endpoint, mustExist: true });
     try {

@@ -2,7 +2,7 @@
 // PostgreSQL, not the brokers.
 
 import type { Command } from 'commander';
-import type { ClusterStatus, ProcessStatus } from '@moldau/storage-tools/status/cluster-status.ts';
+import type { ClusterStatus, ProcessStatus } from '@moldau/storage-tools/status';
 import { localCommand, commandAction } from '../command/client-command.ts';
 import { EXIT } from '../command/exit-code.ts';
 import type { View } from '../output/output.ts';
@@ -31,9 +31,7 @@ export function addClusterStatus(parent: Command): void {
     .option('--no-probe', 'only read PostgreSQL: do not have the brokers test their write and read paths')
     .action(
       commandAction<StatusOptions>(async ({ output }, { cluster, probe }) => {
-        const { clusterStatus } = await import('@moldau/storage-tools/status/cluster-status.ts');
-        const { probeProblems, statusProblems } =
-          await import('@moldau/storage-tools/status/cluster-status.ts');
+        const { clusterStatus, probeProblems, statusProblems } = await import('@moldau/storage-tools/status');
         return withClusterDatabase(cluster, async ({ database, clock, random }) => {
           const probed = probe ? await probeProblems(database, clock) : [];
           const status = (await clusterStatus(database, { clock, random }))!;

@@ -1,6 +1,6 @@
 // `moldau cluster takeover`: shows what a restored or stale database lacks, and makes it the bucket's owner.
 import type { Command } from 'commander';
-import type { TakeoverReport } from '@moldau/storage-tools/recovery/takeover.ts';
+import type { TakeoverReport } from '@moldau/storage-tools/recovery';
 import { localCommand, commandAction } from '../command/client-command.ts';
 import { CommandFailure, usageFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
@@ -22,7 +22,7 @@ export function addClusterTakeover(parent: Command): void {
     .option('--accept-data-loss', 'continue although acknowledged records are or may be lost')
     .action(
       commandAction<TakeoverOptions>(async ({ output }, options) => {
-        const { takeOver } = await import('@moldau/storage-tools/recovery/takeover.ts');
+        const { takeOver } = await import('@moldau/storage-tools/recovery');
         const accepts = options.acceptDataLoss === true;
         const report = await withClusterAndBucket(options, (context) => takeOver(context, accepts));
         await output.show(toView(report));

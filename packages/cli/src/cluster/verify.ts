@@ -1,6 +1,6 @@
 // `moldau cluster verify`: checks every object that the database references, and lists unreadable offsets.
 import type { Command } from 'commander';
-import type { VerifyReport } from '@moldau/storage-tools/recovery/verify.ts';
+import type { VerifyReport } from '@moldau/storage-tools/recovery';
 import { localCommand, commandAction } from '../command/client-command.ts';
 import { CommandFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
@@ -21,7 +21,7 @@ export function addClusterVerify(parent: Command): void {
     .option('--checksums', 'also download all records and check their checksums')
     .action(
       commandAction<VerifyOptions>(async ({ output }, options) => {
-        const { verifyCluster } = await import('@moldau/storage-tools/recovery/verify.ts');
+        const { verifyCluster } = await import('@moldau/storage-tools/recovery');
         const checksums = options.checksums === true;
         const report = await withClusterAndBucket(options, (context) =>
           verifyCluster(context, { checksums }),

@@ -1,6 +1,6 @@
 // Helpers for commands that act on several items, each of which can fail independently.
 
-import type { Results } from '@moldau/client/admin/core/results.ts';
+import type { Results } from '@moldau/client';
 import type { CommandContext } from './client-command.ts';
 import { explainError } from './command-failure.ts';
 import { EXIT, type ExitCode } from './exit-code.ts';

@@ -8,9 +8,8 @@
 // - The first Ctrl-C aborts `signal`. A second one exits the process.
 
 import { Command, Option } from 'commander';
-import type { Admin } from '@moldau/client/admin/admin.ts';
-import type { OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
-import type { ConnectOptions, Kafka } from '@moldau/client/kafka.ts';
+import type { Admin, ConnectOptions, Kafka } from '@moldau/client';
+import type { OpenCluster } from '@moldau/client/cluster';
 import { escapeControlChars } from '../output/table.ts';
 import { OUTPUT_FORMATS, Output, type OutputFormat } from '../output/output.ts';
 import { detectTerminal, type Terminal } from '../output/terminal.ts';
@@ -196,7 +195,7 @@ class RunningCommand implements CommandContext {
 
   kafka(): Promise<Kafka> {
     this.#kafka ??= this.#open(async (options) => {
-      const { connect } = await import('@moldau/client/kafka.ts');
+      const { connect } = await import('@moldau/client');
       return connect(options);
     });
     return this.#kafka;
@@ -204,7 +203,7 @@ class RunningCommand implements CommandContext {
 
   cluster(): Promise<OpenCluster> {
     this.#cluster ??= this.#open(async (options) => {
-      const { openCluster } = await import('@moldau/client/cluster/open-cluster.ts');
+      const { openCluster } = await import('@moldau/client/cluster');
       return openCluster(options);
     });
     return this.#cluster;
@@ -212,7 +211,7 @@ class RunningCommand implements CommandContext {
 
   admin(): Promise<Admin> {
     this.#admin ??= this.cluster().then(async (cluster) => {
-      const { createAdmin } = await import('@moldau/client/admin/admin.ts');
+      const { createAdmin } = await import('@moldau/client/admin');
       return createAdmin(cluster);
     });
     return this.#admin;

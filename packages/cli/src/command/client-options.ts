@@ -3,7 +3,7 @@
 // This file does not import the client itself. Each command loads only the part that it needs, so admin
 // commands do not load the producer or the consumer.
 
-import type { ConnectOptions } from '@moldau/client/kafka.ts';
+import type { ConnectOptions } from '@moldau/client';
 import type { ConnectionConfig, SaslConfig } from './connection-options.ts';
 
 /** Upper bound for the connect timeout, in ms. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { brokerError, clientError } from '@moldau/client/errors/kafka-error.ts';
+import { brokerError, clientError } from '@moldau/client/test-support/internals';
 import { explainError } from './command-failure.ts';
 import { EXIT } from './exit-code.ts';
 

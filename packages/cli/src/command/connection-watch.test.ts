@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { connectionChannel } from '@moldau/client/diagnostics/channels.ts';
-import { KafkaError, clientError } from '@moldau/client/errors/kafka-error.ts';
+import { connectionChannel } from '@moldau/client/diagnostics';
+import { KafkaError } from '@moldau/client';
+import { clientError } from '@moldau/client/test-support/internals';
 import { GRACE_PERIOD_MS, watchFirstConnections } from './connection-watch.ts';
 
 const connectionRefused = clientError(

@@ -7,7 +7,7 @@
 // - Only addresses that were never reached are reported, each at most once.
 // - At most MAX_NOTES addresses are reported.
 
-import { connectionChannel, type ConnectionMessage } from '@moldau/client/diagnostics/channels.ts';
+import { connectionChannel, type ConnectionMessage } from '@moldau/client/diagnostics';
 import { explainError, isRetriable } from './command-failure.ts';
 
 /** Grace period for brokers that start at the same time as the command, in ms. */

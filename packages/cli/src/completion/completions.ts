@@ -154,14 +154,14 @@ async function fetchNames(
   try {
     const config = resolveConnectionConfig(options, createProcessSource(readProfiles));
     const { toConnectOptions } = await import('../command/client-options.ts');
-    const { openCluster } = await import('@moldau/client/cluster/open-cluster.ts');
+    const { openCluster } = await import('@moldau/client/cluster');
     const call = { signal: AbortSignal.timeout(NAMES_TIMEOUT_MS), timeout: NAMES_TIMEOUT_MS };
     await using cluster = openCluster(toConnectOptions({ ...config, timeout: NAMES_TIMEOUT_MS }));
     if (kind === 'topic') {
       const topics = await cluster.allTopics(call);
       return topics.filter(({ internal }) => !internal).map(({ name }) => ({ word: name, summary: '' }));
     }
-    const { createAdmin } = await import('@moldau/client/admin/admin.ts');
+    const { createAdmin } = await import('@moldau/client/admin');
     const groups = await createAdmin(cluster).groups.list(call);
     return groups.map(({ group, state }) => ({ word: group, summary: state ?? '' }));
   } catch {

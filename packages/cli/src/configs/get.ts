@@ -1,7 +1,7 @@
 // `moldau configs get`: shows the overridden configs, or all configs, of a topic, broker, group or client
 // metrics subscription.
 
-import type { ConfigEntry } from '@moldau/client/admin/configs/describe-configs.ts';
+import type { ConfigEntry } from '@moldau/client/admin';
 import type { Command } from 'commander';
 import { clientCommand, commandAction } from '../command/client-command.ts';
 import type { TableView } from '../output/output.ts';

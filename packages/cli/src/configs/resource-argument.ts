@@ -2,7 +2,7 @@
 // default), `group billing`, `client-metrics slow-clients` or `broker-logger 1`.
 
 import { Argument, type Command } from 'commander';
-import { RESOURCE_TYPES, type ConfigResource } from '@moldau/client/admin/configs/describe-configs.ts';
+import { RESOURCE_TYPES, type ConfigResource } from '@moldau/client/admin';
 import { expectBrokers } from '../brokers/expect-brokers.ts';
 import type { CommandContext } from '../command/client-command.ts';
 import { usageFailure } from '../command/command-failure.ts';

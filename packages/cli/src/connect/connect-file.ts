@@ -13,8 +13,8 @@
 
 import { readFileSync } from 'node:fs';
 import { parse as parsePath } from 'node:path';
-import type { RawConfig } from '@moldau/connect/config/parse-config.ts';
-import { parseProperties } from '@moldau/primitives/properties.ts';
+import type { RawConfig } from '@moldau/connect';
+import { parseProperties } from '@moldau/primitives/config';
 import { parse } from 'yaml';
 import { usageFailure } from '../command/command-failure.ts';
 

@@ -3,10 +3,9 @@
 //
 //   topics, patterns ──> partitions and start offsets ──> consumer ──> filter ──> printer ──> stdout
 
-import type { ConsumerRecord } from '@moldau/client';
-import { type Admin, createAdmin } from '@moldau/client/admin/admin.ts';
-import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
-import { MAX_RECORD_HEADERS } from '@moldau/protocol/records/record-headers.ts';
+import type { Admin, Consumer, ConsumerRecord } from '@moldau/client';
+import { createAdmin } from '@moldau/client/admin';
+import { MAX_RECORD_HEADERS } from '@moldau/protocol/records';
 import { type Command, Option } from 'commander';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';
 import { CommandFailure, notFound, usageFailure } from '../command/command-failure.ts';

@@ -4,7 +4,7 @@
 // A group member may receive its assignment late or incrementally. If it has finished fewer partitions than
 // exist, it waits for ASSIGNMENT_WAIT_MS. Partitions that are not assigned by then belong to other members.
 
-import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
+import type { Consumer } from '@moldau/client';
 
 const ASSIGNMENT_WAIT_MS = 3_000;
 

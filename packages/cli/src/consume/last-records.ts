@@ -2,8 +2,7 @@
 // transaction markers occupy offsets and compaction leaves gaps. This reads backwards from the end in growing
 // steps until it has found enough records.
 
-import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
-import type { Kafka } from '@moldau/client/kafka.ts';
+import type { Consumer, Kafka } from '@moldau/client';
 import { createEndSignal, EndWatch } from './end-watch.ts';
 
 export interface OffsetRange {

@@ -5,15 +5,15 @@
 // learns the brokers' advertised addresses, and connects to those. They must therefore be valid on the
 // client's machine.
 
-import type { TopicInfo } from '@moldau/client/cluster/cluster.ts';
-import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
+import type { TopicInfo } from '@moldau/client/cluster';
+import { ErrorCode, errorName } from '@moldau/protocol';
 import {
   fetchRequest,
   fetchResponse,
   newFetchPartition,
   newFetchRequest,
   newFetchTopic,
-} from '@moldau/protocol/generated/fetch.ts';
+} from '@moldau/protocol/messages/fetch';
 import type { CommandContext } from '../command/client-command.ts';
 import { explainError } from '../command/command-failure.ts';
 import { pluralize } from '../output/format.ts';

@@ -1,8 +1,8 @@
 // Checks and optionally repairs the data directory of a stopped broker, and converts the result to findings.
 import { resolve } from 'node:path';
-import type { CorruptPartition } from '@moldau/storage-tools/repair/repair-store.ts';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
+import type { CorruptPartition } from '@moldau/storage-tools/repair/local';
+import { NodeClock } from '@moldau/runtime/node';
+import { NodeDisk } from '@moldau/runtime/node/files';
 import { EXIT } from '../command/exit-code.ts';
 import { CommandFailure } from '../command/command-failure.ts';
 import { pluralize } from '../output/format.ts';
@@ -18,7 +18,7 @@ export async function checkDataDirectory(
   directory: string,
   toRepair: readonly string[],
 ): Promise<readonly Finding[]> {
-  const { repairStore } = await import('@moldau/storage-tools/repair/repair-store.ts');
+  const { repairStore } = await import('@moldau/storage-tools/repair/local');
   const data = resolve(directory);
   const { partitions, corrupt } = await repairStore({
     disk: new NodeDisk(),

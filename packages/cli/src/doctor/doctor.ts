@@ -4,7 +4,7 @@
 //   bootstrap addresses ──DNS, TCP, TLS, first request──> authentication, metadata
 //     ──> advertised addresses ──same steps──> partitions, storage, reads, clocks
 
-import type { BrokerInfo, TopicInfo } from '@moldau/client/cluster/cluster.ts';
+import type { BrokerInfo, TopicInfo } from '@moldau/client/cluster';
 import type { Address } from '@moldau/runtime';
 import { type Command, Option } from 'commander';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';

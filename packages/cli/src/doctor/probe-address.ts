@@ -4,8 +4,8 @@
 import { lookup } from 'node:dns/promises';
 import { connect as connectPlain, isIP, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
-import { encodeRequestFrame } from '@moldau/protocol/request-frame.ts';
-import { apiVersionsRequest, newApiVersionsRequest } from '@moldau/protocol/generated/api-versions.ts';
+import { encodeRequestFrame } from '@moldau/protocol/request-frame';
+import { apiVersionsRequest, newApiVersionsRequest } from '@moldau/protocol/messages/api-versions';
 import type { TlsConfig } from '../command/connection-options.ts';
 import { pluralize } from '../output/format.ts';
 import { failure, ok, warning, type Finding } from './finding.ts';

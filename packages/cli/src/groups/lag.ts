@@ -4,11 +4,8 @@
 // sample is appended to the output (one line per sample with -o json).
 
 import { setTimeout as pause } from 'node:timers/promises';
-import type { TopicPartition } from '@moldau/client';
-import type { Admin } from '@moldau/client/admin/admin.ts';
-import type { CallOptions } from '@moldau/client/admin/core/call-options.ts';
-import type { GroupLag } from '@moldau/client/admin/groups/group-lag.ts';
-import type { ShareGroupOffset } from '@moldau/client/admin/groups/share-groups.ts';
+import type { Admin, TopicPartition } from '@moldau/client';
+import type { CallOptions, GroupLag, ShareGroupOffset } from '@moldau/client/admin';
 import type { Command } from 'commander';
 import { collectResults } from '../command/batch-results.ts';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';

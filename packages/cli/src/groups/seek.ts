@@ -1,7 +1,7 @@
 // `moldau groups seek`: resets the committed offsets of an empty group.
 
 import { readFileSync } from 'node:fs';
-import type { SeekTarget } from '@moldau/client/admin/groups/seek-group.ts';
+import type { SeekTarget } from '@moldau/client/admin';
 import type { Command } from 'commander';
 import { addYesOption, clientCommand, commandAction } from '../command/client-command.ts';
 import { noSuchGroup, usageFailure } from '../command/command-failure.ts';

@@ -1,7 +1,7 @@
 // `moldau produce`: produces records from text lines, key:value pairs, JSON lines or whole files.
 
 import { Option, type Command } from 'commander';
-import type { ProducerOptions } from '@moldau/client/producer/producer-options.ts';
+import type { ProducerOptions } from '@moldau/client';
 import { explainError, usageFailure } from '../command/command-failure.ts';
 import {
   clientCommand,

@@ -2,7 +2,7 @@
 // entity of that type.
 
 import type { Command } from 'commander';
-import type { QuotaEntity } from '@moldau/client/admin/quotas.ts';
+import type { QuotaEntity } from '@moldau/client/admin';
 
 export interface EntityOptions {
   readonly user?: string;

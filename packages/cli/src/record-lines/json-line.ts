@@ -12,7 +12,7 @@
 //
 // Invariant: writing a record and reading it back preserves every byte.
 
-import { checkJsonLimits } from '@moldau/client/serde/json.ts';
+import { checkJsonLimits } from '@moldau/client/json';
 import {
   encodeUtf8,
   type HeaderBytes,

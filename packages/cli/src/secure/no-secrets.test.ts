@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from '@moldau/client';
-import { CLEAN_EXIT } from '@moldau/runtime/test-support/program-process.ts';
+import { CLEAN_EXIT } from '@moldau/runtime/test-support';
 import { ServeProcess, createTempDirectory } from '../../test-support/serve-process.ts';
 
 /** Part of every planted secret, so that a partial leak is found too. */

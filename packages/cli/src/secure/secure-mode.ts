@@ -7,10 +7,9 @@
 // Invariant: configs that the user sets override these defaults. The exception is the listener, which
 // --secure always defines.
 import { createHmac } from 'node:crypto';
-import type { RunningBrokers } from '@moldau/broker';
-import type { BrokerConfig } from '@moldau/broker/config/broker-config.ts';
-import type { Logger } from '@moldau/broker/observability/logger.ts';
-import { ensureUser } from '@moldau/broker/process/first-user.ts';
+import { ensureUser, type RunningBrokers } from '@moldau/broker';
+import type { BrokerConfig } from '@moldau/broker/config';
+import type { Logger } from '@moldau/broker/logger';
 import type { Address, Clock } from '@moldau/runtime';
 import { type Profile, type ProfileFile, readProfiles, writeProfiles } from '../profile/profile-store.ts';
 import { ADMIN, getLocalHosts, SecurityDirectory } from './security-directory.ts';

@@ -16,11 +16,7 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { isIP } from 'node:net';
 import { hostname, networkInterfaces } from 'node:os';
 import { join } from 'node:path';
-import {
-  createCa,
-  issueCertificate,
-  type CertificateWithKey,
-} from '@moldau/broker/security/tls/certificate-authority.ts';
+import { createCa, issueCertificate, type CertificateWithKey } from '@moldau/broker/certificates';
 import { writePrivateFile } from '../command/private-file.ts';
 
 export const ADMIN = 'admin';

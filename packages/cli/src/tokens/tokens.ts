@@ -1,8 +1,8 @@
 // `moldau tokens`: manages delegation tokens, which let a client authenticate as a user for a limited time
 // without that user's password.
 
-import type { Admin } from '@moldau/client/admin/admin.ts';
-import type { DelegationToken } from '@moldau/client/admin/security/delegation-tokens.ts';
+import type { Admin } from '@moldau/client';
+import type { DelegationToken } from '@moldau/client/admin';
 import type { Command } from 'commander';
 import { formatPrincipal, parsePrincipal } from '../acls/sentence.ts';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';

@@ -3,7 +3,7 @@
 
 import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
-import type { TopicStep } from '@moldau/client/admin/topics/topic-plan.ts';
+import type { TopicStep } from '@moldau/client/admin';
 import { usageFailure } from '../command/command-failure.ts';
 import { clientCommand, addYesOption, commandAction } from '../command/client-command.ts';
 import { EXIT } from '../command/exit-code.ts';

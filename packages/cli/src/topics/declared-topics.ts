@@ -11,7 +11,7 @@
 // `topics` may also be a list: [{ name: orders, partitions: 12 }]. JSON works too, because it is valid YAML.
 // Multiple documents (`---`) are combined.
 
-import type { DeclaredTopic } from '@moldau/client/admin/topics/topic-plan.ts';
+import type { DeclaredTopic } from '@moldau/client/admin';
 import { parseAllDocuments } from 'yaml';
 import { usageFailure } from '../command/command-failure.ts';
 

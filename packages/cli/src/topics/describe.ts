@@ -1,8 +1,8 @@
 // `moldau topics describe`: shows each partition's leader, replicas and offsets, and the topic's config
 // overrides.
 
-import type { Admin } from '@moldau/client/admin/admin.ts';
-import type { TopicDescription } from '@moldau/client/admin/topics/describe-topics.ts';
+import type { Admin } from '@moldau/client';
+import type { TopicDescription } from '@moldau/client/admin';
 import type { Command } from 'commander';
 import { collectResults } from '../command/batch-results.ts';
 import { clientCommand, commandAction, type CommandContext } from '../command/client-command.ts';

@@ -1,8 +1,7 @@
 // Resolves the topic and partition arguments of a command: names, patterns with * and ?, and
 // `topic:partition`.
 
-import type { TopicPartition } from '@moldau/client';
-import type { Admin } from '@moldau/client/admin/admin.ts';
+import type { Admin, TopicPartition } from '@moldau/client';
 import { notFound } from '../command/command-failure.ts';
 
 /** Returns true if the text contains * or ?, which topic names cannot contain. */

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { APIS, ApiKey, Writer, requestHeaderVersion } from '@moldau/protocol';
-import { newMetadataRequest, metadataRequest } from '@moldau/protocol/generated/metadata.ts';
-import { requestHeader } from '@moldau/protocol/generated/request-header.ts';
+import { newMetadataRequest, metadataRequest } from '@moldau/protocol/messages/metadata';
+import { requestHeader } from '@moldau/protocol/messages/request-header';
 import { loadCodecs, decodeRequest } from './decode.ts';
 
 test('has codecs for every Kafka API', async () => {

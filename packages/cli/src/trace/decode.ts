@@ -13,9 +13,9 @@ import {
   responseHeaderVersion,
   type Codec,
 } from '@moldau/protocol';
-import { API_CODECS } from '@moldau/protocol/generated/api-codecs.ts';
-import { requestHeader, type RequestHeader } from '@moldau/protocol/generated/request-header.ts';
-import { responseHeader } from '@moldau/protocol/generated/response-header.ts';
+import { API_CODECS } from '@moldau/protocol/messages/api-codecs';
+import { requestHeader, type RequestHeader } from '@moldau/protocol/messages/request-header';
+import { responseHeader } from '@moldau/protocol/messages/response-header';
 
 /** A decoded request or response. */
 export interface DecodedMessage {

@@ -5,9 +5,8 @@
 // other partitions might commit.
 
 import type { Command } from 'commander';
-import type { Admin } from '@moldau/client/admin/admin.ts';
-import type { ActiveProducer } from '@moldau/client/admin/transactions.ts';
-import type { TopicPartition } from '@moldau/client';
+import type { Admin, TopicPartition } from '@moldau/client';
+import type { ActiveProducer } from '@moldau/client/admin';
 import { CommandFailure, notFound, usageFailure } from '../command/command-failure.ts';
 import {
   clientCommand,

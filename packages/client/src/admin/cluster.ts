@@ -7,23 +7,19 @@ import {
   apiVersionsRequest,
   apiVersionsResponse,
   newApiVersionsRequest,
-} from '@moldau/protocol/generated/api-versions.ts';
+} from '@moldau/protocol/messages/api-versions';
 import {
   describeClusterRequest,
   describeClusterResponse,
   newDescribeClusterRequest,
-} from '@moldau/protocol/generated/describe-cluster.ts';
-import {
-  metadataRequest,
-  metadataResponse,
-  newMetadataRequest,
-} from '@moldau/protocol/generated/metadata.ts';
+} from '@moldau/protocol/messages/describe-cluster';
+import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
 import {
   newFeatureUpdateKey,
   newUpdateFeaturesRequest,
   updateFeaturesRequest,
   updateFeaturesResponse,
-} from '@moldau/protocol/generated/update-features.ts';
+} from '@moldau/protocol/messages/update-features';
 import type { BrokerInfo } from '../cluster/cluster.ts';
 import type { AdminContext } from './core/admin-context.ts';
 import { requireInteger } from './core/arguments.ts';

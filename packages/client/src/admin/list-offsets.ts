@@ -6,7 +6,7 @@ import {
   listOffsetsResponse,
   newListOffsetsPartition,
   newListOffsetsRequest,
-} from '@moldau/protocol/generated/list-offsets.ts';
+} from '@moldau/protocol/messages/list-offsets';
 import { clientError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
 import type { AdminContext } from './core/admin-context.ts';

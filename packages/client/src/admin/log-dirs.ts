@@ -5,12 +5,12 @@ import {
   alterReplicaLogDirsRequest,
   alterReplicaLogDirsResponse,
   newAlterReplicaLogDirsRequest,
-} from '@moldau/protocol/generated/alter-replica-log-dirs.ts';
+} from '@moldau/protocol/messages/alter-replica-log-dirs';
 import {
   describeLogDirsRequest,
   describeLogDirsResponse,
   newDescribeLogDirsRequest,
-} from '@moldau/protocol/generated/describe-log-dirs.ts';
+} from '@moldau/protocol/messages/describe-log-dirs';
 import { brokerError, type KafkaError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
 import type { AdminContext } from './core/admin-context.ts';

@@ -6,28 +6,28 @@ import {
   addRaftVoterRequest,
   addRaftVoterResponse,
   newAddRaftVoterRequest,
-} from '@moldau/protocol/generated/add-raft-voter.ts';
+} from '@moldau/protocol/messages/add-raft-voter';
 import {
   describeQuorumRequest,
   describeQuorumResponse,
   newDescribeQuorumRequest,
   type ReplicaState,
-} from '@moldau/protocol/generated/describe-quorum.ts';
+} from '@moldau/protocol/messages/describe-quorum';
 import {
   newRemoveRaftVoterRequest,
   removeRaftVoterRequest,
   removeRaftVoterResponse,
-} from '@moldau/protocol/generated/remove-raft-voter.ts';
+} from '@moldau/protocol/messages/remove-raft-voter';
 import {
   newUnregisterBrokerRequest,
   unregisterBrokerRequest,
   unregisterBrokerResponse,
-} from '@moldau/protocol/generated/unregister-broker.ts';
+} from '@moldau/protocol/messages/unregister-broker';
 import {
   newUnregisterControllerRequest,
   unregisterControllerRequest,
   unregisterControllerResponse,
-} from '@moldau/protocol/generated/unregister-controller.ts';
+} from '@moldau/protocol/messages/unregister-controller';
 import { requireInteger, requireUuid } from './core/arguments.ts';
 import { executeOne, type Outcome } from './core/executor.ts';
 import type { CallOptions } from './core/call-options.ts';

@@ -5,13 +5,13 @@ import {
   alterClientQuotasRequest,
   alterClientQuotasResponse,
   newAlterClientQuotasRequest,
-} from '@moldau/protocol/generated/alter-client-quotas.ts';
+} from '@moldau/protocol/messages/alter-client-quotas';
 import {
   describeClientQuotasRequest,
   describeClientQuotasResponse,
   newDescribeClientQuotasRequest,
   type ComponentData,
-} from '@moldau/protocol/generated/describe-client-quotas.ts';
+} from '@moldau/protocol/messages/describe-client-quotas';
 import { clientError } from '../errors/kafka-error.ts';
 import { executeBatch, executeOne } from './core/executor.ts';
 import type { CallOptions } from './core/call-options.ts';

@@ -5,17 +5,17 @@ import {
   alterPartitionReassignmentsRequest,
   alterPartitionReassignmentsResponse,
   newAlterPartitionReassignmentsRequest,
-} from '@moldau/protocol/generated/alter-partition-reassignments.ts';
+} from '@moldau/protocol/messages/alter-partition-reassignments';
 import {
   electLeadersRequest,
   electLeadersResponse,
   newElectLeadersRequest,
-} from '@moldau/protocol/generated/elect-leaders.ts';
+} from '@moldau/protocol/messages/elect-leaders';
 import {
   listPartitionReassignmentsRequest,
   listPartitionReassignmentsResponse,
   newListPartitionReassignmentsRequest,
-} from '@moldau/protocol/generated/list-partition-reassignments.ts';
+} from '@moldau/protocol/messages/list-partition-reassignments';
 import { brokerError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
 import type { AdminContext } from './core/admin-context.ts';

@@ -8,28 +8,28 @@ import {
   describeProducersRequest,
   describeProducersResponse,
   newDescribeProducersRequest,
-} from '@moldau/protocol/generated/describe-producers.ts';
+} from '@moldau/protocol/messages/describe-producers';
 import {
   describeTransactionsRequest,
   describeTransactionsResponse,
   newDescribeTransactionsRequest,
-} from '@moldau/protocol/generated/describe-transactions.ts';
+} from '@moldau/protocol/messages/describe-transactions';
 import {
   initProducerIdRequest,
   initProducerIdResponse,
   newInitProducerIdRequest,
-} from '@moldau/protocol/generated/init-producer-id.ts';
+} from '@moldau/protocol/messages/init-producer-id';
 import {
   listTransactionsRequest,
   listTransactionsResponse,
   newListTransactionsRequest,
-} from '@moldau/protocol/generated/list-transactions.ts';
+} from '@moldau/protocol/messages/list-transactions';
 import {
   newWritableTxnMarker,
   newWriteTxnMarkersRequest,
   writeTxnMarkersRequest,
   writeTxnMarkersResponse,
-} from '@moldau/protocol/generated/write-txn-markers.ts';
+} from '@moldau/protocol/messages/write-txn-markers';
 import { clientError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
 import type { AdminContext } from './core/admin-context.ts';

@@ -6,7 +6,7 @@ import {
   newMetadataResponse,
   newMetadataResponsePartition,
   newMetadataResponseTopic,
-} from '@moldau/protocol/generated/metadata.ts';
+} from '@moldau/protocol/messages/metadata';
 
 import { KafkaError } from '../errors/kafka-error.ts';
 import { EMPTY_IMAGE, mergeMetadata } from './cluster-image.ts';

@@ -11,7 +11,7 @@ import type {
   MetadataResponse,
   MetadataResponsePartition,
   MetadataResponseTopic,
-} from '@moldau/protocol/generated/metadata.ts';
+} from '@moldau/protocol/messages/metadata';
 
 import { clientError } from '../errors/kafka-error.ts';
 import type { BrokerInfo, ClusterImage, PartitionInfo, TopicInfo } from './cluster.ts';

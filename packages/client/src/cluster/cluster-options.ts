@@ -1,7 +1,7 @@
 // Connection options and their defaults.
 
 import type { Clock, Dialer, Random } from '@moldau/runtime';
-import type { NodeTlsOptions } from '@moldau/runtime/node/node-tls-network.ts';
+import type { NodeTlsOptions } from '@moldau/runtime/node';
 
 import type { SaslOptions } from '../connection/sasl/sasl-options.ts';
 import { clientError } from '../errors/kafka-error.ts';

@@ -1,10 +1,6 @@
 // Connection status and health checks, for `kafka.status`, `kafka.health()` and `moldau doctor`.
 
-import {
-  metadataRequest,
-  metadataResponse,
-  newMetadataRequest,
-} from '@moldau/protocol/generated/metadata.ts';
+import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
 import { KafkaError } from '../errors/kafka-error.ts';
 import type { BrokerPool, KnownBroker, LinkState } from './broker-pool.ts';
 import type { Cluster } from './cluster.ts';

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
 import { ErrorCode } from '@moldau/protocol';
-import type { MetadataRequest } from '@moldau/protocol/generated/metadata.ts';
+import type { MetadataRequest } from '@moldau/protocol/messages/metadata';
 
 import type { ClusterImage } from './cluster.ts';
 import { forEachSeed } from '../../test-support/scripted/scripted-broker.ts';

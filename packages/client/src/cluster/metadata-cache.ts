@@ -24,7 +24,7 @@ import {
   type MetadataResponse,
   newMetadataRequest,
   newMetadataRequestTopic,
-} from '@moldau/protocol/generated/metadata.ts';
+} from '@moldau/protocol/messages/metadata';
 import type { Timer } from '@moldau/runtime';
 import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import { mergeMetadata, mergeTopic, updateLeader } from './cluster-image.ts';

@@ -10,13 +10,13 @@ import {
   findCoordinatorResponse,
   newCoordinator,
   newFindCoordinatorResponse,
-} from '@moldau/protocol/generated/find-coordinator.ts';
+} from '@moldau/protocol/messages/find-coordinator';
 import {
   heartbeatRequest,
   heartbeatResponse,
   newHeartbeatRequest,
   newHeartbeatResponse,
-} from '@moldau/protocol/generated/heartbeat.ts';
+} from '@moldau/protocol/messages/heartbeat';
 import {
   metadataRequest,
   metadataResponse,
@@ -26,12 +26,12 @@ import {
   newMetadataResponseTopic,
   type MetadataRequest,
   type MetadataResponse,
-} from '@moldau/protocol/generated/metadata.ts';
+} from '@moldau/protocol/messages/metadata';
 import {
   apiVersionsRequest,
   apiVersionsResponse,
   newApiVersionsResponse,
-} from '@moldau/protocol/generated/api-versions.ts';
+} from '@moldau/protocol/messages/api-versions';
 
 import { KafkaError } from '../errors/kafka-error.ts';
 import { forEachSeed, ScriptedBroker, type Simulation } from '../../test-support/scripted/scripted-broker.ts';

@@ -8,10 +8,7 @@
 // Invariants: a written request is never written again. An unwritten request is rerouted until it times out.
 
 import type { Clock, Dialer, Random } from '@moldau/runtime';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
-import { NodeClientRandom } from '@moldau/runtime/node/node-random.ts';
-import { NodeTlsNetwork } from '@moldau/runtime/node/node-tls-network.ts';
+import { NodeClientRandom, NodeClock, NodeNetwork, NodeTlsNetwork } from '@moldau/runtime/node';
 import type { BrokerVersions } from '../connection/broker-versions.ts';
 import { Deadlines } from '../connection/deadlines.ts';
 import { type KafkaConnection, PendingRequest } from '../connection/kafka-connection.ts';

@@ -17,7 +17,7 @@ import {
   findCoordinatorResponse,
   type FindCoordinatorResponse,
   newFindCoordinatorRequest,
-} from '@moldau/protocol/generated/find-coordinator.ts';
+} from '@moldau/protocol/messages/find-coordinator';
 import type { PendingRequest } from '../connection/kafka-connection.ts';
 import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { BrokerPool, ConnectionKey } from './broker-pool.ts';

@@ -1,7 +1,7 @@
 // API version negotiation, based on one broker's ApiVersions response.
 
 import { APIS } from '@moldau/protocol';
-import type { ApiVersionsResponse } from '@moldau/protocol/generated/api-versions.ts';
+import type { ApiVersionsResponse } from '@moldau/protocol/messages/api-versions';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 
 // The first Kafka release that supports each API, for error hints. APIs present in Kafka 2.1 are omitted.

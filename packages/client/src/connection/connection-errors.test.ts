@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
 import { EncodeError, Writer } from '@moldau/protocol';
-import { produceRequest, newProduceRequest } from '@moldau/protocol/generated/produce.ts';
+import { produceRequest, newProduceRequest } from '@moldau/protocol/messages/produce';
 
 import { clientError } from '../errors/kafka-error.ts';
 import { decodeFailure, encodeFailure } from './connection-errors.ts';

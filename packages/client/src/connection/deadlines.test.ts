@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 
-import { heartbeatRequest, heartbeatResponse } from '@moldau/protocol/generated/heartbeat.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { heartbeatRequest, heartbeatResponse } from '@moldau/protocol/messages/heartbeat';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import fc from 'fast-check';
 
 import { clientError, KafkaError } from '../errors/kafka-error.ts';

@@ -8,7 +8,7 @@ import {
   apiVersionsResponse,
   newApiVersion,
   newApiVersionsResponse,
-} from '@moldau/protocol/generated/api-versions.ts';
+} from '@moldau/protocol/messages/api-versions';
 import {
   heartbeatRequest,
   type HeartbeatRequest,
@@ -16,7 +16,7 @@ import {
   type HeartbeatResponse,
   newHeartbeatRequest,
   newHeartbeatResponse,
-} from '@moldau/protocol/generated/heartbeat.ts';
+} from '@moldau/protocol/messages/heartbeat';
 import {
   forEachSeed,
   type Reply,

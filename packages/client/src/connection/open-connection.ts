@@ -15,7 +15,7 @@ import {
   apiVersionsResponse,
   type ApiVersionsResponse,
   newApiVersionsRequest,
-} from '@moldau/protocol/generated/api-versions.ts';
+} from '@moldau/protocol/messages/api-versions';
 import type { Address, Dialer, Random } from '@moldau/runtime';
 import { connectionChannel } from '../diagnostics/channels.ts';
 import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';

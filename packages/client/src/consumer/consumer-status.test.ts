@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 
 import { ErrorCode } from '@moldau/protocol';
-import { newCoordinator, newFindCoordinatorResponse } from '@moldau/protocol/generated/find-coordinator.ts';
+import { newCoordinator, newFindCoordinatorResponse } from '@moldau/protocol/messages/find-coordinator';
 
 import { consume, scenario } from '../../test-support/consumer/consumer-scenario.ts';
 import { FETCH, FIND_COORDINATOR } from '../../test-support/scripted/scripted-cluster.ts';

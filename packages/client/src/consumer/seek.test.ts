@@ -8,7 +8,7 @@ import {
   newListOffsetsPartitionResponse,
   newListOffsetsResponse,
   newListOffsetsTopicResponse,
-} from '@moldau/protocol/generated/list-offsets.ts';
+} from '@moldau/protocol/messages/list-offsets';
 
 import type { KafkaError } from '../errors/kafka-error.ts';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as settled } from 'node:timers/promises';
 
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 
 import type { Cluster } from '../cluster/cluster.ts';
 import { type SubscriptionStateHooks, SubscriptionState } from './subscription-state.ts';

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import { apiVersionsRequest, apiVersionsResponse } from '@moldau/protocol/generated/api-versions.ts';
+import { apiVersionsRequest, apiVersionsResponse } from '@moldau/protocol/messages/api-versions';
 
 import type { OpenCluster } from '../cluster/open-cluster.ts';
 import type { KafkaError } from '../errors/kafka-error.ts';

@@ -23,7 +23,7 @@
 
 import assert from 'node:assert';
 
-import { addToSequence, NO_PRODUCER_ID, NO_SEQUENCE } from '@moldau/protocol/records/index.ts';
+import { addToSequence, NO_PRODUCER_ID, NO_SEQUENCE } from '@moldau/protocol/records';
 
 import type { ProducerBatch } from './batch/producer-batch.ts';
 import type { IdAndEpoch, ProducerIdentity } from './producer-identity.ts';

@@ -9,7 +9,7 @@ import {
   newPartitionProduceResponse,
   newProduceResponse,
   newTopicProduceResponse,
-} from '@moldau/protocol/generated/produce.ts';
+} from '@moldau/protocol/messages/produce';
 
 import type { OpenCluster } from '../cluster/open-cluster.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';

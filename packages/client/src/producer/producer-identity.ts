@@ -16,8 +16,8 @@ import {
   initProducerIdRequest,
   initProducerIdResponse,
   newInitProducerIdRequest,
-} from '@moldau/protocol/generated/init-producer-id.ts';
-import { NO_PRODUCER_EPOCH, NO_PRODUCER_ID } from '@moldau/protocol/records/index.ts';
+} from '@moldau/protocol/messages/init-producer-id';
+import { NO_PRODUCER_EPOCH, NO_PRODUCER_ID } from '@moldau/protocol/records';
 import type { Cluster } from '../cluster/cluster.ts';
 import { brokerError, KafkaError } from '../errors/kafka-error.ts';
 

@@ -1,7 +1,7 @@
 // Producer options and their defaults. Names follow the Java producer's without the unit suffix. Durations
 // are in milliseconds and sizes in bytes.
 
-import type { CodecName } from '@moldau/protocol/compression/codec.ts';
+import type { CodecName } from '@moldau/protocol/compression';
 
 import { clientError } from '../errors/kafka-error.ts';
 import type { Partitioner } from './partitioner.ts';

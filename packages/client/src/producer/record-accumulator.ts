@@ -7,7 +7,7 @@
 
 import { Fifo } from '@moldau/primitives';
 import { uuidEquals } from '@moldau/protocol';
-import { RECORD_BATCH_OVERHEAD, type RecordHeader } from '@moldau/protocol/records/index.ts';
+import { RECORD_BATCH_OVERHEAD, type RecordHeader } from '@moldau/protocol/records';
 import type { Clock, Random, Timer } from '@moldau/runtime';
 import type { TopicInfo } from '../cluster/cluster.ts';
 import { abortedError, clientError, KafkaError } from '../errors/kafka-error.ts';

@@ -1,6 +1,6 @@
 // Validates and serializes the fields of a record before it reaches a batch.
 
-import type { RecordHeader } from '@moldau/protocol/records/index.ts';
+import type { RecordHeader } from '@moldau/protocol/records';
 
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import type { HeadersToSend, HeaderValue, RecordToSend } from '../record.ts';

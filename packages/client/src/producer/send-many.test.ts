@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 
 import { RecordGroup } from './batch/record-group.ts';
 import type { AnyRecord } from './record-serialization.ts';

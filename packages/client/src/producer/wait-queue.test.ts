@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SeededRandom, SimulatedClock } from '@moldau/runtime/simulated';
 import { clientError } from '../errors/kafka-error.ts';
 import { ProducerBatch } from './batch/producer-batch.ts';
 import { ProducerTopic, WaitQueue } from './record-accumulator.ts';

@@ -2,7 +2,7 @@
 //
 // Invariants: with a schema and `check: 'both'`, every value that this serde writes can be read by it.
 
-import { decodeUtf8 } from '@moldau/protocol/text.ts';
+import { decodeUtf8 } from '@moldau/protocol';
 import { requireBytes, type Serde } from './serde.ts';
 
 // The subset of Standard Schema v1 that the JSON serde needs. Any conforming library works without being a

@@ -1,7 +1,7 @@
 // The built-in serdes for strings, bytes, booleans, UUIDs and numbers. Their formats match Kafka's Java
 // serializers.
 
-import { decodeUtf8 } from '@moldau/protocol/text.ts';
+import { decodeUtf8 } from '@moldau/protocol';
 import { requireBytes, type Serde } from './serde.ts';
 
 const stringSerde: Serde<string> = {

@@ -5,7 +5,7 @@
 //
 // Invariants: the batches contain exactly the added offsets, each once.
 
-import type { AcknowledgementBatch } from '@moldau/protocol/generated/share-fetch.ts';
+import type { AcknowledgementBatch } from '@moldau/protocol/messages/share-fetch';
 
 /** The wire values of the acknowledge types (KIP-932; renew is KIP-1222). */
 export const ACKNOWLEDGE_TYPES = {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { buildBatch } from '@moldau/protocol/records/index.ts';
+import { buildBatch } from '@moldau/protocol/records';
 import { KafkaError } from '../errors/kafka-error.ts';
 import { readAcquiredRecords } from './held-records.ts';
 

@@ -3,7 +3,7 @@
 // Invariants: a record whose acquisition lock has expired is dropped and never delivered, because another
 // member may have it.
 
-import type { AcquiredRecords } from '@moldau/protocol/generated/share-fetch.ts';
+import type { AcquiredRecords } from '@moldau/protocol/messages/share-fetch';
 import {
   batchIsControl,
   batchLeaderEpoch,
@@ -12,7 +12,7 @@ import {
   openBatch,
   RECORD_BATCH_OVERHEAD,
   type RecordCursor,
-} from '@moldau/protocol/records/index.ts';
+} from '@moldau/protocol/records';
 import { scanCompleteBatches } from '../consumer/fetch/batch-scan.ts';
 import { LazyHeaders, NO_HEADERS } from '../consumer/fetch/fetched-record.ts';
 import { clientError } from '../errors/kafka-error.ts';

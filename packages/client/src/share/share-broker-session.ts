@@ -15,14 +15,14 @@ import {
   shareAcknowledgeRequest,
   shareAcknowledgeResponse,
   type ShareAcknowledgeResponse,
-} from '@moldau/protocol/generated/share-acknowledge.ts';
+} from '@moldau/protocol/messages/share-acknowledge';
 import {
   newShareFetchRequest,
   shareFetchRequest,
   shareFetchResponse,
   type FetchTopic,
   type PartitionData,
-} from '@moldau/protocol/generated/share-fetch.ts';
+} from '@moldau/protocol/messages/share-fetch';
 import type { BrokerResponse, Cluster, DedicatedConnectionKey } from '../cluster/cluster.ts';
 import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import { Acknowledgements, type AcknowledgeType } from './acknowledgements.ts';

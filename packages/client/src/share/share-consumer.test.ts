@@ -14,21 +14,21 @@ import {
   shareFetchRequest,
   shareFetchResponse,
   type ShareFetchRequest,
-} from '@moldau/protocol/generated/share-fetch.ts';
+} from '@moldau/protocol/messages/share-fetch';
 import {
   newShareAcknowledgeResponse,
   shareAcknowledgeRequest,
   shareAcknowledgeResponse,
   newShareAcknowledgeTopicResponse,
   newPartitionData as newAcknowledged,
-} from '@moldau/protocol/generated/share-acknowledge.ts';
+} from '@moldau/protocol/messages/share-acknowledge';
 import {
   newAssignment,
   newShareGroupHeartbeatResponse,
   newTopicPartitions,
   shareGroupHeartbeatRequest,
   shareGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/share-group-heartbeat.ts';
+} from '@moldau/protocol/messages/share-group-heartbeat';
 
 import type { OpenCluster } from '../cluster/open-cluster.ts';
 import {

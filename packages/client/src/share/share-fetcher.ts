@@ -7,7 +7,7 @@
 
 import { backoff } from '@moldau/primitives';
 import { ErrorCode, uuidToString } from '@moldau/protocol';
-import { concatRecords } from '@moldau/protocol/records/record-buffers.ts';
+import { concatRecords } from '@moldau/protocol/records';
 import type { Timer } from '@moldau/runtime';
 import type { Cluster } from '../cluster/cluster.ts';
 import { acquireConnectionKey, type ConnectionKeyLease } from '../cluster/connection-keys.ts';

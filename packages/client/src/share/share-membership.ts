@@ -13,7 +13,7 @@ import {
   shareGroupHeartbeatRequest,
   shareGroupHeartbeatResponse,
   type ShareGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/share-group-heartbeat.ts';
+} from '@moldau/protocol/messages/share-group-heartbeat';
 import type { Timer } from '@moldau/runtime';
 import type { Cluster } from '../cluster/cluster.ts';
 import { HeartbeatSchedule } from '../consumer/group/heartbeat-schedule.ts';

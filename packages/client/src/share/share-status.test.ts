@@ -10,14 +10,14 @@ import {
   newShareFetchResponse,
   shareFetchRequest,
   shareFetchResponse,
-} from '@moldau/protocol/generated/share-fetch.ts';
+} from '@moldau/protocol/messages/share-fetch';
 import {
   newAssignment,
   newShareGroupHeartbeatResponse,
   newTopicPartitions,
   shareGroupHeartbeatRequest,
   shareGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/share-group-heartbeat.ts';
+} from '@moldau/protocol/messages/share-group-heartbeat';
 
 import { forEachSeed, type Simulation } from '../../test-support/scripted/scripted-broker.ts';
 import { ScriptedCluster } from '../../test-support/scripted/scripted-cluster.ts';

@@ -8,7 +8,7 @@ import {
   newOffsetCommitResponseTopic,
   offsetCommitRequest,
   offsetCommitResponse,
-} from '@moldau/protocol/generated/offset-commit.ts';
+} from '@moldau/protocol/messages/offset-commit';
 import {
   newOffsetFetchResponse,
   newOffsetFetchResponseGroup,
@@ -16,7 +16,7 @@ import {
   newOffsetFetchResponseTopics,
   offsetFetchRequest,
   offsetFetchResponse,
-} from '@moldau/protocol/generated/offset-fetch.ts';
+} from '@moldau/protocol/messages/offset-fetch';
 
 import type { OpenCluster } from '../../src/cluster/open-cluster.ts';
 import type { Consumer } from '../../src/consumer/consumer-api.ts';

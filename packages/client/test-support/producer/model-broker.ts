@@ -24,7 +24,7 @@ import {
   batchProducerId,
   batchRecordCount,
   openBatch,
-} from '@moldau/protocol/records/index.ts';
+} from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
 
 import { clientError } from '../../src/errors/kafka-error.ts';

@@ -1,8 +1,7 @@
 // A test fixture with an accumulator, a sender and model brokers for topic `t`, on a simulated clock.
 
 import type { Random } from '@moldau/runtime';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SeededRandom, SimulatedClock } from '@moldau/runtime/simulated';
 import type { TopicInfo } from '../../src/cluster/cluster.ts';
 import type { KafkaError } from '../../src/errors/kafka-error.ts';
 import { BufferPool } from '../../src/producer/batch/buffer-pool.ts';

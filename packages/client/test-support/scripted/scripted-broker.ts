@@ -22,11 +22,10 @@ import {
   newApiVersionsResponse,
   type ApiVersionsRequest,
   type ApiVersionsResponse,
-} from '@moldau/protocol/generated/api-versions.ts';
-import { requestHeader } from '@moldau/protocol/generated/request-header.ts';
+} from '@moldau/protocol/messages/api-versions';
+import { requestHeader } from '@moldau/protocol/messages/request-header';
 import type { Address, Connection, ConnectionHandler, Listener } from '@moldau/runtime';
-import { SimulatedNetwork } from '@moldau/runtime/simulated/simulated-network.ts';
-import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import { SimulatedNetwork, SimulatedScheduler } from '@moldau/runtime/simulated';
 
 import { FrameReader } from '../../src/connection/framing.ts';
 

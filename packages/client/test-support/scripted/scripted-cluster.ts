@@ -15,7 +15,7 @@ import {
   newFinalizedFeatureKey,
   apiVersionsRequest,
   apiVersionsResponse,
-} from '@moldau/protocol/generated/api-versions.ts';
+} from '@moldau/protocol/messages/api-versions';
 import {
   fetchRequest,
   fetchResponse,
@@ -25,25 +25,25 @@ import {
   type FetchRequest,
   type FetchResponse,
   type PartitionData,
-} from '@moldau/protocol/generated/fetch.ts';
+} from '@moldau/protocol/messages/fetch';
 import {
   findCoordinatorRequest,
   findCoordinatorResponse,
   newCoordinator,
   newFindCoordinatorResponse,
-} from '@moldau/protocol/generated/find-coordinator.ts';
+} from '@moldau/protocol/messages/find-coordinator';
 import {
   initProducerIdRequest,
   initProducerIdResponse,
   newInitProducerIdResponse,
-} from '@moldau/protocol/generated/init-producer-id.ts';
+} from '@moldau/protocol/messages/init-producer-id';
 import {
   listOffsetsRequest,
   listOffsetsResponse,
   newListOffsetsPartitionResponse,
   newListOffsetsResponse,
   newListOffsetsTopicResponse,
-} from '@moldau/protocol/generated/list-offsets.ts';
+} from '@moldau/protocol/messages/list-offsets';
 import {
   metadataRequest,
   metadataResponse,
@@ -51,7 +51,7 @@ import {
   newMetadataResponseBroker,
   newMetadataResponsePartition,
   newMetadataResponseTopic,
-} from '@moldau/protocol/generated/metadata.ts';
+} from '@moldau/protocol/messages/metadata';
 import {
   newPartitionProduceResponse,
   newProduceResponse,
@@ -59,7 +59,7 @@ import {
   produceRequest,
   produceResponse,
   type PartitionProduceResponse,
-} from '@moldau/protocol/generated/produce.ts';
+} from '@moldau/protocol/messages/produce';
 import {
   batchBaseSequence,
   batchNextOffset,
@@ -67,9 +67,9 @@ import {
   batchProducerId,
   batchRecordCount,
   buildBatch,
+  concatRecords,
   openBatch,
-} from '@moldau/protocol/records/index.ts';
-import { concatRecords } from '@moldau/protocol/records/record-buffers.ts';
+} from '@moldau/protocol/records';
 
 import type { ClusterOptions } from '../../src/cluster/cluster-options.ts';
 import { openCluster, type OpenCluster } from '../../src/cluster/open-cluster.ts';

@@ -1,8 +1,7 @@
 // Tests the file paths that a config produces. The expected paths are those of Confluent's S3 and HDFS sinks.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SeededRandom, SimulatedClock } from '@moldau/runtime/simulated';
 import type { SinkRecord } from '../connector.ts';
 import { trustedAccess } from '../connector-access.ts';
 import { DataError } from '../data/data-error.ts';

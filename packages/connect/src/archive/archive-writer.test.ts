@@ -3,8 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Disk } from '@moldau/runtime';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
+import { SimulatedClock, SimulatedDisk } from '@moldau/runtime/simulated';
 import { RewindError, type SinkRecord } from '../connector.ts';
 import type { ArchiveWriter } from './archive-writer.ts';
 import { Archive, type ArchiveSinkOptions } from './archive.ts';

@@ -3,7 +3,7 @@
 //
 // Invariants: no message contains the value of a secret.
 
-import { type ConfigProviders, resolvePlaceholders } from '@moldau/primitives/config-providers.ts';
+import { type ConfigProviders, resolvePlaceholders } from '@moldau/primitives/config';
 import type { ConfigDef, ConfigKey, ParsedConfig } from './config-def.ts';
 
 // Suggests the known name with the smallest edit distance to a misspelled name.

@@ -8,7 +8,7 @@ import { test, type TestContext } from 'node:test';
 import { connect, json, string, topic } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
 import { parquetReadObjects } from 'hyparquet';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import { waitUntil } from '@moldau/runtime/test-support';
 import { runConnectors, type RunningConnectors } from '../run-connectors.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<{ n: number }>() });

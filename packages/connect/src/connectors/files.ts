@@ -1,6 +1,6 @@
 // Sink `files`: writes an archive to a local or mounted directory.
 
-import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
+import { NodeDisk } from '@moldau/runtime/node/files';
 import { resolve } from 'node:path';
 import { randomUUID } from 'node:crypto';
 import { Archive } from '../archive/archive.ts';

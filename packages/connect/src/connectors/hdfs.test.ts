@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { buffer } from 'node:stream/consumers';
-import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
+import { freePort } from '@moldau/runtime/test-support';
 import { WebHdfsStore } from './hdfs.ts';
 
 /** Starts a fake WebHDFS server, and returns its files by absolute path. */

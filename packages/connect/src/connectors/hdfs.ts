@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
-import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
+import { NodeDisk } from '@moldau/runtime/node/files';
 import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-config.ts';
 import { createArchivePlan } from '../archive/archive-plan.ts';
 import { Archive } from '../archive/archive.ts';

@@ -10,7 +10,7 @@ import { pipeline } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
 import type { TLSSocket } from 'node:tls';
-import { createTestCa } from '@moldau/runtime/test-support/test-certificates.ts';
+import { createTestCa } from '@moldau/runtime/test-support';
 import { ConnectorFailure } from '../connector.ts';
 import { openConverter } from '../../test-support/open-converter.ts';
 import { writeAndFlush, openSink, sinkRecord } from '../../test-support/open-sink.ts';

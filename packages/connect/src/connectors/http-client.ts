@@ -5,7 +5,7 @@ import http, { type IncomingMessage } from 'node:http';
 import https from 'node:https';
 import { Readable } from 'node:stream';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { loadKeystore, loadTruststore } from '@moldau/runtime/node/key-stores.ts';
+import { loadKeystore, loadTruststore } from '@moldau/runtime/node/key-stores';
 import {
   integer,
   nonEmptyString,

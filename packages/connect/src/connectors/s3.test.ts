@@ -5,12 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { connect } from '@moldau/client';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
-import { testBucket } from '@moldau/runtime/test-support/test-bucket.ts';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
+import { openBucket } from '@moldau/runtime/node/s3';
+import { testBucket, waitUntil } from '@moldau/runtime/test-support';
 import { startBroker } from '@moldau/testing';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
 import { runConnectors } from '../run-connectors.ts';
 import { writeAndFlush, openSink, sinkRecord } from '../../test-support/open-sink.ts';
 

@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Disk, type ObjectStore, ObjectStoreError } from '@moldau/runtime';
-import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
+import { NodeDisk } from '@moldau/runtime/node/files';
 import { ARCHIVE_CONFIG_DEF, ARCHIVE_SINK } from '../archive/archive-config.ts';
 import { createArchivePlan } from '../archive/archive-plan.ts';
 import { Archive } from '../archive/archive.ts';
@@ -180,7 +180,7 @@ export const s3 = defineSink({
     return errors;
   },
   async open({ config, clock, random, logger }) {
-    const { openBucket } = await import('@moldau/runtime/node/open-bucket.ts');
+    const { openBucket } = await import('@moldau/runtime/node/s3');
     const [accessKeyId, secretAccessKey] = [config['aws.access.key.id'], config['aws.secret.access.key']];
     const prefix = config['topics.dir'].replaceAll(/^\/+|\/+$/g, '');
     const connectToBucket = (): Promise<ObjectStore> =>

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { test } from 'node:test';
-import { createCa, issueCertificate } from '@moldau/broker/security/tls/certificate-authority.ts';
+import { createCa, issueCertificate } from '@moldau/broker/certificates';
 import { startBroker } from '@moldau/testing';
 import { serveConnectors } from '../serve-connectors.ts';
 

@@ -4,7 +4,7 @@
 // rejected it.
 
 import type { ConsumerRecord, Headers, HeaderValue } from '@moldau/client';
-import type { RawRecord } from '@moldau/client/consumer/record-source.ts';
+import type { RawRecord } from '@moldau/client/internal';
 import { ConnectorFailure, RetriableError, type SinkRecord } from '../connector.ts';
 import type { Conversion } from '../conversion.ts';
 import type { Converter } from '../converters/converter.ts';

@@ -8,7 +8,7 @@
 // Invariants: a rejected record counts as handled only after its dead letter has been acknowledged.
 
 import { type Kafka, KafkaError, type Producer } from '@moldau/client';
-import type { RawRecord } from '@moldau/client/consumer/record-source.ts';
+import type { RawRecord } from '@moldau/client/internal';
 import { ConnectorFailure, RetriableError } from '../connector.ts';
 import { isRetriableKafkaError, errorMessage, type RetryOptions, asSentence, retry } from './retry.ts';
 import type { SinkConfig } from './sink-config.ts';

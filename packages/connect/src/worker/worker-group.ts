@@ -9,13 +9,8 @@
 // Invariants: a source is stopped before another worker can own its slot. Sinks keep running during a
 // rebalance, because their own consumer groups guarantee one owner per partition.
 
-import type { Kafka } from '@moldau/client';
-import { createMembership } from '@moldau/client/consumer/group/group-membership.ts';
-import type {
-  CustomAssignor,
-  SubscribedMember,
-} from '@moldau/client/consumer/group/assignor/custom-assignor.ts';
-import type { Membership } from '@moldau/client/consumer/membership.ts';
+import type { CustomAssignor, Kafka, SubscribedMember } from '@moldau/client';
+import { createMembership, type Membership } from '@moldau/client/internal';
 import { assignSlots, type SlotAssignment, type SlotLoad } from './task-assignment.ts';
 
 export interface WorkerGroupOptions {

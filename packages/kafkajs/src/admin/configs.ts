@@ -8,13 +8,13 @@ import {
   alterConfigsRequest,
   alterConfigsResponse,
   newAlterConfigsRequest,
-} from '@moldau/protocol/generated/alter-configs.ts';
+} from '@moldau/protocol/messages/alter-configs';
 import {
   describeConfigsRequest,
   describeConfigsResponse,
   newDescribeConfigsRequest,
   type DescribeConfigsResourceResult,
-} from '@moldau/protocol/generated/describe-configs.ts';
+} from '@moldau/protocol/messages/describe-configs';
 
 import { KafkaJSNonRetriableError } from '../errors.ts';
 import { createProtocolError } from '../group-description.ts';

@@ -1,7 +1,7 @@
 // The topic, partition, record and reassignment methods of the KafkaJS admin.
 
 import type { Kafka as Client, KafkaError } from '@moldau/client';
-import type { TopicDescription } from '@moldau/client/admin/topics/describe-topics.ts';
+import type { TopicDescription } from '@moldau/client/admin';
 import { asKafkaJSError, throwIfUnreachable } from '../error-mapping.ts';
 import {
   KafkaJSAggregateError,

@@ -8,7 +8,7 @@
 // - `next` advances only past records that the application has processed.
 // - Once the batch is stale (after a seek or a lost partition), its progress is ignored.
 
-import { processChannel } from '@moldau/client/diagnostics/channels.ts';
+import { processChannel } from '@moldau/client/diagnostics';
 
 import { toBatch, type FetchedBytes } from './batch.ts';
 import type { EachBatchHandler, EachMessageHandler } from './api.ts';

@@ -10,8 +10,7 @@
 // - The consumer never restarts after `stop` or `disconnect`.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { CommonConsumerOptions } from '@moldau/client/consumer/consumer-options.ts';
-import { isInHandler, runOutsideHandlers } from '@moldau/client/consumer/handler-scope.ts';
+import { type CommonConsumerOptions, isInHandler, runOutsideHandlers } from '@moldau/client/internal';
 import { ClientConnection } from '../client-connection.ts';
 import { asFinalError, isRestartable, withErrorMapping } from '../error-mapping.ts';
 import { KafkaJSNonRetriableError } from '../errors.ts';

@@ -13,8 +13,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Consumer as ClientConsumer, OwnedPartition, RecordSource } from '@moldau/client';
-import { waitAtMost } from '@moldau/client/cluster/close-options.ts';
-import { runInHandlerScope } from '@moldau/client/consumer/handler-scope.ts';
+import { waitAtMost } from '@moldau/client/cluster';
+import { runInHandlerScope } from '@moldau/client/internal';
 import type { Clock } from '@moldau/runtime';
 import { asFinalError } from '../error-mapping.ts';
 import { KafkaJSNonRetriableError, KafkaJSNumberOfRetriesExceeded } from '../errors.ts';

@@ -11,7 +11,7 @@ import {
   type Transaction as ClientTransaction,
   type TransactionalProducer,
 } from '@moldau/client';
-import { waitAtMost } from '@moldau/client/cluster/close-options.ts';
+import { waitAtMost } from '@moldau/client/cluster';
 import { ClientConnection } from '../client-connection.ts';
 import { asFinalError, asKafkaJSError, withErrorMapping } from '../error-mapping.ts';
 import { KafkaJSNonRetriableError } from '../errors.ts';

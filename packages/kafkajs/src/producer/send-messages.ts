@@ -6,7 +6,7 @@
 // - The partitioner is called once per message, in order.
 
 import type { Kafka as Client } from '@moldau/client';
-import type { TopicInfo } from '@moldau/client/cluster/cluster.ts';
+import type { TopicInfo } from '@moldau/client/cluster';
 
 import { KafkaJSNonRetriableError } from '../errors.ts';
 import { toOutgoingRecord, type OutgoingRecord } from '../message.ts';

@@ -1,8 +1,7 @@
 // Adoption with interruptions and with corrupted input, on a simulated disk.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
+import { SeededRandom, SimulatedDisk } from '@moldau/runtime/simulated';
 import {
   KAFKA_LOG_DIR,
   KafkaLogDirBuilder,

@@ -13,39 +13,39 @@
 // Invariants:
 // - The source is never modified.
 // - All written files and directory entries are synced before the promise resolves.
-import { decodeProducerSnapshot } from '@moldau/broker/partition/producer-snapshot.ts';
-import type { AbortedTransaction } from '@moldau/broker/storage/aborted-transaction.ts';
-import { describeBatchFailure, scanBatches } from '@moldau/broker/storage/batch-scan.ts';
-import { readMarker } from '@moldau/broker/storage/batches.ts';
-import { type EpochEntry, LeaderEpochCache } from '@moldau/broker/storage/leader-epoch-cache.ts';
-import type { PartitionCheckpoint } from '@moldau/broker/storage/local/checkpoint-file.ts';
-import {
-  encodePartitionMetadata,
-  EPOCHS_FILE,
-  METADATA_FILE,
-  offsetName,
-  parseOffsetName,
-} from '@moldau/broker/storage/local/partition/partition-files.ts';
-import { OffsetIndex, TimeIndex } from '@moldau/broker/storage/local/segment/index-files.ts';
-import { SegmentProgress } from '@moldau/broker/storage/local/segment/segment-progress.ts';
 import {
   ABORTED_ENTRY_BYTES,
+  type AbortedTransaction,
   decodeAborted,
+  decodeProducerSnapshot,
+  describeBatchFailure,
   encodeAborted,
-} from '@moldau/broker/storage/local/segment/transaction-index.ts';
-import type { PartitionId } from '@moldau/broker/storage/partition-log.ts';
+  encodePartitionMetadata,
+  type EpochEntry,
+  EPOCHS_FILE,
+  LeaderEpochCache,
+  METADATA_FILE,
+  OffsetIndex,
+  offsetName,
+  parseOffsetName,
+  type PartitionCheckpoint,
+  type PartitionId,
+  readMarker,
+  scanBatches,
+  SegmentProgress,
+  TimeIndex,
+} from '@moldau/broker/storage';
 import {
   batchBaseOffset,
+  type BatchFailure,
   batchIsControl,
   batchIsTransactional,
   batchLastOffset,
   batchLeaderEpoch,
   batchMaxTimestamp,
   batchProducerId,
-} from '@moldau/protocol/records/batch-header.ts';
-import type { BatchFailure } from '@moldau/protocol/records/check-batch.ts';
-import type { Disk, DiskFile } from '@moldau/runtime';
-import { readFileIfExists } from '@moldau/runtime/small-files.ts';
+} from '@moldau/protocol/records';
+import { type Disk, type DiskFile, readFileIfExists } from '@moldau/runtime';
 import { AdoptError } from './adopt-error.ts';
 import { parseEpochsFile } from './kafka-log-dir.ts';
 

@@ -1,13 +1,12 @@
 // Adoption on a simulated disk.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { buildEndTransactionBatch } from '@moldau/protocol/records/control-record.ts';
-import { writeMetadataRecord } from '@moldau/protocol/records/metadata-record.ts';
-import { newConfigRecord } from '@moldau/protocol/generated/metadata/config-record.ts';
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
-import { openDataDirectory, DataDirectoryError } from '@moldau/broker/process/data-directory.ts';
-import { encodeProducerSnapshot } from '@moldau/broker/partition/producer-snapshot.ts';
-import { ProducerStateManager } from '@moldau/broker/partition/producer-state-manager.ts';
+import { buildEndTransactionBatch } from '@moldau/protocol/records';
+import { writeMetadataRecord } from '@moldau/protocol/records/metadata';
+import { newConfigRecord } from '@moldau/protocol/messages/metadata/config-record';
+import { SimulatedDisk } from '@moldau/runtime/simulated';
+import { openDataDirectory, DataDirectoryError } from '@moldau/broker/local-storage';
+import { encodeProducerSnapshot, ProducerStateManager } from '@moldau/broker/test-support/internals';
 import {
   CLUSTER_ID,
   KAFKA_LOG_DIR,

@@ -15,18 +15,27 @@
 // - After a crash at any point, the target has either all of the topics or none.
 // - Existing topics in the target are unchanged.
 import type { Clock, Disk, Random } from '@moldau/runtime';
-import { openDataDirectory, type DataDirectory } from '@moldau/broker/process/data-directory.ts';
-import { writeCheckpoint, type PartitionCheckpoint } from '@moldau/broker/storage/local/checkpoint-file.ts';
-import { partitionDirectoryName } from '@moldau/broker/storage/local/partition/partition-files.ts';
-import { DEFAULT_LOCAL_LOG_CONFIG } from '@moldau/broker/storage/local/config.ts';
-import { recoverStore } from '@moldau/broker/storage/local/recovery.ts';
-import type { MetadataChange } from '@moldau/broker/metadata/image/change.ts';
-import type { MetadataImage } from '@moldau/broker/metadata/image/image.ts';
-import { GROUP_METADATA_TOPIC, INTERNAL_TOPICS } from '@moldau/broker/config/internal-topics.ts';
-import { openLocalMetadataStore } from '@moldau/broker/metadata/local/local-metadata-store.ts';
-import { newClusterId, newTopicId } from '@moldau/broker/metadata/ids.ts';
-import { PRODUCER_ID_BLOCK_SIZE } from '@moldau/broker/metadata/controller/producer-ids.ts';
-import { findCollidingTopic } from '@moldau/broker/metadata/image/topic-name.ts';
+import {
+  type DataDirectory,
+  openDataDirectory,
+  openLocalMetadataStore,
+  recoverStore,
+} from '@moldau/broker/local-storage';
+import {
+  DEFAULT_LOCAL_LOG_CONFIG,
+  type PartitionCheckpoint,
+  partitionDirectoryName,
+  writeCheckpoint,
+} from '@moldau/broker/storage';
+import {
+  findCollidingTopic,
+  type MetadataChange,
+  type MetadataImage,
+  newClusterId,
+  newTopicId,
+  PRODUCER_ID_BLOCK_SIZE,
+} from '@moldau/broker/metadata';
+import { GROUP_METADATA_TOPIC, INTERNAL_TOPICS } from '@moldau/broker/config';
 import { AdoptError } from './adopt-error.ts';
 import { adoptPartition } from './adopt-partition.ts';
 import {

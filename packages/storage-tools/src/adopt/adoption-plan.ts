@@ -8,9 +8,7 @@
 //
 // A ZooKeeper-mode node has no metadata log. Its topics are derived from the directories, and their configs
 // are unknown.
-import { BROKER_CONFIG_DEFS } from '@moldau/broker/config/definitions/all-configs.ts';
-import { validateTopicConfigs } from '@moldau/broker/config/topic-config.ts';
-import { GROUP_METADATA_TOPIC } from '@moldau/broker/config/internal-topics.ts';
+import { BROKER_CONFIG_DEFS, GROUP_METADATA_TOPIC, validateTopicConfigs } from '@moldau/broker/config';
 import { AdoptError } from './adopt-error.ts';
 import type { ClusterMetadata, KafkaTopic } from './kraft-metadata.ts';
 import type { KafkaLogDir, KafkaPartitionDirectory } from './kafka-log-dir.ts';

@@ -1,13 +1,10 @@
 // Counts the groups with committed offsets in `__consumer_offsets`, for the summary of `adopt` and `migrate`.
 import type { Disk } from '@moldau/runtime';
 import { DecodeError, Reader } from '@moldau/protocol';
-import { CompressionError } from '@moldau/protocol/compression/codec.ts';
-import { offsetCommitKey } from '@moldau/protocol/generated/records/offset-commit.ts';
-import { batchIsControl } from '@moldau/protocol/records/batch-header.ts';
-import { RecordError } from '@moldau/protocol/records/record-error.ts';
-import { openBatch } from '@moldau/protocol/records/record-reader.ts';
-import { scanBatches } from '@moldau/broker/storage/batch-scan.ts';
-import { parseOffsetName } from '@moldau/broker/storage/local/partition/partition-files.ts';
+import { CompressionError } from '@moldau/protocol/compression';
+import { offsetCommitKey } from '@moldau/protocol/messages/records/offset-commit';
+import { batchIsControl, openBatch, RecordError } from '@moldau/protocol/records';
+import { parseOffsetName, scanBatches } from '@moldau/broker/storage';
 
 /** Key types 0 and 1 are offset commits. Higher types are group metadata. */
 const MAX_OFFSET_KEY_TYPE = 1;

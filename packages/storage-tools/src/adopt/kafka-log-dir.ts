@@ -7,15 +7,14 @@
 //   *-checkpoint               offsets of all partitions
 //   <topic>-<partition>/       a partition; -delete, -future and -stray directories are skipped
 //   __cluster_metadata-0/      the KRaft metadata log
-import type { EpochEntry } from '@moldau/broker/storage/leader-epoch-cache.ts';
 import {
   decodePartitionMetadata,
+  type EpochEntry,
   METADATA_FILE,
   parseDirectoryName,
-} from '@moldau/broker/storage/local/partition/partition-files.ts';
-import { parseProperties } from '@moldau/primitives/properties.ts';
-import { type Disk, DiskError, type DiskLock } from '@moldau/runtime';
-import { readFileIfExists } from '@moldau/runtime/small-files.ts';
+} from '@moldau/broker/storage';
+import { parseProperties } from '@moldau/primitives/config';
+import { type Disk, DiskError, type DiskLock, readFileIfExists } from '@moldau/runtime';
 import { AdoptError } from './adopt-error.ts';
 
 // Parsers for Kafka's checkpoint files. They return undefined unless the whole file is valid.

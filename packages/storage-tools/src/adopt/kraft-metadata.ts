@@ -8,13 +8,17 @@
 // Records in a metadata transaction are applied when it ends, and dropped if it aborts.
 //
 // Invariants: an undecodable record is an error, because incomplete topic metadata would be dangerous.
-import { describeBatchFailure, scanBatches } from '@moldau/broker/storage/batch-scan.ts';
+import { describeBatchFailure, scanBatches } from '@moldau/broker/storage';
 import { DecodeError, uuidToString } from '@moldau/protocol';
-import { CompressionError } from '@moldau/protocol/compression/codec.ts';
-import { batchBaseOffset, batchIsControl, batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
-import { type MetadataRecord, readMetadataRecord } from '@moldau/protocol/records/metadata-record.ts';
-import { RecordError } from '@moldau/protocol/records/record-error.ts';
-import { openBatch } from '@moldau/protocol/records/record-reader.ts';
+import { CompressionError } from '@moldau/protocol/compression';
+import {
+  batchBaseOffset,
+  batchIsControl,
+  batchLastOffset,
+  openBatch,
+  RecordError,
+} from '@moldau/protocol/records';
+import { type MetadataRecord, readMetadataRecord } from '@moldau/protocol/records/metadata';
 import type { Disk } from '@moldau/runtime';
 import { AdoptError } from './adopt-error.ts';
 

@@ -1,23 +1,25 @@
 // Dumps record batches from a segment, a KRaft snapshot or a WAL frame.
-import { describeBatchFailure, findNextValidBatch, scanBatches } from '@moldau/broker/storage/batch-scan.ts';
 import {
   alignUp,
   decodeFrameHeader,
+  describeBatchFailure,
+  findNextValidBatch,
   FRAME_FIXED_BYTES,
   type FrameBatchEntry,
   type FrameHeader,
   type FrameSection,
+  type PartitionId,
   peekFrame,
+  scanBatches,
   WAL_ALIGNMENT,
-} from '@moldau/broker/storage/local/wal/wal-frame.ts';
-import type { PartitionId } from '@moldau/broker/storage/partition-log.ts';
+} from '@moldau/broker/storage';
 import { DecodeError, Reader } from '@moldau/protocol';
-import { codecName, CompressionError } from '@moldau/protocol/compression/codec.ts';
-import { kRaftVersionRecord } from '@moldau/protocol/generated/records/kraft-version-record.ts';
-import { leaderChangeMessage } from '@moldau/protocol/generated/records/leader-change-message.ts';
-import { snapshotFooterRecord } from '@moldau/protocol/generated/records/snapshot-footer-record.ts';
-import { snapshotHeaderRecord } from '@moldau/protocol/generated/records/snapshot-header-record.ts';
-import { votersRecord } from '@moldau/protocol/generated/records/voters-record.ts';
+import { codecName, CompressionError } from '@moldau/protocol/compression';
+import { kRaftVersionRecord } from '@moldau/protocol/messages/records/kraft-version-record';
+import { leaderChangeMessage } from '@moldau/protocol/messages/records/leader-change-message';
+import { snapshotFooterRecord } from '@moldau/protocol/messages/records/snapshot-footer-record';
+import { snapshotHeaderRecord } from '@moldau/protocol/messages/records/snapshot-header-record';
+import { votersRecord } from '@moldau/protocol/messages/records/voters-record';
 import {
   batchBaseOffset,
   batchBaseSequence,
@@ -35,10 +37,11 @@ import {
   batchRecordCount,
   batchSizeInBytes,
   batchTimestampType,
-} from '@moldau/protocol/records/batch-header.ts';
-import { checkBatchHeader } from '@moldau/protocol/records/check-batch.ts';
-import { RecordError } from '@moldau/protocol/records/record-error.ts';
-import { readRecords, type RecordView } from '@moldau/protocol/records/record-reader.ts';
+  checkBatchHeader,
+  readRecords,
+  RecordError,
+  type RecordView,
+} from '@moldau/protocol/records';
 import type { Disk, DiskFile } from '@moldau/runtime';
 import type { DumpRow, DumpSink, DumpValue } from './dump-row.ts';
 import { decodeRecord, decoderForTopic, type RecordDecoder } from './record-decoders.ts';

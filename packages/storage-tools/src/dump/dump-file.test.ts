@@ -8,18 +8,16 @@ import {
   offsetCommitKey,
   offsetCommitType,
   offsetCommitValue,
-} from '@moldau/protocol/generated/records/offset-commit.ts';
-import { newTopicRecord } from '@moldau/protocol/generated/metadata/topic-record.ts';
-import { buildEndTransactionBatch } from '@moldau/protocol/records/control-record.ts';
-import { writeMetadataRecord } from '@moldau/protocol/records/metadata-record.ts';
-import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
+} from '@moldau/protocol/messages/records/offset-commit';
+import { newTopicRecord } from '@moldau/protocol/messages/metadata/topic-record';
+import { buildBatch, buildEndTransactionBatch } from '@moldau/protocol/records';
+import { writeMetadataRecord } from '@moldau/protocol/records/metadata';
+import { SimulatedDisk } from '@moldau/runtime/simulated';
 
-import { LocalLogFixture, DIRECTORY } from '@moldau/broker/test-support/storage/local-log-fixture.ts';
-import { encodeAborted } from '@moldau/broker/storage/local/segment/transaction-index.ts';
-import { openLocalMetadataStore } from '@moldau/broker/metadata/local/local-metadata-store.ts';
-import { encodeProducerSnapshot } from '@moldau/broker/partition/producer-snapshot.ts';
-import { ProducerStateManager } from '@moldau/broker/partition/producer-state-manager.ts';
+import { LocalLogFixture, DIRECTORY } from '@moldau/broker/test-support/storage';
+import { encodeAborted } from '@moldau/broker/storage';
+import { openLocalMetadataStore } from '@moldau/broker/local-storage';
+import { encodeProducerSnapshot, ProducerStateManager } from '@moldau/broker/test-support/internals';
 import { batchAt } from '../../test-support/kafka-log-dir.ts';
 import { dumpFile } from './dump-file.ts';
 import { rowAsJson, rowAsText, type DumpRow } from './dump-row.ts';

@@ -11,25 +11,20 @@
 // - Any file content is handled without throwing.
 // - Memory use is limited to one batch, one frame header or one small file.
 import {
-  decodeFileHeader,
-  decodeFrame,
-  FILE_HEADER_BYTES,
-  findFrame,
-} from '@moldau/broker/metadata/local/metadata-frame.ts';
-import { decodeProducerSnapshot } from '@moldau/broker/partition/producer-snapshot.ts';
-import { readCheckpoint } from '@moldau/broker/storage/local/checkpoint-file.ts';
-import { decodePartitionMetadata } from '@moldau/broker/storage/local/partition/partition-files.ts';
-import {
-  OFFSET_INDEX_ENTRY_BYTES,
-  TIME_INDEX_ENTRY_BYTES,
-} from '@moldau/broker/storage/local/segment/index-files.ts';
-import {
   ABORTED_ENTRY_BYTES,
   decodeAborted,
-} from '@moldau/broker/storage/local/segment/transaction-index.ts';
-import { LogError } from '@moldau/broker/storage/partition-log.ts';
-import type { Disk, DiskFile } from '@moldau/runtime';
-import { readFileIfExists } from '@moldau/runtime/small-files.ts';
+  decodeFileHeader,
+  decodeFrame,
+  decodePartitionMetadata,
+  decodeProducerSnapshot,
+  FILE_HEADER_BYTES,
+  findFrame,
+  LogError,
+  OFFSET_INDEX_ENTRY_BYTES,
+  readCheckpoint,
+  TIME_INDEX_ENTRY_BYTES,
+} from '@moldau/broker/storage';
+import { type Disk, type DiskFile, readFileIfExists } from '@moldau/runtime';
 import { parseEpochsFile, parseOffsetsFile } from '../adopt/kafka-log-dir.ts';
 import { dumpSegment, dumpWal } from './dump-batches.ts';
 import type { DumpRow, DumpSink, DumpValue } from './dump-row.ts';

@@ -10,93 +10,90 @@ import { DecodeError, isZeroUuid, Reader, UUID_LENGTH, uuidToString, type Codec 
 import {
   consumerGroupCurrentMemberAssignmentKey,
   consumerGroupCurrentMemberAssignmentValue,
-} from '@moldau/protocol/generated/records/consumer-group-current-member-assignment.ts';
+} from '@moldau/protocol/messages/records/consumer-group-current-member-assignment';
 import {
   consumerGroupMemberMetadataKey,
   consumerGroupMemberMetadataValue,
-} from '@moldau/protocol/generated/records/consumer-group-member-metadata.ts';
+} from '@moldau/protocol/messages/records/consumer-group-member-metadata';
 import {
   consumerGroupMetadataKey,
   consumerGroupMetadataValue,
-} from '@moldau/protocol/generated/records/consumer-group-metadata.ts';
+} from '@moldau/protocol/messages/records/consumer-group-metadata';
 import {
   consumerGroupPartitionMetadataKey,
   consumerGroupPartitionMetadataValue,
-} from '@moldau/protocol/generated/records/consumer-group-partition-metadata.ts';
+} from '@moldau/protocol/messages/records/consumer-group-partition-metadata';
 import {
   consumerGroupRegularExpressionKey,
   consumerGroupRegularExpressionValue,
-} from '@moldau/protocol/generated/records/consumer-group-regular-expression.ts';
+} from '@moldau/protocol/messages/records/consumer-group-regular-expression';
 import {
   consumerGroupTargetAssignmentMemberKey,
   consumerGroupTargetAssignmentMemberValue,
-} from '@moldau/protocol/generated/records/consumer-group-target-assignment-member.ts';
+} from '@moldau/protocol/messages/records/consumer-group-target-assignment-member';
 import {
   consumerGroupTargetAssignmentMetadataKey,
   consumerGroupTargetAssignmentMetadataValue,
-} from '@moldau/protocol/generated/records/consumer-group-target-assignment-metadata.ts';
-import { groupMetadataKey, groupMetadataValue } from '@moldau/protocol/generated/records/group-metadata.ts';
+} from '@moldau/protocol/messages/records/consumer-group-target-assignment-metadata';
+import { groupMetadataKey, groupMetadataValue } from '@moldau/protocol/messages/records/group-metadata';
 import {
   legacyOffsetCommitKey,
   legacyOffsetCommitValue,
-} from '@moldau/protocol/generated/records/legacy-offset-commit.ts';
-import { offsetCommitKey, offsetCommitValue } from '@moldau/protocol/generated/records/offset-commit.ts';
+} from '@moldau/protocol/messages/records/legacy-offset-commit';
+import { offsetCommitKey, offsetCommitValue } from '@moldau/protocol/messages/records/offset-commit';
 import {
   shareGroupCurrentMemberAssignmentKey,
   shareGroupCurrentMemberAssignmentValue,
-} from '@moldau/protocol/generated/records/share-group-current-member-assignment.ts';
+} from '@moldau/protocol/messages/records/share-group-current-member-assignment';
 import {
   shareGroupMemberMetadataKey,
   shareGroupMemberMetadataValue,
-} from '@moldau/protocol/generated/records/share-group-member-metadata.ts';
+} from '@moldau/protocol/messages/records/share-group-member-metadata';
 import {
   shareGroupMetadataKey,
   shareGroupMetadataValue,
-} from '@moldau/protocol/generated/records/share-group-metadata.ts';
+} from '@moldau/protocol/messages/records/share-group-metadata';
 import {
   shareGroupStatePartitionMetadataKey,
   shareGroupStatePartitionMetadataValue,
-} from '@moldau/protocol/generated/records/share-group-state-partition-metadata.ts';
+} from '@moldau/protocol/messages/records/share-group-state-partition-metadata';
 import {
   shareGroupTargetAssignmentMemberKey,
   shareGroupTargetAssignmentMemberValue,
-} from '@moldau/protocol/generated/records/share-group-target-assignment-member.ts';
+} from '@moldau/protocol/messages/records/share-group-target-assignment-member';
 import {
   shareGroupTargetAssignmentMetadataKey,
   shareGroupTargetAssignmentMetadataValue,
-} from '@moldau/protocol/generated/records/share-group-target-assignment-metadata.ts';
-import { shareSnapshotKey, shareSnapshotValue } from '@moldau/protocol/generated/records/share-snapshot.ts';
-import { shareUpdateKey, shareUpdateValue } from '@moldau/protocol/generated/records/share-update.ts';
+} from '@moldau/protocol/messages/records/share-group-target-assignment-metadata';
+import { shareSnapshotKey, shareSnapshotValue } from '@moldau/protocol/messages/records/share-snapshot';
+import { shareUpdateKey, shareUpdateValue } from '@moldau/protocol/messages/records/share-update';
 import {
   streamsGroupCurrentMemberAssignmentKey,
   streamsGroupCurrentMemberAssignmentValue,
-} from '@moldau/protocol/generated/records/streams-group-current-member-assignment.ts';
+} from '@moldau/protocol/messages/records/streams-group-current-member-assignment';
 import {
   streamsGroupMemberMetadataKey,
   streamsGroupMemberMetadataValue,
-} from '@moldau/protocol/generated/records/streams-group-member-metadata.ts';
+} from '@moldau/protocol/messages/records/streams-group-member-metadata';
 import {
   streamsGroupMetadataKey,
   streamsGroupMetadataValue,
-} from '@moldau/protocol/generated/records/streams-group-metadata.ts';
+} from '@moldau/protocol/messages/records/streams-group-metadata';
 import {
   streamsGroupTargetAssignmentMemberKey,
   streamsGroupTargetAssignmentMemberValue,
-} from '@moldau/protocol/generated/records/streams-group-target-assignment-member.ts';
+} from '@moldau/protocol/messages/records/streams-group-target-assignment-member';
 import {
   streamsGroupTargetAssignmentMetadataKey,
   streamsGroupTargetAssignmentMetadataValue,
-} from '@moldau/protocol/generated/records/streams-group-target-assignment-metadata.ts';
+} from '@moldau/protocol/messages/records/streams-group-target-assignment-metadata';
 import {
   streamsGroupTopologyKey,
   streamsGroupTopologyValue,
-} from '@moldau/protocol/generated/records/streams-group-topology.ts';
-import {
-  transactionLogKey,
-  transactionLogValue,
-} from '@moldau/protocol/generated/records/transaction-log.ts';
-import { readMetadataRecord } from '@moldau/protocol/records/metadata-record.ts';
-import { RecordError } from '@moldau/protocol/records/record-error.ts';
+} from '@moldau/protocol/messages/records/streams-group-topology';
+import { transactionLogKey, transactionLogValue } from '@moldau/protocol/messages/records/transaction-log';
+import { readMetadataRecord } from '@moldau/protocol/records/metadata';
+import { RecordError } from '@moldau/protocol/records';
 import type { DumpValue } from './dump-row.ts';
 
 /** Which records a file holds. 'none' means application records, which are not decoded. */

@@ -2,18 +2,21 @@
 // cluster.
 //
 // This module is imported on demand, because it loads the PostgreSQL and object storage libraries.
-import { openBucket, type BucketOptions } from '@moldau/runtime/node/open-bucket.ts';
-import { admitToBucket } from '@moldau/broker/process/bucket-admission.ts';
-import type { Database, Statement } from '@moldau/broker/storage/postgres/database.ts';
-import { migrate as makeTables } from '@moldau/broker/storage/postgres/migrate.ts';
-import { checkPostgresConnections, openPostgres } from '@moldau/broker/storage/postgres/postgres-database.ts';
-import { openClusterLogStore } from '@moldau/broker/storage/cluster/cluster-log-store.ts';
-import { hasStore } from '@moldau/broker/storage/cluster/store-identity.ts';
-import { openConfigCipher } from '@moldau/broker/metadata/postgres/config-cipher.ts';
-import { openPostgresMetadataStore } from '@moldau/broker/metadata/postgres/postgres-metadata-store.ts';
-import { checkServer } from '@moldau/broker/metadata/postgres/server-monitor.ts';
-import type { Logger } from '@moldau/broker/observability/logger.ts';
-import { CleanupStack } from '@moldau/broker/process/cleanup-stack.ts';
+import { openBucket, type BucketOptions } from '@moldau/runtime/node/s3';
+import {
+  admitToBucket,
+  checkServer,
+  type Database,
+  hasStore,
+  migrate as makeTables,
+  openClusterLogStore,
+  openConfigCipher,
+  openPostgresMetadataStore,
+  type Statement,
+} from '@moldau/broker/cluster-storage';
+import { checkPostgresConnections, openPostgres } from '@moldau/broker/postgres';
+import type { Logger } from '@moldau/broker/logger';
+import { CleanupStack } from '@moldau/broker/local-storage';
 import { MigrateError } from './migrate-error.ts';
 import type { MigrationEndpoint } from './migrate.ts';
 

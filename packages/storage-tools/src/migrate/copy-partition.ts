@@ -8,17 +8,21 @@
 //
 // Invariants: nothing else writes to the source or the target during the copy.
 import { createHash } from 'node:crypto';
-import type { Partition } from '@moldau/broker/partition/partition.ts';
-import { emptyBatches, isEmptyBatch } from '@moldau/broker/storage/batches.ts';
-import type { EpochEntry } from '@moldau/broker/storage/leader-epoch-cache.ts';
-import type { AppendedBatch, PartitionLog } from '@moldau/broker/storage/partition-log.ts';
+import type { Partition } from '@moldau/broker/local-storage';
+import {
+  type AppendedBatch,
+  emptyBatches,
+  type EpochEntry,
+  isEmptyBatch,
+  type PartitionLog,
+} from '@moldau/broker/storage';
 import {
   batchBaseOffset,
+  batchEnd,
   batchLastOffset,
   batchLeaderEpoch,
   batchMaxTimestamp,
-} from '@moldau/protocol/records/batch-header.ts';
-import { batchEnd } from '@moldau/protocol/records/batch-positions.ts';
+} from '@moldau/protocol/records';
 import { MigrateError } from './migrate-error.ts';
 
 // Reads a log's batches and epochs through the PartitionLog interface.

@@ -1,24 +1,18 @@
 // Migrates from a data directory to a cluster and back, in simulation and once with real services.
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
-import { buildEndTransactionBatch } from '@moldau/protocol/records/control-record.ts';
+import { buildEndTransactionBatch } from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
-import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
-import { testBucket } from '@moldau/runtime/test-support/test-bucket.ts';
-import { openPostgres } from '@moldau/broker/storage/postgres/postgres-database.ts';
-import type { MetadataImage } from '@moldau/broker/metadata/image/image.ts';
-import { ScramMechanism } from '@moldau/broker/metadata/image/credentials.ts';
-import type { Cluster } from '@moldau/broker/metadata/postgres/cluster.ts';
-import { openCluster } from '@moldau/broker/metadata/postgres/open-cluster.ts';
-import { Partition } from '@moldau/broker/partition/partition.ts';
-import { getTopicConfig } from '@moldau/broker/config/topic-config.ts';
-import type { Storage } from '@moldau/broker/process/storage.ts';
-import { silentLogger } from '@moldau/broker/observability/logger.ts';
-import { testDatabase } from '@moldau/broker/test-support/test-database.ts';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
+import { SimulatedClock, SimulatedDisk, SimulatedScheduler } from '@moldau/runtime/simulated';
+import { testBucket } from '@moldau/runtime/test-support';
+import { openPostgres } from '@moldau/broker/postgres';
+import type { MetadataImage } from '@moldau/broker/metadata';
+import { type Cluster, openCluster, ScramMechanism } from '@moldau/broker/test-support/internals';
+import { Partition, type Storage } from '@moldau/broker/local-storage';
+import { getTopicConfig } from '@moldau/broker/config';
+import { silentLogger } from '@moldau/broker/logger';
+import { testDatabase } from '@moldau/broker/test-support/database';
 import { runAdopt as adoptKafka } from '../../test-support/adoptions.ts';
 import { KafkaLogDirBuilder, batchAt } from '../../test-support/kafka-log-dir.ts';
 import {

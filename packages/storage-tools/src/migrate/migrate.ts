@@ -7,19 +7,17 @@
 // Invariants:
 // - The source changes only as it would in a normal startup.
 // - No broker starts on the target until the migration has been verified and completed.
-import type { BrokerConfig } from '@moldau/broker/config/broker-config.ts';
-import { GROUP_METADATA_TOPIC } from '@moldau/broker/config/internal-topics.ts';
-import { getTopicConfig } from '@moldau/broker/config/topic-config.ts';
-import type { ConfigResource, MetadataChange } from '@moldau/broker/metadata/image/change.ts';
+import { type BrokerConfig, getTopicConfig, GROUP_METADATA_TOPIC } from '@moldau/broker/config';
 import type {
   ConfigOverrides,
+  ConfigResource,
+  MetadataChange,
   MetadataImage,
   PartitionImage,
   TopicImage,
-} from '@moldau/broker/metadata/image/image.ts';
-import { Partition } from '@moldau/broker/partition/partition.ts';
-import type { Storage } from '@moldau/broker/process/storage.ts';
-import { LogError, type PartitionId } from '@moldau/broker/storage/partition-log.ts';
+} from '@moldau/broker/metadata';
+import { Partition, type Storage } from '@moldau/broker/local-storage';
+import { LogError, type PartitionId } from '@moldau/broker/storage';
 import { forEachConcurrent } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import { CommittedGroups } from '../adopt/committed-groups.ts';

@@ -1,14 +1,15 @@
 // Opens the bucket and the metadata of an existing cluster for a recovery command, without joining it.
 import type { Clock, ObjectStore, Random } from '@moldau/runtime';
-import { openBucket, type BucketOptions } from '@moldau/runtime/node/open-bucket.ts';
-import { DatabaseError, type Database } from '@moldau/broker/storage/postgres/database.ts';
-import { readStoreId } from '@moldau/broker/storage/cluster/store-identity.ts';
+import { openBucket, type BucketOptions } from '@moldau/runtime/node/s3';
 import {
+  type Database,
+  DatabaseError,
   openPostgresMetadataStore,
   type PostgresMetadataStore,
-} from '@moldau/broker/metadata/postgres/postgres-metadata-store.ts';
-import { silentLogger } from '@moldau/broker/observability/logger.ts';
-import { CleanupStack } from '@moldau/broker/process/cleanup-stack.ts';
+  readStoreId,
+} from '@moldau/broker/cluster-storage';
+import { silentLogger } from '@moldau/broker/logger';
+import { CleanupStack } from '@moldau/broker/local-storage';
 
 export interface RecoveryOptions extends BucketOptions {
   /** The caller closes it. */

@@ -1,23 +1,28 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
-import { migrate } from '@moldau/broker/storage/postgres/migrate.ts';
-import { openPostgres } from '@moldau/broker/storage/postgres/postgres-database.ts';
-import { newObjectId, objectKey } from '@moldau/broker/storage/cluster/object-ids.ts';
-import { OutageTracker } from '@moldau/broker/storage/cluster/outage-tracker.ts';
-import { Generations } from '@moldau/broker/storage/cluster/ownership/generations.ts';
-import { PostgresOwnership } from '@moldau/broker/storage/cluster/ownership/postgres-ownership.ts';
-import { checkStoreIdentity, readOnlyStore } from '@moldau/broker/storage/cluster/store-identity.ts';
-import { DEFAULT_CLUSTER_LOG_CONFIG } from '@moldau/broker/storage/cluster/config.ts';
-import { batchWithId } from '@moldau/broker/test-support/storage/cluster/simulation.ts';
-import { StorageHealth } from '@moldau/broker/storage/cluster/storage-health.ts';
-import { TOPIC_ID } from '@moldau/broker/test-support/storage/log-fixture.ts';
-import { CONFIG_KEY_OBJECT, openConfigCipher } from '@moldau/broker/metadata/postgres/config-cipher.ts';
-import { openPostgresMetadataStore } from '@moldau/broker/metadata/postgres/postgres-metadata-store.ts';
-import { silentLogger } from '@moldau/broker/observability/logger.ts';
-import { testDatabase } from '@moldau/broker/test-support/test-database.ts';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
+import { SimulatedObjectStore } from '@moldau/runtime/simulated';
+import {
+  checkStoreIdentity,
+  Generations,
+  migrate,
+  newObjectId,
+  objectKey,
+  openConfigCipher,
+  openPostgresMetadataStore,
+  PostgresOwnership,
+} from '@moldau/broker/cluster-storage';
+import { openPostgres } from '@moldau/broker/postgres';
+import {
+  CONFIG_KEY_OBJECT,
+  DEFAULT_CLUSTER_LOG_CONFIG,
+  OutageTracker,
+  readOnlyStore,
+  StorageHealth,
+} from '@moldau/broker/test-support/internals';
+import { batchWithId, TOPIC_ID } from '@moldau/broker/test-support/storage';
+import { silentLogger } from '@moldau/broker/logger';
+import { testDatabase } from '@moldau/broker/test-support/database';
 import type { RecoveryContext } from './open-recovery.ts';
 import { takeOver } from './takeover.ts';
 import { verifyCluster } from './verify.ts';

@@ -7,20 +7,23 @@
 //   - The database stays blocked until the last step, so an interrupted takeover can only be repeated.
 import { sleep } from '@moldau/primitives';
 import type { ObjectStore } from '@moldau/runtime';
-import type { Database, Statement } from '@moldau/broker/storage/postgres/database.ts';
-import { migrate } from '@moldau/broker/storage/postgres/migrate.ts';
-import type { MetadataChange } from '@moldau/broker/metadata/image/change.ts';
-import type { MetadataImage } from '@moldau/broker/metadata/image/image.ts';
 import {
   assessTakeover,
+  checkStoreIdentity,
   claimBucket,
+  classifySessions,
+  type Database,
+  endSessions,
+  Generations,
+  type LogEnd,
   type LostRange,
-} from '@moldau/broker/storage/cluster/ownership/claim-bucket.ts';
-import { Generations } from '@moldau/broker/storage/cluster/ownership/generations.ts';
-import { partitionKey, type LogEnd } from '@moldau/broker/storage/cluster/ownership/ownership-tables.ts';
-import { PostgresOwnership } from '@moldau/broker/storage/cluster/ownership/postgres-ownership.ts';
-import { checkStoreIdentity, otherClusters } from '@moldau/broker/storage/cluster/store-identity.ts';
-import { classifySessions, endSessions } from '@moldau/broker/metadata/postgres/inherited-sessions.ts';
+  migrate,
+  otherClusters,
+  partitionKey,
+  PostgresOwnership,
+  type Statement,
+} from '@moldau/broker/cluster-storage';
+import type { MetadataChange, MetadataImage } from '@moldau/broker/metadata';
 import type { RecoveryContext } from './open-recovery.ts';
 import { listLogObjects } from './verify.ts';
 

@@ -6,19 +6,21 @@
 //     merges and deletes rows while they are being checked.
 import { forEachConcurrent } from '@moldau/primitives';
 import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
-import type { Queries, Statement } from '@moldau/broker/storage/postgres/database.ts';
-import { decodeEntries } from '@moldau/broker/storage/cluster/sequencer/journal.ts';
-import { objectKey } from '@moldau/broker/storage/cluster/object-ids.ts';
-import type { RowLocation, Span } from '@moldau/broker/storage/cluster/sequencer/sequencer.ts';
-import { hasMarker } from '@moldau/broker/storage/cluster/store-identity.ts';
-import { verifyRow } from '@moldau/broker/storage/cluster/stored-batches.ts';
-import { LogError } from '@moldau/broker/storage/partition-log.ts';
-import { MetadataError } from '@moldau/broker/metadata/metadata-store.ts';
 import {
+  decodeEntries,
   decryptionProblems,
+  hasMarker,
   mapImage,
+  objectKey,
   openConfigCipher,
-} from '@moldau/broker/metadata/postgres/config-cipher.ts';
+  type Queries,
+  type RowLocation,
+  type Span,
+  type Statement,
+  verifyRow,
+} from '@moldau/broker/cluster-storage';
+import { LogError } from '@moldau/broker/storage';
+import { MetadataError } from '@moldau/broker/metadata';
 import type { RecoveryContext } from './open-recovery.ts';
 
 const PAGE_ROWS = 1000;

@@ -6,16 +6,18 @@
 // Invariants:
 // - Nothing is written.
 // - An intact file forms a single part, so that the repair can leave it untouched.
-import { describeBatchFailure, findNextValidBatch, scanBatches } from '@moldau/broker/storage/batch-scan.ts';
-import { LeaderEpochCache } from '@moldau/broker/storage/leader-epoch-cache.ts';
-import type { PartitionCheckpoint } from '@moldau/broker/storage/local/checkpoint-file.ts';
 import {
+  describeBatchFailure,
+  findNextValidBatch,
   KEPT_SUFFIX,
+  LeaderEpochCache,
   offsetName,
   parseOffsetName,
+  type PartitionCheckpoint,
   partitionDirectoryName,
-} from '@moldau/broker/storage/local/partition/partition-files.ts';
-import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@moldau/protocol/records/batch-header.ts';
+  scanBatches,
+} from '@moldau/broker/storage';
+import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@moldau/protocol/records';
 import type { Disk } from '@moldau/runtime';
 
 // Finds the runs of consecutive intact batches in a file.

@@ -10,17 +10,17 @@
 // - After a crash at any point, a second run finds either the same input or the result.
 // - A corrupt file is always kept in `quarantine/`.
 import type { Disk, DiskFile } from '@moldau/runtime';
-import { batchBaseOffset, batchNextOffset } from '@moldau/protocol/records/batch-header.ts';
-import { scanBatches } from '@moldau/broker/storage/batch-scan.ts';
-import { emptyBatches } from '@moldau/broker/storage/batches.ts';
-import type { PartitionCheckpoint } from '@moldau/broker/storage/local/checkpoint-file.ts';
+import { batchBaseOffset, batchNextOffset } from '@moldau/protocol/records';
 import {
   CLEANED_SUFFIX,
+  emptyBatches,
   KEPT_SUFFIX,
   offsetName,
   parseOffsetName,
+  type PartitionCheckpoint,
   partitionDirectoryName,
-} from '@moldau/broker/storage/local/partition/partition-files.ts';
+  scanBatches,
+} from '@moldau/broker/storage';
 import type { ExaminedPartition, IntactPart } from './examine-partition.ts';
 
 const COPY_BYTES = 1024 * 1024;

@@ -9,40 +9,44 @@
 //   verification, are considered lost.
 // - A row is replaced only if it is unchanged.
 // - No object is written or deleted.
-import type { MetadataStore } from '@moldau/broker/metadata/metadata-store.ts';
-import { openPostgresMetadataStore } from '@moldau/broker/metadata/postgres/postgres-metadata-store.ts';
-import { silentLogger } from '@moldau/broker/observability/logger.ts';
-import type { AbortedTransaction } from '@moldau/broker/storage/aborted-transaction.ts';
+import type { MetadataStore } from '@moldau/broker/metadata';
 import {
+  checkStoreIdentity,
+  type Database,
+  FencedSequencer,
+  fetchVerifiedRow,
+  type FollowedPartition,
+  maskSeed,
+  newObjectId,
+  objectKey,
+  openPostgresMetadataStore,
+  packBySize,
+  PostgresSequencer,
+  type Queries,
+  type RowLocation,
+  type Sequencer,
+  type Span,
+  type Statement,
+  type StoredRow,
+  toggleMask,
+} from '@moldau/broker/cluster-storage';
+import { silentLogger } from '@moldau/broker/logger';
+import {
+  type AbortedTransaction,
   emptyBatches,
   hasValidCrc,
+  LogError,
   plausibleBatchSize,
   recordsMaxTimestamp,
-} from '@moldau/broker/storage/batches.ts';
-import { maskSeed, toggleMask } from '@moldau/broker/storage/cluster/bound-checksum.ts';
-import { packBySize } from '@moldau/broker/storage/cluster/maintenance/merger.ts';
-import { newObjectId, objectKey } from '@moldau/broker/storage/cluster/object-ids.ts';
-import { FencedSequencer } from '@moldau/broker/storage/cluster/sequencer/fenced-sequencer.ts';
-import { PostgresSequencer } from '@moldau/broker/storage/cluster/sequencer/postgres-sequencer.ts';
-import type {
-  FollowedPartition,
-  RowLocation,
-  Sequencer,
-  Span,
-  StoredRow,
-} from '@moldau/broker/storage/cluster/sequencer/sequencer.ts';
-import { checkStoreIdentity } from '@moldau/broker/storage/cluster/store-identity.ts';
-import { fetchVerifiedRow } from '@moldau/broker/storage/cluster/stored-batches.ts';
-import { LogError } from '@moldau/broker/storage/partition-log.ts';
-import type { Database, Queries, Statement } from '@moldau/broker/storage/postgres/database.ts';
+} from '@moldau/broker/storage';
 import {
   BATCH_BASE_OFFSET_AT,
   BATCH_LEADER_EPOCH_AT,
   batchBaseOffset,
   batchLastOffset,
   batchLeaderEpoch,
-} from '@moldau/protocol/records/batch-header.ts';
-import { buildEndTransactionBatch } from '@moldau/protocol/records/control-record.ts';
+  buildEndTransactionBatch,
+} from '@moldau/protocol/records';
 import { type Clock, type ObjectStore, ObjectStoreError, type Random } from '@moldau/runtime';
 
 // Rebuilds an unreadable cluster row from its intact batches.

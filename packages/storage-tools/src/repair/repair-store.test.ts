@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { batchRecordCount } from '@moldau/protocol/records/batch-header.ts';
-import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
+import { batchPositions, batchRecordCount } from '@moldau/protocol/records';
 import {
   DIRECTORY,
   LocalLogFixture,
@@ -9,8 +8,8 @@ import {
   appendMany,
   range,
   readAll,
-} from '@moldau/broker/test-support/storage/local-log-fixture.ts';
-import type { PartitionLog } from '@moldau/broker/storage/partition-log.ts';
+} from '@moldau/broker/test-support/storage';
+import type { PartitionLog } from '@moldau/broker/storage';
 import { repairLogs, type StoreReport } from './repair-store.ts';
 
 /** Five single-record batches fit in a segment. */

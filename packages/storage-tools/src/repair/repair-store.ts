@@ -6,12 +6,13 @@
 //
 // Invariants: unless a partition is selected for repair, the only changes are those of a normal startup.
 import type { Clock, Disk } from '@moldau/runtime';
-import { DataDirectoryError, openDataDirectory } from '@moldau/broker/process/data-directory.ts';
-import { writeCheckpoint } from '@moldau/broker/storage/local/checkpoint-file.ts';
-import { finishSwaps } from '@moldau/broker/storage/local/compaction/swap-record.ts';
-import { partitionDirectoryName } from '@moldau/broker/storage/local/partition/partition-files.ts';
-import { DEFAULT_LOCAL_LOG_CONFIG } from '@moldau/broker/storage/local/config.ts';
-import { recoverStore } from '@moldau/broker/storage/local/recovery.ts';
+import {
+  DataDirectoryError,
+  finishSwaps,
+  openDataDirectory,
+  recoverStore,
+} from '@moldau/broker/local-storage';
+import { DEFAULT_LOCAL_LOG_CONFIG, partitionDirectoryName, writeCheckpoint } from '@moldau/broker/storage';
 import { examinePartition, type OffsetSpan } from './examine-partition.ts';
 import { rebuildPartition } from './rebuild-partition.ts';
 

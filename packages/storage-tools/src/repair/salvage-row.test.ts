@@ -6,10 +6,10 @@ import {
   batchLastOffset,
   batchProducerId,
   batchRecordCount,
-} from '@moldau/protocol/records/batch-header.ts';
-import { BOUND_SUFFIX, bindToObject } from '@moldau/broker/storage/cluster/bound-checksum.ts';
-import { verifyRow } from '@moldau/broker/storage/cluster/stored-batches.ts';
-import { batchAt } from '@moldau/broker/test-support/storage/log-fixture.ts';
+} from '@moldau/protocol/records';
+import { BOUND_SUFFIX, bindToObject } from '@moldau/broker/test-support/internals';
+import { verifyRow } from '@moldau/broker/cluster-storage';
+import { batchAt } from '@moldau/broker/test-support/storage';
 import { salvageRow, type UnreadableRow } from './repair-cluster-partition.ts';
 
 const BOUND = `00000000-0000-0000-0000-00${BOUND_SUFFIX}`;

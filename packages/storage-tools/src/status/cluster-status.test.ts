@@ -1,17 +1,14 @@
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
-import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
-import { migrate } from '@moldau/broker/storage/postgres/migrate.ts';
-import { openPostgres } from '@moldau/broker/storage/postgres/postgres-database.ts';
-import { TEST_CONFIG, RecordingObserver, batchAt } from '@moldau/broker/test-support/storage/log-fixture.ts';
-import { openClusterLogStore } from '@moldau/broker/storage/cluster/cluster-log-store.ts';
-import { openCluster } from '@moldau/broker/metadata/postgres/open-cluster.ts';
-import { parseBrokerConfig } from '@moldau/broker/config/broker-config.ts';
-import { silentLogger } from '@moldau/broker/observability/logger.ts';
-import { testDatabase } from '@moldau/broker/test-support/test-database.ts';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
+import { SimulatedDisk, SimulatedObjectStore } from '@moldau/runtime/simulated';
+import { migrate, openClusterLogStore } from '@moldau/broker/cluster-storage';
+import { openPostgres } from '@moldau/broker/postgres';
+import { TEST_CONFIG, RecordingObserver, batchAt } from '@moldau/broker/test-support/storage';
+import { openCluster } from '@moldau/broker/test-support/internals';
+import { parseBrokerConfig } from '@moldau/broker/config';
+import { silentLogger } from '@moldau/broker/logger';
+import { testDatabase } from '@moldau/broker/test-support/database';
 import { clusterStatus } from './cluster-status.ts';
 
 const real = await testDatabase('status');

@@ -2,13 +2,17 @@
 // PostgreSQL directly, because the brokers may be the problem.
 //
 // Invariants: nothing is written, and no statement waits for a lock.
-import type { MetadataImage } from '@moldau/broker/metadata/image/image.ts';
-import { requestHealth } from '@moldau/broker/metadata/postgres/health-requests.ts';
-import { openPostgresMetadataStore } from '@moldau/broker/metadata/postgres/postgres-metadata-store.ts';
-import { silentLogger } from '@moldau/broker/observability/logger.ts';
-import { explainOwnership } from '@moldau/broker/storage/cluster/ownership/ownership-error.ts';
-import type { BlockReason } from '@moldau/broker/storage/cluster/ownership/ownership-tables.ts';
-import { type Database, DatabaseError, type Statement } from '@moldau/broker/storage/postgres/database.ts';
+import type { MetadataImage } from '@moldau/broker/metadata';
+import {
+  type BlockReason,
+  type Database,
+  DatabaseError,
+  explainOwnership,
+  openPostgresMetadataStore,
+  requestHealth,
+  type Statement,
+} from '@moldau/broker/cluster-storage';
+import { silentLogger } from '@moldau/broker/logger';
 import type { Clock, Random } from '@moldau/runtime';
 
 export interface ProcessStatus {

@@ -5,14 +5,21 @@
 //
 // Invariants: everything changes in one transaction, and only while no process has a session with the id. The
 // replication factor is reduced only on request.
-import { replaceReplicas, unregisterBroker } from '@moldau/broker/metadata/controller/broker-removal.ts';
-import { applyChanges } from '@moldau/broker/metadata/image/apply-change.ts';
-import type { MetadataChange } from '@moldau/broker/metadata/image/change.ts';
-import type { MetadataImage } from '@moldau/broker/metadata/image/image.ts';
-import { openPostgresMetadataStore } from '@moldau/broker/metadata/postgres/postgres-metadata-store.ts';
-import { releaseBrokerId, sessionsWithIds } from '@moldau/broker/metadata/postgres/sessions.ts';
-import { silentLogger } from '@moldau/broker/observability/logger.ts';
-import type { Database, Statement } from '@moldau/broker/storage/postgres/database.ts';
+import {
+  applyChanges,
+  type MetadataChange,
+  type MetadataImage,
+  replaceReplicas,
+  unregisterBroker,
+} from '@moldau/broker/metadata';
+import {
+  type Database,
+  openPostgresMetadataStore,
+  releaseBrokerId,
+  sessionsWithIds,
+  type Statement,
+} from '@moldau/broker/cluster-storage';
+import { silentLogger } from '@moldau/broker/logger';
 import type { Clock, Random } from '@moldau/runtime';
 
 const IS_REGISTERED: Statement = { name: '', text: 'select id from broker_ids where id = $1' };

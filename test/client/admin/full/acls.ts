@@ -1,8 +1,8 @@
 // Tests ACLs for every resource type, and that the broker enforces them.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
-import type { Acl } from '@moldau/client/admin/security/acls.ts';
-import { eventually } from '@moldau/runtime/test-support/poll.ts';
+import type { Acl } from '@moldau/client/admin';
+import { eventually } from '@moldau/runtime/test-support';
 import type { ClusterEndpoints, AdminSuite } from './admin-suite.ts';
 
 const ALICE = { principal: 'User:alice', permission: 'allow', host: '*', pattern: 'literal' } as const;

@@ -1,8 +1,9 @@
 // The shared fixture of the full admin suite: one cluster, its admin client, and authenticated clients.
 import { it, type TestContext } from 'node:test';
-import { type Admin, createAdmin } from '@moldau/client/admin/admin.ts';
-import type { ClusterOptions } from '@moldau/client/cluster/cluster-options.ts';
-import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
+import type { Admin } from '@moldau/client';
+import { createAdmin } from '@moldau/client/admin';
+import type { ClusterOptions } from '@moldau/client/test-support/internals';
+import { openCluster, type OpenCluster } from '@moldau/client/cluster';
 import { isSkippable } from '../../../harness/missing-tool.ts';
 import { type KafkaCluster, PASSWORDS } from './kafka-cluster.ts';
 

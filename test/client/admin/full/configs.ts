@@ -1,7 +1,7 @@
 // Tests configs for every resource type.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
-import { eventually } from '@moldau/runtime/test-support/poll.ts';
+import { eventually } from '@moldau/runtime/test-support';
 import type { AdminSuite } from './admin-suite.ts';
 
 export function configTests(suite: AdminSuite): void {

@@ -6,8 +6,8 @@ import {
   newStreamsGroupHeartbeatRequest,
   streamsGroupHeartbeatRequest,
   streamsGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/streams-group-heartbeat.ts';
-import { eventually } from '@moldau/runtime/test-support/poll.ts';
+} from '@moldau/protocol/messages/streams-group-heartbeat';
+import { eventually } from '@moldau/runtime/test-support';
 import type { Running, AdminSuite } from './admin-suite.ts';
 
 const RECORDS = 'records';

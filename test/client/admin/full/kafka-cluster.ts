@@ -10,7 +10,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort } from '@moldau/runtime/test-support/free-ports.ts';
+import { freePort } from '@moldau/runtime/test-support';
 import { KafkaProcess, type KafkaInstallation } from '../../../harness/kafka-process.ts';
 import { installKafka } from '../../../interop/java/tools.ts';
 

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePorts } from '@moldau/runtime/test-support/free-ports.ts';
+import { freePorts } from '@moldau/runtime/test-support';
 import { BrokerProcess } from '../../../harness/broker-process.ts';
 import { PASSWORDS } from './kafka-cluster.ts';
 import type { ClusterEndpoints } from './admin-suite.ts';

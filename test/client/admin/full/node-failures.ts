@@ -1,7 +1,7 @@
 // Tests admin operations after node failures. These tests run last because they stop nodes.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
-import { eventually } from '@moldau/runtime/test-support/poll.ts';
+import { eventually } from '@moldau/runtime/test-support';
 import type { AdminSuite } from './admin-suite.ts';
 
 export function nodeFailureTests(suite: AdminSuite): void {

@@ -1,7 +1,7 @@
 // Tests replica placement and leadership while all nodes are running.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
-import { eventually } from '@moldau/runtime/test-support/poll.ts';
+import { eventually } from '@moldau/runtime/test-support';
 import type { AdminSuite } from './admin-suite.ts';
 
 export function placementTests(suite: AdminSuite): void {

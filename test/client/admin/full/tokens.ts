@@ -2,8 +2,8 @@
 // alice to create tokens for bob.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
-import type { DelegationToken } from '@moldau/client/admin/security/delegation-tokens.ts';
-import { eventually } from '@moldau/runtime/test-support/poll.ts';
+import type { DelegationToken } from '@moldau/client/admin';
+import { eventually } from '@moldau/runtime/test-support';
 import type { ClusterEndpoints, AdminSuite } from './admin-suite.ts';
 
 export function tokenTests(suite: AdminSuite<ClusterEndpoints>): void {

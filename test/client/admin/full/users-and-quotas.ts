@@ -1,7 +1,7 @@
 // Tests SCRAM users and quotas for every entity type.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
-import { eventually } from '@moldau/runtime/test-support/poll.ts';
+import { eventually } from '@moldau/runtime/test-support';
 import type { AdminSuite } from './admin-suite.ts';
 
 export function userTests(suite: AdminSuite): void {

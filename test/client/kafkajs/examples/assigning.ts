@@ -1,7 +1,7 @@
 // A custom assigner. Each member reports a weight, and the heaviest member gets all partitions.
 
 import type * as Kafkajs from '@moldau/kafkajs';
-import { waitUntil } from '@moldau/runtime/test-support/poll.ts';
+import { waitUntil } from '@moldau/runtime/test-support';
 
 import { type Example, type Library } from '../example-fixture.ts';
 

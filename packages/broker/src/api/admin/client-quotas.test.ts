@@ -5,18 +5,18 @@ import test from 'node:test';
 import {
   alterClientQuotasRequest,
   alterClientQuotasResponse,
-} from '@moldau/protocol/generated/alter-client-quotas.ts';
-import { apiVersionsRequest, apiVersionsResponse } from '@moldau/protocol/generated/api-versions.ts';
+} from '@moldau/protocol/messages/alter-client-quotas';
+import { apiVersionsRequest, apiVersionsResponse } from '@moldau/protocol/messages/api-versions';
 import {
   createPartitionsRequest,
   createPartitionsResponse,
-} from '@moldau/protocol/generated/create-partitions.ts';
-import { createTopicsRequest, createTopicsResponse } from '@moldau/protocol/generated/create-topics.ts';
-import { deleteTopicsRequest, deleteTopicsResponse } from '@moldau/protocol/generated/delete-topics.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { newFetchRequest } from '@moldau/protocol/generated/fetch.ts';
-import { metadataRequest, metadataResponse } from '@moldau/protocol/generated/metadata.ts';
-import { produceRequest, produceResponse } from '@moldau/protocol/generated/produce.ts';
+} from '@moldau/protocol/messages/create-partitions';
+import { createTopicsRequest, createTopicsResponse } from '@moldau/protocol/messages/create-topics';
+import { deleteTopicsRequest, deleteTopicsResponse } from '@moldau/protocol/messages/delete-topics';
+import { ErrorCode } from '@moldau/protocol';
+import { newFetchRequest } from '@moldau/protocol/messages/fetch';
+import { metadataRequest, metadataResponse } from '@moldau/protocol/messages/metadata';
+import { produceRequest, produceResponse } from '@moldau/protocol/messages/produce';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';
 import { testBatch } from '../../../test-support/batches.ts';
 import {

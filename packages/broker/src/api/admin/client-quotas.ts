@@ -7,7 +7,7 @@ import {
   newAlterClientQuotasResponse,
   newAlterClientQuotasResponseEntityData,
   newAlterClientQuotasResponseEntryData,
-} from '@moldau/protocol/generated/alter-client-quotas.ts';
+} from '@moldau/protocol/messages/alter-client-quotas';
 import {
   describeClientQuotasRequest,
   type DescribeClientQuotasRequest,
@@ -17,7 +17,7 @@ import {
   newEntityData,
   newEntryData,
   newValueData,
-} from '@moldau/protocol/generated/describe-client-quotas.ts';
+} from '@moldau/protocol/messages/describe-client-quotas';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { alterClientQuotas as decideAlterClientQuotas } from '../../security/quotas/alter-client-quotas.ts';
 import { describeClientQuotas as findClientQuotas } from '../../security/quotas/describe-client-quotas.ts';

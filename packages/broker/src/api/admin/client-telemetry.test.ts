@@ -1,20 +1,18 @@
 // Tests client telemetry (KIP-714) through the wire protocol.
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { ErrorCode, errorName } from '@moldau/protocol';
-import { codecId, type CodecName } from '@moldau/protocol/compression/codec.ts';
-import { compress } from '@moldau/protocol/compression/compression.ts';
-import { apiVersionsRequest, apiVersionsResponse } from '@moldau/protocol/generated/api-versions.ts';
+import { ErrorCode, errorName, uuidToString } from '@moldau/protocol';
+import { codecId, type CodecName, compress } from '@moldau/protocol/compression';
+import { apiVersionsRequest, apiVersionsResponse } from '@moldau/protocol/messages/api-versions';
 import {
   getTelemetrySubscriptionsRequest,
   getTelemetrySubscriptionsResponse,
-} from '@moldau/protocol/generated/get-telemetry-subscriptions.ts';
+} from '@moldau/protocol/messages/get-telemetry-subscriptions';
 import {
   listConfigResourcesRequest,
   listConfigResourcesResponse,
-} from '@moldau/protocol/generated/list-config-resources.ts';
-import { pushTelemetryRequest, pushTelemetryResponse } from '@moldau/protocol/generated/push-telemetry.ts';
-import { uuidToString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/list-config-resources';
+import { pushTelemetryRequest, pushTelemetryResponse } from '@moldau/protocol/messages/push-telemetry';
 import { ConfigResourceType } from '../../config/config-resource.ts';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';
 import { getConfig, setConfig } from '../../../test-support/requests/configs.ts';

@@ -1,20 +1,19 @@
 // GetTelemetrySubscriptions and PushTelemetry (KIP-714).
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, isZeroUuid, UUID_LENGTH, uuidToString } from '@moldau/protocol';
 import {
   getTelemetrySubscriptionsRequest,
   type GetTelemetrySubscriptionsRequest,
   getTelemetrySubscriptionsResponse,
   type GetTelemetrySubscriptionsResponse,
   newGetTelemetrySubscriptionsResponse,
-} from '@moldau/protocol/generated/get-telemetry-subscriptions.ts';
+} from '@moldau/protocol/messages/get-telemetry-subscriptions';
 import {
   newPushTelemetryResponse,
   pushTelemetryRequest,
   type PushTelemetryRequest,
   pushTelemetryResponse,
   type PushTelemetryResponse,
-} from '@moldau/protocol/generated/push-telemetry.ts';
-import { isZeroUuid, UUID_LENGTH, uuidToString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/push-telemetry';
 import type { Random } from '@moldau/runtime';
 import { ACCEPTED_COMPRESSION_TYPES } from '../../observability/client-metrics/client-telemetry.ts';
 import type { ClientIdentity } from '../../observability/client-metrics/subscription.ts';

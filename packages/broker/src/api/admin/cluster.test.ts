@@ -2,22 +2,22 @@
 import {
   consumerGroupHeartbeatRequest,
   consumerGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
+} from '@moldau/protocol/messages/consumer-group-heartbeat';
 import {
   shareGroupHeartbeatRequest,
   shareGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/share-group-heartbeat.ts';
+} from '@moldau/protocol/messages/share-group-heartbeat';
 import { findCoordinator } from '../../../test-support/requests/groups.ts';
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode, errorName } from '@moldau/protocol';
-import { apiVersionsRequest, apiVersionsResponse } from '@moldau/protocol/generated/api-versions.ts';
-import { describeQuorumRequest, describeQuorumResponse } from '@moldau/protocol/generated/describe-quorum.ts';
+import { apiVersionsRequest, apiVersionsResponse } from '@moldau/protocol/messages/api-versions';
+import { describeQuorumRequest, describeQuorumResponse } from '@moldau/protocol/messages/describe-quorum';
 import {
   unregisterBrokerRequest,
   unregisterBrokerResponse,
-} from '@moldau/protocol/generated/unregister-broker.ts';
-import { updateFeaturesRequest, updateFeaturesResponse } from '@moldau/protocol/generated/update-features.ts';
+} from '@moldau/protocol/messages/unregister-broker';
+import { updateFeaturesRequest, updateFeaturesResponse } from '@moldau/protocol/messages/update-features';
 import { ConfigResourceType } from '../../config/config-resource.ts';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';
 import { createTopic } from '../../../test-support/requests/topics.ts';

@@ -7,7 +7,7 @@ import {
   type DescribeClusterResponse,
   newDescribeClusterBroker,
   newDescribeClusterResponse,
-} from '@moldau/protocol/generated/describe-cluster.ts';
+} from '@moldau/protocol/messages/describe-cluster';
 import {
   describeQuorumRequest,
   type DescribeQuorumRequest,
@@ -20,22 +20,22 @@ import {
   newListener,
   newNode,
   newReplicaState,
-} from '@moldau/protocol/generated/describe-quorum.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/describe-quorum';
+import { ErrorCode } from '@moldau/protocol';
 import {
   newUnregisterBrokerResponse,
   unregisterBrokerRequest,
   type UnregisterBrokerRequest,
   unregisterBrokerResponse,
   type UnregisterBrokerResponse,
-} from '@moldau/protocol/generated/unregister-broker.ts';
+} from '@moldau/protocol/messages/unregister-broker';
 import {
   newUnregisterControllerResponse,
   unregisterControllerRequest,
   type UnregisterControllerRequest,
   unregisterControllerResponse,
   type UnregisterControllerResponse,
-} from '@moldau/protocol/generated/unregister-controller.ts';
+} from '@moldau/protocol/messages/unregister-controller';
 import {
   type FeatureUpdateKey,
   newUpdatableFeatureResult,
@@ -44,7 +44,7 @@ import {
   type UpdateFeaturesRequest,
   updateFeaturesResponse,
   type UpdateFeaturesResponse,
-} from '@moldau/protocol/generated/update-features.ts';
+} from '@moldau/protocol/messages/update-features';
 import { METADATA_TOPIC } from '../../config/internal-topics.ts';
 import { unregisterBroker as decideUnregisterBroker } from '../../metadata/controller/broker-removal.ts';
 import {

@@ -1,15 +1,12 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { alterConfigsRequest, alterConfigsResponse } from '@moldau/protocol/generated/alter-configs.ts';
-import {
-  describeConfigsRequest,
-  describeConfigsResponse,
-} from '@moldau/protocol/generated/describe-configs.ts';
+import { alterConfigsRequest, alterConfigsResponse } from '@moldau/protocol/messages/alter-configs';
+import { describeConfigsRequest, describeConfigsResponse } from '@moldau/protocol/messages/describe-configs';
 import {
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
-} from '@moldau/protocol/generated/incremental-alter-configs.ts';
+} from '@moldau/protocol/messages/incremental-alter-configs';
 import { ConfigResourceType } from '../../config/config-resource.ts';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';
 import { testBatch } from '../../../test-support/batches.ts';

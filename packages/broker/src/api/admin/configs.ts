@@ -7,7 +7,7 @@ import {
   newAlterConfigsResourceResponse,
   newAlterConfigsResponse,
   newAlterConfigsResourceResponse as newAlterResult,
-} from '@moldau/protocol/generated/alter-configs.ts';
+} from '@moldau/protocol/messages/alter-configs';
 import {
   describeConfigsRequest,
   type DescribeConfigsRequest,
@@ -19,8 +19,8 @@ import {
   newDescribeConfigsResponse,
   newDescribeConfigsResult,
   newDescribeConfigsSynonym,
-} from '@moldau/protocol/generated/describe-configs.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/describe-configs';
+import { ErrorCode } from '@moldau/protocol';
 import {
   type AlterConfigsResource,
   incrementalAlterConfigsRequest,
@@ -30,7 +30,7 @@ import {
   newIncrementalAlterConfigsResponse,
   newAlterConfigsResourceResponse as newIncrementalResourceResponse,
   newAlterConfigsResourceResponse as newIncrementalResult,
-} from '@moldau/protocol/generated/incremental-alter-configs.ts';
+} from '@moldau/protocol/messages/incremental-alter-configs';
 import {
   listConfigResourcesRequest,
   type ListConfigResourcesRequest,
@@ -38,7 +38,7 @@ import {
   type ListConfigResourcesResponse,
   newConfigResource,
   newListConfigResourcesResponse,
-} from '@moldau/protocol/generated/list-config-resources.ts';
+} from '@moldau/protocol/messages/list-config-resources';
 import { type AlterContext, alterConfigs as decideAlterConfigs } from '../../config/alter-configs.ts';
 import { alterBrokerLogger } from '../../config/broker-logger-config.ts';
 import { ConfigResourceType, type DescribedConfig } from '../../config/config-resource.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { deleteRecordsRequest, deleteRecordsResponse } from '@moldau/protocol/generated/delete-records.ts';
+import { deleteRecordsRequest, deleteRecordsResponse } from '@moldau/protocol/messages/delete-records';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';
 import { testBatch } from '../../../test-support/batches.ts';
 import { createTopic, fetch, produce, readAll } from '../../../test-support/requests/topics.ts';

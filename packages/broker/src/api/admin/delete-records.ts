@@ -1,5 +1,5 @@
 // DeleteRecords (KIP-107): advances the log start offset of partitions.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   deleteRecordsRequest,
   deleteRecordsResponse,
@@ -9,7 +9,7 @@ import {
   type DeleteRecordsPartitionResult,
   type DeleteRecordsRequest,
   type DeleteRecordsResponse,
-} from '@moldau/protocol/generated/delete-records.ts';
+} from '@moldau/protocol/messages/delete-records';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { LogError } from '../../storage/partition-log.ts';
 import { defineApi, succeeded } from '../define-api.ts';

@@ -3,28 +3,22 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import {
-  describeClusterRequest,
-  describeClusterResponse,
-} from '@moldau/protocol/generated/describe-cluster.ts';
-import {
-  describeLogDirsRequest,
-  describeLogDirsResponse,
-} from '@moldau/protocol/generated/describe-log-dirs.ts';
+import { describeClusterRequest, describeClusterResponse } from '@moldau/protocol/messages/describe-cluster';
+import { describeLogDirsRequest, describeLogDirsResponse } from '@moldau/protocol/messages/describe-log-dirs';
 import {
   describeProducersRequest,
   describeProducersResponse,
-} from '@moldau/protocol/generated/describe-producers.ts';
+} from '@moldau/protocol/messages/describe-producers';
 import {
   describeTopicPartitionsRequest,
   describeTopicPartitionsResponse,
   newDescribeTopicPartitionsRequest,
-} from '@moldau/protocol/generated/describe-topic-partitions.ts';
-import { electLeadersRequest, electLeadersResponse } from '@moldau/protocol/generated/elect-leaders.ts';
+} from '@moldau/protocol/messages/describe-topic-partitions';
+import { electLeadersRequest, electLeadersResponse } from '@moldau/protocol/messages/elect-leaders';
 import {
   listPartitionReassignmentsRequest,
   listPartitionReassignmentsResponse,
-} from '@moldau/protocol/generated/list-partition-reassignments.ts';
+} from '@moldau/protocol/messages/list-partition-reassignments';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';
 import { testBatch, idempotentBatch } from '../../../test-support/batches.ts';
 import {

@@ -4,7 +4,7 @@ import { ErrorCode } from '@moldau/protocol';
 import {
   describeProducersRequest,
   describeProducersResponse,
-} from '@moldau/protocol/generated/describe-producers.ts';
+} from '@moldau/protocol/messages/describe-producers';
 import { testBatch } from '../../../test-support/batches.ts';
 import { createTopic, describeTopic, newProducerId, produce } from '../../../test-support/requests/topics.ts';
 import { SimulatedMachines } from '../../../test-support/machines/simulated-machines.ts';

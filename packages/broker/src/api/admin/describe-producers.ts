@@ -5,7 +5,7 @@
 // forwards the request.
 //
 // Invariants: a request from another broker is never forwarded, so stale metadata cannot cause a loop.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   describeProducersRequest,
   describeProducersResponse,
@@ -17,7 +17,7 @@ import {
   type DescribeProducersResponse,
   type PartitionResponse,
   type TopicResponse,
-} from '@moldau/protocol/generated/describe-producers.ts';
+} from '@moldau/protocol/messages/describe-producers';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { PeerError } from '../../peers/peers.ts';
 import { BROKER_PRINCIPAL } from '../../security/acls/access-control.ts';

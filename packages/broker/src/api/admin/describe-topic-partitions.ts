@@ -1,5 +1,5 @@
 // DescribeTopicPartitions (KIP-966): describes topics in name order, one page of partitions at a time.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, uuidFromString } from '@moldau/protocol';
 import {
   describeTopicPartitionsRequest,
   describeTopicPartitionsResponse,
@@ -9,8 +9,7 @@ import {
   newDescribeTopicPartitionsResponseTopic,
   type DescribeTopicPartitionsRequest,
   type DescribeTopicPartitionsResponse,
-} from '@moldau/protocol/generated/describe-topic-partitions.ts';
-import { uuidFromString } from '@moldau/protocol';
+} from '@moldau/protocol/messages/describe-topic-partitions';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { TopicImage } from '../../metadata/image/image.ts';
 import { validateTopicName } from '../../metadata/image/topic-name.ts';

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { batchCodecId } from '@moldau/protocol/records/batch-header.ts';
+import { batchCodecId } from '@moldau/protocol/records';
 import { ConfigResourceType } from '../../config/config-resource.ts';
 import { testBatch, concatRecords } from '../../../test-support/batches.ts';
 import { createTopic, fetch, produce, readAll } from '../../../test-support/requests/topics.ts';

@@ -5,7 +5,7 @@ import {
   newAlterReplicaLogDirsRequest,
   newAlterReplicaLogDirTopic,
   type AlterReplicaLogDirsResponse,
-} from '@moldau/protocol/generated/alter-replica-log-dirs.ts';
+} from '@moldau/protocol/messages/alter-replica-log-dirs';
 import { alterReplicaLogDirs } from './log-dirs.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 

@@ -8,7 +8,7 @@ import {
   newAlterReplicaLogDirPartitionResult,
   newAlterReplicaLogDirsResponse,
   newAlterReplicaLogDirTopicResult,
-} from '@moldau/protocol/generated/alter-replica-log-dirs.ts';
+} from '@moldau/protocol/messages/alter-replica-log-dirs';
 import {
   describeLogDirsRequest,
   type DescribeLogDirsRequest,
@@ -18,8 +18,8 @@ import {
   newDescribeLogDirsResponse,
   newDescribeLogDirsResult,
   newDescribeLogDirsTopic,
-} from '@moldau/protocol/generated/describe-log-dirs.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/describe-log-dirs';
+import { ErrorCode } from '@moldau/protocol';
 import { DiskError } from '@moldau/runtime';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { BrokerContext } from '../context.ts';

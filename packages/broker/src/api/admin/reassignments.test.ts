@@ -6,17 +6,14 @@ import { ErrorCode, errorName } from '@moldau/protocol';
 import {
   alterPartitionReassignmentsRequest,
   alterPartitionReassignmentsResponse,
-} from '@moldau/protocol/generated/alter-partition-reassignments.ts';
+} from '@moldau/protocol/messages/alter-partition-reassignments';
 import {
   alterReplicaLogDirsRequest,
   alterReplicaLogDirsResponse,
-} from '@moldau/protocol/generated/alter-replica-log-dirs.ts';
-import {
-  describeLogDirsRequest,
-  describeLogDirsResponse,
-} from '@moldau/protocol/generated/describe-log-dirs.ts';
-import { electLeadersRequest, electLeadersResponse } from '@moldau/protocol/generated/elect-leaders.ts';
-import { produceRequest, produceResponse } from '@moldau/protocol/generated/produce.ts';
+} from '@moldau/protocol/messages/alter-replica-log-dirs';
+import { describeLogDirsRequest, describeLogDirsResponse } from '@moldau/protocol/messages/describe-log-dirs';
+import { electLeadersRequest, electLeadersResponse } from '@moldau/protocol/messages/elect-leaders';
+import { produceRequest, produceResponse } from '@moldau/protocol/messages/produce';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';
 import { testBatch, idempotentBatch } from '../../../test-support/batches.ts';
 import {

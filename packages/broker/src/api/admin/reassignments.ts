@@ -8,7 +8,7 @@ import {
   newAlterPartitionReassignmentsResponse,
   newReassignablePartitionResponse,
   newReassignableTopicResponse,
-} from '@moldau/protocol/generated/alter-partition-reassignments.ts';
+} from '@moldau/protocol/messages/alter-partition-reassignments';
 import {
   electLeadersRequest,
   type ElectLeadersRequest,
@@ -17,15 +17,15 @@ import {
   newElectLeadersResponse,
   newPartitionResult,
   newReplicaElectionResult,
-} from '@moldau/protocol/generated/elect-leaders.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/elect-leaders';
+import { ErrorCode } from '@moldau/protocol';
 import {
   listPartitionReassignmentsRequest,
   type ListPartitionReassignmentsRequest,
   listPartitionReassignmentsResponse,
   type ListPartitionReassignmentsResponse,
   newListPartitionReassignmentsResponse,
-} from '@moldau/protocol/generated/list-partition-reassignments.ts';
+} from '@moldau/protocol/messages/list-partition-reassignments';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
 import {
   ElectionType,

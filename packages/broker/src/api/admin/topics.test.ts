@@ -4,13 +4,13 @@ import { ErrorCode } from '@moldau/protocol';
 import {
   createPartitionsRequest,
   createPartitionsResponse,
-} from '@moldau/protocol/generated/create-partitions.ts';
+} from '@moldau/protocol/messages/create-partitions';
 import {
   createTopicsRequest,
   createTopicsResponse,
   type CreatableTopic,
-} from '@moldau/protocol/generated/create-topics.ts';
-import { deleteTopicsRequest, deleteTopicsResponse } from '@moldau/protocol/generated/delete-topics.ts';
+} from '@moldau/protocol/messages/create-topics';
+import { deleteTopicsRequest, deleteTopicsResponse } from '@moldau/protocol/messages/delete-topics';
 import { sendRequest, type Fields } from '../../../test-support/requests/send-request.ts';
 import { testBatch } from '../../../test-support/batches.ts';
 import {

@@ -1,5 +1,11 @@
 // CreateTopics, CreatePartitions and DeleteTopics.
-import { isZeroUuid, uuidFromString, uuidToString } from '@moldau/protocol';
+import {
+  ErrorCode,
+  errorMessage as defaultMessage,
+  isZeroUuid,
+  uuidFromString,
+  uuidToString,
+} from '@moldau/protocol';
 import {
   createPartitionsRequest,
   type CreatePartitionsRequest,
@@ -7,7 +13,7 @@ import {
   type CreatePartitionsResponse,
   newCreatePartitionsResponse,
   newCreatePartitionsTopicResult,
-} from '@moldau/protocol/generated/create-partitions.ts';
+} from '@moldau/protocol/messages/create-partitions';
 import {
   type CreatableTopicResult,
   createTopicsRequest,
@@ -17,7 +23,7 @@ import {
   newCreatableTopicConfigs,
   newCreatableTopicResult,
   newCreateTopicsResponse,
-} from '@moldau/protocol/generated/create-topics.ts';
+} from '@moldau/protocol/messages/create-topics';
 import {
   deleteTopicsRequest,
   type DeleteTopicsRequest,
@@ -25,8 +31,7 @@ import {
   type DeleteTopicsResponse,
   newDeletableTopicResult,
   newDeleteTopicsResponse,
-} from '@moldau/protocol/generated/delete-topics.ts';
-import { ErrorCode, errorMessage as defaultMessage } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/delete-topics';
 import { checkPartitionsPerRequest } from '../../metadata/controller/partition-limits.ts';
 import {
   addPartitions,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/generated/list-offsets.ts';
-import { metadataRequest, metadataResponse } from '@moldau/protocol/generated/metadata.ts';
+import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/messages/list-offsets';
+import { metadataRequest, metadataResponse } from '@moldau/protocol/messages/metadata';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';
 import { testBatch } from '../../../test-support/batches.ts';
 import { createTopic, fetch, produce, readAll } from '../../../test-support/requests/topics.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { DelayedFetches } from './delayed-fetches.ts';
 
 test('a wakeup that arrives during a read causes exactly one more read', async () => {

@@ -1,6 +1,6 @@
 // Builds the Fetch response from the partition reads. An incremental response includes only partitions that
 // have changed.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   type FetchableTopicResponse,
   type FetchResponse,
@@ -9,7 +9,7 @@ import {
   newFetchResponse,
   newPartitionData,
   type PartitionData,
-} from '@moldau/protocol/generated/fetch.ts';
+} from '@moldau/protocol/messages/fetch';
 import { addCurrentLeader } from '../leader-partition.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 import type { FetchSession } from './fetch-session.ts';

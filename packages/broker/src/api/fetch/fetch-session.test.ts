@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   type FetchRequest,
   newFetchPartition,
   newFetchRequest,
   newFetchTopic,
   newForgottenTopic,
-} from '@moldau/protocol/generated/fetch.ts';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+} from '@moldau/protocol/messages/fetch';
+import { SeededRandom } from '@moldau/runtime/simulated';
 import {
   type FetchSession,
   FetchSessionCache,

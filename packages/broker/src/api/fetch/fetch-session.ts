@@ -10,8 +10,8 @@
 // Invariants:
 // - A partition that returned data moves to the back, so no partition starves.
 // - Each epoch is accepted once.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import type { FetchRequest } from '@moldau/protocol/generated/fetch.ts';
+import { ErrorCode } from '@moldau/protocol';
+import type { FetchRequest } from '@moldau/protocol/messages/fetch';
 import type { Random } from '@moldau/runtime';
 import { FairPool, type PoolClient, toHolderPath } from '../../resources/fair-pool.ts';
 import { type FetchTargets, TOPIC_IDS_VERSION } from './fetch-targets.ts';

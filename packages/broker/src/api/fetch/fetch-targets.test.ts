@@ -5,7 +5,7 @@ import {
   newFetchRequest,
   newFetchTopic,
   newForgottenTopic,
-} from '@moldau/protocol/generated/fetch.ts';
+} from '@moldau/protocol/messages/fetch';
 import { FetchTargets, TARGET_BYTES } from './fetch-targets.ts';
 
 const noYield = (): undefined => undefined;

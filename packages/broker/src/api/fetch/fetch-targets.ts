@@ -4,7 +4,7 @@
 // Per-topic data is stored once, because a session with 100,000 partitions stays in memory as long as its
 // client is connected.
 import { uuidToString } from '@moldau/protocol';
-import type { FetchPartition, FetchRequest } from '@moldau/protocol/generated/fetch.ts';
+import type { FetchPartition, FetchRequest } from '@moldau/protocol/messages/fetch';
 
 /** The memory used per partition, measured and rounded up. */
 export const TARGET_BYTES = 320;

@@ -8,7 +8,7 @@ import {
   newForgottenTopic,
   type FetchRequest,
   type FetchResponse,
-} from '@moldau/protocol/generated/fetch.ts';
+} from '@moldau/protocol/messages/fetch';
 import { Partition } from '../../partition/partition.ts';
 import { testBatch, batchOffsetsIn, concatRecords, recordsIn } from '../../../test-support/batches.ts';
 import {

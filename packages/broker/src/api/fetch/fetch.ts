@@ -1,14 +1,13 @@
 // Fetch: reads records from many partitions, with or without a fetch session (KIP-227). The request waits
 // until `minBytes` are available, a partition has an error or other urgent update, or `maxWaitMs` expires.
-import { Writer } from '@moldau/protocol';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, Writer } from '@moldau/protocol';
 import {
   fetchRequest,
   type FetchRequest,
   fetchResponse,
   type FetchResponse,
   newFetchResponse,
-} from '@moldau/protocol/generated/fetch.ts';
+} from '@moldau/protocol/messages/fetch';
 import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
 import type { Partition } from '../../partition/partition.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';

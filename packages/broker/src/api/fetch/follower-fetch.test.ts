@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import type { PartitionData } from '@moldau/protocol/generated/fetch.ts';
+import type { PartitionData } from '@moldau/protocol/messages/fetch';
 import { testBatch, recordsIn, concatRecords } from '../../../test-support/batches.ts';
 import { createTopic, fetch, findLeaderIndex, produce } from '../../../test-support/requests/topics.ts';
 import type { SimulatedClient } from '../../../test-support/simulation/simulated-client.ts';

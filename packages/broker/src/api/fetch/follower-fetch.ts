@@ -4,7 +4,7 @@
 // Invariants: on the cluster engine, compacted topics are read only from the leader. Followers are not
 // notified of compaction. They could report aborted transactions whose markers are gone, or serve cached
 // records that are no longer known to be aborted.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import type { MetadataImage, PartitionImage } from '../../metadata/image/image.ts';
 import { getTopicConfig } from '../../config/topic-config.ts';
 import { findLeaderPartition, type LeaderLookup } from '../leader-partition.ts';

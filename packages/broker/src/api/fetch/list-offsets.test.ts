@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { deleteRecordsRequest, deleteRecordsResponse } from '@moldau/protocol/generated/delete-records.ts';
+import { deleteRecordsRequest, deleteRecordsResponse } from '@moldau/protocol/messages/delete-records';
 import {
   listOffsetsRequest,
   listOffsetsResponse,
   type ListOffsetsPartitionResponse,
-} from '@moldau/protocol/generated/list-offsets.ts';
+} from '@moldau/protocol/messages/list-offsets';
 import {
   BATCH_CRC_AT,
   BATCH_LAST_OFFSET_DELTA_AT,
   BATCH_MAX_TIMESTAMP_AT,
   BATCH_RECORD_COUNT_AT,
   batchComputedCrc,
-} from '@moldau/protocol/records/batch-header.ts';
+} from '@moldau/protocol/records';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';
 import { testBatch, TEST_TIMESTAMP } from '../../../test-support/batches.ts';
 import { createTopic, findLeaderIndex, produce } from '../../../test-support/requests/topics.ts';

@@ -1,5 +1,5 @@
 // ListOffsets: looks up an offset by timestamp, or the earliest, latest or max-timestamp offset.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   listOffsetsRequest,
   listOffsetsResponse,
@@ -10,7 +10,7 @@ import {
   type ListOffsetsPartitionResponse,
   type ListOffsetsRequest,
   type ListOffsetsResponse,
-} from '@moldau/protocol/generated/list-offsets.ts';
+} from '@moldau/protocol/messages/list-offsets';
 import { LogError } from '../../storage/partition-log.ts';
 import {
   EARLIEST_LOCAL_TIMESTAMP,

@@ -4,7 +4,7 @@ import { ErrorCode } from '@moldau/protocol';
 import {
   offsetForLeaderEpochRequest,
   offsetForLeaderEpochResponse,
-} from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
+} from '@moldau/protocol/messages/offset-for-leader-epoch';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';
 import { testBatch } from '../../../test-support/batches.ts';
 import { createTopic, produce } from '../../../test-support/requests/topics.ts';

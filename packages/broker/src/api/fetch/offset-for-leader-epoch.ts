@@ -1,6 +1,6 @@
 // OffsetForLeaderEpoch (KIP-101, KIP-320): returns the end offset of a leader epoch. Consumers use it to
 // detect truncation.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   newEpochEndOffset,
   newOffsetForLeaderEpochResponse,
@@ -11,7 +11,7 @@ import {
   type OffsetForLeaderEpochRequest,
   type OffsetForLeaderEpochResponse,
   type OffsetForLeaderPartition,
-} from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
+} from '@moldau/protocol/messages/offset-for-leader-epoch';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { defineApi } from '../define-api.ts';
 import { splitByAccess } from '../guard.ts';

@@ -4,8 +4,8 @@
 // - The first partition with data returns at least one whole batch, however large. Everything else fits the
 //   limits (KIP-74).
 // - A read never passes the high watermark (read_uncommitted) or the last stable offset (read_committed).
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { batchNextOffset, batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
+import { ErrorCode } from '@moldau/protocol';
+import { batchNextOffset, batchSizeInBytes } from '@moldau/protocol/records';
 import type { Partition } from '../../partition/partition.ts';
 import type { AbortedTransaction } from '../../storage/aborted-transaction.ts';
 import { LogError, type LogSlice, type ReadLimits } from '../../storage/partition-log.ts';

@@ -2,14 +2,11 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { deleteGroupsRequest, deleteGroupsResponse } from '@moldau/protocol/generated/delete-groups.ts';
-import { describeGroupsRequest, describeGroupsResponse } from '@moldau/protocol/generated/describe-groups.ts';
-import {
-  findCoordinatorRequest,
-  findCoordinatorResponse,
-} from '@moldau/protocol/generated/find-coordinator.ts';
-import { leaveGroupRequest, leaveGroupResponse } from '@moldau/protocol/generated/leave-group.ts';
-import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/generated/list-groups.ts';
+import { deleteGroupsRequest, deleteGroupsResponse } from '@moldau/protocol/messages/delete-groups';
+import { describeGroupsRequest, describeGroupsResponse } from '@moldau/protocol/messages/describe-groups';
+import { findCoordinatorRequest, findCoordinatorResponse } from '@moldau/protocol/messages/find-coordinator';
+import { leaveGroupRequest, leaveGroupResponse } from '@moldau/protocol/messages/leave-group';
+import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/messages/list-groups';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';
 import { createTopic } from '../../../test-support/requests/topics.ts';
 import {

@@ -6,50 +6,50 @@ import {
   type DeleteGroupsResponse,
   deleteGroupsResponse,
   newDeletableGroupResult,
-} from '@moldau/protocol/generated/delete-groups.ts';
+} from '@moldau/protocol/messages/delete-groups';
 import {
   type DescribeGroupsRequest,
   describeGroupsRequest,
   type DescribeGroupsResponse,
   describeGroupsResponse,
   newDescribedGroup,
-} from '@moldau/protocol/generated/describe-groups.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/describe-groups';
+import { ErrorCode } from '@moldau/protocol';
 import {
   type HeartbeatRequest,
   heartbeatRequest,
   type HeartbeatResponse,
   heartbeatResponse,
   newHeartbeatResponse,
-} from '@moldau/protocol/generated/heartbeat.ts';
+} from '@moldau/protocol/messages/heartbeat';
 import {
   type JoinGroupRequest,
   joinGroupRequest,
   type JoinGroupResponse,
   joinGroupResponse,
   newJoinGroupResponse,
-} from '@moldau/protocol/generated/join-group.ts';
+} from '@moldau/protocol/messages/join-group';
 import {
   type LeaveGroupRequest,
   leaveGroupRequest,
   type LeaveGroupResponse,
   leaveGroupResponse,
   newLeaveGroupResponse,
-} from '@moldau/protocol/generated/leave-group.ts';
+} from '@moldau/protocol/messages/leave-group';
 import {
   type ListGroupsRequest,
   listGroupsRequest,
   type ListGroupsResponse,
   listGroupsResponse,
   newListGroupsResponse,
-} from '@moldau/protocol/generated/list-groups.ts';
+} from '@moldau/protocol/messages/list-groups';
 import {
   newSyncGroupResponse,
   type SyncGroupRequest,
   syncGroupRequest,
   type SyncGroupResponse,
   syncGroupResponse,
-} from '@moldau/protocol/generated/sync-group.ts';
+} from '@moldau/protocol/messages/sync-group';
 import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
 import { defineApi, succeeded } from '../define-api.ts';
 import { GROUP_DENIED_MESSAGE, GROUP_OPERATIONS, type Guard, splitByAccess } from '../guard.ts';

@@ -7,15 +7,15 @@ import {
   type DescribedGroup,
   newConsumerGroupDescribeResponse,
   newDescribedGroup,
-} from '@moldau/protocol/generated/consumer-group-describe.ts';
+} from '@moldau/protocol/messages/consumer-group-describe';
 import {
   type ConsumerGroupHeartbeatRequest,
   consumerGroupHeartbeatRequest,
   type ConsumerGroupHeartbeatResponse,
   consumerGroupHeartbeatResponse,
   newConsumerGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/consumer-group-heartbeat';
+import { ErrorCode } from '@moldau/protocol';
 import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
 import { defineApi } from '../define-api.ts';
 import { GROUP_DENIED_MESSAGE, GROUP_OPERATIONS, GROUP_TOPICS_DENIED_MESSAGE } from '../guard.ts';

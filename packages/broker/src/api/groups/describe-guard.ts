@@ -1,6 +1,6 @@
 // The shared guard of ConsumerGroupDescribe, ShareGroupDescribe and StreamsGroupDescribe. The client needs
 // DESCRIBE on the group and on every topic that the group uses.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
 import { GROUP_OPERATIONS, type Guard, splitByAccess } from '../guard.ts';
 

@@ -4,20 +4,20 @@ import { errorName } from '@moldau/protocol';
 import {
   consumerGroupHeartbeatRequest,
   consumerGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
+} from '@moldau/protocol/messages/consumer-group-heartbeat';
 import {
   deleteShareGroupOffsetsRequest,
   deleteShareGroupOffsetsResponse,
-} from '@moldau/protocol/generated/delete-share-group-offsets.ts';
+} from '@moldau/protocol/messages/delete-share-group-offsets';
 import {
   shareGroupDescribeRequest,
   shareGroupDescribeResponse,
-} from '@moldau/protocol/generated/share-group-describe.ts';
+} from '@moldau/protocol/messages/share-group-describe';
 import {
   streamsGroupHeartbeatRequest,
   streamsGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/streams-group-heartbeat.ts';
-import { updateFeaturesRequest, updateFeaturesResponse } from '@moldau/protocol/generated/update-features.ts';
+} from '@moldau/protocol/messages/streams-group-heartbeat';
+import { updateFeaturesRequest, updateFeaturesResponse } from '@moldau/protocol/messages/update-features';
 import { UpgradeType } from '../../metadata/controller/update-features.ts';
 import { parseBrokerConfig } from '../../config/broker-config.ts';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';

@@ -1,6 +1,6 @@
 // Committed offsets: OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete (KIP-496), with their ACL
 // checks.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, uuidToString } from '@moldau/protocol';
 import {
   newOffsetCommitResponse,
   type OffsetCommitRequest,
@@ -8,14 +8,14 @@ import {
   type OffsetCommitRequestTopic,
   type OffsetCommitResponse,
   offsetCommitResponse,
-} from '@moldau/protocol/generated/offset-commit.ts';
+} from '@moldau/protocol/messages/offset-commit';
 import {
   newOffsetDeleteResponse,
   type OffsetDeleteRequest,
   offsetDeleteRequest,
   type OffsetDeleteResponse,
   offsetDeleteResponse,
-} from '@moldau/protocol/generated/offset-delete.ts';
+} from '@moldau/protocol/messages/offset-delete';
 import {
   newOffsetFetchResponse,
   newOffsetFetchResponseGroup,
@@ -26,7 +26,7 @@ import {
   offsetFetchRequest,
   type OffsetFetchResponse,
   offsetFetchResponse,
-} from '@moldau/protocol/generated/offset-fetch.ts';
+} from '@moldau/protocol/messages/offset-fetch';
 import {
   newTxnOffsetCommitResponse,
   type TxnOffsetCommitRequest,
@@ -34,8 +34,7 @@ import {
   type TxnOffsetCommitRequestTopic,
   type TxnOffsetCommitResponse,
   txnOffsetCommitResponse,
-} from '@moldau/protocol/generated/txn-offset-commit.ts';
-import { uuidToString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/txn-offset-commit';
 import { GROUP_METADATA_TOPIC } from '../../config/internal-topics.ts';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { defineApi, succeeded } from '../define-api.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { errorName } from '@moldau/protocol';
-import { createAclsRequest, createAclsResponse } from '@moldau/protocol/generated/create-acls.ts';
+import { createAclsRequest, createAclsResponse } from '@moldau/protocol/messages/create-acls';
 import {
   newStreamsGroupHeartbeatRequest,
   newSubtopology,
@@ -11,7 +11,7 @@ import {
   streamsGroupHeartbeatRequest,
   streamsGroupHeartbeatResponse,
   type StreamsGroupHeartbeatRequest,
-} from '@moldau/protocol/generated/streams-group-heartbeat.ts';
+} from '@moldau/protocol/messages/streams-group-heartbeat';
 import { AclOperation, PatternType, PermissionType, ResourceType } from '../../metadata/image/acl-binding.ts';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';
 import { createTopic } from '../../../test-support/requests/topics.ts';

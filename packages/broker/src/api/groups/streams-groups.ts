@@ -1,6 +1,6 @@
 // StreamsGroupHeartbeat and StreamsGroupDescribe (KIP-1071), and StreamsGroupTopologyDescriptionUpdate
 // (KIP-1331), with their ACL checks.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   type DescribedGroup,
   newDescribedGroup,
@@ -9,21 +9,21 @@ import {
   streamsGroupDescribeRequest,
   type StreamsGroupDescribeResponse,
   streamsGroupDescribeResponse,
-} from '@moldau/protocol/generated/streams-group-describe.ts';
+} from '@moldau/protocol/messages/streams-group-describe';
 import {
   newStreamsGroupHeartbeatResponse,
   type StreamsGroupHeartbeatRequest,
   streamsGroupHeartbeatRequest,
   type StreamsGroupHeartbeatResponse,
   streamsGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/streams-group-heartbeat.ts';
+} from '@moldau/protocol/messages/streams-group-heartbeat';
 import {
   newStreamsGroupTopologyDescriptionUpdateResponse,
   type StreamsGroupTopologyDescriptionUpdateRequest,
   streamsGroupTopologyDescriptionUpdateRequest,
   type StreamsGroupTopologyDescriptionUpdateResponse,
   streamsGroupTopologyDescriptionUpdateResponse,
-} from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
+} from '@moldau/protocol/messages/streams-group-topology-description-update';
 import type { InternalTopic } from '../../coordinator/group/streams/configured-topology.ts';
 import { isMissingInternalTopics } from '../../coordinator/group/streams/streams-group.ts';
 import { topologyTopicNames } from '../../coordinator/group/streams/streams-requests.ts';

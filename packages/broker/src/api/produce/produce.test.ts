@@ -7,8 +7,8 @@ import {
   newTopicProduceData,
   produceRequest,
   produceResponse,
-} from '@moldau/protocol/generated/produce.ts';
-import { BATCH_CRC_AT, batchTimestampType } from '@moldau/protocol/records/batch-header.ts';
+} from '@moldau/protocol/messages/produce';
+import { BATCH_CRC_AT, batchTimestampType } from '@moldau/protocol/records';
 import { testBatch, concatRecords, idempotentBatch, TEST_TIMESTAMP } from '../../../test-support/batches.ts';
 import {
   createTopic,

@@ -1,8 +1,7 @@
 // Produce: appends one record batch to each partition and responds once all of them are durable. acks=1
 // behaves like acks=all: nothing is acknowledged until it would survive a power failure. acks=0 gets no
 // response.
-import { isZeroUuid } from '@moldau/protocol';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, isZeroUuid, uuidToString } from '@moldau/protocol';
 import {
   type BatchIndexAndErrorMessage,
   newBatchIndexAndErrorMessage,
@@ -17,8 +16,7 @@ import {
   type ProduceResponse,
   type TopicProduceData,
   type TopicProduceResponse,
-} from '@moldau/protocol/generated/produce.ts';
-import { uuidToString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/produce';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { InvalidRecord } from '../../partition/append-result.ts';
 import type { AppendResult } from '../../partition/partition.ts';

@@ -2,16 +2,16 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { CODEC_NAMES, type CodecName } from '@moldau/protocol/compression/codec.ts';
+import { CODEC_NAMES, type CodecName } from '@moldau/protocol/compression';
 import {
   BATCH_CRC_AT,
   batchCodecId,
   batchComputedCrc,
+  batchPositions,
   batchSizeInBytes,
   batchTimestampType,
-} from '@moldau/protocol/records/batch-header.ts';
-import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
-import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
+  buildBatch,
+} from '@moldau/protocol/records';
 import { testBatch, concatRecords, recordsIn, idempotentBatch } from '../../../test-support/batches.ts';
 import {
   createTopic,

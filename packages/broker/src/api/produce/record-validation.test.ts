@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
-import { CODEC_NAMES, type CodecName } from '@moldau/protocol/compression/codec.ts';
+import { CODEC_NAMES, type CodecName } from '@moldau/protocol/compression';
 import {
   BATCH_BASE_TIMESTAMP_AT,
   BATCH_CRC_AT,
@@ -11,7 +11,7 @@ import {
   BATCH_RECORD_COUNT_AT,
   batchComputedCrc,
   RECORD_BATCH_OVERHEAD,
-} from '@moldau/protocol/records/batch-header.ts';
+} from '@moldau/protocol/records';
 import { testBatch } from '../../../test-support/batches.ts';
 import { createTopic, produce, readAll } from '../../../test-support/requests/topics.ts';
 import { simulate } from '../../../test-support/simulation/simulated-cluster.ts';

@@ -10,13 +10,13 @@
 // Invariants:
 // - Only retriable errors are repeated.
 // - A batch sent after the client received R1's error is delayed only briefly.
-import { isRetriable, type ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { isRetriable, type ErrorCode } from '@moldau/protocol';
 import {
   RECORD_BATCH_OVERHEAD,
   batchBaseSequence,
   batchProducerEpoch,
   batchProducerId,
-} from '@moldau/protocol/records/batch-header.ts';
+} from '@moldau/protocol/records';
 import { NUM_BATCHES_TO_RETAIN } from '../../partition/producer-state-manager.ts';
 
 /**

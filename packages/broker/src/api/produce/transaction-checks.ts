@@ -1,8 +1,8 @@
 // The transactional checks of Produce. Validates transactional requests, and verifies a transaction with its
 // coordinator before a partition accepts its first batch (KIP-890).
 import { backoff, sleep } from '@moldau/primitives';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import type { ProduceRequest } from '@moldau/protocol/generated/produce.ts';
+import { ErrorCode } from '@moldau/protocol';
+import type { ProduceRequest } from '@moldau/protocol/messages/produce';
 import {
   BATCH_MAGIC,
   RECORD_BATCH_OVERHEAD,
@@ -10,7 +10,7 @@ import {
   batchMagic,
   batchProducerEpoch,
   batchProducerId,
-} from '@moldau/protocol/records/batch-header.ts';
+} from '@moldau/protocol/records';
 import type { PartitionImage } from '../../metadata/image/image.ts';
 import type { TransactionGate } from '../../partition/transaction-verifications.ts';
 import { findLeaderPartition } from '../leader-partition.ts';

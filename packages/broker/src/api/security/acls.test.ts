@@ -5,19 +5,19 @@ import {
   createAclsResponse,
   newAclCreation,
   newCreateAclsRequest,
-} from '@moldau/protocol/generated/create-acls.ts';
+} from '@moldau/protocol/messages/create-acls';
 import {
   deleteAclsRequest,
   deleteAclsResponse,
   newDeleteAclsFilter,
   newDeleteAclsRequest,
-} from '@moldau/protocol/generated/delete-acls.ts';
+} from '@moldau/protocol/messages/delete-acls';
 import {
   describeAclsRequest,
   describeAclsResponse,
   newDescribeAclsRequest,
-} from '@moldau/protocol/generated/describe-acls.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/describe-acls';
+import { ErrorCode } from '@moldau/protocol';
 import { AclOperation, PatternType, PermissionType, ResourceType } from '../../metadata/image/acl-binding.ts';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';
 import { simulate } from '../../../test-support/simulation/simulated-cluster.ts';

@@ -6,7 +6,7 @@ import {
   type CreateAclsResponse,
   newAclCreationResult,
   newCreateAclsResponse,
-} from '@moldau/protocol/generated/create-acls.ts';
+} from '@moldau/protocol/messages/create-acls';
 import {
   type DeleteAclsFilter,
   deleteAclsRequest,
@@ -16,7 +16,7 @@ import {
   newDeleteAclsFilterResult,
   newDeleteAclsMatchingAcl,
   newDeleteAclsResponse,
-} from '@moldau/protocol/generated/delete-acls.ts';
+} from '@moldau/protocol/messages/delete-acls';
 import {
   describeAclsRequest,
   type DescribeAclsRequest,
@@ -26,8 +26,8 @@ import {
   newAclDescription,
   newDescribeAclsResource,
   newDescribeAclsResponse,
-} from '@moldau/protocol/generated/describe-acls.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/describe-acls';
+import { ErrorCode } from '@moldau/protocol';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
 import {
   type AclBinding,

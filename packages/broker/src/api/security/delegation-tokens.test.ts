@@ -3,20 +3,20 @@ import test from 'node:test';
 import {
   createDelegationTokenRequest,
   createDelegationTokenResponse,
-} from '@moldau/protocol/generated/create-delegation-token.ts';
+} from '@moldau/protocol/messages/create-delegation-token';
 import {
   describeDelegationTokenRequest,
   describeDelegationTokenResponse,
-} from '@moldau/protocol/generated/describe-delegation-token.ts';
-import { errorName } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/describe-delegation-token';
+import { errorName } from '@moldau/protocol';
 import {
   expireDelegationTokenRequest,
   expireDelegationTokenResponse,
-} from '@moldau/protocol/generated/expire-delegation-token.ts';
+} from '@moldau/protocol/messages/expire-delegation-token';
 import {
   renewDelegationTokenRequest,
   renewDelegationTokenResponse,
-} from '@moldau/protocol/generated/renew-delegation-token.ts';
+} from '@moldau/protocol/messages/renew-delegation-token';
 import { sendRequest } from '../../../test-support/requests/send-request.ts';
 import { authenticate, handshake, authenticateWithScram } from '../../../test-support/requests/sasl.ts';
 import type { SimulatedClient } from '../../../test-support/simulation/simulated-client.ts';

@@ -10,7 +10,7 @@ import {
   newCreateDelegationTokenResponse,
   type CreateDelegationTokenRequest,
   type CreateDelegationTokenResponse,
-} from '@moldau/protocol/generated/create-delegation-token.ts';
+} from '@moldau/protocol/messages/create-delegation-token';
 import {
   describeDelegationTokenRequest,
   describeDelegationTokenResponse,
@@ -19,22 +19,22 @@ import {
   type DescribeDelegationTokenRequest,
   type DescribeDelegationTokenResponse,
   type DescribedDelegationToken,
-} from '@moldau/protocol/generated/describe-delegation-token.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/describe-delegation-token';
+import { ErrorCode } from '@moldau/protocol';
 import {
   expireDelegationTokenRequest,
   expireDelegationTokenResponse,
   newExpireDelegationTokenResponse,
   type ExpireDelegationTokenRequest,
   type ExpireDelegationTokenResponse,
-} from '@moldau/protocol/generated/expire-delegation-token.ts';
+} from '@moldau/protocol/messages/expire-delegation-token';
 import {
   newRenewDelegationTokenResponse,
   renewDelegationTokenRequest,
   renewDelegationTokenResponse,
   type RenewDelegationTokenRequest,
   type RenewDelegationTokenResponse,
-} from '@moldau/protocol/generated/renew-delegation-token.ts';
+} from '@moldau/protocol/messages/renew-delegation-token';
 import { expiryNow } from '@moldau/runtime';
 import { AclOperation, CLUSTER_NAME, ResourceType } from '../../metadata/image/acl-binding.ts';
 import type { DelegationToken } from '../../metadata/image/credentials.ts';

@@ -1,20 +1,20 @@
 // SaslHandshake (KIP-43) and SaslAuthenticate (KIP-152), for both authentication and reauthentication
 // (KIP-368).
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   newSaslAuthenticateResponse,
   saslAuthenticateRequest,
   type SaslAuthenticateRequest,
   saslAuthenticateResponse,
   type SaslAuthenticateResponse,
-} from '@moldau/protocol/generated/sasl-authenticate.ts';
+} from '@moldau/protocol/messages/sasl-authenticate';
 import {
   newSaslHandshakeResponse,
   saslHandshakeRequest,
   type SaslHandshakeRequest,
   saslHandshakeResponse,
   type SaslHandshakeResponse,
-} from '@moldau/protocol/generated/sasl-handshake.ts';
+} from '@moldau/protocol/messages/sasl-handshake';
 import { defineApi } from '../define-api.ts';
 
 /** From this version, SASL tokens are wrapped in SaslAuthenticate requests. */

@@ -7,7 +7,7 @@ import {
   type AlterUserScramCredentialsResult,
   newAlterUserScramCredentialsResponse,
   newAlterUserScramCredentialsResult,
-} from '@moldau/protocol/generated/alter-user-scram-credentials.ts';
+} from '@moldau/protocol/messages/alter-user-scram-credentials';
 import {
   describeUserScramCredentialsRequest,
   type DescribeUserScramCredentialsRequest,
@@ -16,8 +16,8 @@ import {
   newCredentialInfo,
   newDescribeUserScramCredentialsResponse,
   newDescribeUserScramCredentialsResult,
-} from '@moldau/protocol/generated/describe-user-scram-credentials.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/describe-user-scram-credentials';
+import { ErrorCode } from '@moldau/protocol';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { ScramCredential } from '../../metadata/image/credentials.ts';

@@ -7,7 +7,7 @@
 //
 // Invariants: nothing is acquired for a session that has ended, because the records would stay locked until
 // the lock expires.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   batchBaseOffset,
   batchIsControl,
@@ -15,7 +15,7 @@ import {
   batchLastOffset,
   batchProducerId,
   batchSizeInBytes,
-} from '@moldau/protocol/records/batch-header.ts';
+} from '@moldau/protocol/records';
 import type { PartitionImage } from '../../metadata/image/image.ts';
 import type { AcquiredRange, OffsetRange, ReadBatch } from '../../share/delivery.ts';
 import type { SharePartition } from '../../share/share-partition.ts';

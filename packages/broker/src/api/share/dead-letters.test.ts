@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { openBatch } from '@moldau/protocol/records/record-reader.ts';
-import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
+import { batchPositions, openBatch } from '@moldau/protocol/records';
 import { ConfigResourceType } from '../../config/config-resource.ts';
 import { testBatch, concatRecords } from '../../../test-support/batches.ts';
 import { createTopic, fetch, produce } from '../../../test-support/requests/topics.ts';

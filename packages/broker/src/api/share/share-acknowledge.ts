@@ -1,6 +1,6 @@
 // ShareAcknowledge (KIP-932): acknowledges records without fetching more. The final request of a session
 // releases the records that the member still holds.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, uuidFromString } from '@moldau/protocol';
 import {
   newPartitionData,
   newShareAcknowledgeResponse,
@@ -8,8 +8,7 @@ import {
   type ShareAcknowledgeRequest,
   shareAcknowledgeResponse,
   type ShareAcknowledgeResponse,
-} from '@moldau/protocol/generated/share-acknowledge.ts';
-import { uuidFromString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/share-acknowledge';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { FINAL_EPOCH } from '../../share/share-session-cache.ts';
 import { defineApi } from '../define-api.ts';

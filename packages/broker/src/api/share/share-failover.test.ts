@@ -5,7 +5,7 @@ import {
   newShareGroupHeartbeatRequest,
   shareGroupHeartbeatRequest,
   shareGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/share-group-heartbeat.ts';
+} from '@moldau/protocol/messages/share-group-heartbeat';
 import { testBatch } from '../../../test-support/batches.ts';
 import { createTopic, findLeaderIndex, produce } from '../../../test-support/requests/topics.ts';
 import { findCoordinator } from '../../../test-support/requests/groups.ts';

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { ErrorCode } from '@moldau/protocol';
-import { produceRequest, produceResponse } from '@moldau/protocol/generated/produce.ts';
-import { uuidToString } from '@moldau/protocol/uuid.ts';
+import { ErrorCode, uuidToString } from '@moldau/protocol';
+import { produceRequest, produceResponse } from '@moldau/protocol/messages/produce';
 import { ConfigResourceType } from '../../config/config-resource.ts';
 import { testBatch } from '../../../test-support/batches.ts';
 import {

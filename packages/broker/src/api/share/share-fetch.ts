@@ -1,5 +1,5 @@
 // ShareFetch (KIP-932): acknowledges records and acquires more.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, uuidFromString, uuidToString } from '@moldau/protocol';
 import {
   newPartitionData,
   newShareFetchResponse,
@@ -8,8 +8,7 @@ import {
   type ShareFetchRequest,
   shareFetchResponse,
   type ShareFetchResponse,
-} from '@moldau/protocol/generated/share-fetch.ts';
-import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/share-fetch';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { PartitionImage } from '../../metadata/image/image.ts';
 import {

@@ -6,14 +6,14 @@ import {
   type AlterShareGroupOffsetsResponse,
   alterShareGroupOffsetsResponse,
   newAlterShareGroupOffsetsResponse,
-} from '@moldau/protocol/generated/alter-share-group-offsets.ts';
+} from '@moldau/protocol/messages/alter-share-group-offsets';
 import {
   type DeleteShareGroupOffsetsRequest,
   deleteShareGroupOffsetsRequest,
   type DeleteShareGroupOffsetsResponse,
   deleteShareGroupOffsetsResponse,
   newDeleteShareGroupOffsetsResponse,
-} from '@moldau/protocol/generated/delete-share-group-offsets.ts';
+} from '@moldau/protocol/messages/delete-share-group-offsets';
 import {
   type DescribeShareGroupOffsetsRequest,
   describeShareGroupOffsetsRequest,
@@ -22,9 +22,8 @@ import {
   newDescribeShareGroupOffsetsResponse,
   newDescribeShareGroupOffsetsResponseGroup,
   newDescribeShareGroupOffsetsResponsePartition,
-} from '@moldau/protocol/generated/describe-share-group-offsets.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { ZERO_UUID } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/describe-share-group-offsets';
+import { ErrorCode, ZERO_UUID } from '@moldau/protocol';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { ChunkLevel } from '../chunking.ts';
 import { defineApi, succeeded } from '../define-api.ts';

@@ -5,32 +5,32 @@ import {
   deleteShareGroupStateResponse,
   type DeleteShareGroupStateRequest,
   type DeleteShareGroupStateResponse,
-} from '@moldau/protocol/generated/delete-share-group-state.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/delete-share-group-state';
+import { ErrorCode } from '@moldau/protocol';
 import {
   initializeShareGroupStateRequest,
   initializeShareGroupStateResponse,
   type InitializeShareGroupStateRequest,
   type InitializeShareGroupStateResponse,
-} from '@moldau/protocol/generated/initialize-share-group-state.ts';
+} from '@moldau/protocol/messages/initialize-share-group-state';
 import {
   readShareGroupStateSummaryRequest,
   readShareGroupStateSummaryResponse,
   type ReadShareGroupStateSummaryRequest,
   type ReadShareGroupStateSummaryResponse,
-} from '@moldau/protocol/generated/read-share-group-state-summary.ts';
+} from '@moldau/protocol/messages/read-share-group-state-summary';
 import {
   readShareGroupStateRequest,
   readShareGroupStateResponse,
   type ReadShareGroupStateRequest,
   type ReadShareGroupStateResponse,
-} from '@moldau/protocol/generated/read-share-group-state.ts';
+} from '@moldau/protocol/messages/read-share-group-state';
 import {
   writeShareGroupStateRequest,
   writeShareGroupStateResponse,
   type WriteShareGroupStateRequest,
   type WriteShareGroupStateResponse,
-} from '@moldau/protocol/generated/write-share-group-state.ts';
+} from '@moldau/protocol/messages/write-share-group-state';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { defineApi } from '../define-api.ts';
 import type { ChunkSpec } from '../chunking.ts';

@@ -4,26 +4,26 @@ import { ErrorCode, errorName } from '@moldau/protocol';
 import {
   alterShareGroupOffsetsRequest,
   alterShareGroupOffsetsResponse,
-} from '@moldau/protocol/generated/alter-share-group-offsets.ts';
-import { deleteGroupsRequest, deleteGroupsResponse } from '@moldau/protocol/generated/delete-groups.ts';
+} from '@moldau/protocol/messages/alter-share-group-offsets';
+import { deleteGroupsRequest, deleteGroupsResponse } from '@moldau/protocol/messages/delete-groups';
 import {
   describeShareGroupOffsetsRequest,
   describeShareGroupOffsetsResponse,
-} from '@moldau/protocol/generated/describe-share-group-offsets.ts';
+} from '@moldau/protocol/messages/describe-share-group-offsets';
 import {
   listGroupsRequest,
   listGroupsResponse,
   newListGroupsRequest,
-} from '@moldau/protocol/generated/list-groups.ts';
+} from '@moldau/protocol/messages/list-groups';
 import {
   shareGroupDescribeRequest,
   shareGroupDescribeResponse,
-} from '@moldau/protocol/generated/share-group-describe.ts';
+} from '@moldau/protocol/messages/share-group-describe';
 import {
   newShareGroupHeartbeatRequest,
   shareGroupHeartbeatRequest,
   shareGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/share-group-heartbeat.ts';
+} from '@moldau/protocol/messages/share-group-heartbeat';
 import { testBatch } from '../../../test-support/batches.ts';
 import { createTopic, deleteTopic, produce } from '../../../test-support/requests/topics.ts';
 import { findCoordinator } from '../../../test-support/requests/groups.ts';

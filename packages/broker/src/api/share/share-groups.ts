@@ -1,5 +1,5 @@
 // ShareGroupHeartbeat and ShareGroupDescribe (KIP-932).
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   type DescribedGroup,
   newDescribedGroup,
@@ -8,14 +8,14 @@ import {
   type ShareGroupDescribeRequest,
   shareGroupDescribeResponse,
   type ShareGroupDescribeResponse,
-} from '@moldau/protocol/generated/share-group-describe.ts';
+} from '@moldau/protocol/messages/share-group-describe';
 import {
   newShareGroupHeartbeatResponse,
   shareGroupHeartbeatRequest,
   type ShareGroupHeartbeatRequest,
   shareGroupHeartbeatResponse,
   type ShareGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/share-group-heartbeat.ts';
+} from '@moldau/protocol/messages/share-group-heartbeat';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { defineApi } from '../define-api.ts';
 import { createGroupDescribeGuard } from '../groups/describe-guard.ts';

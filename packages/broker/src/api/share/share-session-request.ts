@@ -1,6 +1,5 @@
 // The logic that ShareFetch and ShareAcknowledge share: session lookup and acknowledgements.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { uuidToString } from '@moldau/protocol/uuid.ts';
+import { ErrorCode, uuidToString } from '@moldau/protocol';
 import type { PartitionImage } from '../../metadata/image/image.ts';
 import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
 import { AcknowledgeType, type AcknowledgedBatch, type AcknowledgeError } from '../../share/delivery.ts';

@@ -2,8 +2,8 @@
 // producers must get responses.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { produceRequest, produceResponse } from '@moldau/protocol/generated/produce.ts';
+import { ErrorCode } from '@moldau/protocol';
+import { produceRequest, produceResponse } from '@moldau/protocol/messages/produce';
 import { testBatch } from '../../../test-support/batches.ts';
 import {
   createTopic,

@@ -2,17 +2,14 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode, errorName } from '@moldau/protocol';
-import { deleteRecordsRequest, deleteRecordsResponse } from '@moldau/protocol/generated/delete-records.ts';
+import { deleteRecordsRequest, deleteRecordsResponse } from '@moldau/protocol/messages/delete-records';
 import {
   describeProducersRequest,
   describeProducersResponse,
-} from '@moldau/protocol/generated/describe-producers.ts';
-import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/generated/list-offsets.ts';
-import { produceRequest, produceResponse } from '@moldau/protocol/generated/produce.ts';
-import {
-  writeTxnMarkersRequest,
-  writeTxnMarkersResponse,
-} from '@moldau/protocol/generated/write-txn-markers.ts';
+} from '@moldau/protocol/messages/describe-producers';
+import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/messages/list-offsets';
+import { produceRequest, produceResponse } from '@moldau/protocol/messages/produce';
+import { writeTxnMarkersRequest, writeTxnMarkersResponse } from '@moldau/protocol/messages/write-txn-markers';
 import type {
   PartitionVerifier,
   TransactionPartition,

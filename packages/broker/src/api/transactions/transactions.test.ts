@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { errorName } from '@moldau/protocol';
-import { produceRequest, produceResponse } from '@moldau/protocol/generated/produce.ts';
+import { produceRequest, produceResponse } from '@moldau/protocol/messages/produce';
 import {
   createTopic,
   fetch,

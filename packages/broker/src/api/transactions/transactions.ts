@@ -6,7 +6,7 @@ import {
   addOffsetsToTxnResponse,
   type AddOffsetsToTxnResponse,
   newAddOffsetsToTxnResponse,
-} from '@moldau/protocol/generated/add-offsets-to-txn.ts';
+} from '@moldau/protocol/messages/add-offsets-to-txn';
 import {
   addPartitionsToTxnRequest,
   type AddPartitionsToTxnRequest,
@@ -15,7 +15,7 @@ import {
   newAddPartitionsToTxnPartitionResult,
   newAddPartitionsToTxnResponse,
   newAddPartitionsToTxnTopicResult,
-} from '@moldau/protocol/generated/add-partitions-to-txn.ts';
+} from '@moldau/protocol/messages/add-partitions-to-txn';
 import {
   describeTransactionsRequest,
   type DescribeTransactionsRequest,
@@ -23,29 +23,29 @@ import {
   type DescribeTransactionsResponse,
   newDescribeTransactionsResponse,
   newTransactionState,
-} from '@moldau/protocol/generated/describe-transactions.ts';
+} from '@moldau/protocol/messages/describe-transactions';
 import {
   endTxnRequest,
   type EndTxnRequest,
   endTxnResponse,
   type EndTxnResponse,
   newEndTxnResponse,
-} from '@moldau/protocol/generated/end-txn.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/end-txn';
+import { ErrorCode } from '@moldau/protocol';
 import {
   initProducerIdRequest,
   type InitProducerIdRequest,
   initProducerIdResponse,
   type InitProducerIdResponse,
   newInitProducerIdResponse,
-} from '@moldau/protocol/generated/init-producer-id.ts';
+} from '@moldau/protocol/messages/init-producer-id';
 import {
   listTransactionsRequest,
   type ListTransactionsRequest,
   listTransactionsResponse,
   type ListTransactionsResponse,
   newListTransactionsResponse,
-} from '@moldau/protocol/generated/list-transactions.ts';
+} from '@moldau/protocol/messages/list-transactions';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import { defineApi } from '../define-api.ts';
 import { type Guard, type RequestAuthorizer, splitByAccess } from '../guard.ts';

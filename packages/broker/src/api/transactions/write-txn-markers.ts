@@ -4,7 +4,7 @@
 //
 // Markers for `__consumer_offsets` go through the group coordinator, which then applies or discards the
 // transaction's offsets.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   newWritableTxnMarkerPartitionResult,
   newWritableTxnMarkerResult,
@@ -16,7 +16,7 @@ import {
   type WritableTxnMarkerResult,
   type WriteTxnMarkersRequest,
   type WriteTxnMarkersResponse,
-} from '@moldau/protocol/generated/write-txn-markers.ts';
+} from '@moldau/protocol/messages/write-txn-markers';
 import { GROUP_METADATA_TOPIC } from '../../config/internal-topics.ts';
 import { AclOperation } from '../../metadata/image/acl-binding.ts';
 import type { TransactionMarker } from '../../partition/transaction-marker.ts';

@@ -5,7 +5,7 @@ import {
   type DeleteGroupsResponse,
   newDeletableGroupResult,
   newDeleteGroupsResponse,
-} from '@moldau/protocol/generated/delete-groups.ts';
+} from '@moldau/protocol/messages/delete-groups';
 import {
   type DescribedGroup,
   type DescribeGroupsRequest,
@@ -13,14 +13,14 @@ import {
   newDescribedGroup,
   newDescribedGroupMember,
   newDescribeGroupsResponse,
-} from '@moldau/protocol/generated/describe-groups.ts';
-import { ErrorCode, type ErrorName } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/describe-groups';
+import { ErrorCode, type ErrorName } from '@moldau/protocol';
 import {
   type ListedGroup,
   type ListGroupsRequest,
   type ListGroupsResponse,
   newListGroupsResponse,
-} from '@moldau/protocol/generated/list-groups.ts';
+} from '@moldau/protocol/messages/list-groups';
 import { toKafkaError } from '../runtime/coordinator-error.ts';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
 import { type DecisionContext, respondWith } from '../runtime/coordinator-runtime.ts';

@@ -1,12 +1,11 @@
 // Tests the group coordinator from request to response, with an in-memory log and a simulated clock.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { newHeartbeatRequest } from '@moldau/protocol/generated/heartbeat.ts';
-import { newOffsetCommitRequest } from '@moldau/protocol/generated/offset-commit.ts';
-import { newOffsetFetchRequest } from '@moldau/protocol/generated/offset-fetch.ts';
-import { newSyncGroupRequest } from '@moldau/protocol/generated/sync-group.ts';
-import { uuidFromString } from '@moldau/protocol/uuid.ts';
+import { ErrorCode, uuidFromString } from '@moldau/protocol';
+import { newHeartbeatRequest } from '@moldau/protocol/messages/heartbeat';
+import { newOffsetCommitRequest } from '@moldau/protocol/messages/offset-commit';
+import { newOffsetFetchRequest } from '@moldau/protocol/messages/offset-fetch';
+import { newSyncGroupRequest } from '@moldau/protocol/messages/sync-group';
 import { MemoryCoordinatorLog } from '../../../test-support/coordinator/memory-coordinator-log.ts';
 import {
   GroupCoordinatorFixture,

@@ -8,58 +8,58 @@
 import type {
   AlterShareGroupOffsetsRequest,
   AlterShareGroupOffsetsResponse,
-} from '@moldau/protocol/generated/alter-share-group-offsets.ts';
+} from '@moldau/protocol/messages/alter-share-group-offsets';
 import type {
   ConsumerGroupDescribeRequest,
   ConsumerGroupDescribeResponse,
-} from '@moldau/protocol/generated/consumer-group-describe.ts';
+} from '@moldau/protocol/messages/consumer-group-describe';
 import type {
   ConsumerGroupHeartbeatRequest,
   ConsumerGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
-import type { DeleteGroupsRequest, DeleteGroupsResponse } from '@moldau/protocol/generated/delete-groups.ts';
+} from '@moldau/protocol/messages/consumer-group-heartbeat';
+import type { DeleteGroupsRequest, DeleteGroupsResponse } from '@moldau/protocol/messages/delete-groups';
 import type {
   DeleteShareGroupOffsetsRequest,
   DeleteShareGroupOffsetsResponse,
-} from '@moldau/protocol/generated/delete-share-group-offsets.ts';
+} from '@moldau/protocol/messages/delete-share-group-offsets';
 import type {
   DescribeGroupsRequest,
   DescribeGroupsResponse,
-} from '@moldau/protocol/generated/describe-groups.ts';
+} from '@moldau/protocol/messages/describe-groups';
 import type {
   DescribeShareGroupOffsetsRequest,
   DescribeShareGroupOffsetsResponse,
-} from '@moldau/protocol/generated/describe-share-group-offsets.ts';
-import type { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import type { HeartbeatRequest, HeartbeatResponse } from '@moldau/protocol/generated/heartbeat.ts';
-import type { JoinGroupRequest, JoinGroupResponse } from '@moldau/protocol/generated/join-group.ts';
-import type { LeaveGroupRequest, LeaveGroupResponse } from '@moldau/protocol/generated/leave-group.ts';
-import type { ListGroupsRequest, ListGroupsResponse } from '@moldau/protocol/generated/list-groups.ts';
-import type { OffsetCommitRequest, OffsetCommitResponse } from '@moldau/protocol/generated/offset-commit.ts';
-import type { OffsetDeleteRequest, OffsetDeleteResponse } from '@moldau/protocol/generated/offset-delete.ts';
-import type { OffsetFetchRequest, OffsetFetchResponse } from '@moldau/protocol/generated/offset-fetch.ts';
+} from '@moldau/protocol/messages/describe-share-group-offsets';
+import type { ErrorCode } from '@moldau/protocol';
+import type { HeartbeatRequest, HeartbeatResponse } from '@moldau/protocol/messages/heartbeat';
+import type { JoinGroupRequest, JoinGroupResponse } from '@moldau/protocol/messages/join-group';
+import type { LeaveGroupRequest, LeaveGroupResponse } from '@moldau/protocol/messages/leave-group';
+import type { ListGroupsRequest, ListGroupsResponse } from '@moldau/protocol/messages/list-groups';
+import type { OffsetCommitRequest, OffsetCommitResponse } from '@moldau/protocol/messages/offset-commit';
+import type { OffsetDeleteRequest, OffsetDeleteResponse } from '@moldau/protocol/messages/offset-delete';
+import type { OffsetFetchRequest, OffsetFetchResponse } from '@moldau/protocol/messages/offset-fetch';
 import type {
   ShareGroupDescribeRequest,
   ShareGroupDescribeResponse,
-} from '@moldau/protocol/generated/share-group-describe.ts';
+} from '@moldau/protocol/messages/share-group-describe';
 import type {
   ShareGroupHeartbeatRequest,
   ShareGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/share-group-heartbeat.ts';
+} from '@moldau/protocol/messages/share-group-heartbeat';
 import type {
   StreamsGroupDescribeRequest,
   StreamsGroupDescribeResponse,
-} from '@moldau/protocol/generated/streams-group-describe.ts';
-import type { StreamsGroupHeartbeatRequest } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
+} from '@moldau/protocol/messages/streams-group-describe';
+import type { StreamsGroupHeartbeatRequest } from '@moldau/protocol/messages/streams-group-heartbeat';
 import type {
   StreamsGroupTopologyDescriptionUpdateRequest,
   StreamsGroupTopologyDescriptionUpdateResponse,
-} from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
-import type { SyncGroupRequest, SyncGroupResponse } from '@moldau/protocol/generated/sync-group.ts';
+} from '@moldau/protocol/messages/streams-group-topology-description-update';
+import type { SyncGroupRequest, SyncGroupResponse } from '@moldau/protocol/messages/sync-group';
 import type {
   TxnOffsetCommitRequest,
   TxnOffsetCommitResponse,
-} from '@moldau/protocol/generated/txn-offset-commit.ts';
+} from '@moldau/protocol/messages/txn-offset-commit';
 import type { TransactionMarker } from '../../partition/transaction-marker.ts';
 import type { CoordinatorLog } from '../runtime/coordinator-log.ts';
 import type { PartitionVerifier } from '../transaction/partition-verifier.ts';

@@ -1,6 +1,6 @@
 // The result types of consumer, share and streams group heartbeats. These APIs return a message with each
 // error.
-import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
+import type { ErrorName } from '@moldau/protocol';
 import type { OwnedPartitions } from './member-partitions.ts';
 
 export interface GroupError {

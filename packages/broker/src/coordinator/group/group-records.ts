@@ -13,15 +13,14 @@ import {
   groupMetadataValue,
   type GroupMetadataValue,
   newMemberMetadata,
-} from '@moldau/protocol/generated/records/group-metadata.ts';
+} from '@moldau/protocol/messages/records/group-metadata';
 import {
   offsetCommitKey,
   offsetCommitType,
   offsetCommitValue,
   type OffsetCommitValue,
-} from '@moldau/protocol/generated/records/offset-commit.ts';
-import { Reader } from '@moldau/protocol/reader.ts';
-import { isZeroUuid, uuidFromString, uuidToString, ZERO_UUID } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/records/offset-commit';
+import { isZeroUuid, Reader, uuidFromString, uuidToString, ZERO_UUID } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
 import {
   type ClassicGroup,

@@ -1,6 +1,6 @@
 // Holds one shard for each partition of `__consumer_offsets` that this broker leads, and routes each group to
 // its shard.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import type { Clock, Random } from '@moldau/runtime';
 import { toKafkaError } from '../runtime/coordinator-error.ts';
 import type { CoordinatorLog } from '../runtime/coordinator-log.ts';

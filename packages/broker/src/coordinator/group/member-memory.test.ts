@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { newConsumerGroupHeartbeatRequest } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { newJoinGroupRequest } from '@moldau/protocol/generated/join-group.ts';
-import { newLeaveGroupRequest } from '@moldau/protocol/generated/leave-group.ts';
-import { newShareGroupHeartbeatRequest } from '@moldau/protocol/generated/share-group-heartbeat.ts';
+import { newConsumerGroupHeartbeatRequest } from '@moldau/protocol/messages/consumer-group-heartbeat';
+import { ErrorCode } from '@moldau/protocol';
+import { newJoinGroupRequest } from '@moldau/protocol/messages/join-group';
+import { newLeaveGroupRequest } from '@moldau/protocol/messages/leave-group';
+import { newShareGroupHeartbeatRequest } from '@moldau/protocol/messages/share-group-heartbeat';
 import {
   newCopartitionGroup,
   newStreamsGroupHeartbeatRequest,
   newSubtopology,
-} from '@moldau/protocol/generated/streams-group-heartbeat.ts';
-import { newSyncGroupRequest } from '@moldau/protocol/generated/sync-group.ts';
+} from '@moldau/protocol/messages/streams-group-heartbeat';
+import { newSyncGroupRequest } from '@moldau/protocol/messages/sync-group';
 import { GroupCoordinatorFixture } from '../../../test-support/coordinator/group/group-coordinator-fixture.ts';
 import { GroupTranscript } from '../../../test-support/coordinator/group/classic-transcript.ts';
 import { memberBytes, textBytes } from './member-memory.ts';

@@ -1,7 +1,6 @@
 // The state, serialization and storage that share groups (KIP-932) and streams groups (KIP-1071) have in
 // common. A group is an immutable value.
-import type { Codec } from '@moldau/protocol/codec.ts';
-import { Reader } from '@moldau/protocol/reader.ts';
+import { type Codec, Reader } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
 import { type UndoLog, UndoMap } from '../runtime/undo-log.ts';
 import {

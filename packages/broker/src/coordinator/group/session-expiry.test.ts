@@ -3,8 +3,7 @@
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
 import { test } from 'node:test';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SeededRandom, SimulatedClock } from '@moldau/runtime/simulated';
 import { CoordinatorRuntime } from '../runtime/coordinator-runtime.ts';
 import { MemoryCoordinatorLog } from '../../../test-support/coordinator/memory-coordinator-log.ts';
 import type { GroupChange } from './group-decision.ts';

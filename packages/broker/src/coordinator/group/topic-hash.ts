@@ -9,7 +9,7 @@
 // Numbers are little-endian. A string is its UTF-16 code units followed by its length. A rack is also
 // preceded by its length.
 import assert from 'node:assert/strict';
-import { uuidFromString } from '@moldau/protocol/uuid.ts';
+import { uuidFromString } from '@moldau/protocol';
 
 // Unseeded 64-bit XXH3, which Kafka uses for topic hashes. It runs only once per topic change, so it uses
 // bigints for simplicity. Inputs must be at least 4 bytes long.

@@ -1,7 +1,7 @@
 // Operational failures of a coordinator, and their mapping to Kafka error codes.
 //
 // An ordinary outcome of a request, such as UNKNOWN_MEMBER_ID, is not thrown. It is a value in the response.
-import { type ErrorCode, errorName, type ErrorName } from '@moldau/protocol/generated/errors.ts';
+import { type ErrorCode, errorName, type ErrorName } from '@moldau/protocol';
 
 /**
  * - `LOADING`: the state is being loaded from the log. The client retries.

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { EarliestTimer } from './earliest-timer.ts';
 
 test('fires at the earliest deadline and ignores later ones until it is set again', () => {

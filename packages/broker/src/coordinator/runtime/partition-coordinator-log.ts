@@ -2,7 +2,7 @@
 // and a transaction marker as a control batch.
 import assert from 'node:assert/strict';
 import { sleep } from '@moldau/primitives';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   batchIsControl,
   batchIsTransactional,
@@ -10,10 +10,10 @@ import {
   batchProducerEpoch,
   batchProducerId,
   batchSizeInBytes,
-} from '@moldau/protocol/records/batch-header.ts';
-import { readEndTransactionMarker } from '@moldau/protocol/records/control-record.ts';
-import { openBatch } from '@moldau/protocol/records/record-reader.ts';
-import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
+  buildBatch,
+  openBatch,
+  readEndTransactionMarker,
+} from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
 import type { AppendResult, Partition } from '../../partition/partition.ts';
 import type { TransactionMarker } from '../../partition/transaction-marker.ts';

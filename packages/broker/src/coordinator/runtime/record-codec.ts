@@ -1,8 +1,6 @@
 // Encodes and decodes coordinator record keys and values. Each starts with an int16 type or version, followed
 // by the message.
-import type { Codec } from '@moldau/protocol/codec.ts';
-import { Reader } from '@moldau/protocol/reader.ts';
-import { Writer } from '@moldau/protocol/writer.ts';
+import { type Codec, Reader, Writer } from '@moldau/protocol';
 
 /** Large enough for keys and offset values. The buffer grows for group values. */
 const INITIAL_BYTES = 128;

@@ -9,7 +9,7 @@
 // - A write with an older `stateEpoch` cannot overwrite a reinitialized partition.
 // - The log from the oldest live snapshot on contains the whole state. Earlier records are pruned
 //   periodically.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
 import {
   type CoordinatorState,

@@ -1,10 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { errorName } from '@moldau/protocol/generated/errors.ts';
-import { uuidFromString } from '@moldau/protocol/uuid.ts';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { errorName, uuidFromString } from '@moldau/protocol';
+import { SeededRandom, SimulatedClock } from '@moldau/runtime/simulated';
 import { MemoryCoordinatorLog } from '../../../test-support/coordinator/memory-coordinator-log.ts';
 import { ShareCoordinator } from './share-coordinator.ts';
 import { readShareRecord } from './share-records.ts';

@@ -8,25 +8,24 @@
 import type {
   DeleteShareGroupStateRequest,
   DeleteShareGroupStateResponse,
-} from '@moldau/protocol/generated/delete-share-group-state.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/delete-share-group-state';
+import { ErrorCode, uuidToString } from '@moldau/protocol';
 import type {
   InitializeShareGroupStateRequest,
   InitializeShareGroupStateResponse,
-} from '@moldau/protocol/generated/initialize-share-group-state.ts';
+} from '@moldau/protocol/messages/initialize-share-group-state';
 import type {
   ReadShareGroupStateSummaryRequest,
   ReadShareGroupStateSummaryResponse,
-} from '@moldau/protocol/generated/read-share-group-state-summary.ts';
+} from '@moldau/protocol/messages/read-share-group-state-summary';
 import type {
   ReadShareGroupStateRequest,
   ReadShareGroupStateResponse,
-} from '@moldau/protocol/generated/read-share-group-state.ts';
+} from '@moldau/protocol/messages/read-share-group-state';
 import type {
   WriteShareGroupStateRequest,
   WriteShareGroupStateResponse,
-} from '@moldau/protocol/generated/write-share-group-state.ts';
-import { uuidToString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/write-share-group-state';
 import type { Clock, Random } from '@moldau/runtime';
 import { toKafkaError } from '../runtime/coordinator-error.ts';
 import type { CoordinatorLog } from '../runtime/coordinator-log.ts';

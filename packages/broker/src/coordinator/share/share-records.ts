@@ -6,19 +6,17 @@
 //
 // A snapshot tombstone deletes the partition's state. Updates build on each other, so the topic is never
 // compacted. Instead, records before the oldest live snapshot are deleted.
-import type { Codec } from '@moldau/protocol/codec.ts';
+import { type Codec, Reader, uuidFromString, uuidToString } from '@moldau/protocol';
 import {
   newShareSnapshotValue,
   shareSnapshotKey,
   shareSnapshotValue,
-} from '@moldau/protocol/generated/records/share-snapshot.ts';
+} from '@moldau/protocol/messages/records/share-snapshot';
 import {
   newShareUpdateValue,
   shareUpdateKey,
   shareUpdateValue,
-} from '@moldau/protocol/generated/records/share-update.ts';
-import { Reader } from '@moldau/protocol/reader.ts';
-import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/records/share-update';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
 import { encode } from '../runtime/record-codec.ts';
 import type { StateBatch } from './state-batches.ts';

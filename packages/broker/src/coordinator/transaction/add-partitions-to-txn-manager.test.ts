@@ -5,9 +5,9 @@ import { test } from 'node:test';
 import type {
   AddPartitionsToTxnRequest,
   AddPartitionsToTxnResponse,
-} from '@moldau/protocol/generated/add-partitions-to-txn.ts';
-import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+} from '@moldau/protocol/messages/add-partitions-to-txn';
+import { ErrorCode, errorName } from '@moldau/protocol';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { AddPartitionsToTxnManager } from './add-partitions-to-txn-manager.ts';
 
 const LOCAL = 1;

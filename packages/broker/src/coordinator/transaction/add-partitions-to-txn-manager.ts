@@ -11,8 +11,8 @@ import {
   type AddPartitionsToTxnRequest,
   type AddPartitionsToTxnResponse,
   type AddPartitionsToTxnTransaction,
-} from '@moldau/protocol/generated/add-partitions-to-txn.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/add-partitions-to-txn';
+import { ErrorCode } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import type { PartitionVerifier, TransactionPartition } from './partition-verifier.ts';
 

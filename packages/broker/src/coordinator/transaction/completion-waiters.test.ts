@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { CompletionWaiters } from './transaction-shards.ts';
 
 test('wakes all waiters of the completed ID and no others', async () => {

@@ -2,13 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import type {
   WriteTxnMarkersRequest,
   WriteTxnMarkersResponse,
-} from '@moldau/protocol/generated/write-txn-markers.ts';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+} from '@moldau/protocol/messages/write-txn-markers';
+import { SeededRandom, SimulatedClock } from '@moldau/runtime/simulated';
 import { type MarkerDelay, type MarkerLeader, MarkerSender } from './marker-sender.ts';
 import {
   newTransaction,

@@ -18,12 +18,12 @@
 // - A request has at most one entry per producer ID, because responses are matched by producer ID.
 import assert from 'node:assert/strict';
 import { backoff, PriorityQueue } from '@moldau/primitives';
-import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, errorName } from '@moldau/protocol';
 import type {
   WritableTxnMarker,
   WriteTxnMarkersRequest,
   WriteTxnMarkersResponse,
-} from '@moldau/protocol/generated/write-txn-markers.ts';
+} from '@moldau/protocol/messages/write-txn-markers';
 import type { Clock, Random } from '@moldau/runtime';
 import { EarliestTimer } from '../runtime/earliest-timer.ts';
 import type { TransactionMetadata } from './transaction-metadata.ts';

@@ -2,7 +2,7 @@
 // For older clients, which add partitions themselves, it verifies that they did. For newer clients (Produce
 // v12, TxnOffsetCommit v5), it adds the partition (KIP-890). This prevents hanging transactions that the
 // coordinator does not know about.
-import type { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import type { ErrorCode } from '@moldau/protocol';
 
 export interface TransactionPartition {
   readonly transactionalId: string;

@@ -2,7 +2,7 @@
 // and timeouts.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { MemoryCoordinatorLog } from '../../../test-support/coordinator/memory-coordinator-log.ts';
 import { TransactionTranscript } from '../../../test-support/coordinator/transaction/transaction-transcript.ts';
 import { TransactionCoordinatorFixture } from '../../../test-support/coordinator/transaction/transaction-coordinator-fixture.ts';

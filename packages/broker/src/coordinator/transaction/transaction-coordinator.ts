@@ -9,24 +9,24 @@
 import type {
   AddOffsetsToTxnRequest,
   AddOffsetsToTxnResponse,
-} from '@moldau/protocol/generated/add-offsets-to-txn.ts';
+} from '@moldau/protocol/messages/add-offsets-to-txn';
 import type {
   AddPartitionsToTxnRequest,
   AddPartitionsToTxnResponse,
-} from '@moldau/protocol/generated/add-partitions-to-txn.ts';
+} from '@moldau/protocol/messages/add-partitions-to-txn';
 import type {
   DescribeTransactionsRequest,
   DescribeTransactionsResponse,
-} from '@moldau/protocol/generated/describe-transactions.ts';
-import type { EndTxnRequest, EndTxnResponse } from '@moldau/protocol/generated/end-txn.ts';
+} from '@moldau/protocol/messages/describe-transactions';
+import type { EndTxnRequest, EndTxnResponse } from '@moldau/protocol/messages/end-txn';
 import type {
   InitProducerIdRequest,
   InitProducerIdResponse,
-} from '@moldau/protocol/generated/init-producer-id.ts';
+} from '@moldau/protocol/messages/init-producer-id';
 import type {
   ListTransactionsRequest,
   ListTransactionsResponse,
-} from '@moldau/protocol/generated/list-transactions.ts';
+} from '@moldau/protocol/messages/list-transactions';
 import type { Clock, Random } from '@moldau/runtime';
 import type { CoordinatorLog } from '../runtime/coordinator-log.ts';
 import { type MarkerDelay, MarkerSender, type MarkerSenderOptions } from './marker-sender.ts';

@@ -3,7 +3,7 @@
 //
 // InitProducerId with a transactional ID returns a producer ID and epoch. It fences the previous producer of
 // that ID and aborts its open transaction.
-import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
+import type { ErrorName } from '@moldau/protocol';
 import { type DecisionContext, respondWith } from '../runtime/coordinator-runtime.ts';
 import type { TransactionCoordinatorConfig } from './transaction-coordinator-config.ts';
 import {

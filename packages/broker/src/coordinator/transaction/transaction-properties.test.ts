@@ -10,11 +10,11 @@
 // - Every request gets a response. Once partitions accept markers, no transaction stays prepared.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { newAddPartitionsToTxnRequest } from '@moldau/protocol/generated/add-partitions-to-txn.ts';
-import { newDescribeTransactionsRequest } from '@moldau/protocol/generated/describe-transactions.ts';
-import { newEndTxnRequest } from '@moldau/protocol/generated/end-txn.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { newInitProducerIdRequest } from '@moldau/protocol/generated/init-producer-id.ts';
+import { newAddPartitionsToTxnRequest } from '@moldau/protocol/messages/add-partitions-to-txn';
+import { newDescribeTransactionsRequest } from '@moldau/protocol/messages/describe-transactions';
+import { newEndTxnRequest } from '@moldau/protocol/messages/end-txn';
+import { ErrorCode } from '@moldau/protocol';
+import { newInitProducerIdRequest } from '@moldau/protocol/messages/init-producer-id';
 import fc from 'fast-check';
 import type { MemoryCoordinatorLog } from '../../../test-support/coordinator/memory-coordinator-log.ts';
 import {

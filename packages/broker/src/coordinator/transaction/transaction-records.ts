@@ -10,9 +10,8 @@ import {
   transactionLogKey,
   transactionLogValue,
   type TransactionLogValue,
-} from '@moldau/protocol/generated/records/transaction-log.ts';
-import { DecodeError } from '@moldau/protocol/protocol-error.ts';
-import { Reader } from '@moldau/protocol/reader.ts';
+} from '@moldau/protocol/messages/records/transaction-log';
+import { DecodeError, Reader } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
 import { encode } from '../runtime/record-codec.ts';
 import {

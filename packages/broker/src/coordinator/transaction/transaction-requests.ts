@@ -2,35 +2,35 @@
 import type {
   AddOffsetsToTxnRequest,
   AddOffsetsToTxnResponse,
-} from '@moldau/protocol/generated/add-offsets-to-txn.ts';
+} from '@moldau/protocol/messages/add-offsets-to-txn';
 import {
   type AddPartitionsToTxnRequest,
   type AddPartitionsToTxnResponse,
   type AddPartitionsToTxnTopicResult,
   newAddPartitionsToTxnResponse,
-} from '@moldau/protocol/generated/add-partitions-to-txn.ts';
+} from '@moldau/protocol/messages/add-partitions-to-txn';
 import {
   type DescribeTransactionsRequest,
   type DescribeTransactionsResponse,
   newTransactionState,
   type TransactionState as DescribedState,
-} from '@moldau/protocol/generated/describe-transactions.ts';
+} from '@moldau/protocol/messages/describe-transactions';
 import {
   type EndTxnRequest,
   type EndTxnResponse,
   newEndTxnResponse,
-} from '@moldau/protocol/generated/end-txn.ts';
-import { ErrorCode, type ErrorName } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/end-txn';
+import { ErrorCode, type ErrorName } from '@moldau/protocol';
 import {
   type InitProducerIdRequest,
   type InitProducerIdResponse,
   newInitProducerIdResponse,
-} from '@moldau/protocol/generated/init-producer-id.ts';
+} from '@moldau/protocol/messages/init-producer-id';
 import {
   type ListTransactionsRequest,
   type ListTransactionsResponse,
   newListTransactionsResponse,
-} from '@moldau/protocol/generated/list-transactions.ts';
+} from '@moldau/protocol/messages/list-transactions';
 import { compileBoundedPattern } from '../../resources/bounded-pattern.ts';
 import { toKafkaError } from '../runtime/coordinator-error.ts';
 import type { TransactionCoordinatorConfig } from './transaction-coordinator-config.ts';

@@ -8,7 +8,7 @@
 // - Once a Prepare record is durable, its markers are requested exactly once, by an effect of that decision
 //   or of loading.
 import { PriorityQueue } from '@moldau/primitives';
-import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
+import type { ErrorName } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
 import {
   type CoordinatorState,

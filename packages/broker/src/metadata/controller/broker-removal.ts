@@ -7,7 +7,7 @@
 // Invariants:
 // - Leaders and leader epochs do not change.
 // - The replication factor does not change. Without a substitute, the absent broker stays in the list.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
 import { applyChanges } from '../image/apply-change.ts';
 import type { MetadataChange } from '../image/change.ts';

@@ -1,8 +1,8 @@
 // The expected error codes and messages were recorded from Kafka 4.3.1.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { ErrorCode } from '@moldau/protocol';
+import { SeededRandom } from '@moldau/runtime/simulated';
 import fc from 'fast-check';
 import { parseBrokerConfig } from '../../config/broker-config.ts';
 import { applyChanges, emptyImage } from '../image/apply-change.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { parseBrokerConfig } from '../../config/broker-config.ts';
 import { emptyImage } from '../image/apply-change.ts';
 import { PartitionLimits } from './partition-limits.ts';

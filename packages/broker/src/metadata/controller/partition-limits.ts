@@ -1,6 +1,6 @@
 // Limits the number of partitions, because each one uses memory and metadata space. Exceeding a limit returns
 // POLICY_VIOLATION.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { maxPartitionsForHeap } from '../../resources/memory-budget.ts';
 import type { BrokerConfig } from '../../config/broker-config.ts';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';

@@ -2,7 +2,7 @@
 //
 // Replicas share their storage, so an unclean election never loses data. It is needed only for a partition
 // without a leader.
-import { ErrorCode, errorMessage } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, errorMessage } from '@moldau/protocol';
 import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage, PartitionImage } from '../image/image.ts';

@@ -1,7 +1,7 @@
 // The expected error codes and messages were recorded from Kafka 4.3.1.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { applyChanges, emptyImage } from '../image/apply-change.ts';
 import type { PartitionImage } from '../image/image.ts';
 import { reassignPartitions } from './partitions.ts';

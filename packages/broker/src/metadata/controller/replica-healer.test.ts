@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
-import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import { SimulatedDisk, SimulatedScheduler } from '@moldau/runtime/simulated';
 import { silentLogger } from '../../observability/logger.ts';
 import { recordingLogger } from '../../../test-support/recording-logger.ts';
 import { logLeaderChanges } from '../metadata-store.ts';

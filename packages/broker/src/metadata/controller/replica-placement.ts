@@ -9,7 +9,7 @@
 // With `broker.rack`, brokers are ordered so that racks alternate, and each follower comes from the rack with
 // the fewest replicas so far. If the replication factor equals the number of racks, each rack gets one
 // replica.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
 import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.ts';
 

@@ -2,7 +2,7 @@
 // from Kafka 4.3.1.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { ErrorCode, errorMessage } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, errorMessage } from '@moldau/protocol';
 import { parseBrokerConfig } from '../../config/broker-config.ts';
 import { applyChanges, emptyImage } from '../image/apply-change.ts';
 import type { MetadataChange } from '../image/change.ts';

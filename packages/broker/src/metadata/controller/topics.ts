@@ -1,7 +1,7 @@
 // Validates CreateTopics, CreatePartitions and DeleteTopics requests. For each topic, it returns a metadata
 // change or an error. Topics succeed or fail independently. Error codes, messages and the order of the checks
 // match Kafka's. Internal topics and auto-created topics are also created through this code.
-import { ErrorCode, errorMessage } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, errorMessage } from '@moldau/protocol';
 import type { Random } from '@moldau/runtime';
 import type { BrokerConfig } from '../../config/broker-config.ts';
 import { MAX_CONFIGS_PER_RESOURCE, type DescribedConfig } from '../../config/config-resource.ts';

@@ -1,7 +1,7 @@
 // The expected messages were recorded from Kafka 4.3.1, except that metadata.version starts at 30 here.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { applyChanges, emptyImage } from '../image/apply-change.ts';
 import type { MetadataImage } from '../image/image.ts';
 import { updateFeatures, UpgradeType } from './update-features.ts';

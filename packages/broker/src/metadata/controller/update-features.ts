@@ -4,7 +4,7 @@
 //   upgrade           to the same or a higher level
 //   safe downgrade    to a lower level without losing metadata
 //   unsafe downgrade  to a lower level even if metadata is lost; no feature here needs this
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { errorOutcome, SUCCESS, type Outcome } from '../../config/outcome.ts';
 import type { MetadataChange } from '../image/change.ts';
 import { KRAFT_VERSION, METADATA_VERSION, SUPPORTED_FEATURES } from '../image/features.ts';

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
+import { SeededRandom, SimulatedDisk } from '@moldau/runtime/simulated';
 import {
   createTopic,
   describeMetadataStore,
@@ -222,7 +221,7 @@ describe('recovery of the local metadata store', () => {
     const file = await disk.open(await onlyFile(disk), { mode: 'write' });
     const header = Buffer.alloc(32);
     await file.read(header, 0);
-    const { crc32c } = await import('@moldau/protocol/crc32c.ts');
+    const { crc32c } = await import('@moldau/protocol/records');
     header.writeUInt32BE(2, 8);
     header.writeUInt32BE(crc32c(Buffer.concat([header.subarray(0, 12), header.subarray(16)])), 12);
     await file.write([header], 0);

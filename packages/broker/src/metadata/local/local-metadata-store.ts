@@ -19,8 +19,7 @@
 //   with UNAVAILABLE, and `onFatal` is called once.
 //
 // Invariant: `image` and everything reported to subscribers and proposers is durable.
-import { type Disk, DiskError, type DiskFile } from '@moldau/runtime';
-import { makeDurableDirectory } from '@moldau/runtime/small-files.ts';
+import { type Disk, DiskError, type DiskFile, makeDurableDirectory } from '@moldau/runtime';
 import { emptyImage } from '../image/apply-change.ts';
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage } from '../image/image.ts';

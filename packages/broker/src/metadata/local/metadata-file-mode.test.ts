@@ -3,7 +3,7 @@ import { chmodSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'node:test';
-import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
+import { NodeDisk } from '@moldau/runtime/node/files';
 import { openLocalMetadataStore } from './local-metadata-store.ts';
 
 test(

@@ -19,7 +19,7 @@
 //
 // Invariant: the magic starts with 0xff, which never occurs in UTF-8, so no payload or torn fragment of one
 // contains a frame start. `findFrame` relies on this to search past an invalid frame.
-import { crc32c } from '@moldau/protocol/crc32c.ts';
+import { crc32c } from '@moldau/protocol/records';
 
 export const FORMAT_VERSION = 1;
 export const FILE_HEADER_BYTES = 32;

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
 import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
 import { migrate } from '../../storage/postgres/migrate.ts';
 import { openPostgres } from '../../storage/postgres/postgres-database.ts';

@@ -2,10 +2,9 @@
 // All must end up with the same history, and every reported outcome must be true.
 import assert from 'node:assert/strict';
 import { after, it } from 'node:test';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { TcpProxy } from '@moldau/runtime/test-support/tcp-proxy.ts';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
+import { SeededRandom } from '@moldau/runtime/simulated';
+import { TcpProxy } from '@moldau/runtime/test-support';
 import { migrate } from '../../storage/postgres/migrate.ts';
 import { openPostgres } from '../../storage/postgres/postgres-database.ts';
 import { silentLogger } from '../../observability/logger.ts';

@@ -1,12 +1,13 @@
 // Opens a process's cluster membership. It checks that PostgreSQL is configured safely, that this is the same
 // cluster as before and that no committed data is missing. It then acquires the broker ids.
 import { hostname } from 'node:os';
-import type { Disk, Random } from '@moldau/runtime';
 import {
+  type Disk,
   makeDurableDirectory,
+  type Random,
   readFileIfExists,
   replaceFileAtomically,
-} from '@moldau/runtime/small-files.ts';
+} from '@moldau/runtime';
 import type { Database } from '../../storage/postgres/database.ts';
 import { newUuid, planClusterCreation } from '../ids.ts';
 import { ClusterMember } from './cluster-member.ts';

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import { TcpProxy } from '@moldau/runtime/test-support/tcp-proxy.ts';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
+import { TcpProxy } from '@moldau/runtime/test-support';
 import type { Database } from '../../storage/postgres/database.ts';
 import { migrate } from '../../storage/postgres/migrate.ts';
 import { openPostgres } from '../../storage/postgres/postgres-database.ts';

@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { errorName } from '@moldau/protocol';
-import { codecId } from '@moldau/protocol/compression/codec.ts';
-import { compress } from '@moldau/protocol/compression/compression.ts';
-import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import { codecId, compress } from '@moldau/protocol/compression';
+import { SimulatedScheduler } from '@moldau/runtime/simulated';
 import { metricsData, testClientIdentity as client } from '../../../test-support/client-metrics.ts';
 import { CountingSemaphore } from '../../../test-support/counting-semaphore.ts';
 import { Decompressor } from '../../resources/decompressor.ts';

@@ -4,8 +4,8 @@
 // Invariants:
 // - The number of client instances is bounded, and the address that holds the most is evicted first.
 // - Invalid pushed data fails only its own request.
-import { CODEC_NAMES, codecName, CompressionError } from '@moldau/protocol/compression/codec.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { CODEC_NAMES, codecName, CompressionError } from '@moldau/protocol/compression';
+import { ErrorCode } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import type { Decompressor } from '../../resources/decompressor.ts';
 import { FairPool } from '../../resources/fair-pool.ts';

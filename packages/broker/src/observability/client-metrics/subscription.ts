@@ -3,7 +3,7 @@
 //
 // Invariants: the subscription ID is a hash of the client instance ID, the metrics and the interval. A push
 // with a different ID is based on an outdated subscription.
-import { crc32c } from '@moldau/protocol/crc32c.ts';
+import { crc32c } from '@moldau/protocol/records';
 
 /** The client attributes that a subscription can match on. */
 export const CLIENT_SELECTORS = [

@@ -1,6 +1,6 @@
 // Computes the metadata changes for CreateAcls and DeleteAcls. Each ACL or filter succeeds or fails
 // independently. Error codes and messages follow Kafka.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   aclKey,
   AclOperation,

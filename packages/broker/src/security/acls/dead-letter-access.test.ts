@@ -2,7 +2,7 @@
 // contents of the dead-letter topic, not only the responses.
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import { AclOperation, ResourceType, type AclBinding } from '../../metadata/image/acl-binding.ts';
 import type { MetadataChange } from '../../metadata/image/change.ts';
 import { ConfigResourceType } from '../../config/config-resource.ts';

@@ -1,7 +1,7 @@
 // Computes the metadata changes for AlterClientQuotas (KIP-546, KIP-612). Each entity succeeds or fails
 // atomically, independently of the others. Error codes, messages and the order of checks follow Kafka.
 import { isIP } from 'node:net';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import type { MetadataChange } from '../../metadata/image/change.ts';
 import {
   isQuotaEntityType,

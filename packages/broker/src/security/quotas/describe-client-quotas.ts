@@ -1,5 +1,5 @@
 // Implements DescribeClientQuotas (KIP-546). Error codes, messages and the order of checks follow Kafka.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   isQuotaEntityType,
   type QuotaEntity,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import { applyChange, emptyImage } from '../../metadata/image/apply-change.ts';
 import { MutationQuotas } from './mutation-quotas.ts';

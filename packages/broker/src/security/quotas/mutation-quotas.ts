@@ -9,7 +9,7 @@
 // In both modes, a mutation of any size is allowed if the bucket is not negative beforehand.
 //
 // There is one instance per process. In Kafka, too, the controller enforces this quota across brokers.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { exportJWK, generateKeyPair, SignJWT, type JWTPayload } from 'jose';
 import { recordingLogger } from '../../../test-support/recording-logger.ts';
 import { oauthBearerExchange } from './oauth-bearer.ts';

@@ -1,11 +1,7 @@
 // Tests that brokers authenticate to each other and are not subject to client ACLs.
 import assert from 'node:assert/strict';
 import test from 'node:test';
-import {
-  createAclsRequest,
-  createAclsResponse,
-  newAclCreation,
-} from '@moldau/protocol/generated/create-acls.ts';
+import { createAclsRequest, createAclsResponse, newAclCreation } from '@moldau/protocol/messages/create-acls';
 import {
   AclOperation,
   CLUSTER_NAME,

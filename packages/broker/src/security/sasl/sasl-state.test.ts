@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ApiKey } from '@moldau/protocol';
-import { errorName } from '@moldau/protocol/generated/errors.ts';
+import { ApiKey, errorName } from '@moldau/protocol';
 import type { SaslStep } from './exchange.ts';
 import { isApiAllowed, transition, type SaslEvent, type SaslState } from './sasl-state.ts';
 

@@ -12,8 +12,7 @@
 // Invariants:
 // - Only an accepted exchange leads to `authenticated`.
 // - `failed` is final. The connection closes once the response has been sent.
-import { ApiKey } from '@moldau/protocol';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ApiKey, ErrorCode } from '@moldau/protocol';
 import type { SaslStep } from './exchange.ts';
 import { PEER_MECHANISM } from './peer-authentication.ts';
 

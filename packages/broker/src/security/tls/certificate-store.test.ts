@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { connect, type ConnectionOptions } from 'node:tls';
-import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
+import { NodeNetwork } from '@moldau/runtime/node';
 import { parseBrokerConfig } from '../../config/broker-config.ts';
 import { loadCertificates } from './certificate-store.ts';
 

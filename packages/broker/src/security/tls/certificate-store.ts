@@ -6,10 +6,10 @@
 // - An unusable store is reported here, before a client connects. Errors contain no keys or passwords.
 import { constants, X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
-import { loadKeystore, loadTruststore, toCertificateError } from '@moldau/runtime/node/key-stores.ts';
+import { loadKeystore, loadTruststore, toCertificateError } from '@moldau/runtime/node/key-stores';
 import type { TlsConfig } from '../../config/tls-config.ts';
 
-export { CertificateError } from '@moldau/runtime/node/key-stores.ts';
+export { CertificateError } from '@moldau/runtime/node/key-stores';
 
 /** The contents of the configured store files. Undefined if no location is configured. */
 export interface StoreFiles {

@@ -5,8 +5,7 @@
 // Invariants:
 // - The listener always has a loadable certificate.
 // - A certificate that is near expiry is reported once a day.
-import type { Clock, Disk, Timer } from '@moldau/runtime';
-import { readFileIfExists } from '@moldau/runtime/small-files.ts';
+import { type Clock, type Disk, readFileIfExists, type Timer } from '@moldau/runtime';
 import type { SecureContext } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
 import type { TlsConfig } from '../../config/tls-config.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { test } from 'node:test';
-import { createTestCa } from '@moldau/runtime/test-support/test-certificates.ts';
+import { createTestCa } from '@moldau/runtime/test-support';
 import { readSubject } from './distinguished-name.ts';
 import { compilePrincipalMapping } from './principal-mapping.ts';
 

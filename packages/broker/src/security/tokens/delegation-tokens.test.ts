@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, errorName } from '@moldau/protocol';
 import { applyChanges, emptyImage } from '../../metadata/image/apply-change.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../metadata/image/snapshot.ts';

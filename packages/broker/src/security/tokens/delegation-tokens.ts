@@ -6,7 +6,7 @@
 //
 // Invariants: an administrator can shorten another user's token but never extend it. No small set of
 // principals can use up the token pool.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import type { MetadataChange } from '../../metadata/image/change.ts';
 import type { DelegationToken } from '../../metadata/image/credentials.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';

@@ -17,7 +17,7 @@ import {
   BATCH_CRC_AT,
   BATCH_MAGIC_AT,
   batchSizeInBytes,
-} from '@moldau/protocol/records/batch-header.ts';
+} from '@moldau/protocol/records';
 
 /** The last 40 bits of the id. The chance that an older, fully random id ends like this is 1 in 10^12. */
 export const BOUND_SUFFIX = 'b0c4ec5001';

@@ -9,7 +9,7 @@
 // - Only `committed` advances `durableEndOffset`.
 // - Once fenced, the log rejects appends and discards all uncommitted batches.
 import { Mutex } from '@moldau/primitives';
-import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
+import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records';
 import { ObjectStoreError } from '@moldau/runtime';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
 import { recordsMaxTimestamp } from '../batches.ts';

@@ -1,6 +1,6 @@
 // Manages the partitions that this process follows. They are opened without a claim and updated together by
 // one query.
-import { batchBaseOffset, batchLeaderEpoch } from '@moldau/protocol/records/batch-header.ts';
+import { batchBaseOffset, batchLeaderEpoch } from '@moldau/protocol/records';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
 import { EMPTY_SLICE } from '../chunk.ts';
 import { LeaderEpochCache } from '../leader-epoch-cache.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
+import { SimulatedObjectStore } from '@moldau/runtime/simulated';
 
 import {
   KB,

@@ -2,12 +2,10 @@
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
 import { type ObjectStore, ObjectStoreError } from '@moldau/runtime';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
-import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
-import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
-import { testBucket } from '@moldau/runtime/test-support/test-bucket.ts';
+import { NodeClock, NodeRandom } from '@moldau/runtime/node';
+import { openBucket } from '@moldau/runtime/node/s3';
+import { SimulatedObjectStore, SimulatedScheduler } from '@moldau/runtime/simulated';
+import { testBucket } from '@moldau/runtime/test-support';
 import { probeObjectStore } from './object-store-probe.ts';
 
 const real = await testBucket('probe');

@@ -3,7 +3,7 @@
 //
 // Invariants: cached chunks total at most `readCacheBytes`, apart from the chunk just read. Read-ahead uses
 // at most half as much.
-import { batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
+import { batchLastOffset } from '@moldau/protocol/records';
 import { ChunkCache, EMPTY_SLICE, ReadAhead, sliceChunk } from '../chunk.ts';
 import { LogError, type LogSlice, type ReadLimits } from '../partition-log.ts';
 import type { ClusterLogConfig } from './config.ts';

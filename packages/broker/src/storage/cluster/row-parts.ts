@@ -4,7 +4,7 @@
 // Each entry has 20 bytes, big-endian. Entries are sorted by position.
 //
 //   first offset f64 | position u32 | max timestamp f64
-import { batchBaseOffset } from '@moldau/protocol/records/batch-header.ts';
+import { batchBaseOffset } from '@moldau/protocol/records';
 
 import { recordsMaxTimestamp } from '../batches.ts';
 

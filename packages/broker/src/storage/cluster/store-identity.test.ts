@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
+import { SeededRandom, SimulatedObjectStore } from '@moldau/runtime/simulated';
+import { NodeClock } from '@moldau/runtime/node';
 import { migrate } from '../postgres/migrate.ts';
 import { openPostgres } from '../postgres/postgres-database.ts';
 import { testDatabase } from '../../../test-support/test-database.ts';

@@ -11,7 +11,7 @@ import {
   batchLastOffset,
   batchLeaderEpoch,
   RECORD_BATCH_OVERHEAD,
-} from '@moldau/protocol/records/batch-header.ts';
+} from '@moldau/protocol/records';
 import { type ObjectRange, type ObjectStore, ObjectStoreError } from '@moldau/runtime';
 import { hasValidCrc, plausibleBatchSize } from '../batches.ts';
 import { BufferPool, type PoolAllocation } from '../buffer-pool.ts';

@@ -5,15 +5,15 @@
 // and its keys are not mapped.
 //
 // Invariants: batches are passed in offset order. The cleaner yields to the event loop regularly.
-import { CompressionError } from '@moldau/protocol/compression/codec.ts';
+import { CompressionError } from '@moldau/protocol/compression';
 import {
   batchIsControl,
   batchIsTransactional,
   batchLastOffset,
   batchProducerId,
   batchRecordCount,
-} from '@moldau/protocol/records/batch-header.ts';
-import { RecordError } from '@moldau/protocol/records/record-error.ts';
+  RecordError,
+} from '@moldau/protocol/records';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
 import { readMarker } from '../batches.ts';
 import { filterBatch, type FilterResult, type FilterRules, loadRecords, openCursor } from './batch-filter.ts';

@@ -11,15 +11,17 @@ import {
   batchLastOffset,
   batchLeaderEpoch,
   batchMaxTimestamp,
+  type BatchOptions,
   batchProducerEpoch,
   batchProducerId,
   batchRecordCount,
-} from '@moldau/protocol/records/batch-header.ts';
-import { checkBatch } from '@moldau/protocol/records/check-batch.ts';
-import { buildEndTransactionBatch } from '@moldau/protocol/records/control-record.ts';
-import { readRecords } from '@moldau/protocol/records/record-reader.ts';
-import { type BatchOptions, buildBatch, type NewRecord } from '@moldau/protocol/records/record-writer.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+  buildBatch,
+  buildEndTransactionBatch,
+  checkBatch,
+  type NewRecord,
+  readRecords,
+} from '@moldau/protocol/records';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import {
   filterBatch,
   type FilterResult,

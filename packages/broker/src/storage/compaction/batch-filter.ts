@@ -14,8 +14,13 @@
 // - A batch's base offset, last offset, leader epoch, producer fields and codec never change.
 // - A kept record keeps its offset, timestamp and content.
 // - If all records are kept, the batch is byte-identical unless it gets a delete horizon.
-import { codecName, type CodecName } from '@moldau/protocol/compression/codec.ts';
-import { compress, compressAsync, decompressAsync } from '@moldau/protocol/compression/compression.ts';
+import {
+  codecName,
+  type CodecName,
+  compress,
+  compressAsync,
+  decompressAsync,
+} from '@moldau/protocol/compression';
 import {
   batchAttributes,
   batchBaseOffset,
@@ -37,10 +42,13 @@ import {
   DELETE_HORIZON_FLAG,
   NO_TIMESTAMP,
   RECORD_BATCH_OVERHEAD,
+  RecordCursor,
+  varintSize,
+  varlongSize,
   writeBatchHeader,
-} from '@moldau/protocol/records/batch-header.ts';
-import { RecordCursor } from '@moldau/protocol/records/record-reader.ts';
-import { varintSize, varlongSize, writeVarint, writeVarlong } from '@moldau/protocol/records/varint.ts';
+  writeVarint,
+  writeVarlong,
+} from '@moldau/protocol/records';
 import { decompressSmall } from '../../resources/decompressor.ts';
 import type { ProducerLastRecord } from '../partition-log.ts';
 import type { KeyMap } from './key-map.ts';

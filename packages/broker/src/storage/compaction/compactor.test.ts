@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import { SimulatedScheduler } from '@moldau/runtime/simulated';
 import { LogError } from '../partition-log.ts';
 import { Compactor, type CompactableLog } from './compactor.ts';
 

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import { buildEndTransactionBatch } from '@moldau/protocol/records/control-record.ts';
-import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
+import { buildBatch, buildEndTransactionBatch } from '@moldau/protocol/records';
 
 import { TransactionOutcomes } from './batch-cleaner.ts';
 

@@ -11,14 +11,13 @@
 // Invariants:
 // - Everything that an entry describes is durable before the checkpoint is.
 // - Frames below `walSequence` are not needed.
-import type { Disk } from '@moldau/runtime';
+import { type Disk, readFileIfExists, replaceFileAtomically, writeFileUnsynced } from '@moldau/runtime';
 
-import { crc32c } from '@moldau/protocol/crc32c.ts';
+import { crc32c } from '@moldau/protocol/records';
 
 import { LogError, type PartitionId } from '../partition-log.ts';
 import type { EpochEntry } from '../leader-epoch-cache.ts';
 import type { SegmentProgressState } from './segment/segment-progress.ts';
-import { readFileIfExists, replaceFileAtomically, writeFileUnsynced } from '@moldau/runtime/small-files.ts';
 
 export interface PartitionCheckpoint {
   readonly id: PartitionId;

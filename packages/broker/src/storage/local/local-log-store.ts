@@ -11,8 +11,7 @@
 // - Only one store uses a directory. The caller holds the directory's lock.
 // - Nothing is written before the first append.
 // - After a failed write or fsync, the store rejects all appends.
-import { type Clock, type Disk, expiryNow, type Timer } from '@moldau/runtime';
-import { makeDurableDirectory } from '@moldau/runtime/small-files.ts';
+import { type Clock, type Disk, expiryNow, makeDurableDirectory, type Timer } from '@moldau/runtime';
 import { type CleanerConfig, Compactor, DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
 import {
   type LogConfig,

@@ -11,9 +11,8 @@
 //   crash.
 // - Frames of a removed partition are never applied to a recreated partition with the same name.
 import { forEachConcurrent } from '@moldau/primitives';
-import { batchMaxTimestamp } from '@moldau/protocol/records/batch-header.ts';
-import type { Clock, Disk } from '@moldau/runtime';
-import { makeDurableDirectory } from '@moldau/runtime/small-files.ts';
+import { batchMaxTimestamp } from '@moldau/protocol/records';
+import { type Clock, type Disk, makeDurableDirectory } from '@moldau/runtime';
 import { DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
 import {
   type AppendedBatch,

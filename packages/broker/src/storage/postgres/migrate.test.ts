@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
+import { NodeClock } from '@moldau/runtime/node';
 import { testDatabase } from '../../../test-support/test-database.ts';
 import type { Database } from './database.ts';
 import { lockOutOlder, migrate } from './migrate.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, describe, it } from 'node:test';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { TcpProxy } from '@moldau/runtime/test-support/tcp-proxy.ts';
+import { NodeClock } from '@moldau/runtime/node';
+import { TcpProxy } from '@moldau/runtime/test-support';
 import { testDatabase } from '../../../test-support/test-database.ts';
 import type { Database, DatabaseErrorCode } from './database.ts';
 import { openPostgres, type PostgresOptions } from './postgres-database.ts';

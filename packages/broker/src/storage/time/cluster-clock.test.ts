@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { recordingLogger } from '../../../test-support/recording-logger.ts';
 import { ClusterClock } from './cluster-clock.ts';
 

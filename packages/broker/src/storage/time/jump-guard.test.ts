@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { expiryNow } from '@moldau/runtime';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 import { recordingLogger } from '../../../test-support/recording-logger.ts';
 import { JumpGuard } from './jump-guard.ts';
 

@@ -1,7 +1,7 @@
 // Runs a single broker whose clock jumps past every retention period.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { errorName } from '@moldau/protocol/generated/errors.ts';
+import { errorName } from '@moldau/protocol';
 import { idempotentBatch } from '../../../test-support/batches.ts';
 import { createTopic, newProducerId, produce, readAll } from '../../../test-support/requests/topics.ts';
 import { commitOffset, committedOffset, findCoordinator } from '../../../test-support/requests/groups.ts';

@@ -3,8 +3,14 @@
 // A long downtime and a clock that is wrong after a reboot look the same, so both delay deletion.
 //
 // Invariants: a failed write never stops the broker. An outdated checkpoint only delays deletion further.
-import { DiskError, type Clock, type Disk, type Timer } from '@moldau/runtime';
-import { readFileIfExists, replaceFileAtomically } from '@moldau/runtime/small-files.ts';
+import {
+  type Clock,
+  type Disk,
+  DiskError,
+  readFileIfExists,
+  replaceFileAtomically,
+  type Timer,
+} from '@moldau/runtime';
 import type { Logger } from '../../observability/logger.ts';
 import { JumpGuard, type ClockCheckpoint, type JumpLimits } from './jump-guard.ts';
 

@@ -6,19 +6,18 @@
 //
 // Members are addressed by short names, which the transcript maps to member IDs. The coordinator is either
 // the one under test or Apache Kafka over TCP. Both must produce the same transcript.
-import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
-import { newHeartbeatRequest } from '@moldau/protocol/generated/heartbeat.ts';
-import { newJoinGroupRequest } from '@moldau/protocol/generated/join-group.ts';
-import { newLeaveGroupRequest } from '@moldau/protocol/generated/leave-group.ts';
-import { newDeleteGroupsRequest } from '@moldau/protocol/generated/delete-groups.ts';
-import { newDescribeGroupsRequest } from '@moldau/protocol/generated/describe-groups.ts';
-import { newListGroupsRequest } from '@moldau/protocol/generated/list-groups.ts';
-import { newOffsetCommitRequest } from '@moldau/protocol/generated/offset-commit.ts';
-import { newOffsetDeleteRequest } from '@moldau/protocol/generated/offset-delete.ts';
-import { newOffsetFetchRequest } from '@moldau/protocol/generated/offset-fetch.ts';
-import { newSyncGroupRequest } from '@moldau/protocol/generated/sync-group.ts';
-import { ZERO_UUID } from '@moldau/protocol/uuid.ts';
-import { newTxnOffsetCommitRequest } from '@moldau/protocol/generated/txn-offset-commit.ts';
+import { ErrorCode, errorName, ZERO_UUID } from '@moldau/protocol';
+import { newHeartbeatRequest } from '@moldau/protocol/messages/heartbeat';
+import { newJoinGroupRequest } from '@moldau/protocol/messages/join-group';
+import { newLeaveGroupRequest } from '@moldau/protocol/messages/leave-group';
+import { newDeleteGroupsRequest } from '@moldau/protocol/messages/delete-groups';
+import { newDescribeGroupsRequest } from '@moldau/protocol/messages/describe-groups';
+import { newListGroupsRequest } from '@moldau/protocol/messages/list-groups';
+import { newOffsetCommitRequest } from '@moldau/protocol/messages/offset-commit';
+import { newOffsetDeleteRequest } from '@moldau/protocol/messages/offset-delete';
+import { newOffsetFetchRequest } from '@moldau/protocol/messages/offset-fetch';
+import { newSyncGroupRequest } from '@moldau/protocol/messages/sync-group';
+import { newTxnOffsetCommitRequest } from '@moldau/protocol/messages/txn-offset-commit';
 import type { TransactionalProducer } from '../../../src/coordinator/runtime/coordinator-log.ts';
 import type { GroupCoordinator } from '../../../src/coordinator/group/group-coordinator.ts';
 

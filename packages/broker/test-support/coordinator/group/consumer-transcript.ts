@@ -7,19 +7,18 @@
 import {
   type Assignment,
   newConsumerGroupDescribeRequest,
-} from '@moldau/protocol/generated/consumer-group-describe.ts';
+} from '@moldau/protocol/messages/consumer-group-describe';
 import {
   type ConsumerGroupHeartbeatRequest,
   type ConsumerGroupHeartbeatResponse,
   newConsumerGroupHeartbeatRequest,
-} from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
-import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
-import { newHeartbeatRequest } from '@moldau/protocol/generated/heartbeat.ts';
-import { newJoinGroupRequest } from '@moldau/protocol/generated/join-group.ts';
-import { newLeaveGroupRequest } from '@moldau/protocol/generated/leave-group.ts';
-import { consumerProtocolSubscription } from '@moldau/protocol/generated/records/consumer-protocol-subscription.ts';
-import { newSyncGroupRequest } from '@moldau/protocol/generated/sync-group.ts';
-import { uuidToString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/consumer-group-heartbeat';
+import { ErrorCode, errorName, uuidToString } from '@moldau/protocol';
+import { newHeartbeatRequest } from '@moldau/protocol/messages/heartbeat';
+import { newJoinGroupRequest } from '@moldau/protocol/messages/join-group';
+import { newLeaveGroupRequest } from '@moldau/protocol/messages/leave-group';
+import { consumerProtocolSubscription } from '@moldau/protocol/messages/records/consumer-protocol-subscription';
+import { newSyncGroupRequest } from '@moldau/protocol/messages/sync-group';
 import { readAssignment } from '../../../src/coordinator/group/consumer/online-migration.ts';
 import type { GroupCoordinator } from '../../../src/coordinator/group/group-coordinator.ts';
 import { encode } from '../../../src/coordinator/runtime/record-codec.ts';

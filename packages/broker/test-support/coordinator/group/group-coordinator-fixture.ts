@@ -1,32 +1,24 @@
 // A group coordinator test fixture. The test controls the clock, the topics and when appends become durable.
 import { setImmediate } from 'node:timers/promises';
-import type { Codec } from '@moldau/protocol/codec.ts';
-import { deleteGroupsRequest, deleteGroupsResponse } from '@moldau/protocol/generated/delete-groups.ts';
-import { describeGroupsRequest, describeGroupsResponse } from '@moldau/protocol/generated/describe-groups.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { heartbeatRequest, heartbeatResponse } from '@moldau/protocol/generated/heartbeat.ts';
+import { type Codec, ErrorCode, Reader, uuidToString, Writer } from '@moldau/protocol';
+import { deleteGroupsRequest, deleteGroupsResponse } from '@moldau/protocol/messages/delete-groups';
+import { describeGroupsRequest, describeGroupsResponse } from '@moldau/protocol/messages/describe-groups';
+import { heartbeatRequest, heartbeatResponse } from '@moldau/protocol/messages/heartbeat';
 import {
   joinGroupRequest,
   type JoinGroupRequest,
   joinGroupResponse,
   type JoinGroupResponse,
   newJoinGroupRequest,
-} from '@moldau/protocol/generated/join-group.ts';
-import { leaveGroupRequest, leaveGroupResponse } from '@moldau/protocol/generated/leave-group.ts';
-import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/generated/list-groups.ts';
-import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/generated/offset-commit.ts';
-import { offsetDeleteRequest, offsetDeleteResponse } from '@moldau/protocol/generated/offset-delete.ts';
-import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/generated/offset-fetch.ts';
-import { syncGroupRequest, syncGroupResponse } from '@moldau/protocol/generated/sync-group.ts';
-import {
-  txnOffsetCommitRequest,
-  txnOffsetCommitResponse,
-} from '@moldau/protocol/generated/txn-offset-commit.ts';
-import { Reader } from '@moldau/protocol/reader.ts';
-import { uuidToString } from '@moldau/protocol/uuid.ts';
-import { Writer } from '@moldau/protocol/writer.ts';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+} from '@moldau/protocol/messages/join-group';
+import { leaveGroupRequest, leaveGroupResponse } from '@moldau/protocol/messages/leave-group';
+import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/messages/list-groups';
+import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/messages/offset-commit';
+import { offsetDeleteRequest, offsetDeleteResponse } from '@moldau/protocol/messages/offset-delete';
+import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/messages/offset-fetch';
+import { syncGroupRequest, syncGroupResponse } from '@moldau/protocol/messages/sync-group';
+import { txnOffsetCommitRequest, txnOffsetCommitResponse } from '@moldau/protocol/messages/txn-offset-commit';
+import { SeededRandom, SimulatedClock } from '@moldau/runtime/simulated';
 import {
   DEFAULT_GROUP_COORDINATOR_CONFIG,
   type GroupCoordinatorConfig,

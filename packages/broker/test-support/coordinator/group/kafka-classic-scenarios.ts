@@ -12,33 +12,30 @@ import {
   addOffsetsToTxnRequest,
   addOffsetsToTxnResponse,
   newAddOffsetsToTxnRequest,
-} from '@moldau/protocol/generated/add-offsets-to-txn.ts';
-import { deleteGroupsRequest, deleteGroupsResponse } from '@moldau/protocol/generated/delete-groups.ts';
-import { describeGroupsRequest, describeGroupsResponse } from '@moldau/protocol/generated/describe-groups.ts';
-import { endTxnRequest, endTxnResponse, newEndTxnRequest } from '@moldau/protocol/generated/end-txn.ts';
-import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/add-offsets-to-txn';
+import { deleteGroupsRequest, deleteGroupsResponse } from '@moldau/protocol/messages/delete-groups';
+import { describeGroupsRequest, describeGroupsResponse } from '@moldau/protocol/messages/describe-groups';
+import { endTxnRequest, endTxnResponse, newEndTxnRequest } from '@moldau/protocol/messages/end-txn';
+import { ErrorCode, errorName } from '@moldau/protocol';
 import {
   findCoordinatorRequest,
   findCoordinatorResponse,
   newFindCoordinatorRequest,
-} from '@moldau/protocol/generated/find-coordinator.ts';
-import { heartbeatRequest, heartbeatResponse } from '@moldau/protocol/generated/heartbeat.ts';
+} from '@moldau/protocol/messages/find-coordinator';
+import { heartbeatRequest, heartbeatResponse } from '@moldau/protocol/messages/heartbeat';
 import {
   initProducerIdRequest,
   initProducerIdResponse,
   newInitProducerIdRequest,
-} from '@moldau/protocol/generated/init-producer-id.ts';
-import { joinGroupRequest, joinGroupResponse } from '@moldau/protocol/generated/join-group.ts';
-import { leaveGroupRequest, leaveGroupResponse } from '@moldau/protocol/generated/leave-group.ts';
-import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/generated/list-groups.ts';
-import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/generated/offset-commit.ts';
-import { offsetDeleteRequest, offsetDeleteResponse } from '@moldau/protocol/generated/offset-delete.ts';
-import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/generated/offset-fetch.ts';
-import { syncGroupRequest, syncGroupResponse } from '@moldau/protocol/generated/sync-group.ts';
-import {
-  txnOffsetCommitRequest,
-  txnOffsetCommitResponse,
-} from '@moldau/protocol/generated/txn-offset-commit.ts';
+} from '@moldau/protocol/messages/init-producer-id';
+import { joinGroupRequest, joinGroupResponse } from '@moldau/protocol/messages/join-group';
+import { leaveGroupRequest, leaveGroupResponse } from '@moldau/protocol/messages/leave-group';
+import { listGroupsRequest, listGroupsResponse } from '@moldau/protocol/messages/list-groups';
+import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/messages/offset-commit';
+import { offsetDeleteRequest, offsetDeleteResponse } from '@moldau/protocol/messages/offset-delete';
+import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/messages/offset-fetch';
+import { syncGroupRequest, syncGroupResponse } from '@moldau/protocol/messages/sync-group';
+import { txnOffsetCommitRequest, txnOffsetCommitResponse } from '@moldau/protocol/messages/txn-offset-commit';
 import type { ClientContext } from '../../../src/coordinator/group/group-coordinator.ts';
 import type { TransactionalProducer } from '../../../src/coordinator/runtime/coordinator-log.ts';
 import { createSenderFactory } from '../scenario-client.ts';

@@ -10,17 +10,17 @@
 import {
   consumerGroupDescribeRequest,
   consumerGroupDescribeResponse,
-} from '@moldau/protocol/generated/consumer-group-describe.ts';
+} from '@moldau/protocol/messages/consumer-group-describe';
 import {
   consumerGroupHeartbeatRequest,
   consumerGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
-import { heartbeatRequest, heartbeatResponse } from '@moldau/protocol/generated/heartbeat.ts';
-import { joinGroupRequest, joinGroupResponse } from '@moldau/protocol/generated/join-group.ts';
-import { leaveGroupRequest, leaveGroupResponse } from '@moldau/protocol/generated/leave-group.ts';
-import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/generated/offset-commit.ts';
-import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/generated/offset-fetch.ts';
-import { syncGroupRequest, syncGroupResponse } from '@moldau/protocol/generated/sync-group.ts';
+} from '@moldau/protocol/messages/consumer-group-heartbeat';
+import { heartbeatRequest, heartbeatResponse } from '@moldau/protocol/messages/heartbeat';
+import { joinGroupRequest, joinGroupResponse } from '@moldau/protocol/messages/join-group';
+import { leaveGroupRequest, leaveGroupResponse } from '@moldau/protocol/messages/leave-group';
+import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/messages/offset-commit';
+import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/messages/offset-fetch';
+import { syncGroupRequest, syncGroupResponse } from '@moldau/protocol/messages/sync-group';
 import { createSenderFactory } from '../scenario-client.ts';
 import { runScenariosOnBroker } from './kafka-scenario-runner.ts';
 import { CONSUMER_SCENARIOS } from './consumer-scenarios.ts';

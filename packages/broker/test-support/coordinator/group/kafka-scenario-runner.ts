@@ -2,18 +2,13 @@
 // file format. The broker needs the topics `orders` and `payments` with 3 partitions each, and the config
 // listed in the calling kafka-*-scenarios.ts.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, uuidToString } from '@moldau/protocol';
 import {
   findCoordinatorRequest,
   findCoordinatorResponse,
   newFindCoordinatorRequest,
-} from '@moldau/protocol/generated/find-coordinator.ts';
-import {
-  metadataRequest,
-  metadataResponse,
-  newMetadataRequest,
-} from '@moldau/protocol/generated/metadata.ts';
-import { uuidToString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/find-coordinator';
+import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
 import type { SenderFactory } from '../scenario-client.ts';
 import type { ModernGroupEnv, ModernGroupTranscript, OffsetCoordinator } from './modern-group-transcript.ts';
 

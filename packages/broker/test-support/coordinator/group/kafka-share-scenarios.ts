@@ -11,22 +11,22 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import {
   alterShareGroupOffsetsRequest,
   alterShareGroupOffsetsResponse,
-} from '@moldau/protocol/generated/alter-share-group-offsets.ts';
+} from '@moldau/protocol/messages/alter-share-group-offsets';
 import {
   deleteShareGroupOffsetsRequest,
   deleteShareGroupOffsetsResponse,
-} from '@moldau/protocol/generated/delete-share-group-offsets.ts';
-import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/generated/offset-commit.ts';
-import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/generated/offset-fetch.ts';
+} from '@moldau/protocol/messages/delete-share-group-offsets';
+import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/messages/offset-commit';
+import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/messages/offset-fetch';
 import {
   shareGroupDescribeRequest,
   shareGroupDescribeResponse,
-} from '@moldau/protocol/generated/share-group-describe.ts';
+} from '@moldau/protocol/messages/share-group-describe';
 import {
   newShareGroupHeartbeatRequest,
   shareGroupHeartbeatRequest,
   shareGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/share-group-heartbeat.ts';
+} from '@moldau/protocol/messages/share-group-heartbeat';
 import { createSenderFactory } from '../scenario-client.ts';
 import { findCoordinator, runScenariosOnBroker } from './kafka-scenario-runner.ts';
 import { SHARE_SCENARIOS } from './share-scenarios.ts';

@@ -10,20 +10,20 @@
 //   group.streams.num.standby.replicas=1
 //   group.streams.topology.description.plugin.class=
 //     org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin
-import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/generated/offset-commit.ts';
-import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/generated/offset-fetch.ts';
+import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/messages/offset-commit';
+import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/messages/offset-fetch';
 import {
   streamsGroupDescribeRequest,
   streamsGroupDescribeResponse,
-} from '@moldau/protocol/generated/streams-group-describe.ts';
+} from '@moldau/protocol/messages/streams-group-describe';
 import {
   streamsGroupHeartbeatRequest,
   streamsGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/streams-group-heartbeat.ts';
+} from '@moldau/protocol/messages/streams-group-heartbeat';
 import {
   streamsGroupTopologyDescriptionUpdateRequest,
   streamsGroupTopologyDescriptionUpdateResponse,
-} from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
+} from '@moldau/protocol/messages/streams-group-topology-description-update';
 import { createSenderFactory } from '../scenario-client.ts';
 import { runScenariosOnBroker } from './kafka-scenario-runner.ts';
 import { STREAMS_SCENARIOS } from './streams-scenarios.ts';

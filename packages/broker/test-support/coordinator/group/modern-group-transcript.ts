@@ -5,10 +5,9 @@
 //
 // A member's name is also its member ID. The coordinator is either the one under test or Apache Kafka, and
 // both must produce the same transcript.
-import { errorName } from '@moldau/protocol/generated/errors.ts';
-import { newOffsetCommitRequest } from '@moldau/protocol/generated/offset-commit.ts';
-import { newOffsetFetchRequest } from '@moldau/protocol/generated/offset-fetch.ts';
-import { uuidFromString } from '@moldau/protocol/uuid.ts';
+import { errorName, uuidFromString } from '@moldau/protocol';
+import { newOffsetCommitRequest } from '@moldau/protocol/messages/offset-commit';
+import { newOffsetFetchRequest } from '@moldau/protocol/messages/offset-fetch';
 import type { ConsumerClient } from '../../../src/coordinator/group/consumer/consumer-requests.ts';
 import type { GroupCoordinator } from '../../../src/coordinator/group/group-coordinator.ts';
 

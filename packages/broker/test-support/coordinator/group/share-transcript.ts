@@ -12,19 +12,18 @@ import {
   newAlterShareGroupOffsetsRequest,
   newAlterShareGroupOffsetsRequestPartition,
   newAlterShareGroupOffsetsRequestTopic,
-} from '@moldau/protocol/generated/alter-share-group-offsets.ts';
+} from '@moldau/protocol/messages/alter-share-group-offsets';
 import {
   newDeleteShareGroupOffsetsRequest,
   newDeleteShareGroupOffsetsRequestTopic,
-} from '@moldau/protocol/generated/delete-share-group-offsets.ts';
-import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
-import { newShareGroupDescribeRequest } from '@moldau/protocol/generated/share-group-describe.ts';
+} from '@moldau/protocol/messages/delete-share-group-offsets';
+import { ErrorCode, errorName, uuidToString } from '@moldau/protocol';
+import { newShareGroupDescribeRequest } from '@moldau/protocol/messages/share-group-describe';
 import {
   newShareGroupHeartbeatRequest,
   type ShareGroupHeartbeatRequest,
   type ShareGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/share-group-heartbeat.ts';
-import { uuidToString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/share-group-heartbeat';
 import type { GroupCoordinator } from '../../../src/coordinator/group/group-coordinator.ts';
 import { ModernGroupTranscript, type OffsetCoordinator } from './modern-group-transcript.ts';
 

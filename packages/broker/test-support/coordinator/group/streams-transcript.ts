@@ -4,12 +4,12 @@
 //     a: epoch 2, active 0_0 0_1             its response: tasks as subtopology_partition, then statuses
 //   a beats                                  a heartbeat that reports the last assignment as owned
 //     a: epoch 2
-import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, errorName } from '@moldau/protocol';
 import {
   newStreamsGroupDescribeRequest,
   type Assignment,
   type DescribedGroup,
-} from '@moldau/protocol/generated/streams-group-describe.ts';
+} from '@moldau/protocol/messages/streams-group-describe';
 import {
   newCopartitionGroup,
   newStreamsGroupHeartbeatRequest,
@@ -19,11 +19,11 @@ import {
   type StreamsGroupHeartbeatRequest,
   type StreamsGroupHeartbeatResponse,
   type Topology,
-} from '@moldau/protocol/generated/streams-group-heartbeat.ts';
+} from '@moldau/protocol/messages/streams-group-heartbeat';
 import type {
   StreamsGroupTopologyDescriptionUpdateRequest,
   StreamsGroupTopologyDescriptionUpdateResponse,
-} from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
+} from '@moldau/protocol/messages/streams-group-topology-description-update';
 import type { GroupCoordinator } from '../../../src/coordinator/group/group-coordinator.ts';
 import { ModernGroupTranscript, type OffsetCoordinator } from './modern-group-transcript.ts';
 

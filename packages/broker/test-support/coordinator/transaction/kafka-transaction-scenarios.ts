@@ -11,25 +11,25 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import {
   addOffsetsToTxnRequest,
   addOffsetsToTxnResponse,
-} from '@moldau/protocol/generated/add-offsets-to-txn.ts';
+} from '@moldau/protocol/messages/add-offsets-to-txn';
 import {
   addPartitionsToTxnRequest,
   addPartitionsToTxnResponse,
-} from '@moldau/protocol/generated/add-partitions-to-txn.ts';
+} from '@moldau/protocol/messages/add-partitions-to-txn';
 import {
   describeTransactionsRequest,
   describeTransactionsResponse,
-} from '@moldau/protocol/generated/describe-transactions.ts';
-import { endTxnRequest, endTxnResponse } from '@moldau/protocol/generated/end-txn.ts';
+} from '@moldau/protocol/messages/describe-transactions';
+import { endTxnRequest, endTxnResponse } from '@moldau/protocol/messages/end-txn';
 import {
   initProducerIdRequest,
   initProducerIdResponse,
   newInitProducerIdRequest,
-} from '@moldau/protocol/generated/init-producer-id.ts';
+} from '@moldau/protocol/messages/init-producer-id';
 import {
   listTransactionsRequest,
   listTransactionsResponse,
-} from '@moldau/protocol/generated/list-transactions.ts';
+} from '@moldau/protocol/messages/list-transactions';
 import { createSenderFactory } from '../scenario-client.ts';
 import { SCENARIOS } from './transaction-scenarios.ts';
 import { type Producer, type TransactionApi, TransactionTranscript } from './transaction-transcript.ts';

@@ -1,37 +1,30 @@
 // A transaction coordinator test fixture. The test controls the clock, the topics, when appends become
 // durable and whether partitions accept markers.
 import { setImmediate } from 'node:timers/promises';
-import type { Codec } from '@moldau/protocol/codec.ts';
+import { type Codec, ErrorCode, Reader, Writer } from '@moldau/protocol';
 import {
   addOffsetsToTxnRequest,
   addOffsetsToTxnResponse,
-} from '@moldau/protocol/generated/add-offsets-to-txn.ts';
+} from '@moldau/protocol/messages/add-offsets-to-txn';
 import {
   addPartitionsToTxnRequest,
   addPartitionsToTxnResponse,
-} from '@moldau/protocol/generated/add-partitions-to-txn.ts';
+} from '@moldau/protocol/messages/add-partitions-to-txn';
 import {
   describeTransactionsRequest,
   describeTransactionsResponse,
-} from '@moldau/protocol/generated/describe-transactions.ts';
-import { endTxnRequest, endTxnResponse } from '@moldau/protocol/generated/end-txn.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import {
-  initProducerIdRequest,
-  initProducerIdResponse,
-} from '@moldau/protocol/generated/init-producer-id.ts';
+} from '@moldau/protocol/messages/describe-transactions';
+import { endTxnRequest, endTxnResponse } from '@moldau/protocol/messages/end-txn';
+import { initProducerIdRequest, initProducerIdResponse } from '@moldau/protocol/messages/init-producer-id';
 import {
   listTransactionsRequest,
   listTransactionsResponse,
-} from '@moldau/protocol/generated/list-transactions.ts';
+} from '@moldau/protocol/messages/list-transactions';
 import type {
   WriteTxnMarkersRequest,
   WriteTxnMarkersResponse,
-} from '@moldau/protocol/generated/write-txn-markers.ts';
-import { Reader } from '@moldau/protocol/reader.ts';
-import { Writer } from '@moldau/protocol/writer.ts';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+} from '@moldau/protocol/messages/write-txn-markers';
+import { SeededRandom, SimulatedClock } from '@moldau/runtime/simulated';
 import { MemoryCoordinatorLog } from '../memory-coordinator-log.ts';
 import type { MarkerDelay, MarkerLeader } from '../../../src/coordinator/transaction/marker-sender.ts';
 import { newTransaction } from '../../../src/coordinator/transaction/transaction-metadata.ts';

@@ -6,13 +6,13 @@
 //
 // Producers are addressed by short names, which the transcript maps to IDs and epochs. The coordinator is
 // either the one under test or Apache Kafka over TCP. Both must produce the same transcript.
-import { newAddOffsetsToTxnRequest } from '@moldau/protocol/generated/add-offsets-to-txn.ts';
-import { newAddPartitionsToTxnRequest } from '@moldau/protocol/generated/add-partitions-to-txn.ts';
-import { newDescribeTransactionsRequest } from '@moldau/protocol/generated/describe-transactions.ts';
-import { newEndTxnRequest } from '@moldau/protocol/generated/end-txn.ts';
-import { errorName } from '@moldau/protocol/generated/errors.ts';
-import { newInitProducerIdRequest } from '@moldau/protocol/generated/init-producer-id.ts';
-import { newListTransactionsRequest } from '@moldau/protocol/generated/list-transactions.ts';
+import { newAddOffsetsToTxnRequest } from '@moldau/protocol/messages/add-offsets-to-txn';
+import { newAddPartitionsToTxnRequest } from '@moldau/protocol/messages/add-partitions-to-txn';
+import { newDescribeTransactionsRequest } from '@moldau/protocol/messages/describe-transactions';
+import { newEndTxnRequest } from '@moldau/protocol/messages/end-txn';
+import { errorName } from '@moldau/protocol';
+import { newInitProducerIdRequest } from '@moldau/protocol/messages/init-producer-id';
+import { newListTransactionsRequest } from '@moldau/protocol/messages/list-transactions';
 import type {
   RequestVersion,
   TransactionCoordinator,

@@ -3,8 +3,8 @@ import type { Clock } from '@moldau/runtime';
 import {
   SimulatedObjectStore,
   type SimulatedProcessObjectStore,
-} from '@moldau/runtime/simulated/simulated-object-store.ts';
-import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+  SimulatedScheduler,
+} from '@moldau/runtime/simulated';
 import { ClusterLogStore } from '../../../src/storage/cluster/cluster-log-store.ts';
 import type { ClusterLogConfig } from '../../../src/storage/cluster/config.ts';
 import { UNGUARDED_DELETION } from '../../../src/storage/cluster/maintenance/garbage-collector.ts';

@@ -7,10 +7,8 @@
 // - a copy never serves while the original is healthy, and a logical copy never serves at all;
 // - an acknowledged batch is in the final log, unless a loss was reported and the operator accepted it;
 // - a cluster that has lost nothing is never blocked.
-import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
-import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
-import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
-import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import { batchBaseOffset, batchLastOffset, batchPositions } from '@moldau/protocol/records';
+import { SimulatedObjectStore, SimulatedScheduler } from '@moldau/runtime/simulated';
 import { objectKey } from '../../../src/storage/cluster/object-ids.ts';
 import { assessTakeover, claimBucket } from '../../../src/storage/cluster/ownership/claim-bucket.ts';
 import { Generations } from '../../../src/storage/cluster/ownership/generations.ts';

@@ -9,9 +9,7 @@
 //
 // A paused process receives its responses when it resumes. A killed process receives none, but its in-flight
 // requests still execute.
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { SimulatedFaults } from '@moldau/runtime/simulated/simulated-faults.ts';
-import type { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import { type SeededRandom, SimulatedFaults, type SimulatedScheduler } from '@moldau/runtime/simulated';
 
 import { DatabaseError } from '../../../src/storage/postgres/database.ts';
 import type { OwnershipTables } from '../../../src/storage/cluster/ownership/ownership-tables.ts';

@@ -1,9 +1,7 @@
 // The brokers of one simulated database, for copy-simulation.ts. Each runs the real log store and the real
 // ownership protocol, leads one partition, and is restarted with an empty data directory whenever it exits.
 import { type ObjectStore, ObjectStoreError } from '@moldau/runtime';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import type { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
-import type { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import type { SeededRandom, SimulatedObjectStore, SimulatedScheduler } from '@moldau/runtime/simulated';
 import { ClusterLogStore } from '../../../src/storage/cluster/cluster-log-store.ts';
 import type { ClusterLogConfig } from '../../../src/storage/cluster/config.ts';
 import {

@@ -9,12 +9,11 @@ import {
   batchBaseOffset,
   batchLastOffset,
   batchLeaderEpoch,
+  batchPositions,
   writeBatchHeader,
-} from '@moldau/protocol/records/batch-header.ts';
-import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
+} from '@moldau/protocol/records';
 import type { Clock } from '@moldau/runtime';
-import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import type { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
+import type { SeededRandom, SimulatedObjectStore } from '@moldau/runtime/simulated';
 import { silentLogger } from '../../../src/observability/logger.ts';
 import type { FollowedPartitionLog, Followers } from '../../../src/storage/cluster/followers.ts';
 import {

@@ -1,8 +1,8 @@
 // Test helpers that run sequencer and maintenance tests against both PostgreSQL and the simulation.
 import assert from 'node:assert/strict';
 import { after, describe } from 'node:test';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { NodeClock } from '@moldau/runtime/node';
+import { SeededRandom } from '@moldau/runtime/simulated';
 import {
   type Maintenance,
   PostgresMaintenance,

@@ -10,13 +10,13 @@ import {
   alterConfigsRequest,
   alterConfigsResponse,
   newAlterConfigsRequest,
-} from '@moldau/protocol/generated/alter-configs.ts';
+} from '@moldau/protocol/messages/alter-configs';
 import {
   type AlterableConfig,
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
   newIncrementalAlterConfigsRequest,
-} from '@moldau/protocol/generated/incremental-alter-configs.ts';
+} from '@moldau/protocol/messages/incremental-alter-configs';
 import type { RequestOptions, Target } from '../../cluster/cluster.ts';
 import { clientError } from '../../errors/kafka-error.ts';
 import type { AdminContext } from '../core/admin-context.ts';

@@ -4,7 +4,7 @@ import {
   listConfigResourcesRequest,
   listConfigResourcesResponse,
   newListConfigResourcesRequest,
-} from '@moldau/protocol/generated/list-config-resources.ts';
+} from '@moldau/protocol/messages/list-config-resources';
 import type { AdminContext } from '../core/admin-context.ts';
 import type { CallOptions } from '../core/call-options.ts';
 import { executeOne } from '../core/executor.ts';

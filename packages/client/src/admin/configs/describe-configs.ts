@@ -7,7 +7,7 @@ import {
   type DescribeConfigsResourceResult,
   describeConfigsResponse,
   newDescribeConfigsRequest,
-} from '@moldau/protocol/generated/describe-configs.ts';
+} from '@moldau/protocol/messages/describe-configs';
 import type { Target } from '../../cluster/cluster.ts';
 import { clientError } from '../../errors/kafka-error.ts';
 import type { AdminContext } from '../core/admin-context.ts';

@@ -17,12 +17,8 @@ import {
   findCoordinatorRequest,
   findCoordinatorResponse,
   newFindCoordinatorRequest,
-} from '@moldau/protocol/generated/find-coordinator.ts';
-import {
-  metadataRequest,
-  metadataResponse,
-  newMetadataRequest,
-} from '@moldau/protocol/generated/metadata.ts';
+} from '@moldau/protocol/messages/find-coordinator';
+import { metadataRequest, metadataResponse, newMetadataRequest } from '@moldau/protocol/messages/metadata';
 import type { CoordinatorType, RequestOptions, Target, TopicInfo } from '../../cluster/cluster.ts';
 import { cancellableSleep } from '../../cluster/wait.ts';
 import { brokerError, clientError, KafkaError, type KafkaErrorDetails } from '../../errors/kafka-error.ts';

@@ -11,32 +11,32 @@ import {
   consumerGroupDescribeResponse,
   type DescribedGroup as DescribedConsumerGroup,
   newConsumerGroupDescribeRequest,
-} from '@moldau/protocol/generated/consumer-group-describe.ts';
+} from '@moldau/protocol/messages/consumer-group-describe';
 import {
   type DescribedGroup as DescribedClassicGroup,
   describeGroupsRequest,
   describeGroupsResponse,
   newDescribeGroupsRequest,
-} from '@moldau/protocol/generated/describe-groups.ts';
+} from '@moldau/protocol/messages/describe-groups';
 import {
   listGroupsRequest,
   listGroupsResponse,
   newListGroupsRequest,
-} from '@moldau/protocol/generated/list-groups.ts';
-import { consumerProtocolAssignment } from '@moldau/protocol/generated/records/consumer-protocol-assignment.ts';
-import { consumerProtocolSubscription } from '@moldau/protocol/generated/records/consumer-protocol-subscription.ts';
+} from '@moldau/protocol/messages/list-groups';
+import { consumerProtocolAssignment } from '@moldau/protocol/messages/records/consumer-protocol-assignment';
+import { consumerProtocolSubscription } from '@moldau/protocol/messages/records/consumer-protocol-subscription';
 import {
   type DescribedGroup as DescribedShareGroup,
   newShareGroupDescribeRequest,
   shareGroupDescribeRequest,
   shareGroupDescribeResponse,
-} from '@moldau/protocol/generated/share-group-describe.ts';
+} from '@moldau/protocol/messages/share-group-describe';
 import {
   type DescribedGroup as DescribedStreamsGroup,
   newStreamsGroupDescribeRequest,
   streamsGroupDescribeRequest,
   streamsGroupDescribeResponse,
-} from '@moldau/protocol/generated/streams-group-describe.ts';
+} from '@moldau/protocol/messages/streams-group-describe';
 import type { ApiCodecs, RequestOptions, Target } from '../../cluster/cluster.ts';
 import type { TopicPartition } from '../../record.ts';
 import type { AdminContext } from '../core/admin-context.ts';

@@ -8,12 +8,12 @@ import {
   newOffsetCommitRequestTopic,
   offsetCommitRequest,
   offsetCommitResponse,
-} from '@moldau/protocol/generated/offset-commit.ts';
+} from '@moldau/protocol/messages/offset-commit';
 import {
   newOffsetDeleteRequest,
   offsetDeleteRequest,
   offsetDeleteResponse,
-} from '@moldau/protocol/generated/offset-delete.ts';
+} from '@moldau/protocol/messages/offset-delete';
 import {
   newOffsetFetchRequest,
   newOffsetFetchRequestGroup,
@@ -24,7 +24,7 @@ import {
   type OffsetFetchResponse,
   type OffsetFetchResponseTopic,
   type OffsetFetchResponseTopics,
-} from '@moldau/protocol/generated/offset-fetch.ts';
+} from '@moldau/protocol/messages/offset-fetch';
 import type { RequestOptions, Target } from '../../cluster/cluster.ts';
 import type { TopicPartition } from '../../record.ts';
 import type { AdminContext } from '../core/admin-context.ts';

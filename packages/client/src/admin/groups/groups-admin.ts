@@ -5,13 +5,13 @@ import {
   deleteGroupsRequest,
   deleteGroupsResponse,
   newDeleteGroupsRequest,
-} from '@moldau/protocol/generated/delete-groups.ts';
+} from '@moldau/protocol/messages/delete-groups';
 import {
   leaveGroupRequest,
   leaveGroupResponse,
   newLeaveGroupRequest,
   newMemberIdentity,
-} from '@moldau/protocol/generated/leave-group.ts';
+} from '@moldau/protocol/messages/leave-group';
 import type { RequestOptions, Target } from '../../cluster/cluster.ts';
 import { clientError } from '../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../record.ts';

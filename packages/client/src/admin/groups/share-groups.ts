@@ -6,17 +6,17 @@ import {
   alterShareGroupOffsetsRequest,
   alterShareGroupOffsetsResponse,
   newAlterShareGroupOffsetsRequest,
-} from '@moldau/protocol/generated/alter-share-group-offsets.ts';
+} from '@moldau/protocol/messages/alter-share-group-offsets';
 import {
   deleteShareGroupOffsetsRequest,
   deleteShareGroupOffsetsResponse,
   newDeleteShareGroupOffsetsRequest,
-} from '@moldau/protocol/generated/delete-share-group-offsets.ts';
+} from '@moldau/protocol/messages/delete-share-group-offsets';
 import {
   describeShareGroupOffsetsRequest,
   describeShareGroupOffsetsResponse,
   newDescribeShareGroupOffsetsRequest,
-} from '@moldau/protocol/generated/describe-share-group-offsets.ts';
+} from '@moldau/protocol/messages/describe-share-group-offsets';
 import type { TopicPartition } from '../../record.ts';
 import type { AdminContext } from '../core/admin-context.ts';
 import { groupBy, partitionKey, requireInteger, requireNonEmpty } from '../core/arguments.ts';

@@ -6,17 +6,17 @@ import {
   createAclsRequest,
   createAclsResponse,
   newCreateAclsRequest,
-} from '@moldau/protocol/generated/create-acls.ts';
+} from '@moldau/protocol/messages/create-acls';
 import {
   deleteAclsRequest,
   deleteAclsResponse,
   newDeleteAclsRequest,
-} from '@moldau/protocol/generated/delete-acls.ts';
+} from '@moldau/protocol/messages/delete-acls';
 import {
   describeAclsRequest,
   describeAclsResponse,
   newDescribeAclsRequest,
-} from '@moldau/protocol/generated/describe-acls.ts';
+} from '@moldau/protocol/messages/describe-acls';
 import { requireNonEmpty, requireOneOf } from '../core/arguments.ts';
 import { executeBatch, executeOne } from '../core/executor.ts';
 import type { CallOptions } from '../core/call-options.ts';

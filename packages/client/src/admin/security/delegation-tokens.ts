@@ -5,22 +5,22 @@ import {
   createDelegationTokenRequest,
   createDelegationTokenResponse,
   newCreateDelegationTokenRequest,
-} from '@moldau/protocol/generated/create-delegation-token.ts';
+} from '@moldau/protocol/messages/create-delegation-token';
 import {
   describeDelegationTokenRequest,
   describeDelegationTokenResponse,
   newDescribeDelegationTokenRequest,
-} from '@moldau/protocol/generated/describe-delegation-token.ts';
+} from '@moldau/protocol/messages/describe-delegation-token';
 import {
   expireDelegationTokenRequest,
   expireDelegationTokenResponse,
   newExpireDelegationTokenRequest,
-} from '@moldau/protocol/generated/expire-delegation-token.ts';
+} from '@moldau/protocol/messages/expire-delegation-token';
 import {
   newRenewDelegationTokenRequest,
   renewDelegationTokenRequest,
   renewDelegationTokenResponse,
-} from '@moldau/protocol/generated/renew-delegation-token.ts';
+} from '@moldau/protocol/messages/renew-delegation-token';
 import { clientError } from '../../errors/kafka-error.ts';
 import { requireInteger } from '../core/arguments.ts';
 import { executeOne } from '../core/executor.ts';

@@ -10,12 +10,12 @@ import {
   newAlterUserScramCredentialsRequest,
   type ScramCredentialDeletion,
   type ScramCredentialUpsertion,
-} from '@moldau/protocol/generated/alter-user-scram-credentials.ts';
+} from '@moldau/protocol/messages/alter-user-scram-credentials';
 import {
   describeUserScramCredentialsRequest,
   describeUserScramCredentialsResponse,
   newDescribeUserScramCredentialsRequest,
-} from '@moldau/protocol/generated/describe-user-scram-credentials.ts';
+} from '@moldau/protocol/messages/describe-user-scram-credentials';
 import { clientError } from '../../errors/kafka-error.ts';
 import { requireInteger, requireNonEmpty, requireOneOf } from '../core/arguments.ts';
 import { executeBatch, executeOne } from '../core/executor.ts';

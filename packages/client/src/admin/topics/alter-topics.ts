@@ -5,17 +5,17 @@ import {
   createPartitionsRequest,
   createPartitionsResponse,
   newCreatePartitionsRequest,
-} from '@moldau/protocol/generated/create-partitions.ts';
+} from '@moldau/protocol/messages/create-partitions';
 import {
   deleteRecordsRequest,
   deleteRecordsResponse,
   newDeleteRecordsRequest,
-} from '@moldau/protocol/generated/delete-records.ts';
+} from '@moldau/protocol/messages/delete-records';
 import {
   deleteTopicsRequest,
   deleteTopicsResponse,
   newDeleteTopicsRequest,
-} from '@moldau/protocol/generated/delete-topics.ts';
+} from '@moldau/protocol/messages/delete-topics';
 import type { TopicPartition } from '../../record.ts';
 import type { AnyTopic } from '../../topic.ts';
 import type { AdminContext } from '../core/admin-context.ts';

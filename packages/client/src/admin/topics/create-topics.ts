@@ -8,7 +8,7 @@ import {
   createTopicsResponse,
   newCreatableTopic,
   newCreateTopicsRequest,
-} from '@moldau/protocol/generated/create-topics.ts';
+} from '@moldau/protocol/messages/create-topics';
 import type { RequestOptions, Target } from '../../cluster/cluster.ts';
 import { clientError, KafkaError } from '../../errors/kafka-error.ts';
 import { describeConfigs } from '../configs/describe-configs.ts';

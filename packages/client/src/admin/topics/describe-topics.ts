@@ -10,14 +10,14 @@ import {
   newDescribeTopicPartitionsRequest,
   type DescribeTopicPartitionsRequestCursor,
   type DescribeTopicPartitionsResponseTopic,
-} from '@moldau/protocol/generated/describe-topic-partitions.ts';
+} from '@moldau/protocol/messages/describe-topic-partitions';
 import {
   metadataRequest,
   metadataResponse,
   newMetadataRequest,
   newMetadataRequestTopic,
   type MetadataResponseTopic,
-} from '@moldau/protocol/generated/metadata.ts';
+} from '@moldau/protocol/messages/metadata';
 import type { RequestOptions, Target } from '../../cluster/cluster.ts';
 import { clientError } from '../../errors/kafka-error.ts';
 import type { AnyTopic } from '../../topic.ts';

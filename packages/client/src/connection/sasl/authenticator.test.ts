@@ -8,19 +8,19 @@ import {
   heartbeatResponse,
   newHeartbeatRequest,
   newHeartbeatResponse,
-} from '@moldau/protocol/generated/heartbeat.ts';
+} from '@moldau/protocol/messages/heartbeat';
 import {
   newSaslAuthenticateResponse,
   saslAuthenticateRequest,
   type SaslAuthenticateRequest,
   saslAuthenticateResponse,
   type SaslAuthenticateResponse,
-} from '@moldau/protocol/generated/sasl-authenticate.ts';
+} from '@moldau/protocol/messages/sasl-authenticate';
 import {
   newSaslHandshakeResponse,
   saslHandshakeRequest,
   saslHandshakeResponse,
-} from '@moldau/protocol/generated/sasl-handshake.ts';
+} from '@moldau/protocol/messages/sasl-handshake';
 import {
   forEachSeed,
   ScriptedBroker,

@@ -10,12 +10,12 @@ import {
   newSaslAuthenticateRequest,
   saslAuthenticateRequest,
   saslAuthenticateResponse,
-} from '@moldau/protocol/generated/sasl-authenticate.ts';
+} from '@moldau/protocol/messages/sasl-authenticate';
 import {
   newSaslHandshakeRequest,
   saslHandshakeRequest,
   saslHandshakeResponse,
-} from '@moldau/protocol/generated/sasl-handshake.ts';
+} from '@moldau/protocol/messages/sasl-handshake';
 import type { Clock, Random } from '@moldau/runtime';
 import { brokerError, clientError, type KafkaError } from '../../errors/kafka-error.ts';
 import { type KafkaConnection, sendControlRequest } from '../kafka-connection.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash, createHmac, pbkdf2Sync } from 'node:crypto';
 import { describe, it } from 'node:test';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { SeededRandom } from '@moldau/runtime/simulated';
 import fc from 'fast-check';
 import { KafkaError } from '../../errors/kafka-error.ts';
 import {

@@ -4,15 +4,15 @@ import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 
 import { ErrorCode } from '@moldau/protocol';
-import { newAbortedTransaction } from '@moldau/protocol/generated/fetch.ts';
+import { newAbortedTransaction } from '@moldau/protocol/messages/fetch';
 import {
   newEpochEndOffset,
   newOffsetForLeaderEpochResponse,
   newOffsetForLeaderTopicResult,
   offsetForLeaderEpochRequest,
   offsetForLeaderEpochResponse,
-} from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
-import { buildBatch, buildEndTransactionBatch } from '@moldau/protocol/records/index.ts';
+} from '@moldau/protocol/messages/offset-for-leader-epoch';
+import { buildBatch, buildEndTransactionBatch } from '@moldau/protocol/records';
 
 import { PARTITION_0, consume, scenario } from '../../../test-support/consumer/consumer-scenario.ts';
 import {

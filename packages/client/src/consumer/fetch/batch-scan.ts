@@ -7,7 +7,7 @@ import {
   batchRecordCount,
   batchSizeInBytes,
   RECORD_BATCH_OVERHEAD,
-} from '@moldau/protocol/records/index.ts';
+} from '@moldau/protocol/records';
 
 /** The complete batches at the start of a fetched chunk. */
 export interface CompleteBatches {

@@ -12,15 +12,15 @@ import {
   newNodeEndpoint,
   newPartitionData,
   type FetchRequest,
-} from '@moldau/protocol/generated/fetch.ts';
+} from '@moldau/protocol/messages/fetch';
 import {
   newEpochEndOffset,
   newOffsetForLeaderEpochResponse,
   newOffsetForLeaderTopicResult,
   offsetForLeaderEpochRequest,
   offsetForLeaderEpochResponse,
-} from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
-import { batchLeaderEpoch, batchNextOffset } from '@moldau/protocol/records/index.ts';
+} from '@moldau/protocol/messages/offset-for-leader-epoch';
+import { batchLeaderEpoch, batchNextOffset } from '@moldau/protocol/records';
 
 import type { OpenCluster } from '../../cluster/open-cluster.ts';
 import { forEachSeed, type Simulation } from '../../../test-support/scripted/scripted-broker.ts';

@@ -7,9 +7,8 @@
 
 import { backoff, fixedJitter, type JitterSource } from '@moldau/primitives';
 import { ErrorCode, uuidToString } from '@moldau/protocol';
-import type { FetchResponse, PartitionData } from '@moldau/protocol/generated/fetch.ts';
-import { batchSizeInBytes, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records/index.ts';
-import { concatRecords } from '@moldau/protocol/records/record-buffers.ts';
+import type { FetchResponse, PartitionData } from '@moldau/protocol/messages/fetch';
+import { batchSizeInBytes, concatRecords, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { fetchChannel } from '../../diagnostics/channels.ts';
 import { brokerError, type KafkaError } from '../../errors/kafka-error.ts';

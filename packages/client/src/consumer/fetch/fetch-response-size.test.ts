@@ -5,8 +5,8 @@ import {
   newFetchableTopicResponse,
   newFetchResponse,
   newPartitionData,
-} from '@moldau/protocol/generated/fetch.ts';
-import { buildBatch } from '@moldau/protocol/records/index.ts';
+} from '@moldau/protocol/messages/fetch';
+import { buildBatch } from '@moldau/protocol/records';
 
 import { measureFetchResponse } from './fetch-sizer.ts';
 

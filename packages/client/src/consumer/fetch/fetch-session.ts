@@ -13,7 +13,7 @@ import {
   newFetchTopic,
   type FetchTopic,
   type ForgottenTopic,
-} from '@moldau/protocol/generated/fetch.ts';
+} from '@moldau/protocol/messages/fetch';
 
 export interface PartitionToFetch {
   readonly topic: string;

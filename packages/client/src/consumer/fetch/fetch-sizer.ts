@@ -12,8 +12,8 @@
 //
 // Invariants: the size never exceeds `max`, and is never so small that request overhead dominates.
 
-import type { FetchResponse } from '@moldau/protocol/generated/fetch.ts';
-import { concatRecords } from '@moldau/protocol/records/record-buffers.ts';
+import type { FetchResponse } from '@moldau/protocol/messages/fetch';
+import { concatRecords } from '@moldau/protocol/records';
 import { countRecords } from './batch-scan.ts';
 
 // Measures a Fetch response from its batch headers, without decoding records.

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { buildBatch, openBatch } from '@moldau/protocol/records/index.ts';
+import { buildBatch, openBatch } from '@moldau/protocol/records';
 
 import { LazyHeaders, NO_HEADERS } from './fetched-record.ts';
 

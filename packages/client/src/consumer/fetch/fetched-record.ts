@@ -4,7 +4,7 @@
 // Invariants: with copying serdes (string, JSON, numbers), a record retains no fetched bytes unless it has
 // headers that were never read.
 
-import { MAX_RECORD_HEADERS, readRecordHeaders } from '@moldau/protocol/records/index.ts';
+import { MAX_RECORD_HEADERS, readRecordHeaders } from '@moldau/protocol/records';
 import { CLIENT_CODES, KafkaError } from '../../errors/kafka-error.ts';
 import type { ConsumerRecord, Headers } from '../../record.ts';
 

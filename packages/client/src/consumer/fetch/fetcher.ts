@@ -23,7 +23,7 @@ import {
   type FetchRequest,
   fetchResponse,
   newFetchRequest,
-} from '@moldau/protocol/generated/fetch.ts';
+} from '@moldau/protocol/messages/fetch';
 import type { Timer } from '@moldau/runtime';
 import type { BrokerResponse, Cluster } from '../../cluster/cluster.ts';
 import { acquireConnectionKey, type ConnectionKeyLease } from '../../cluster/connection-keys.ts';

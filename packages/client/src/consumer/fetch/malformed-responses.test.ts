@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import type { PartitionData } from '@moldau/protocol/generated/fetch.ts';
-import { concatRecords } from '@moldau/protocol/records/record-buffers.ts';
+import type { PartitionData } from '@moldau/protocol/messages/fetch';
+import { concatRecords } from '@moldau/protocol/records';
 
 import { forEachSeed } from '../../../test-support/scripted/scripted-broker.ts';
 import {

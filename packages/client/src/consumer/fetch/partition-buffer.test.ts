@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CODEC_NAMES } from '@moldau/protocol/compression/codec.ts';
-import { buildBatch, buildEndTransactionBatch } from '@moldau/protocol/records/index.ts';
+import { CODEC_NAMES } from '@moldau/protocol/compression';
+import { buildBatch, buildEndTransactionBatch } from '@moldau/protocol/records';
 import fc from 'fast-check';
 import type { KafkaError } from '../../errors/kafka-error.ts';
 import { bytes } from '../../serde/primitives.ts';

@@ -13,7 +13,7 @@
 // - A chunk is released exactly when all its records are processed, because records may be views of it.
 // - An error is thrown after all records that precede it, and repeats until the position changes.
 
-import { decompress, decompressAsync } from '@moldau/protocol/compression/compression.ts';
+import { decompress, decompressAsync } from '@moldau/protocol/compression';
 import {
   batchCodecId,
   batchIsControl,
@@ -28,7 +28,7 @@ import {
   readEndTransactionMarker,
   RECORD_BATCH_OVERHEAD,
   RecordCursor,
-} from '@moldau/protocol/records/index.ts';
+} from '@moldau/protocol/records';
 import { KafkaError } from '../../errors/kafka-error.ts';
 import type { Serde } from '../../serde/serde.ts';
 import { DeserializationError, type RawRecord } from '../record-source.ts';

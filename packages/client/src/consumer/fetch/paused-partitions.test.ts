@@ -9,7 +9,7 @@ import {
   newOffsetForLeaderTopicResult,
   offsetForLeaderEpochRequest,
   offsetForLeaderEpochResponse,
-} from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
+} from '@moldau/protocol/messages/offset-for-leader-epoch';
 
 import { forEachSeed } from '../../../test-support/scripted/scripted-broker.ts';
 import { ScriptedCluster } from '../../../test-support/scripted/scripted-cluster.ts';

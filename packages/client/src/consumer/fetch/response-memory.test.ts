@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import type { FetchRequest } from '@moldau/protocol/generated/fetch.ts';
+import type { FetchRequest } from '@moldau/protocol/messages/fetch';
 
 import { forEachSeed } from '../../../test-support/scripted/scripted-broker.ts';
 import { ScriptedCluster } from '../../../test-support/scripted/scripted-cluster.ts';

@@ -11,7 +11,7 @@ import {
   describeGroupsRequest,
   describeGroupsResponse,
   newDescribeGroupsRequest,
-} from '@moldau/protocol/generated/describe-groups.ts';
+} from '@moldau/protocol/messages/describe-groups';
 import type { Timer } from '@moldau/runtime';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { rebalanceChannel } from '../../diagnostics/channels.ts';

@@ -12,7 +12,7 @@ import {
   offsetCommitResponse,
   type OffsetCommitRequest,
   type OffsetCommitResponse,
-} from '@moldau/protocol/generated/offset-commit.ts';
+} from '@moldau/protocol/messages/offset-commit';
 import {
   newOffsetFetchResponse,
   newOffsetFetchResponseGroup,
@@ -20,7 +20,7 @@ import {
   newOffsetFetchResponseTopics,
   offsetFetchRequest,
   offsetFetchResponse,
-} from '@moldau/protocol/generated/offset-fetch.ts';
+} from '@moldau/protocol/messages/offset-fetch';
 
 import { forEachSeed } from '../../../test-support/scripted/scripted-broker.ts';
 import { ScriptedCluster } from '../../../test-support/scripted/scripted-cluster.ts';

@@ -19,7 +19,7 @@ import {
   offsetCommitRequest,
   type OffsetCommitResponse,
   offsetCommitResponse,
-} from '@moldau/protocol/generated/offset-commit.ts';
+} from '@moldau/protocol/messages/offset-commit';
 import {
   newOffsetFetchRequest,
   newOffsetFetchRequestGroup,
@@ -29,7 +29,7 @@ import {
   offsetFetchRequest,
   type OffsetFetchResponse,
   offsetFetchResponse,
-} from '@moldau/protocol/generated/offset-fetch.ts';
+} from '@moldau/protocol/messages/offset-fetch';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { commitChannel } from '../../diagnostics/channels.ts';
 import { abortedError, brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';

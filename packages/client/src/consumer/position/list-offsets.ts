@@ -9,7 +9,7 @@ import {
   newListOffsetsRequest,
   newListOffsetsTopic,
   type ListOffsetsTopic,
-} from '@moldau/protocol/generated/list-offsets.ts';
+} from '@moldau/protocol/messages/list-offsets';
 
 import type { Cluster } from '../../cluster/cluster.ts';
 import { cancellableSleep } from '../../cluster/wait.ts';

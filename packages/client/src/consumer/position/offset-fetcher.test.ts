@@ -8,7 +8,7 @@ import {
   newListOffsetsPartitionResponse,
   newListOffsetsResponse,
   newListOffsetsTopicResponse,
-} from '@moldau/protocol/generated/list-offsets.ts';
+} from '@moldau/protocol/messages/list-offsets';
 import {
   newOffsetFetchResponse,
   newOffsetFetchResponseGroup,
@@ -16,8 +16,8 @@ import {
   newOffsetFetchResponseTopics,
   offsetFetchRequest,
   offsetFetchResponse,
-} from '@moldau/protocol/generated/offset-fetch.ts';
-import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+} from '@moldau/protocol/messages/offset-fetch';
+import { SimulatedScheduler } from '@moldau/runtime/simulated';
 
 import type { Cluster } from '../../cluster/cluster.ts';
 import type { OffsetToCommit } from '../../record.ts';

@@ -14,7 +14,7 @@ import {
   newOffsetForLeaderTopic,
   offsetForLeaderEpochRequest,
   offsetForLeaderEpochResponse,
-} from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
+} from '@moldau/protocol/messages/offset-for-leader-epoch';
 import type { Timer } from '@moldau/runtime';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';

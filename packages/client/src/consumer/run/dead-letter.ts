@@ -20,7 +20,7 @@
 //
 // Invariants: a record counts as processed only after its dead letter is acknowledged.
 
-import { MAX_RECORD_HEADERS } from '@moldau/protocol/records/index.ts';
+import { MAX_RECORD_HEADERS } from '@moldau/protocol/records';
 import type { HeadersToSend, HeaderValue, RecordToSend, StoredRecord } from '../../record.ts';
 import type { RawRecord } from '../record-source.ts';
 

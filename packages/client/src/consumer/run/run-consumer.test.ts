@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { setImmediate as settled } from 'node:timers/promises';
 import { describe, test } from 'node:test';
 
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SimulatedClock } from '@moldau/runtime/simulated';
 
 import { processingChannel, type ProcessingMessage } from '../../diagnostics/channels.ts';
 import { clientError, KafkaError } from '../../errors/kafka-error.ts';

@@ -11,18 +11,24 @@
 // - The records never change once the batch has a sequence. The sequence may change if the identity allows
 //   it.
 
-import { codecId, type CodecName } from '@moldau/protocol/compression/codec.ts';
+import { codecId, type CodecName } from '@moldau/protocol/compression';
 import {
+  fieldSize,
+  headersSize,
   NO_LEADER_EPOCH,
   openBatch,
+  readRecordHeaders,
   RECORD_BATCH_OVERHEAD,
   type RecordHeader,
   TRANSACTIONAL_FLAG,
+  varintSize,
+  varlongSize,
   writeBatchHeader,
-} from '@moldau/protocol/records/index.ts';
-import { fieldSize, headersSize, writeField, writeHeaders } from '@moldau/protocol/records/record-fields.ts';
-import { readRecordHeaders } from '@moldau/protocol/records/record-headers.ts';
-import { varintSize, varlongSize, writeVarint, writeVarlong } from '@moldau/protocol/records/varint.ts';
+  writeField,
+  writeHeaders,
+  writeVarint,
+  writeVarlong,
+} from '@moldau/protocol/records';
 import type { KafkaError } from '../../errors/kafka-error.ts';
 import type { StoredRecord } from '../../record.ts';
 import type { IdAndEpoch } from '../producer-identity.ts';

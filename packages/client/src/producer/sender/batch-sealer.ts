@@ -6,9 +6,8 @@
 //
 // Invariants: a batch's memory is released exactly once, and never while a compressor reads it.
 
-import type { CodecName } from '@moldau/protocol/compression/codec.ts';
-import { compress, compressAsync } from '@moldau/protocol/compression/compression.ts';
-import { RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records/index.ts';
+import { type CodecName, compress, compressAsync } from '@moldau/protocol/compression';
+import { RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
 
 import type { BufferPool } from '../batch/buffer-pool.ts';
 import type { ProducerBatch } from '../batch/producer-batch.ts';

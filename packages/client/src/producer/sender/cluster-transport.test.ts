@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
 import { ErrorCode, isZeroUuid } from '@moldau/protocol';
-import { newInitProducerIdResponse } from '@moldau/protocol/generated/init-producer-id.ts';
+import { newInitProducerIdResponse } from '@moldau/protocol/messages/init-producer-id';
 import {
   newLeaderIdAndEpoch,
   newNodeEndpoint,
@@ -13,9 +13,8 @@ import {
   newTopicProduceResponse,
   type ProduceRequest,
   type ProduceResponse,
-} from '@moldau/protocol/generated/produce.ts';
-import { batchCodecId } from '@moldau/protocol/records/index.ts';
-import { concatRecords } from '@moldau/protocol/records/record-buffers.ts';
+} from '@moldau/protocol/messages/produce';
+import { batchCodecId, concatRecords } from '@moldau/protocol/records';
 
 import type { OpenCluster } from '../../cluster/open-cluster.ts';
 import { forEachSeed, type Simulation } from '../../../test-support/scripted/scripted-broker.ts';

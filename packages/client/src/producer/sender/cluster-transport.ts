@@ -14,7 +14,7 @@ import {
   type ProduceResponse,
   produceResponse,
   type TopicProduceData,
-} from '@moldau/protocol/generated/produce.ts';
+} from '@moldau/protocol/messages/produce';
 
 import type { BrokerResponse, Cluster } from '../../cluster/cluster.ts';
 import { clientError, KafkaError } from '../../errors/kafka-error.ts';

@@ -7,7 +7,7 @@ import {
   newProduceResponse,
   newTopicProduceResponse,
   type ProduceRequest,
-} from '@moldau/protocol/generated/produce.ts';
+} from '@moldau/protocol/messages/produce';
 import type { Cluster } from '../../cluster/cluster.ts';
 import { noIdentity } from '../producer-identity.ts';
 import { resolveProducerConfig } from '../producer-options.ts';

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { SeededRandom } from '@moldau/runtime/simulated';
 import fc from 'fast-check';
 
 import type { Fault } from '../../../test-support/producer/model-broker.ts';

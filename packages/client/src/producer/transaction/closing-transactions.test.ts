@@ -5,7 +5,7 @@ import { getEventListeners } from 'node:events';
 import { describe, it } from 'node:test';
 
 import { ErrorCode } from '@moldau/protocol';
-import { endTxnRequest, endTxnResponse, newEndTxnResponse } from '@moldau/protocol/generated/end-txn.ts';
+import { endTxnRequest, endTxnResponse, newEndTxnResponse } from '@moldau/protocol/messages/end-txn';
 
 import type { OpenCluster } from '../../cluster/open-cluster.ts';
 import { KafkaError } from '../../errors/kafka-error.ts';

@@ -11,14 +11,14 @@ import {
   newAddPartitionsToTxnPartitionResult,
   newAddPartitionsToTxnResponse,
   newAddPartitionsToTxnTopicResult,
-} from '@moldau/protocol/generated/add-partitions-to-txn.ts';
-import { endTxnRequest, endTxnResponse, newEndTxnResponse } from '@moldau/protocol/generated/end-txn.ts';
-import { newInitProducerIdResponse } from '@moldau/protocol/generated/init-producer-id.ts';
+} from '@moldau/protocol/messages/add-partitions-to-txn';
+import { endTxnRequest, endTxnResponse, newEndTxnResponse } from '@moldau/protocol/messages/end-txn';
+import { newInitProducerIdResponse } from '@moldau/protocol/messages/init-producer-id';
 import {
   newPartitionProduceResponse,
   newProduceResponse,
   newTopicProduceResponse,
-} from '@moldau/protocol/generated/produce.ts';
+} from '@moldau/protocol/messages/produce';
 
 import type { OpenCluster } from '../../cluster/open-cluster.ts';
 import { forEachSeed, type Simulation } from '../../../test-support/scripted/scripted-broker.ts';

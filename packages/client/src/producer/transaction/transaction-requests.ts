@@ -13,19 +13,19 @@ import {
   addOffsetsToTxnRequest,
   addOffsetsToTxnResponse,
   newAddOffsetsToTxnRequest,
-} from '@moldau/protocol/generated/add-offsets-to-txn.ts';
+} from '@moldau/protocol/messages/add-offsets-to-txn';
 import {
   addPartitionsToTxnRequest,
   addPartitionsToTxnResponse,
   newAddPartitionsToTxnRequest,
   newAddPartitionsToTxnTopic,
-} from '@moldau/protocol/generated/add-partitions-to-txn.ts';
-import { endTxnRequest, endTxnResponse, newEndTxnRequest } from '@moldau/protocol/generated/end-txn.ts';
+} from '@moldau/protocol/messages/add-partitions-to-txn';
+import { endTxnRequest, endTxnResponse, newEndTxnRequest } from '@moldau/protocol/messages/end-txn';
 import {
   initProducerIdRequest,
   initProducerIdResponse,
   newInitProducerIdRequest,
-} from '@moldau/protocol/generated/init-producer-id.ts';
+} from '@moldau/protocol/messages/init-producer-id';
 import {
   newTxnOffsetCommitRequest,
   newTxnOffsetCommitRequestPartition,
@@ -34,7 +34,7 @@ import {
   type TxnOffsetCommitRequest,
   txnOffsetCommitResponse,
   type TxnOffsetCommitResponse,
-} from '@moldau/protocol/generated/txn-offset-commit.ts';
+} from '@moldau/protocol/messages/txn-offset-commit';
 import type { Cluster, CoordinatorType } from '../../cluster/cluster.ts';
 import type { OffsetToCommit, TopicPartition } from '../../record.ts';
 import type { IdAndEpoch } from '../producer-identity.ts';

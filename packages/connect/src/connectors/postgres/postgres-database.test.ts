@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { after, test } from 'node:test';
-import { testDatabase } from '@moldau/broker/test-support/test-database.ts';
+import { testDatabase } from '@moldau/broker/test-support/database';
 import { RetriableError } from '../../connector.ts';
 import { parseConnectionUrl } from './connection-url.ts';
 import { PostgresDatabase } from './postgres-database.ts';

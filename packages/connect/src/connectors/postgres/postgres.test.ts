@@ -1,7 +1,7 @@
 // Tests the PostgreSQL sinks against a real server.
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
-import { testDatabase } from '@moldau/broker/test-support/test-database.ts';
+import { testDatabase } from '@moldau/broker/test-support/database';
 import { Client } from 'pg';
 import {
   ConnectorFailure,

@@ -11,9 +11,9 @@
 import { constants } from 'node:fs';
 import { open, realpath, stat } from 'node:fs/promises';
 import { matchesGlob } from 'node:path/posix';
-import { isAllowedPath } from '@moldau/primitives/allowed-paths.ts';
+import { isAllowedPath } from '@moldau/primitives/config';
 import type { Disk, DiskFile } from '@moldau/runtime';
-import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
+import { NodeDisk } from '@moldau/runtime/node/files';
 
 export type LogFile = Pick<DiskFile, 'read' | 'size' | 'close'>;
 

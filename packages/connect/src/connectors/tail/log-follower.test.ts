@@ -1,8 +1,7 @@
 // Tests every kind of log rotation on a simulated disk, with and without a restart during the rotation.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
+import { SimulatedClock, SimulatedDisk } from '@moldau/runtime/simulated';
 import type { SourceOffsets, SourceOffset } from '../../source/source-offsets.ts';
 import { LogFollower } from './log-follower.ts';
 import { createConnectorLogger, formatLogEvent } from '../../connector-log.ts';

@@ -3,7 +3,7 @@
 // Invariants: a line that cannot be parsed or stored follows `errors.tolerance`. It is never retried forever.
 
 import { dirname, resolve } from 'node:path';
-import { canonicalPath } from '@moldau/primitives/allowed-paths.ts';
+import { canonicalPath } from '@moldau/primitives/config';
 import { boolean, integer, list, oneOf, readablePath } from '../../config/config-def.ts';
 import { ConnectorFailure, defineSource, type SourceContext, type SourceRecord } from '../../connector.ts';
 import { asSentence, errorMessage } from '../../sink/retry.ts';

@@ -7,8 +7,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { SeededRandom, SimulatedClock } from '@moldau/runtime/simulated';
 import fc from 'fast-check';
 import { MemoryCoordinatorLog } from '../../../../test-support/coordinator/memory-coordinator-log.ts';
 import { CoordinatorRuntime } from '../../runtime/coordinator-runtime.ts';

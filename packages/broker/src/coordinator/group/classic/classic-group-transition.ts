@@ -1,7 +1,7 @@
 // Builds one decision about a classic group. The protocol functions update a working copy of the group and
 // collect records, replies and session starts. The coordinator's state changes only when the decision is
 // executed.
-import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
+import type { ErrorName } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../../runtime/coordinator-log.ts';
 import type { DecisionContext, Reply, ReplyId } from '../../runtime/coordinator-runtime.ts';
 import type { GroupCoordinatorConfig } from '../group-coordinator-config.ts';

@@ -1,27 +1,27 @@
 // Handles JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Converts between wire versions and internal types,
 // and routes each request to the logic for its group type.
-import { ErrorCode, type ErrorName } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, type ErrorName } from '@moldau/protocol';
 import {
   type HeartbeatRequest as HeartbeatMessage,
   type HeartbeatResponse,
   newHeartbeatResponse,
-} from '@moldau/protocol/generated/heartbeat.ts';
+} from '@moldau/protocol/messages/heartbeat';
 import {
   type JoinGroupRequest,
   type JoinGroupResponse,
   newJoinGroupResponse,
-} from '@moldau/protocol/generated/join-group.ts';
+} from '@moldau/protocol/messages/join-group';
 import {
   type LeaveGroupRequest,
   type LeaveGroupResponse,
   newLeaveGroupResponse,
   newMemberResponse,
-} from '@moldau/protocol/generated/leave-group.ts';
+} from '@moldau/protocol/messages/leave-group';
 import {
   newSyncGroupResponse,
   type SyncGroupRequest,
   type SyncGroupResponse,
-} from '@moldau/protocol/generated/sync-group.ts';
+} from '@moldau/protocol/messages/sync-group';
 import { toKafkaError } from '../../runtime/coordinator-error.ts';
 import { type DecisionContext, respondWith } from '../../runtime/coordinator-runtime.ts';
 import {

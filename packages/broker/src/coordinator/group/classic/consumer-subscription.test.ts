@@ -4,8 +4,8 @@ import fc from 'fast-check';
 import {
   consumerProtocolSubscription,
   newConsumerProtocolSubscription,
-} from '@moldau/protocol/generated/records/consumer-protocol-subscription.ts';
-import { Writer } from '@moldau/protocol/writer.ts';
+} from '@moldau/protocol/messages/records/consumer-protocol-subscription';
+import { Writer } from '@moldau/protocol';
 import { parseSubscribedTopics } from './classic-group.ts';
 
 void test('parses the topics of every subscription version, including future ones', () => {

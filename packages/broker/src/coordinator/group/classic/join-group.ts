@@ -8,7 +8,7 @@
 // - A member ID: a pending ID becomes a member, and an existing member rejoins.
 //
 // The response is sent immediately if no rebalance is needed, and otherwise when the join phase ends.
-import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
+import type { ErrorName } from '@moldau/protocol';
 import type { Random } from '@moldau/runtime';
 import { protocolBytes } from '../member-memory.ts';
 import type { ClassicGroupTransition } from './classic-group-transition.ts';

@@ -2,7 +2,7 @@
 //
 // The leader's SyncGroup supplies all assignments and makes the group Stable. The generation is then stored,
 // and the members receive their assignments once the record is durable.
-import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
+import type { ErrorName } from '@moldau/protocol';
 import type { ClassicGroupTransition, SyncGroupResult } from './classic-group-transition.ts';
 import { type ClassicGroup, findMember, isLeader, NO_ASSIGNMENT } from './classic-group.ts';
 import { removeAndRebalance } from './rebalance.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { SeededRandom } from '@moldau/runtime/simulated';
 import type { DecisionContext } from '../../runtime/coordinator-runtime.ts';
 import { UndoLog } from '../../runtime/undo-log.ts';
 import { DEFAULT_GROUP_COORDINATOR_CONFIG } from '../group-coordinator-config.ts';

@@ -5,9 +5,8 @@ import { test } from 'node:test';
 import {
   type ConsumerGroupHeartbeatRequest,
   newConsumerGroupHeartbeatRequest,
-} from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/consumer-group-heartbeat';
+import { ErrorCode, uuidFromString, uuidToString } from '@moldau/protocol';
 import fc from 'fast-check';
 import { GroupCoordinatorFixture } from '../../../../test-support/coordinator/group/group-coordinator-fixture.ts';
 import { DEFAULT_CONSUMER_COORDINATOR_CONFIG } from '../group-coordinator-config.ts';

@@ -9,45 +9,43 @@
 //   7      group, member   ConsumerGroupTargetAssignmentMemberValue      target assignment
 //   8      group, member   ConsumerGroupCurrentMemberAssignmentValue     current assignment
 //   16     group, regex    ConsumerGroupRegularExpressionValue           matching topics
-import type { Codec } from '@moldau/protocol/codec.ts';
+import { type Codec, Reader, uuidFromString, uuidToString } from '@moldau/protocol';
 import {
   consumerGroupCurrentMemberAssignmentKey,
   consumerGroupCurrentMemberAssignmentType,
   consumerGroupCurrentMemberAssignmentValue,
   newTopicPartitions,
   type TopicPartitions,
-} from '@moldau/protocol/generated/records/consumer-group-current-member-assignment.ts';
+} from '@moldau/protocol/messages/records/consumer-group-current-member-assignment';
 import {
   consumerGroupMemberMetadataKey,
   consumerGroupMemberMetadataType,
   consumerGroupMemberMetadataValue,
-} from '@moldau/protocol/generated/records/consumer-group-member-metadata.ts';
+} from '@moldau/protocol/messages/records/consumer-group-member-metadata';
 import {
   consumerGroupMetadataKey,
   consumerGroupMetadataType,
   consumerGroupMetadataValue,
-} from '@moldau/protocol/generated/records/consumer-group-metadata.ts';
+} from '@moldau/protocol/messages/records/consumer-group-metadata';
 import {
   consumerGroupPartitionMetadataKey,
   consumerGroupPartitionMetadataType,
-} from '@moldau/protocol/generated/records/consumer-group-partition-metadata.ts';
+} from '@moldau/protocol/messages/records/consumer-group-partition-metadata';
 import {
   consumerGroupRegularExpressionKey,
   consumerGroupRegularExpressionType,
   consumerGroupRegularExpressionValue,
-} from '@moldau/protocol/generated/records/consumer-group-regular-expression.ts';
+} from '@moldau/protocol/messages/records/consumer-group-regular-expression';
 import {
   consumerGroupTargetAssignmentMemberKey,
   consumerGroupTargetAssignmentMemberType,
   consumerGroupTargetAssignmentMemberValue,
-} from '@moldau/protocol/generated/records/consumer-group-target-assignment-member.ts';
+} from '@moldau/protocol/messages/records/consumer-group-target-assignment-member';
 import {
   consumerGroupTargetAssignmentMetadataKey,
   consumerGroupTargetAssignmentMetadataType,
   consumerGroupTargetAssignmentMetadataValue,
-} from '@moldau/protocol/generated/records/consumer-group-target-assignment-metadata.ts';
-import { Reader } from '@moldau/protocol/reader.ts';
-import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/records/consumer-group-target-assignment-metadata';
 import type { CoordinatorRecord } from '../../runtime/coordinator-log.ts';
 import type { OwnedPartitions, TargetPartitions } from '../member-partitions.ts';
 import { decodeValue, encode } from '../../runtime/record-codec.ts';

@@ -9,15 +9,14 @@ import {
   newDescribedGroup,
   newMember,
   type TopicPartitions,
-} from '@moldau/protocol/generated/consumer-group-describe.ts';
+} from '@moldau/protocol/messages/consumer-group-describe';
 import {
   type ConsumerGroupHeartbeatRequest,
   type ConsumerGroupHeartbeatResponse,
   newAssignment,
   newConsumerGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/consumer-group-heartbeat';
+import { ErrorCode, uuidFromString, uuidToString } from '@moldau/protocol';
 import { toKafkaError } from '../../runtime/coordinator-error.ts';
 import type { ClientContext } from '../classic/classic-requests.ts';
 import { newUuid } from '../classic/join-group.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { newConsumerGroupHeartbeatRequest } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
-import { errorName } from '@moldau/protocol/generated/errors.ts';
-import { newSyncGroupRequest } from '@moldau/protocol/generated/sync-group.ts';
+import { newConsumerGroupHeartbeatRequest } from '@moldau/protocol/messages/consumer-group-heartbeat';
+import { errorName } from '@moldau/protocol';
+import { newSyncGroupRequest } from '@moldau/protocol/messages/sync-group';
 import { GroupCoordinatorFixture } from '../../../../test-support/coordinator/group/group-coordinator-fixture.ts';
 import { readAssignment } from './online-migration.ts';
 

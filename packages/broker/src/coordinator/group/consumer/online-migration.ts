@@ -9,18 +9,15 @@
 //   Heartbeat     returns REBALANCE_IN_PROGRESS while another reconciliation step is due
 //
 // A member that does not join or sync in time is removed, as on session expiry.
-import type { Codec } from '@moldau/protocol/codec.ts';
-import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
+import { type Codec, DecodeError, type ErrorName, Reader } from '@moldau/protocol';
 import {
   consumerProtocolAssignment,
   type ConsumerProtocolAssignment,
-} from '@moldau/protocol/generated/records/consumer-protocol-assignment.ts';
+} from '@moldau/protocol/messages/records/consumer-protocol-assignment';
 import {
   consumerProtocolSubscription,
   type ConsumerProtocolSubscription,
-} from '@moldau/protocol/generated/records/consumer-protocol-subscription.ts';
-import { DecodeError } from '@moldau/protocol/protocol-error.ts';
-import { Reader } from '@moldau/protocol/reader.ts';
+} from '@moldau/protocol/messages/records/consumer-protocol-subscription';
 import type { Reply } from '../../runtime/coordinator-runtime.ts';
 import {
   ClassicGroupTransition,

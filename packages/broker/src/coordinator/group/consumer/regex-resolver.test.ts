@@ -5,9 +5,8 @@ import {
   type ConsumerGroupHeartbeatRequest,
   type ConsumerGroupHeartbeatResponse,
   newConsumerGroupHeartbeatRequest,
-} from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
-import { errorName } from '@moldau/protocol/generated/errors.ts';
-import { uuidToString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/consumer-group-heartbeat';
+import { errorName, uuidToString } from '@moldau/protocol';
 import { GroupCoordinatorFixture } from '../../../../test-support/coordinator/group/group-coordinator-fixture.ts';
 
 async function heartbeat(

@@ -8,7 +8,7 @@
 // Kafka responds first and resolves later, which costs the member another heartbeat. Moldau does that only if
 // the member also subscribes to topics by name, because clients expect those to be assigned first.
 import type { Clock } from '@moldau/runtime';
-import type { ConsumerGroupHeartbeatRequest } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
+import type { ConsumerGroupHeartbeatRequest } from '@moldau/protocol/messages/consumer-group-heartbeat';
 import { compileBoundedPattern } from '../../../resources/bounded-pattern.ts';
 import type { TopicCatalog } from '../topic-catalog.ts';
 import type { GroupMetadataManager } from '../group-metadata-manager.ts';

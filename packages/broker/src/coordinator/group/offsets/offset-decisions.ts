@@ -2,7 +2,7 @@
 //
 // A member may commit only in its current generation. A commit with generation -1, from an administrator or a
 // consumer with manual assignment, is allowed only while the group is empty.
-import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
+import type { ErrorName } from '@moldau/protocol';
 import type { CoordinatorRecord, TransactionalProducer } from '../../runtime/coordinator-log.ts';
 import { type DecisionContext, respondWith } from '../../runtime/coordinator-runtime.ts';
 import type { SessionStart } from '../classic/classic-group-transition.ts';

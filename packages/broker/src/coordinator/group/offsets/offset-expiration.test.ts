@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { SeededRandom } from '@moldau/runtime/simulated';
 import { UndoLog } from '../../runtime/undo-log.ts';
 import { type ClassicGroup, emptyGroup } from '../classic/classic-group.ts';
 import { PackedNames } from '../classic/packed-names.ts';

@@ -2,7 +2,7 @@
 //
 // A commit with an older member epoch is valid if the member has owned the partition since that epoch. The
 // member may not have received the new epoch yet.
-import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
+import type { ErrorName } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../../runtime/coordinator-log.ts';
 import type { ConsumerGroup } from '../consumer/consumer-group.ts';
 import { consumerGroupTombstones } from '../consumer/consumer-records.ts';

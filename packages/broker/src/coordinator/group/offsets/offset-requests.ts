@@ -1,18 +1,25 @@
 // Handles OffsetCommit, OffsetFetch and OffsetDelete. Converts between wire versions and internal types, and
 // resolves topic IDs to names.
-import { ErrorCode, type ErrorName } from '@moldau/protocol/generated/errors.ts';
+import {
+  ErrorCode,
+  type ErrorName,
+  isZeroUuid,
+  uuidFromString,
+  uuidToString,
+  ZERO_UUID,
+} from '@moldau/protocol';
 import {
   newOffsetCommitResponse,
   type OffsetCommitRequest,
   type OffsetCommitResponse,
   type OffsetCommitResponseTopic,
-} from '@moldau/protocol/generated/offset-commit.ts';
+} from '@moldau/protocol/messages/offset-commit';
 import {
   newOffsetDeleteResponse,
   type OffsetDeleteRequest,
   type OffsetDeleteResponse,
   type OffsetDeleteResponseTopic,
-} from '@moldau/protocol/generated/offset-delete.ts';
+} from '@moldau/protocol/messages/offset-delete';
 import {
   newOffsetFetchResponse,
   newOffsetFetchResponseGroup,
@@ -22,8 +29,7 @@ import {
   type OffsetFetchResponse,
   type OffsetFetchResponseGroup,
   type OffsetFetchResponseTopics,
-} from '@moldau/protocol/generated/offset-fetch.ts';
-import { isZeroUuid, uuidFromString, uuidToString, ZERO_UUID } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/offset-fetch';
 import { toKafkaError } from '../../runtime/coordinator-error.ts';
 import { respondWith } from '../../runtime/coordinator-runtime.ts';
 import type { ClientContext } from '../classic/classic-requests.ts';

@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
-import { newOffsetFetchRequest } from '@moldau/protocol/generated/offset-fetch.ts';
-import { newTxnOffsetCommitRequest } from '@moldau/protocol/generated/txn-offset-commit.ts';
-import { ZERO_UUID } from '@moldau/protocol/uuid.ts';
+import { ErrorCode, errorName, ZERO_UUID } from '@moldau/protocol';
+import { newOffsetFetchRequest } from '@moldau/protocol/messages/offset-fetch';
+import { newTxnOffsetCommitRequest } from '@moldau/protocol/messages/txn-offset-commit';
 import type { TransactionMarker } from '../../../partition/transaction-marker.ts';
 import { CoordinatorAppendError } from '../../runtime/coordinator-error.ts';
 import type { TransactionalProducer } from '../../runtime/coordinator-log.ts';

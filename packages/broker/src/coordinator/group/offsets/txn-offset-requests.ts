@@ -7,13 +7,12 @@
 //
 // Invariant: offsets are appended only if the transaction coordinator has this partition in the transaction.
 // Otherwise no marker would ever end the transaction.
-import { ErrorCode, errorName, type ErrorName } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, errorName, type ErrorName, uuidToString } from '@moldau/protocol';
 import {
   newTxnOffsetCommitResponse,
   type TxnOffsetCommitRequest,
   type TxnOffsetCommitResponse,
-} from '@moldau/protocol/generated/txn-offset-commit.ts';
-import { uuidToString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/txn-offset-commit';
 import { GROUP_METADATA_TOPIC } from '../../../config/internal-topics.ts';
 import type { TransactionMarker } from '../../../partition/transaction-marker.ts';
 import { CoordinatorError, findAppendErrorCode, toKafkaError } from '../../runtime/coordinator-error.ts';

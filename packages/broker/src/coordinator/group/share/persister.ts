@@ -1,6 +1,6 @@
 // The interface through which the group coordinator initializes, deletes and reads share partition state. It
 // corresponds to Kafka's Persister.
-import type { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import type { ErrorCode } from '@moldau/protocol';
 import type { SharePartitionId } from '../../share/share-records.ts';
 
 export interface InitializeStateRequest extends SharePartitionId {

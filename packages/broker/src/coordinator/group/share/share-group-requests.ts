@@ -7,12 +7,12 @@ import {
   type AlterShareGroupOffsetsRequest,
   type AlterShareGroupOffsetsResponse,
   newAlterShareGroupOffsetsResponse,
-} from '@moldau/protocol/generated/alter-share-group-offsets.ts';
+} from '@moldau/protocol/messages/alter-share-group-offsets';
 import {
   type DeleteShareGroupOffsetsRequest,
   type DeleteShareGroupOffsetsResponse,
   newDeleteShareGroupOffsetsResponse,
-} from '@moldau/protocol/generated/delete-share-group-offsets.ts';
+} from '@moldau/protocol/messages/delete-share-group-offsets';
 import {
   type DescribeShareGroupOffsetsRequest,
   type DescribeShareGroupOffsetsRequestGroup,
@@ -22,8 +22,8 @@ import {
   newDescribeShareGroupOffsetsResponse,
   newDescribeShareGroupOffsetsResponseGroup,
   newDescribeShareGroupOffsetsResponsePartition,
-} from '@moldau/protocol/generated/describe-share-group-offsets.ts';
-import { ErrorCode, type ErrorName } from '@moldau/protocol/generated/errors.ts';
+} from '@moldau/protocol/messages/describe-share-group-offsets';
+import { ErrorCode, type ErrorName, uuidFromString, ZERO_UUID } from '@moldau/protocol';
 import {
   type DescribedGroup,
   newDescribedGroup,
@@ -31,14 +31,13 @@ import {
   newShareGroupDescribeResponse,
   type ShareGroupDescribeRequest,
   type ShareGroupDescribeResponse,
-} from '@moldau/protocol/generated/share-group-describe.ts';
+} from '@moldau/protocol/messages/share-group-describe';
 import {
   newAssignment,
   newShareGroupHeartbeatResponse,
   type ShareGroupHeartbeatRequest,
   type ShareGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/share-group-heartbeat.ts';
-import { uuidFromString, ZERO_UUID } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/share-group-heartbeat';
 import { toKafkaError } from '../../runtime/coordinator-error.ts';
 import { respondWith } from '../../runtime/coordinator-runtime.ts';
 import type { ClientContext } from '../classic/classic-requests.ts';

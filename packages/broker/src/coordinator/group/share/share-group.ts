@@ -11,38 +11,38 @@ import {
   shareGroupCurrentMemberAssignmentKey,
   shareGroupCurrentMemberAssignmentType,
   shareGroupCurrentMemberAssignmentValue,
-} from '@moldau/protocol/generated/records/share-group-current-member-assignment.ts';
+} from '@moldau/protocol/messages/records/share-group-current-member-assignment';
 import {
   newShareGroupMemberMetadataValue,
   shareGroupMemberMetadataKey,
   shareGroupMemberMetadataType,
   shareGroupMemberMetadataValue,
-} from '@moldau/protocol/generated/records/share-group-member-metadata.ts';
+} from '@moldau/protocol/messages/records/share-group-member-metadata';
 import {
   newShareGroupMetadataValue,
   shareGroupMetadataKey,
   shareGroupMetadataType,
   shareGroupMetadataValue,
-} from '@moldau/protocol/generated/records/share-group-metadata.ts';
+} from '@moldau/protocol/messages/records/share-group-metadata';
 import {
   newShareGroupStatePartitionMetadataValue,
   shareGroupStatePartitionMetadataKey,
   shareGroupStatePartitionMetadataType,
   shareGroupStatePartitionMetadataValue,
   type TopicPartitionsInfo,
-} from '@moldau/protocol/generated/records/share-group-state-partition-metadata.ts';
+} from '@moldau/protocol/messages/records/share-group-state-partition-metadata';
 import {
   newShareGroupTargetAssignmentMemberValue,
   shareGroupTargetAssignmentMemberKey,
   shareGroupTargetAssignmentMemberType,
   shareGroupTargetAssignmentMemberValue,
-} from '@moldau/protocol/generated/records/share-group-target-assignment-member.ts';
+} from '@moldau/protocol/messages/records/share-group-target-assignment-member';
 import {
   shareGroupTargetAssignmentMetadataKey,
   shareGroupTargetAssignmentMetadataType,
   shareGroupTargetAssignmentMetadataValue,
-} from '@moldau/protocol/generated/records/share-group-target-assignment-metadata.ts';
-import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
+} from '@moldau/protocol/messages/records/share-group-target-assignment-metadata';
+import { uuidFromString, uuidToString } from '@moldau/protocol';
 import type { UndoLog } from '../../runtime/undo-log.ts';
 import { partitionBytes } from '../consumer/consumer-member.ts';
 import { textBytes } from '../member-memory.ts';

@@ -6,7 +6,7 @@ import {
   newSubtopology,
   newTopicInfo,
   type Subtopology,
-} from '@moldau/protocol/generated/records/streams-group-topology.ts';
+} from '@moldau/protocol/messages/records/streams-group-topology';
 import type { TopicCatalog } from '../topic-catalog.ts';
 import { configureTopology } from './configured-topology.ts';
 

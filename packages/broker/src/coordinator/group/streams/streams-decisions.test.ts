@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { newSubtopology } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
+import { newSubtopology } from '@moldau/protocol/messages/streams-group-heartbeat';
 import { listEndpointTasks } from './streams-decisions.ts';
 import { newStreamsGroup, newStreamsMember, taskKey } from './streams-group.ts';
 

@@ -6,36 +6,36 @@ import {
   streamsGroupCurrentMemberAssignmentType,
   streamsGroupCurrentMemberAssignmentValue,
   type TaskIds,
-} from '@moldau/protocol/generated/records/streams-group-current-member-assignment.ts';
+} from '@moldau/protocol/messages/records/streams-group-current-member-assignment';
 import {
   newStreamsGroupMemberMetadataValue,
   streamsGroupMemberMetadataKey,
   streamsGroupMemberMetadataType,
   streamsGroupMemberMetadataValue,
-} from '@moldau/protocol/generated/records/streams-group-member-metadata.ts';
+} from '@moldau/protocol/messages/records/streams-group-member-metadata';
 import {
   newStreamsGroupMetadataValue,
   streamsGroupMetadataKey,
   streamsGroupMetadataType,
   streamsGroupMetadataValue,
-} from '@moldau/protocol/generated/records/streams-group-metadata.ts';
+} from '@moldau/protocol/messages/records/streams-group-metadata';
 import {
   newStreamsGroupTargetAssignmentMemberValue,
   streamsGroupTargetAssignmentMemberKey,
   streamsGroupTargetAssignmentMemberType,
   streamsGroupTargetAssignmentMemberValue,
-} from '@moldau/protocol/generated/records/streams-group-target-assignment-member.ts';
+} from '@moldau/protocol/messages/records/streams-group-target-assignment-member';
 import {
   streamsGroupTargetAssignmentMetadataKey,
   streamsGroupTargetAssignmentMetadataType,
   streamsGroupTargetAssignmentMetadataValue,
-} from '@moldau/protocol/generated/records/streams-group-target-assignment-metadata.ts';
+} from '@moldau/protocol/messages/records/streams-group-target-assignment-metadata';
 import {
   newStreamsGroupTopologyValue,
   streamsGroupTopologyKey,
   streamsGroupTopologyType,
   streamsGroupTopologyValue,
-} from '@moldau/protocol/generated/records/streams-group-topology.ts';
+} from '@moldau/protocol/messages/records/streams-group-topology';
 import type { StreamsGroupConfig } from '../../../config/definitions/group-configs.ts';
 import type { UndoLog } from '../../runtime/undo-log.ts';
 import { type MemberState, partitionBytes } from '../consumer/consumer-member.ts';

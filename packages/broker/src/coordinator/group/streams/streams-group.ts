@@ -14,8 +14,8 @@
 // Invariants:
 // - A task is active in at most one process.
 // - No process has the same task in two roles.
-import type { StreamsGroupTopologyValue } from '@moldau/protocol/generated/records/streams-group-topology.ts';
-import type { TopologyDescription } from '@moldau/protocol/generated/streams-group-describe.ts';
+import type { StreamsGroupTopologyValue } from '@moldau/protocol/messages/records/streams-group-topology';
+import type { TopologyDescription } from '@moldau/protocol/messages/streams-group-describe';
 import { type CurrentAssignment, isReconciledTo } from '../consumer/consumer-member.ts';
 import { NO_PARTITIONS, type OwnedPartitions, type TargetPartitions } from '../member-partitions.ts';
 import { type ModernGroup, NEW_MODERN_GROUP } from '../modern-group.ts';

@@ -4,7 +4,7 @@ import {
   newStreamsGroupHeartbeatRequest,
   newSubtopology,
   newTopology,
-} from '@moldau/protocol/generated/streams-group-heartbeat.ts';
+} from '@moldau/protocol/messages/streams-group-heartbeat';
 import { validateStreamsHeartbeat } from './streams-requests.ts';
 
 function joinWith(topics: number): string | undefined {

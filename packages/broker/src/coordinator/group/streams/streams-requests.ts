@@ -1,5 +1,5 @@
 // Handles StreamsGroupHeartbeat and StreamsGroupDescribe. Converts between wire and internal types.
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode } from '@moldau/protocol';
 import {
   type DescribedGroup,
   type Member,
@@ -10,17 +10,17 @@ import {
   type StreamsGroupDescribeResponse,
   type TopicInfo,
   type Topology as DescribedTopology,
-} from '@moldau/protocol/generated/streams-group-describe.ts';
+} from '@moldau/protocol/messages/streams-group-describe';
 import {
   newStreamsGroupHeartbeatResponse,
   type StreamsGroupHeartbeatRequest,
   type StreamsGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/streams-group-heartbeat.ts';
+} from '@moldau/protocol/messages/streams-group-heartbeat';
 import {
   newStreamsGroupTopologyDescriptionUpdateResponse,
   type StreamsGroupTopologyDescriptionUpdateRequest,
   type StreamsGroupTopologyDescriptionUpdateResponse,
-} from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
+} from '@moldau/protocol/messages/streams-group-topology-description-update';
 import { INTERNAL_TOPICS } from '../../../config/internal-topics.ts';
 import { STICKY_ASSIGNOR } from '../../../config/definitions/group-configs.ts';
 import { validateTopicName } from '../../../metadata/image/topic-name.ts';

@@ -11,8 +11,8 @@ import type {
   DescribedGroup,
   TopologyDescription,
   TopologyDescriptionNode,
-} from '@moldau/protocol/generated/streams-group-describe.ts';
-import type { StreamsGroupTopologyDescriptionUpdateRequest as UpdateRequest } from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
+} from '@moldau/protocol/messages/streams-group-describe';
+import type { StreamsGroupTopologyDescriptionUpdateRequest as UpdateRequest } from '@moldau/protocol/messages/streams-group-topology-description-update';
 import { type DecisionContext, respondWith } from '../../runtime/coordinator-runtime.ts';
 import type { GroupDecision, GroupStateView } from '../group-decision.ts';
 import { groupError, type GroupError, isGroupError, unknownMemberError } from '../group-error.ts';

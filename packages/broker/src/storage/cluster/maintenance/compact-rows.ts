@@ -13,7 +13,7 @@
 // - Consumers never receive aborted records without the matching aborted-transaction entry. Cached copies of
 //   replaced rows are therefore dropped.
 import assert from 'node:assert';
-import { batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
+import { batchSizeInBytes } from '@moldau/protocol/records';
 import type { Clock, ObjectStore } from '@moldau/runtime';
 import { BatchCleaner, TransactionOutcomes } from '../../compaction/batch-cleaner.ts';
 import { type FilterRules, ScratchBuffer } from '../../compaction/batch-filter.ts';

@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import type { Clock } from '@moldau/runtime';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
-import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
+import { SeededRandom, SimulatedObjectStore } from '@moldau/runtime/simulated';
 import {
   SimulatedMaintenance,
   SimulatedSequencer,

@@ -13,7 +13,7 @@
 // - Memory use is limited to one merge: `mergedMaxBytes` plus the gaps read between rows.
 // - Every batch is verified before its source row is deleted.
 import { forEachConcurrent } from '@moldau/primitives';
-import { batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
+import { batchSizeInBytes } from '@moldau/protocol/records';
 import { type Clock, type ObjectStore, ObjectStoreError, type Timer } from '@moldau/runtime';
 import { Throttler } from '../../compaction/throttler.ts';
 import { LogError, type StorageLogger } from '../../partition-log.ts';

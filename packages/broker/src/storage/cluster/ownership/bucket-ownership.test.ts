@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ObjectStore } from '@moldau/runtime';
-import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
-import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import { SimulatedObjectStore, SimulatedScheduler } from '@moldau/runtime/simulated';
 import { TOPIC_ID } from '../../../../test-support/storage/log-fixture.ts';
 import { BucketOwnership } from './bucket-ownership.ts';
 import { assessTakeover, claimBucket } from './claim-bucket.ts';

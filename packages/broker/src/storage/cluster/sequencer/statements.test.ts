@@ -1,7 +1,7 @@
 // Journal statements must take linear time, even if PostgreSQL's statistics say that the journal is empty.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
+import { NodeClock } from '@moldau/runtime/node';
 
 import type { SqlValue } from '../../postgres/database.ts';
 import { migrate } from '../../postgres/migrate.ts';

@@ -13,7 +13,7 @@
 // - Memory use is the key map, a few blocks and one batch.
 // - The log can be read, appended to, truncated from the start and closed during compaction.
 // - Output that is not swapped in leaves the log unchanged.
-import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@moldau/protocol/records/batch-header.ts';
+import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@moldau/protocol/records';
 import { DiskError } from '@moldau/runtime';
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import { recordsMaxTimestamp } from '../../batches.ts';

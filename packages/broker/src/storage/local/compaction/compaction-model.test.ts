@@ -2,7 +2,7 @@
 // Also injects power failures and process crashes at random disk operations.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { SeededRandom } from '@moldau/runtime/simulated';
 import {
   checkContent,
   COMPACTED,

@@ -7,9 +7,9 @@ import {
   BATCH_RECORD_COUNT_AT,
   batchBaseOffset,
   batchComputedCrc,
-} from '@moldau/protocol/records/batch-header.ts';
-import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
-import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
+  batchPositions,
+  buildBatch,
+} from '@moldau/protocol/records';
 import {
   COMPACTED,
   KeyedWriter,

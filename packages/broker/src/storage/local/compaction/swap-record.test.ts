@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
-import { writeFileUnsynced } from '@moldau/runtime/small-files.ts';
+import { SimulatedDisk } from '@moldau/runtime/simulated';
+import { writeFileUnsynced } from '@moldau/runtime';
 
 import { offsetName } from '../partition/partition-files.ts';
 import { encodeSwapRecord, finishSwaps, type SwapRecord } from './swap-record.ts';

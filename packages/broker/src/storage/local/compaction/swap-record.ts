@@ -12,8 +12,7 @@
 // - The swap file is durable before any old file is touched.
 // - It is deleted only after all renames are durable.
 // - If a `.cleaned` file that it lists is missing, that file has already been renamed.
-import type { Disk } from '@moldau/runtime';
-import { readFileIfExists } from '@moldau/runtime/small-files.ts';
+import { type Disk, readFileIfExists } from '@moldau/runtime';
 
 import { LogError } from '../../partition-log.ts';
 import { CLEANED_SUFFIX, SEGMENT_FILES, offsetName, parseOffsetName } from '../partition/partition-files.ts';

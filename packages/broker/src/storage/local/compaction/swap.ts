@@ -11,7 +11,7 @@
 // - The caller holds the log's I/O mutex.
 // - A durable checkpoint covers the replaced segments and allows gaps in them.
 // - Once the swap file may be on disk, any error fails the engine. Only recovery can determine the outcome.
-import { DiskError } from '@moldau/runtime';
+import { DiskError, replaceFileAtomically } from '@moldau/runtime';
 
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import type { LogError } from '../../partition-log.ts';
@@ -19,7 +19,6 @@ import type { Segment } from '../segment/segment.ts';
 import type { LogState } from '../partition/log-state.ts';
 import { DELETED_SUFFIX } from '../partition/partition-files.ts';
 import { scheduleDeletion } from '../partition/retention.ts';
-import { replaceFileAtomically } from '@moldau/runtime/small-files.ts';
 import { encodeSwapRecord, swapRecordPath } from './swap-record.ts';
 
 /** 'begun' means that the swap file may be on disk. */

@@ -17,7 +17,7 @@ import {
   batchIsControl,
   batchIsTransactional,
   batchProducerId,
-} from '@moldau/protocol/records/batch-header.ts';
+} from '@moldau/protocol/records';
 import { type AbortedTransaction, AbortedTransactionSearch } from '../../aborted-transaction.ts';
 import { readMarker } from '../../batches.ts';
 import { LogError, type StorageLogger } from '../../partition-log.ts';

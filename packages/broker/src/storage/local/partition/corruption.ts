@@ -6,8 +6,7 @@
 // and the intact parts of the segments.
 //
 // Invariants: every acknowledged batch is in a segment, in a `.kept` file or still in the WAL.
-import { DiskError } from '@moldau/runtime';
-import { replaceFileAtomically } from '@moldau/runtime/small-files.ts';
+import { DiskError, replaceFileAtomically } from '@moldau/runtime';
 
 import { LogError } from '../../partition-log.ts';
 import type { LogState } from './log-state.ts';

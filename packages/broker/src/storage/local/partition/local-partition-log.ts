@@ -7,7 +7,7 @@
 // Invariants:
 // - Only `committed` advances `durableEndOffset`.
 // - A flush writes only batches that are already durable in the WAL.
-import { batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
+import { batchLastOffset } from '@moldau/protocol/records';
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import type { CompactableLog, Dirtiness } from '../../compaction/compactor.ts';
 import {

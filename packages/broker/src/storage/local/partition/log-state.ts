@@ -11,8 +11,7 @@
 // - An offline log is also closed.
 import assert from 'node:assert/strict';
 import { Mutex } from '@moldau/primitives';
-import type { Disk } from '@moldau/runtime';
-import { readFileIfExists, replaceFileAtomically } from '@moldau/runtime/small-files.ts';
+import { type Disk, readFileIfExists, replaceFileAtomically } from '@moldau/runtime';
 import { LeaderEpochCache } from '../../leader-epoch-cache.ts';
 import {
   type AppendedBatch,

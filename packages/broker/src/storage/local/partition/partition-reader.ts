@@ -1,6 +1,6 @@
 // Reads one partition: synchronously from memory, or asynchronously from segments. A read that finds
 // corruption takes the partition offline.
-import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
+import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records';
 import { recordsMaxTimestamp } from '../../batches.ts';
 import { EMPTY_SLICE, sliceChunk } from '../../chunk.ts';
 import {

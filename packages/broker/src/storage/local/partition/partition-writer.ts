@@ -9,7 +9,7 @@
 // - Uncommitted bytes at the end of a segment are truncated before the segment is finished.
 import assert from 'node:assert/strict';
 import { forEachConcurrent } from '@moldau/primitives';
-import { writeFileUnsynced } from '@moldau/runtime/small-files.ts';
+import { writeFileUnsynced } from '@moldau/runtime';
 import type { AppendedBatch } from '../../partition-log.ts';
 import type { PartitionCheckpoint } from '../checkpoint-file.ts';
 import type { Segment } from '../segment/segment.ts';

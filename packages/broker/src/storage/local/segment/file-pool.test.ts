@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Disk, DiskFile } from '@moldau/runtime';
-import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
-import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
+import { SimulatedDisk, SimulatedScheduler } from '@moldau/runtime/simulated';
 import { FilePool, PooledFile } from './file-pool.ts';
 
 const MAX = 5;

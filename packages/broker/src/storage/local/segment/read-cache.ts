@@ -5,11 +5,7 @@
 // - A chunk holds complete, verified batches of one segment.
 // - Cached chunks total at most `readCacheBytes`, apart from the chunk just read. Read-ahead uses at most
 //   half as much.
-import {
-  batchBaseOffset,
-  batchLastOffset,
-  RECORD_BATCH_OVERHEAD,
-} from '@moldau/protocol/records/batch-header.ts';
+import { batchBaseOffset, batchLastOffset, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
 import { hasValidCrc, plausibleBatchSize } from '../../batches.ts';
 import { BufferPool, type PoolAllocation } from '../../buffer-pool.ts';
 import { type BatchChunk, ChunkCache, ReadAhead } from '../../chunk.ts';

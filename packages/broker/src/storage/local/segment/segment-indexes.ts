@@ -11,9 +11,8 @@
 // - Missing or invalid entries are rebuilt from the `.log` file.
 // - An entry is trusted only if the batch that it points to matches.
 import assert from 'node:assert/strict';
-import { batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
-import type { Disk } from '@moldau/runtime';
-import { readFileIfExists } from '@moldau/runtime/small-files.ts';
+import { batchLastOffset } from '@moldau/protocol/records';
+import { type Disk, readFileIfExists } from '@moldau/runtime';
 import { recordsMaxTimestamp } from '../../batches.ts';
 import { LogError } from '../../partition-log.ts';
 import {

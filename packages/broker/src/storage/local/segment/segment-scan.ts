@@ -1,9 +1,5 @@
 // Scans the batches of a segment file.
-import {
-  RECORD_BATCH_OVERHEAD,
-  batchBaseOffset,
-  batchLastOffset,
-} from '@moldau/protocol/records/batch-header.ts';
+import { RECORD_BATCH_OVERHEAD, batchBaseOffset, batchLastOffset } from '@moldau/protocol/records';
 
 import { LogError } from '../../partition-log.ts';
 import { hasValidCrc, plausibleBatchSize } from '../../batches.ts';

@@ -7,7 +7,7 @@
 // - Bytes below `written.size` never change.
 // - Bytes after it are ignored, and are truncated before the process first writes to the segment.
 import type { Disk } from '@moldau/runtime';
-import { RECORD_BATCH_OVERHEAD, batchMaxTimestamp } from '@moldau/protocol/records/batch-header.ts';
+import { RECORD_BATCH_OVERHEAD, batchMaxTimestamp } from '@moldau/protocol/records';
 
 import { LogError, type AppendedBatch } from '../../partition-log.ts';
 import { PooledFile, type FilePool } from './file-pool.ts';

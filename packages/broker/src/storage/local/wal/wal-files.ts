@@ -9,9 +9,8 @@
 // - A reused file gets an epoch that no file has had before.
 // - A sealed file is unchanged until `release` declares all of its frames obsolete.
 // - The sealed and current files total at most `walMaxBytes`. Beyond that, commits wait for a checkpoint.
-import type { Disk, DiskFile } from '@moldau/runtime';
+import { type Disk, type DiskFile, makeDurableDirectory } from '@moldau/runtime';
 
-import { makeDurableDirectory } from '@moldau/runtime/small-files.ts';
 import type { LocalLogConfig } from '../config.ts';
 import { alignUp } from './wal-frame.ts';
 

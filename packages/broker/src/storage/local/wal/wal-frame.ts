@@ -31,8 +31,7 @@
 // frame's disk sector, and a scan can resynchronize after a corrupt frame.
 import assert from 'node:assert/strict';
 
-import { crc32c } from '@moldau/protocol/crc32c.ts';
-import { RECORD_BATCH_OVERHEAD, batchCrc } from '@moldau/protocol/records/batch-header.ts';
+import { batchCrc, crc32c, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
 
 import type { AppendedBatch, PartitionId } from '../../partition-log.ts';
 

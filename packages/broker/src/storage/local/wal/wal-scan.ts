@@ -16,7 +16,7 @@ import {
   batchLeaderEpoch,
   batchMagic,
   batchSizeInBytes,
-} from '@moldau/protocol/records/batch-header.ts';
+} from '@moldau/protocol/records';
 import type { Disk, DiskFile } from '@moldau/runtime';
 import { LogError, type PartitionId } from '../../partition-log.ts';
 import type { WalFile } from './wal-files.ts';

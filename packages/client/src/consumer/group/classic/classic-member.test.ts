@@ -7,8 +7,8 @@ import {
   type JoinGroupResponse,
   newJoinGroupResponse,
   newJoinGroupResponseMember,
-} from '@moldau/protocol/generated/join-group.ts';
-import { newSyncGroupResponse } from '@moldau/protocol/generated/sync-group.ts';
+} from '@moldau/protocol/messages/join-group';
+import { newSyncGroupResponse } from '@moldau/protocol/messages/sync-group';
 import { clientError } from '../../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../../record.ts';
 import type { GroupOptions } from '../../membership.ts';

@@ -30,9 +30,9 @@
 // - `failed` and `left` are final.
 
 import { ErrorCode } from '@moldau/protocol';
-import type { HeartbeatRequest } from '@moldau/protocol/generated/heartbeat.ts';
-import type { JoinGroupRequest, JoinGroupResponse } from '@moldau/protocol/generated/join-group.ts';
-import type { SyncGroupRequest, SyncGroupResponse } from '@moldau/protocol/generated/sync-group.ts';
+import type { HeartbeatRequest } from '@moldau/protocol/messages/heartbeat';
+import type { JoinGroupRequest, JoinGroupResponse } from '@moldau/protocol/messages/join-group';
+import type { SyncGroupRequest, SyncGroupResponse } from '@moldau/protocol/messages/sync-group';
 import type { KafkaError } from '../../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../../record.ts';
 import type { GroupMetadata, GroupOptions, MembershipState } from '../../membership.ts';

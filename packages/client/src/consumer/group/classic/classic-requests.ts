@@ -1,17 +1,17 @@
 // Builds the requests of a classic-protocol member.
 
-import { newHeartbeatRequest, type HeartbeatRequest } from '@moldau/protocol/generated/heartbeat.ts';
+import { newHeartbeatRequest, type HeartbeatRequest } from '@moldau/protocol/messages/heartbeat';
 import {
   newJoinGroupRequest,
   newJoinGroupRequestProtocol,
   type JoinGroupRequest,
-} from '@moldau/protocol/generated/join-group.ts';
+} from '@moldau/protocol/messages/join-group';
 import {
   newSyncGroupRequest,
   newSyncGroupRequestAssignment,
   type SyncGroupRequest,
   type SyncGroupResponse,
-} from '@moldau/protocol/generated/sync-group.ts';
+} from '@moldau/protocol/messages/sync-group';
 
 import type { TopicPartition } from '../../../record.ts';
 import type { GroupMetadata, GroupOptions } from '../../membership.ts';

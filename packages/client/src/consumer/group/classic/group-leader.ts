@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 
-import type { JoinGroupResponse } from '@moldau/protocol/generated/join-group.ts';
+import type { JoinGroupResponse } from '@moldau/protocol/messages/join-group';
 
 import type {
   Assignor,

@@ -8,24 +8,24 @@ import {
   heartbeatRequest,
   heartbeatResponse,
   newHeartbeatResponse,
-} from '@moldau/protocol/generated/heartbeat.ts';
+} from '@moldau/protocol/messages/heartbeat';
 import {
   joinGroupRequest,
   joinGroupResponse,
   newJoinGroupResponse,
   newJoinGroupResponseMember,
   type JoinGroupRequest,
-} from '@moldau/protocol/generated/join-group.ts';
+} from '@moldau/protocol/messages/join-group';
 import {
   leaveGroupRequest,
   leaveGroupResponse,
   newLeaveGroupResponse,
-} from '@moldau/protocol/generated/leave-group.ts';
+} from '@moldau/protocol/messages/leave-group';
 import {
   newSyncGroupResponse,
   syncGroupRequest,
   syncGroupResponse,
-} from '@moldau/protocol/generated/sync-group.ts';
+} from '@moldau/protocol/messages/sync-group';
 
 import { forEachSeed } from '../../../../test-support/scripted/scripted-broker.ts';
 import { ScriptedCluster } from '../../../../test-support/scripted/scripted-cluster.ts';

@@ -2,15 +2,15 @@
 // consumer.
 
 import { backoff } from '@moldau/primitives';
-import { heartbeatRequest, heartbeatResponse } from '@moldau/protocol/generated/heartbeat.ts';
-import { joinGroupRequest, joinGroupResponse } from '@moldau/protocol/generated/join-group.ts';
+import { heartbeatRequest, heartbeatResponse } from '@moldau/protocol/messages/heartbeat';
+import { joinGroupRequest, joinGroupResponse } from '@moldau/protocol/messages/join-group';
 import {
   leaveGroupRequest,
   leaveGroupResponse,
   newLeaveGroupRequest,
   newMemberIdentity,
-} from '@moldau/protocol/generated/leave-group.ts';
-import { syncGroupRequest, syncGroupResponse } from '@moldau/protocol/generated/sync-group.ts';
+} from '@moldau/protocol/messages/leave-group';
+import { syncGroupRequest, syncGroupResponse } from '@moldau/protocol/messages/sync-group';
 import type { Timer } from '@moldau/runtime';
 import type { Cluster, RequestOptions, TopicInfo } from '../../../cluster/cluster.ts';
 import { acquireConnectionKey, type ConnectionKeyLease } from '../../../cluster/connection-keys.ts';

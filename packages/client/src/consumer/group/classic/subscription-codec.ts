@@ -10,11 +10,11 @@ import { DecodeError, Reader, Writer, type Codec } from '@moldau/protocol';
 import {
   consumerProtocolAssignment,
   newConsumerProtocolAssignment,
-} from '@moldau/protocol/generated/records/consumer-protocol-assignment.ts';
+} from '@moldau/protocol/messages/records/consumer-protocol-assignment';
 import {
   consumerProtocolSubscription,
   newConsumerProtocolSubscription,
-} from '@moldau/protocol/generated/records/consumer-protocol-subscription.ts';
+} from '@moldau/protocol/messages/records/consumer-protocol-subscription';
 
 import type { TopicPartition } from '../../../record.ts';
 import type { MemberSubscription } from '../assignor/assignor.ts';

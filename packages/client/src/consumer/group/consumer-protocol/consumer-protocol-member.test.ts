@@ -6,7 +6,7 @@ import { ErrorCode } from '@moldau/protocol';
 import {
   type ConsumerGroupHeartbeatResponse,
   newConsumerGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
+} from '@moldau/protocol/messages/consumer-group-heartbeat';
 import { clientError } from '../../../errors/kafka-error.ts';
 import type { GroupOptions } from '../../membership.ts';
 import {

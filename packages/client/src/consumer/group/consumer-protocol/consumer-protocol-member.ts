@@ -25,7 +25,7 @@ import {
   type ConsumerGroupHeartbeatResponse,
   newConsumerGroupHeartbeatRequest,
   newConsumerGroupHeartbeatRequestTopicPartitions,
-} from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
+} from '@moldau/protocol/messages/consumer-group-heartbeat';
 import { clientError, type KafkaError } from '../../../errors/kafka-error.ts';
 import type { GroupMetadata, GroupOptions, MembershipState } from '../../membership.ts';
 import { groupError, isCoordinatorMoved, isRetriableGroupError } from '../group-requests.ts';

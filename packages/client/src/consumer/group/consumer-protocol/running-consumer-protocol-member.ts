@@ -7,7 +7,7 @@ import {
   consumerGroupHeartbeatRequest,
   type ConsumerGroupHeartbeatRequest,
   consumerGroupHeartbeatResponse,
-} from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
+} from '@moldau/protocol/messages/consumer-group-heartbeat';
 import type { Cluster } from '../../../cluster/cluster.ts';
 import type { KafkaError } from '../../../errors/kafka-error.ts';
 import type { GroupMetadata, GroupOptions, MembershipHandler, MembershipState } from '../../membership.ts';

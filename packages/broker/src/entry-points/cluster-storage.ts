@@ -1,0 +1,45 @@
+// The cluster engine's stored state, for the storage tools.
+
+export { decryptionProblems, mapImage, openConfigCipher } from '../metadata/postgres/config-cipher.ts';
+export { requestHealth } from '../metadata/postgres/health-requests.ts';
+export { classifySessions, endSessions } from '../metadata/postgres/inherited-sessions.ts';
+export {
+  openPostgresMetadataStore,
+  type PostgresMetadataStore,
+} from '../metadata/postgres/postgres-metadata-store.ts';
+export { checkServer } from '../metadata/postgres/server-monitor.ts';
+export { releaseBrokerId, sessionsWithIds } from '../metadata/postgres/sessions.ts';
+export { admitToBucket } from '../process/bucket-admission.ts';
+export { maskSeed, toggleMask } from '../storage/cluster/bound-checksum.ts';
+export { openClusterLogStore } from '../storage/cluster/cluster-log-store.ts';
+export { packBySize } from '../storage/cluster/maintenance/merger.ts';
+export { newObjectId, objectKey } from '../storage/cluster/object-ids.ts';
+export { assessTakeover, claimBucket, type LostRange } from '../storage/cluster/ownership/claim-bucket.ts';
+export { Generations } from '../storage/cluster/ownership/generations.ts';
+export { explainOwnership } from '../storage/cluster/ownership/ownership-error.ts';
+export {
+  type BlockReason,
+  type LogEnd,
+  partitionKey,
+} from '../storage/cluster/ownership/ownership-tables.ts';
+export { PostgresOwnership } from '../storage/cluster/ownership/postgres-ownership.ts';
+export { FencedSequencer } from '../storage/cluster/sequencer/fenced-sequencer.ts';
+export { decodeEntries } from '../storage/cluster/sequencer/journal.ts';
+export { PostgresSequencer } from '../storage/cluster/sequencer/postgres-sequencer.ts';
+export type {
+  FollowedPartition,
+  RowLocation,
+  Sequencer,
+  Span,
+  StoredRow,
+} from '../storage/cluster/sequencer/sequencer.ts';
+export {
+  checkStoreIdentity,
+  hasMarker,
+  hasStore,
+  otherClusters,
+  readStoreId,
+} from '../storage/cluster/store-identity.ts';
+export { fetchVerifiedRow, verifyRow } from '../storage/cluster/stored-batches.ts';
+export { type Database, DatabaseError, type Queries, type Statement } from '../storage/postgres/database.ts';
+export { migrate } from '../storage/postgres/migrate.ts';

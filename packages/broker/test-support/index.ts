@@ -1,0 +1,21 @@
+// Scaffolding for the tests of other packages and for the suites in test/.
+
+export { runMachinesSimulation, runMachinesTransactions } from './machines/machines-simulation.ts';
+export {
+  commitOffset,
+  committedOffset,
+  findCoordinator,
+  heartbeat,
+  joinAsOnlyMember,
+} from './requests/groups.ts';
+export { authenticate, authenticateWithScram, computeScramProof, handshake } from './requests/sasl.ts';
+export { buildMessage, type RequestSender, sendRequest } from './requests/send-request.ts';
+export { createTopic, describeTopic, fetch, produce, readAll } from './requests/topics.ts';
+export { type ClusterSimulationResult, runClusterSimulation } from './simulation/cluster-simulation.ts';
+export { runShareSimulation } from './simulation/share-simulation.ts';
+export { DisconnectedError, SimulatedClient } from './simulation/simulated-client.ts';
+export { BROKER_HOST, simulate, type SimulatedCluster } from './simulation/simulated-cluster.ts';
+export {
+  runTransactionSimulation,
+  type TransactionSimulationResult,
+} from './simulation/transaction-simulation.ts';

@@ -1,0 +1,28 @@
+// Internals that only the suites, the benchmarks, the tools and the tests of other packages need.
+
+export { allApis } from '../src/api/all-apis.ts';
+export { buildApiVersionsResponse } from '../src/api/api-versions.ts';
+export { ensureInternalTopic } from '../src/api/auto-create-topic.ts';
+export type { BrokerContext } from '../src/api/context.ts';
+export type { ConfigDefinition, ConfigDefinitions } from '../src/config/config-definition.ts';
+export { GROUP_CONFIG_DEFS, TOPIC_CONFIG_DEFS } from '../src/config/definitions/all-configs.ts';
+export { parseJaasOptions } from '../src/config/sasl-config.ts';
+export { ScramMechanism } from '../src/metadata/image/credentials.ts';
+export type { Cluster } from '../src/metadata/postgres/cluster.ts';
+export { CONFIG_KEY_OBJECT } from '../src/metadata/postgres/config-cipher.ts';
+export { openCluster } from '../src/metadata/postgres/open-cluster.ts';
+export { AUTHENTICATION_TIMEOUT_MS } from '../src/network/client-session.ts';
+export { encodeProducerSnapshot } from '../src/partition/producer-snapshot.ts';
+export { ProducerStateManager } from '../src/partition/producer-state-manager.ts';
+export { defaultMemoryLimit, maxResidentBytes } from '../src/resources/memory-budget.ts';
+export { readSubject } from '../src/security/tls/distinguished-name.ts';
+export { compilePrincipalMapping } from '../src/security/tls/principal-mapping.ts';
+export { bindToObject, BOUND_SUFFIX } from '../src/storage/cluster/bound-checksum.ts';
+export { ClusterLogStore } from '../src/storage/cluster/cluster-log-store.ts';
+export { DEFAULT_CLUSTER_LOG_CONFIG } from '../src/storage/cluster/config.ts';
+export { OutageTracker } from '../src/storage/cluster/outage-tracker.ts';
+export { StorageHealth } from '../src/storage/cluster/storage-health.ts';
+export { readOnlyStore } from '../src/storage/cluster/store-identity.ts';
+export { type LocalLogStore, openLocalLogStore } from '../src/storage/local/local-log-store.ts';
+export { MANY_SEGMENTS } from '../src/storage/local/partition/local-partition-log.ts';
+export type { LogConfig, LogObserver } from '../src/storage/partition-log.ts';

@@ -1,0 +1,15 @@
+// The admin client without the producer or consumer, for the CLI. Not a public API.
+
+export { createAdmin } from '../admin/admin.ts';
+export { type ConfigEntry, type ConfigResource, RESOURCE_TYPES } from '../admin/configs/describe-configs.ts';
+export type { CallOptions } from '../admin/core/call-options.ts';
+export type { GroupLag } from '../admin/groups/group-lag.ts';
+export type { SeekTarget } from '../admin/groups/seek-group.ts';
+export type { ShareGroupOffset } from '../admin/groups/share-groups.ts';
+export type { QuotaEntity } from '../admin/quotas.ts';
+export type { Acl, AclFilter, AclOperation, AclResourceType } from '../admin/security/acls.ts';
+export type { DelegationToken } from '../admin/security/delegation-tokens.ts';
+export { ACL_OPERATIONS } from '../admin/security/operations.ts';
+export type { TopicDescription } from '../admin/topics/describe-topics.ts';
+export type { DeclaredTopic, TopicStep } from '../admin/topics/topic-plan.ts';
+export type { ActiveProducer } from '../admin/transactions.ts';

@@ -1,0 +1,7 @@
+// Internals that @moldau/connect and @moldau/kafkajs need. Not a public API.
+
+export type { CommonConsumerOptions } from '../consumer/consumer-options.ts';
+export { createMembership } from '../consumer/group/group-membership.ts';
+export { isInHandler, runInHandlerScope, runOutsideHandlers } from '../consumer/handler-scope.ts';
+export type { Membership } from '../consumer/membership.ts';
+export type { RawRecord } from '../consumer/record-source.ts';

@@ -1,0 +1,16 @@
+// Scaffolding for the tests of other packages and for the suites in test/.
+
+export {
+  BOUNDARY_VALUES,
+  fieldNameArbitrary,
+  jsonArbitrary,
+  sampleRow,
+  schemaArbitrary,
+  structSchemaArbitrary,
+  type TypeSamples,
+  valueArbitrary,
+} from './data-samples.ts';
+export { startDisconnectingProxy } from './disconnecting-proxy.ts';
+export { openConverter } from './open-converter.ts';
+export { openSink, sinkRecord, writeAndFlush } from './open-sink.ts';
+export { startTestRegistry, type TestRegistry } from './test-registry.ts';

@@ -1,0 +1,31 @@
+// Internals that only the suites, the benchmarks, the tools and the tests of other packages need.
+
+export { parseConfigSection } from '../src/config/parse-config.ts';
+export { trustedAccess } from '../src/connector-access.ts';
+export { planConnectors } from '../src/connector-plan.ts';
+export { CONNECTORS } from '../src/connector-registry.ts';
+export { planConversion } from '../src/conversion.ts';
+export { CONVERTERS } from '../src/converters/built-in-converters.ts';
+export type { Converter } from '../src/converters/converter.ts';
+export { envelopeSchemaText } from '../src/converters/json-converter.ts';
+export { REGISTRY_CONFIG_DEF } from '../src/converters/registry/registry-converters.ts';
+export { getDefault } from '../src/data/conform.ts';
+export {
+  canonicalDigits,
+  exactDouble,
+  isIntegerLiteral,
+  isNumeric,
+  shortestFloat32,
+} from '../src/data/exact-number.ts';
+export { JavaDateFormat } from '../src/data/java-date-format.ts';
+export { getTemporalType, isTime } from '../src/data/logical-type.ts';
+export { toPayload } from '../src/data/payload.ts';
+export { type Data, isPlainObject } from '../src/data/schema.ts';
+export { SINK_CONFIG_DEF } from '../src/sink/sink-config.ts';
+export { SOURCE_CONFIG_DEF } from '../src/source/source-config.ts';
+export {
+  COMMON_TRANSFORM_CONFIG_DEF,
+  planTransforms,
+  PREDICATES,
+  TRANSFORMS,
+} from '../src/transforms/transform-chain.ts';

@@ -1,0 +1,11 @@
+// Compression of record batches: gzip, Snappy, LZ4 and Zstandard.
+
+export { CODEC_NAMES, codecId, codecName, type CodecName, CompressionError } from './codec.ts';
+export {
+  compress,
+  compressAsync,
+  decompress,
+  decompressAsync,
+  decompressChunks,
+  MAX_DECOMPRESSED_SIZE,
+} from './compression.ts';

@@ -1,0 +1,8 @@
+// Scaffolding for the tests of other packages and for the suites in test/.
+
+export { freePort, freePorts, isFree } from './free-ports.ts';
+export { eventually, poll, waitUntil } from './poll.ts';
+export { CLEAN_EXIT, ProgramProcess, READY_LINE } from './program-process.ts';
+export { type ProxyLink, type ProxyTarget, TcpProxy } from './tcp-proxy.ts';
+export { testBucket } from './test-bucket.ts';
+export { createTestCa, type TestCertificate } from './test-certificates.ts';

@@ -1,0 +1,3 @@
+// The entry point of `moldau migrate`.
+
+export { migrate, type MigrateProgress, type MigrateReport, type MigrationEndpoint } from './migrate.ts';

@@ -1,0 +1,3 @@
+// Scaffolding for the tests of other packages and for the suites in test/.
+
+export { batchAt } from './kafka-log-dir.ts';
