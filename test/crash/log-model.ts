@@ -213,7 +213,7 @@ export class ModelPartition implements LogObserver {
     assert(
       found !== undefined,
       `${label}: the batch at ${base} matches no batch that was ` +
-        `${acknowledged === undefined ? 'appended' : 'acknowledged'}`,
+        (acknowledged === undefined ? 'appended' : 'acknowledged'),
     );
     return found;
   }

@@ -202,7 +202,7 @@ export class TransactionVerifications {
     if (verification.waiting.length > MAX_QUEUED_BATCHES) {
       unverified.onVerified(
         ErrorCode.NOT_ENOUGH_REPLICAS,
-        `The producer already has ${MAX_QUEUED_BATCHES} batches waiting for transaction ` + 'verification.',
+        `The producer already has ${MAX_QUEUED_BATCHES} batches waiting for transaction verification.`,
         NEVER_VERIFIED,
       );
       return;

@@ -91,8 +91,8 @@ export class RecordPromises {
   }
 
   /** Calls `callback` after all promises have settled. */
-  afterSettled(callback: () => void): void {
-    void this.#settled.then(callback);
+  afterSettled(action: () => void): void {
+    void this.#settled.then(action);
   }
 
   /** Calls `callback` for each promise of the records `[first, first + count)`. */

@@ -593,7 +593,7 @@ export class ClassicMember {
         state: 'stalled',
         reason:
           `could not join group ${this.#options.groupId} after ${STALL_THRESHOLD} attempts: ` +
-          `${this.#joinRetry.failures.reason}`,
+          this.#joinRetry.failures.reason,
       });
     } else this.#setState({ state: this.#everStable ? 'rebalancing' : 'joining' });
   }
