@@ -8,7 +8,7 @@ import { basename } from 'node:path';
 import { ProgramProcess } from '@moldau/runtime/test-support';
 
 /** A process's exit code, or the signal that terminated it. */
-export interface Exit {
+interface Exit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
 }

@@ -30,7 +30,7 @@ export class UnsuitableDisk extends Error {
   readonly code = 'UNSUITABLE_DISK';
 }
 
-export function filesystem(dir: string): string {
+function filesystem(dir: string): string {
   const { type } = statfsSync(dir);
   return FILESYSTEMS.get(type) ?? `type 0x${type.toString(16)}`;
 }

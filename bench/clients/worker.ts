@@ -5,7 +5,7 @@
 // first record.
 import { BEGIN, type Driver, type Load } from './driver.ts';
 
-export const LOADS = ['batches', 'pipelined', 'awaited', 'consume'] as const;
+const LOADS = ['batches', 'pipelined', 'awaited', 'consume'] as const;
 export type LoadName = (typeof LOADS)[number];
 
 export interface WorkerResult {

@@ -22,7 +22,7 @@ import { LOAD_CORE } from '../systems/system.ts';
 
 // The workers under comparison: how to start each, detect that it is ready, and start its connector.
 
-export interface Worker {
+interface Worker {
   /** The worker's name in the report. */
   readonly name: string;
   readonly command: readonly string[];
@@ -34,7 +34,7 @@ export interface Worker {
   readonly begin: () => Promise<void>;
 }
 
-export interface WorkerSetup {
+interface WorkerSetup {
   readonly address: string;
   /** Path of the installed `moldau` command. */
   readonly command: string;
@@ -44,7 +44,7 @@ export interface WorkerSetup {
 
 const START_TIMEOUT_MS = 120_000;
 /** The commit interval of both workers. */
-export const COMMIT_MS = 1000;
+const COMMIT_MS = 1000;
 /** The JVM options of Kafka's own start script. */
 const KAFKA_JVM = [
   '-Xms256M',
@@ -57,7 +57,7 @@ const KAFKA_JVM = [
 ];
 
 /** `moldau connect run` with one connector. */
-export function moldauWorker(kind: string, setup: WorkerSetup, config: object): Worker {
+function moldauWorker(kind: string, setup: WorkerSetup, config: object): Worker {
   const name = `${kind}-${setup.round}`;
   const file = join(setup.directory, `${name}.json`);
   mkdirSync(setup.directory, { recursive: true });
@@ -73,7 +73,7 @@ export function moldauWorker(kind: string, setup: WorkerSetup, config: object): 
 }
 
 /** Kafka Connect's worker with FileStreamSink. */
-export async function kafkaConnect({ address, directory, round }: WorkerSetup): Promise<Worker> {
+async function kafkaConnect({ address, directory, round }: WorkerSetup): Promise<Worker> {
   const programs = await JavaPrograms.install(
     'java-connect',
     join(import.meta.dirname, '..', '..', 'test', 'connect'),
@@ -132,7 +132,7 @@ const PARTITIONS = 3;
 const BATCH_SIZE = 10_000;
 const RUN_TIMEOUT_MS = 600_000;
 
-export interface WorkerMetrics {
+interface WorkerMetrics {
   readonly startMs: number;
   readonly recordsPerSecond: number;
   readonly cpuPerMillion: number;

@@ -34,7 +34,7 @@ const LOAD_TIMEOUT_MS = 300_000;
 /** librdkafka's default. The generator's default is 1,000. */
 const LINGER_MS = 5;
 
-export interface Latency {
+interface Latency {
   readonly p50: number;
   readonly p99: number;
   readonly p999: number;

@@ -21,7 +21,7 @@ import { pairedRatio } from './paired-ratio.ts';
 
 // Loads of about one second each. They use librdkafka, because a JVM would need that long to start.
 
-export interface Burst {
+interface Burst {
   readonly row: string;
   readonly topic: string;
   readonly metric: Metric;
@@ -31,7 +31,7 @@ export interface Burst {
 /** Mimics the default requests of the Java producer. */
 const JAVA_PRODUCER_CONFIGS = ['batch.size=16384', 'max.in.flight=5'];
 /** Number of discarded bursts. The consume bursts read the records that these wrote. */
-export const WARMUP_BURSTS = 4;
+const WARMUP_BURSTS = 4;
 
 const SHAPES = [
   { title: '1 KB, batches of 1 MB', bytes: 1_024, records: 100_000, configs: [] },
@@ -41,7 +41,7 @@ const SHAPES = [
 ];
 const PACE = { perSecond: 1_000, recordSize: 1_024, warmupSeconds: 0, seconds: 1 };
 
-export const BURSTS: readonly Burst[] = [
+const BURSTS: readonly Burst[] = [
   ...SHAPES.flatMap(({ title, bytes, records, configs }, index): Burst[] => {
     const topic = `shape-${index}`;
     const metric = 'recordsPerSecond';

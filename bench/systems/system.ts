@@ -48,7 +48,7 @@ function probeOnce(host: string, port: number): Promise<boolean> {
  * Resolves to the `performance.now()` time of the first response, or to undefined if there is none before the
  * deadline.
  */
-export async function firstResponse(
+async function firstResponse(
   host: string,
   port: number,
   deadline: number,
@@ -67,7 +67,7 @@ export function serverPort(): Promise<number> {
 }
 
 /** The cores that the server and the load generator are pinned to. */
-export const SERVER_CORE = '0';
+const SERVER_CORE = '0';
 export const LOAD_CORE = '1';
 
 const HOST = '127.0.0.1';

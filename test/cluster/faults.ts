@@ -16,12 +16,12 @@ export const OUTAGE_MS: number = LEASE_MS + FAILOVER_MS;
  * A graceful shutdown hands over partitions within a second. The limit is higher on machines with few cores,
  * where the restarting process starves the other brokers, the services and the clients of CPU.
  */
-export const HANDOVER_MS = availableParallelism() < 6 ? 4000 : 1000;
+const HANDOVER_MS = availableParallelism() < 6 ? 4000 : 1000;
 /** Long enough for the partitions of an unavailable broker to fail over. */
 const DOWNTIME_MS = 9000;
 const STABILIZE_MS = 2500;
 
-export interface FaultContext {
+interface FaultContext {
   readonly brokers: Brokers;
   readonly services: Services | undefined;
   readonly random: SeededRandom;

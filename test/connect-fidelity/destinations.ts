@@ -17,7 +17,7 @@ export const SINKS = ['postgres', 'search', 'parquet', 'avro', 'json', 'webhook'
 export type Sink = (typeof SINKS)[number];
 
 /** The argument of `read()` in readers.py. */
-export interface Location {
+interface Location {
   readonly sink: Sink;
   /** A table, an index or a directory. */
   readonly name: string;

@@ -82,7 +82,7 @@ interface State {
   readonly state: string;
   readonly trace?: string;
 }
-export interface ConnectorStatus {
+interface ConnectorStatus {
   readonly connector: State;
   readonly tasks: readonly State[];
 }

@@ -64,7 +64,7 @@ import { WireClient } from '../harness/wire-client.ts';
 
 // State of one kill test: the records and offsets that were sent and acknowledged. Shared by the writer, the
 // committer and the final check.
-export interface CrashRun {
+interface CrashRun {
   readonly topic: string;
   readonly partitions: number;
   /**
@@ -80,7 +80,7 @@ export interface CrashRun {
   readonly violations: string[];
 }
 
-export function newCrashRun(topic: string, partitions: number): CrashRun {
+function newCrashRun(topic: string, partitions: number): CrashRun {
   const zeros = (): number[] => Array.from({ length: partitions }, () => 0);
   return {
     topic,
@@ -96,7 +96,7 @@ export function newCrashRun(topic: string, partitions: number): CrashRun {
 /**
  * Returns a record's value: its partition and number, followed by padding whose size depends on the number.
  */
-export function recordValue(partition: number, number: number): Buffer {
+function recordValue(partition: number, number: number): Buffer {
   const value = Buffer.alloc(16 + ((number * 37) % 500), number & 0xff);
   value.writeInt32BE(partition, 0);
   value.writeInt32BE(number, 4);
@@ -116,7 +116,7 @@ interface Batch {
   readonly bytes: Uint8Array;
 }
 
-export class IdempotentWriter {
+class IdempotentWriter {
   readonly #run: CrashRun;
   readonly #partition: number;
   readonly #nextSize: () => number;
@@ -220,7 +220,7 @@ const LOADING_ERRORS: ReadonlySet<number> = new Set([
 const RETRY_MS = 20;
 const MAX_ATTEMPTS = 500;
 
-export async function retryWhileLoading<T>(send: () => Promise<{ error: number; response: T }>): Promise<T> {
+async function retryWhileLoading<T>(send: () => Promise<{ error: number; response: T }>): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     const { error, response } = await send();
     if (!LOADING_ERRORS.has(error)) return response;
@@ -240,7 +240,7 @@ const OFFSET_FETCH_VERSION = 9;
 /**
  * Finds the coordinator, which creates `__consumer_offsets`, and checks that no acknowledged commit was lost.
  */
-export async function checkCommitted(client: WireClient, run: CrashRun): Promise<void> {
+async function checkCommitted(client: WireClient, run: CrashRun): Promise<void> {
   await client.request(
     findCoordinatorRequest,
     findCoordinatorResponse,
@@ -274,7 +274,7 @@ export async function checkCommitted(client: WireClient, run: CrashRun): Promise
 }
 
 /** Commits each partition's count of acknowledged records as its offset. */
-export async function commitOnce(client: WireClient, run: CrashRun): Promise<void> {
+async function commitOnce(client: WireClient, run: CrashRun): Promise<void> {
   const requested = run.acknowledged.map((offsets) => offsets.length);
   for (const [index, offset] of requested.entries())
     run.commitRequested[index] = Math.max(run.commitRequested[index] as number, offset);
@@ -314,7 +314,7 @@ const FETCH_VERSION = 12;
 const MAX_BYTES = 4 * 1024 * 1024;
 
 /** Adds any violations to `run.violations`. Returns the number of records read. */
-export async function readBack(client: WireClient, run: CrashRun): Promise<number> {
+async function readBack(client: WireClient, run: CrashRun): Promise<number> {
   let total = 0;
   for (let partition = 0; partition < run.partitions; partition++)
     total += await readPartition(client, run, partition);

@@ -47,7 +47,7 @@ export interface Attack {
 const BLOCKING_APIS: ReadonlySet<number> = new Set([ApiKey.JoinGroup, ApiKey.SyncGroup]);
 const UNKNOWN_SERVER_ERROR = -1;
 
-export const conversation: Attack = {
+const conversation: Attack = {
   name: 'conversation',
   async run(target, random) {
     using connection = await RawConnection.open(target.host, target.port);
@@ -121,7 +121,7 @@ function describe(target: Target, request: RandomRequest): string {
 const METADATA_REQUEST = Buffer.from([0, 0, 0, 14, 0, 3, 0, 1, 0, 0, 0, 1, 0, 0, 0xff, 0xff, 0xff, 0xff]);
 const METADATA_REQUESTS = Buffer.concat(Array.from({ length: 2000 }, () => METADATA_REQUEST));
 
-export const nonReadingClient: Attack = {
+const nonReadingClient: Attack = {
   name: 'non-reading client',
   async run(target, random) {
     using connection = await RawConnection.open(target.host, target.port);
@@ -141,7 +141,7 @@ export const nonReadingClient: Attack = {
 
 // Sends a valid request a few bytes at a time. The broker must respond normally.
 
-export const slowloris: Attack = {
+const slowloris: Attack = {
   name: 'slowloris',
   async run(target, random) {
     using connection = await RawConnection.open(target.host, target.port);
@@ -169,7 +169,7 @@ export const slowloris: Attack = {
 const MAX_HALF_OPEN = 100;
 const halfOpenConnections: RawConnection[] = [];
 
-export const halfOpen: Attack = {
+const halfOpen: Attack = {
   name: 'half open',
   async run(target, random) {
     const connection = await RawConnection.open(target.host, target.port);
@@ -208,7 +208,7 @@ const MESSAGES = [
 const LENGTH_SIZE = 4;
 const AUTHENTICATE_CORRELATION_ID = 7;
 
-export const saslExchanges: Attack = {
+const saslExchanges: Attack = {
   name: 'sasl',
   async run(target, random) {
     if (target.saslPort === undefined) {
@@ -260,7 +260,7 @@ export const saslExchanges: Attack = {
 
 // Opens many connections concurrently, sends garbage on some, and then closes all of them.
 
-export const manyConnections: Attack = {
+const manyConnections: Attack = {
   name: 'many connections',
   async run(target, random) {
     const opened = await Promise.all(
@@ -282,7 +282,7 @@ export const manyConnections: Attack = {
 // Sends corrupted requests: flipped bits, wrong lengths, huge arrays, wrong versions and APIs, and truncated
 // or repeated parts. One write contains several, so that a misparsed request affects the next.
 
-export const mutatedRequests: Attack = {
+const mutatedRequests: Attack = {
   name: 'mutated requests',
   async run(target, random) {
     using connection = await RawConnection.open(target.host, target.port);
@@ -302,7 +302,7 @@ export const mutatedRequests: Attack = {
 
 // Sends random bytes, with and without a correct length prefix.
 
-export const randomBytesAttack: Attack = {
+const randomBytesAttack: Attack = {
   name: 'random bytes',
   async run(target, random) {
     using connection = await RawConnection.open(target.host, target.port);

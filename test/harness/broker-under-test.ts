@@ -63,7 +63,7 @@ async function startOnTempDirectory(
 // embedded mode, one process runs all three brokers.
 
 export const ENGINES = ['cluster', 'embedded'] as const;
-export type Engine = (typeof ENGINES)[number];
+type Engine = (typeof ENGINES)[number];
 
 export interface TestClusterOptions {
   readonly on: Engine;

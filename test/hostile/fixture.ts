@@ -41,10 +41,10 @@ import { pollUntil } from '../harness/wait.ts';
 import { WireClient } from '../harness/wire-client.ts';
 
 /** A topic with many partitions. */
-export const WIDE_TOPIC = 'wide';
+const WIDE_TOPIC = 'wide';
 export const WIDE_PARTITIONS = 500;
 /** Number of topics with one partition. */
-export const KNOWN_TOPICS = 200;
+const KNOWN_TOPICS = 200;
 export const FIXTURE_GROUP = 'held';
 export const FIXTURE_TRANSACTIONAL_ID = 'held';
 

@@ -251,7 +251,7 @@ async function setUpClients(broker: BrokerUnderAttack): Promise<BrokerClients> {
   return { fixture, controlClient, load };
 }
 
-export function megabytes(bytes: number): string {
+function megabytes(bytes: number): string {
   return `${(bytes / 2 ** 20).toFixed(0)} MB`;
 }
 

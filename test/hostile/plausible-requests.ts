@@ -15,7 +15,7 @@ import { apiName, buildMessage, type FieldPath, type ValueProvider } from './req
 export type FillMode = 'distinct' | 'repeated' | 'unknown';
 export const FILL_MODES: readonly FillMode[] = ['distinct', 'repeated', 'unknown'];
 
-export interface ValueContext {
+interface ValueContext {
   readonly api: string;
   readonly version: number;
   /** The array that has many elements. */
@@ -256,7 +256,7 @@ const BY_PATH: Readonly<Record<string, Rule>> = {
 };
 
 /** Returns the value provider for one request. */
-export function plausibleValues(context: ValueContext): ValueProvider {
+function plausibleValues(context: ValueContext): ValueProvider {
   return (path: FieldPath, field, index) => {
     // `path.` addresses an element of the array at `path`. The array as a whole may have a separate rule.
     const element = path.endsWith('.');

@@ -1,6 +1,6 @@
 // The result of one scenario with one client, and the table of all results.
 
-export type Outcome = 'pass' | 'fail' | 'skip';
+type Outcome = 'pass' | 'fail' | 'skip';
 
 export interface Result {
   readonly client: string;

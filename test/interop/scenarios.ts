@@ -16,7 +16,7 @@ import { distinct, verifyDeliveryOrder, verifyRecords } from './verify.ts';
 
 // Creates a topic with 3 partitions and checks its metadata.
 
-export const createTopic: Scenario = {
+const createTopic: Scenario = {
   name: 'create topic',
   async run(context) {
     await newTopic(context, 'created');
@@ -53,7 +53,7 @@ export async function readAll(
  * Waits until `condition` holds, re-checking it whenever a member changes. The error shows each member's
  * progress.
  */
-export function untilMembers(
+function untilMembers(
   members: readonly Member[],
   description: string,
   condition: () => boolean,
@@ -76,7 +76,7 @@ export function untilMembers(
 /** Number of records produced before the partitions are added. */
 const RECORDS_BEFORE_GROWTH = 2000;
 
-export const addPartitions: Scenario = {
+const addPartitions: Scenario = {
   name: 'add partitions',
   async run(context) {
     const { client, rows, uniqueName } = context;
@@ -120,7 +120,7 @@ export const addPartitions: Scenario = {
 /** Number of records that the group reads before it commits. */
 const RECORDS_BEFORE_COMMIT = 9000;
 
-export const commitAndResume: Scenario = {
+const commitAndResume: Scenario = {
   name: 'commit and resume',
   async run(context) {
     const { client, rows, uniqueName } = context;
@@ -144,7 +144,7 @@ export const commitAndResume: Scenario = {
   },
 };
 
-export const readAgain: Scenario = {
+const readAgain: Scenario = {
   name: 're-read from offset 0',
   async run(context) {
     const { client, rows, uniqueName } = context;
@@ -208,12 +208,12 @@ function roundTrip(codec: Codec): Scenario {
   };
 }
 
-export const roundTrips: readonly Scenario[] = CODECS.map(roundTrip);
+const roundTrips: readonly Scenario[] = CODECS.map(roundTrip);
 
 // Calls ListOffsets with a timestamp in the middle of the records, and reads from there. Each partition's
 // offset must be that of its first record at or after the timestamp, even inside a compressed batch.
 
-export const seekByTime: Scenario = {
+const seekByTime: Scenario = {
   name: 'seek by time',
   async run(context) {
     const { client, rows, uniqueName } = context;
@@ -264,7 +264,7 @@ function positions(records: readonly ReceivedRecord[]): string[] {
 // A second member joins, reads its partitions and is killed with SIGKILL. The survivor must be assigned all
 // partitions and receive every record that the killed member did not commit.
 
-export const rebalanceAfterCrash: Scenario = {
+const rebalanceAfterCrash: Scenario = {
   name: 'rebalance after a crash',
   async run(context) {
     const { client, rows, uniqueName } = context;

@@ -21,7 +21,7 @@ import { TARGETS } from './targets.ts';
 
 const pythonDirectory = join(import.meta.dirname, 'python');
 
-export async function readArchivedLines(
+async function readArchivedLines(
   files: ReadonlyMap<string, Uint8Array>,
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   const [first = ''] = files.keys();

@@ -5,10 +5,10 @@ import { Client } from 'pg';
 import type { ServiceName } from '../harness/killable-service.ts';
 
 /** File contents by name. */
-export type Files = ReadonlyMap<string, Uint8Array>;
+type Files = ReadonlyMap<string, Uint8Array>;
 
 /** What a destination stored: the click numbers, including duplicates, or files. */
-export type StoredData = { readonly numbers: readonly number[] } | { readonly files: Files };
+type StoredData = { readonly numbers: readonly number[] } | { readonly files: Files };
 
 export interface Target {
   readonly service: ServiceName;

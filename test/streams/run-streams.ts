@@ -14,7 +14,7 @@ import type { StreamsCase } from './cases.ts';
 // Checks the application's group with Kafka's `kafka-streams-groups` tool.
 
 /** Checks the tool's description of a group that has members. */
-export async function checkRunningGroup(tools: JavaTools, group: string): Promise<string[]> {
+async function checkRunningGroup(tools: JavaTools, group: string): Promise<string[]> {
   const describeArgs = ['--describe', '--group', group];
   const violations = [
     expectMatch('the group list', await tools.run('streams', ['--list', '--state']), `^${group}\\s+Stable`),
@@ -38,7 +38,7 @@ export async function checkRunningGroup(tools: JavaTools, group: string): Promis
 }
 
 /** Deletes the group of a stopped application and checks that it is no longer listed. */
-export async function checkGroupDeletion(tools: JavaTools, group: string): Promise<string[]> {
+async function checkGroupDeletion(tools: JavaTools, group: string): Promise<string[]> {
   await tools.run('streams', ['--delete', '--group', group]);
   const remaining = await tools.run('streams', ['--list']);
   return remaining.split('\n').includes(group) ? [`${group} is still listed after its deletion`] : [];

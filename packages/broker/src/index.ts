@@ -1,5 +1,5 @@
 // The broker as a library. `startBrokers` is the entry point.
-export { startBrokers, type RunningBrokers, type StartOptions } from './process/start-brokers.ts';
+export { startBrokers, type RunningBrokers } from './process/start-brokers.ts';
 export type { Broker } from './process/broker.ts';
 export {
   type InterceptedRequest,

@@ -23,7 +23,7 @@ import { VERSION } from './version.ts';
 const DEFAULT_LEASE = '6s';
 const MIN_LEASE_MS = 1000;
 
-export interface DeploymentOptions {
+interface DeploymentOptions {
   readonly advertise?: Address;
   readonly secure?: boolean;
   readonly rack?: string;
@@ -34,7 +34,7 @@ export interface DeploymentOptions {
   readonly readOnly?: boolean;
 }
 
-export function addDeploymentOptions(command: Command): void {
+function addDeploymentOptions(command: Command): void {
   command
     .option(
       '--advertise <host:port>',
@@ -74,7 +74,7 @@ function parseLease(text: string): number {
 }
 
 /** Converts --advertise and --rack to `key=value` broker configs. */
-export function toDeploymentConfigs({ advertise, rack, secure }: DeploymentOptions): string[] {
+function toDeploymentConfigs({ advertise, rack, secure }: DeploymentOptions): string[] {
   const host = advertise?.host.includes(':') ? `[${advertise.host}]` : advertise?.host;
   return [
     // A secured listener has a different name, so secure-mode.ts advertises it.
@@ -86,7 +86,7 @@ export function toDeploymentConfigs({ advertise, rack, secure }: DeploymentOptio
 }
 
 /** Returns the cluster storage engine if --cluster is set, or undefined for the local engine. */
-export async function selectStorage(options: DeploymentOptions): Promise<OpenStorage | undefined> {
+async function selectStorage(options: DeploymentOptions): Promise<OpenStorage | undefined> {
   const { cluster, bucket, s3Endpoint, lease, readOnly } = options;
   if (cluster === undefined) {
     if (readOnly === true) throw new Error('--read-only requires --cluster');

@@ -35,7 +35,7 @@ import { SOURCE_CONFIG_DEF } from './source/source-config.ts';
 // Handles the configs of other vendors' connectors that the equivalent built-in sink does not have.
 // Invariants: such a config is rejected, or it is reported as having no effect. It is never dropped silently.
 
-export interface VendorConfigs {
+interface VendorConfigs {
   /** The remaining configs, with the defaults that depend on them. */
   readonly remaining: RawConfig;
   readonly errors: readonly string[];
@@ -53,7 +53,7 @@ const CLIENT_OVERRIDES = Object.fromEntries(
   ]),
 );
 
-export function separateVendorConfigs(sink: SinkDefinition, original: RawConfig): VendorConfigs {
+function separateVendorConfigs(sink: SinkDefinition, original: RawConfig): VendorConfigs {
   const errors: string[] = [];
   const warnings: string[] = [];
   const raw = sink.translate?.(original, errors) ?? original;
@@ -111,12 +111,12 @@ function fixedConfigs(kind: 'sink' | 'source', connector?: string): FixedConfigs
 }
 
 /** Returns the names of these configs, in the form of `ValidationOptions.ignoredConfigs`. */
-export function runtimeConfigNames(kind: 'sink' | 'source'): Readonly<Record<string, string>> {
+function runtimeConfigNames(kind: 'sink' | 'source'): Readonly<Record<string, string>> {
   return Object.fromEntries(Object.entries(fixedConfigs(kind)).map(([name, [{ doc }]]) => [name, doc]));
 }
 
 /** Returns warnings, and appends validation errors to `errors`. */
-export function checkRuntimeConfigs(
+function checkRuntimeConfigs(
   kind: 'sink' | 'source',
   raw: RawConfig,
   options: ValidationOptions,

@@ -33,7 +33,7 @@ export interface TypeSamples {
 }
 
 /** Field names that are special to JavaScript, SQL, Avro or a search engine. */
-export const AWKWARD_NAMES = [
+const AWKWARD_NAMES = [
   '__proto__',
   'constructor',
   'toString',

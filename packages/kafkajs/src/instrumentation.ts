@@ -120,7 +120,7 @@ export interface CompletedRequest {
 }
 
 /** Reports the start and end of each request with this client id, until the returned function is called. */
-export function watchRequests(
+function watchRequests(
   clientId: string,
   onEnd: (request: CompletedRequest) => void,
   onStart: (context: RequestContext) => void = () => {},
@@ -146,7 +146,7 @@ export function watchRequests(
   };
 }
 
-export function toRequestPayload({ context, sentAt }: CompletedRequest): RequestEvent['payload'] {
+function toRequestPayload({ context, sentAt }: CompletedRequest): RequestEvent['payload'] {
   return {
     ...toTimeoutPayload(context, sentAt),
     duration: Date.now() - sentAt,
@@ -154,7 +154,7 @@ export function toRequestPayload({ context, sentAt }: CompletedRequest): Request
   };
 }
 
-export function toTimeoutPayload(context: RequestContext, sentAt: number): RequestTimeoutEvent['payload'] {
+function toTimeoutPayload(context: RequestContext, sentAt: number): RequestTimeoutEvent['payload'] {
   return {
     apiKey: API_KEYS[context.api] ?? -1,
     apiName: context.api,

@@ -51,7 +51,7 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** Replaces an existing header, so that a forwarded record carries the context of its new send. */
-export const headerSetter: TextMapSetter<HeaderList> = {
+const headerSetter: TextMapSetter<HeaderList> = {
   set(headers, key, value) {
     const at = headers.findIndex((header) => header.key === key);
     if (at >= 0) headers.splice(at, 1);
@@ -59,7 +59,7 @@ export const headerSetter: TextMapSetter<HeaderList> = {
   },
 };
 
-export const headerGetter: TextMapGetter<ReadonlyHeaders> = {
+const headerGetter: TextMapGetter<ReadonlyHeaders> = {
   keys: (headers) => Array.from(headers, ([key]) => key),
   get(headers, key) {
     let found: string | undefined;

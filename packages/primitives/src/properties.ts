@@ -8,7 +8,7 @@
 //
 // Invariants: the parser never throws. The only error that it reports is a malformed unicode escape.
 
-export interface PropertiesEntry {
+interface PropertiesEntry {
   readonly key: string;
   readonly value: string;
   /** The line on which the entry starts, counted from 1. */

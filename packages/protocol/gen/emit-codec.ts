@@ -44,7 +44,7 @@ const FIXED_SIZES: Partial<Record<PrimitiveName, number>> = {
  * Decoders reject an array length that cannot fit into the remaining bytes at this size. So the result must
  * be positive and must never exceed the size of a valid element.
  */
-export function minElementSize(
+function minElementSize(
   message: MessageSchema,
   element: PrimitiveName | StructSchema,
   known: VersionRange,
@@ -87,10 +87,10 @@ function fieldSize(message: MessageSchema, field: FieldSchema, version: number, 
  */
 
 /** A constant, or the source text of an expression of `v`. */
-export type Condition = boolean | string;
+type Condition = boolean | string;
 
 /** Returns the condition for `v` being in `range`, given that it is in `known`. */
-export function inRange(range: VersionRange, known: VersionRange): Condition {
+function inRange(range: VersionRange, known: VersionRange): Condition {
   const both = intersect(range, known);
   if (isEmptyRange(both)) return false;
   const low = both.from > known.from;
@@ -102,13 +102,13 @@ export function inRange(range: VersionRange, known: VersionRange): Condition {
 }
 
 /** Returns an expression that evaluates `yes` if the condition holds and `no` otherwise. */
-export function chooseExpression(condition: Condition, yes: string, no: string): string {
+function chooseExpression(condition: Condition, yes: string, no: string): string {
   if (condition === true || yes === no) return yes;
   return condition === false ? no : `(${condition} ? ${yes} : ${no})`;
 }
 
 /** Returns a statement that runs `yes` if the condition holds and `no` otherwise. */
-export function chooseStatement(condition: Condition, yes: string, no: string): string {
+function chooseStatement(condition: Condition, yes: string, no: string): string {
   if (condition === true || yes === no) return yes;
   if (condition === false) return no;
   return no === '' ? `if (${condition}) { ${yes} }` : `if (${condition}) { ${yes} } else { ${no} }`;
@@ -168,12 +168,12 @@ export function emitReadField(struct: StructSchema): string {
 }
 
 /** Emits a function that takes a version parameter, which is named `_v` if the body does not use it. */
-export function functionText(name: string, parameters: string, result: string, body: string[]): string {
+function functionText(name: string, parameters: string, result: string, body: string[]): string {
   const version = body.some((line) => /\bv\b/.test(line)) ? 'v' : '_v';
   return `function ${name}(${parameters}, ${version}: number)${result} {\n${body.join('\n')}\n}`;
 }
 
-export function isFlexible(message: MessageSchema, known: StructSchema['versions']): Condition {
+function isFlexible(message: MessageSchema, known: StructSchema['versions']): Condition {
   return inRange({ from: message.flexibleFrom, to: Infinity }, known);
 }
 
@@ -249,14 +249,14 @@ ${cases.join('\n')}
 }
 
 /** Returns the method name for a primitive type. Reader and Writer use the same names. */
-export function primitiveMethod(name: PrimitiveName, compact: boolean, orNull: boolean): string {
+function primitiveMethod(name: PrimitiveName, compact: boolean, orNull: boolean): string {
   if (name !== 'string' && name !== 'bytes' && name !== 'records') return name;
   const base = name === 'string' ? 'String' : 'ByteString';
   const method = `${compact ? 'compact' : ''}${orNull ? 'Nullable' : ''}${base}`;
   return method.charAt(0).toLowerCase() + method.slice(1);
 }
 
-export function lengthMethod(compact: boolean, orNull: boolean): string {
+function lengthMethod(compact: boolean, orNull: boolean): string {
   if (compact) return orNull ? 'compactNullableArrayLength' : 'compactArrayLength';
   return orNull ? 'nullableArrayLength' : 'arrayLength';
 }

@@ -147,7 +147,7 @@ export function refreshesMetadata(code: number): boolean {
 `;
 }
 
-export function parseErrors(text: string): ErrorRow[] {
+function parseErrors(text: string): ErrorRow[] {
   const lines = text.split('\n').filter((line) => line.trim() !== '' && !line.startsWith('#'));
   return lines.map((line) => {
     const match = /^ *(-?\d+) +(\w+) +(-|retry|refresh) +(\S.*)$/.exec(line);

@@ -22,7 +22,7 @@ const configuration = JSON.parse(
 ) as FormatConfig & { ignorePatterns?: unknown };
 delete configuration.ignorePatterns;
 
-export async function formatCode(path: string, text: string): Promise<string> {
+async function formatCode(path: string, text: string): Promise<string> {
   const { code, errors } = await format(path, text, configuration);
   if (errors.length > 0) throw new Error(`${path}: emitted code does not parse: ${JSON.stringify(errors)}`);
   return code;

@@ -99,7 +99,7 @@ export interface ApiSchema {
   readonly messages: readonly MessageSchema[];
 }
 
-export interface RecordSchema {
+interface RecordSchema {
   readonly kind: 'record';
   readonly name: string;
   readonly note: string;
@@ -108,7 +108,7 @@ export interface RecordSchema {
   readonly messages: readonly MessageSchema[];
 }
 
-export interface StandaloneSchema {
+interface StandaloneSchema {
   readonly kind: 'data' | 'header';
   readonly name: string;
   readonly note: string;

@@ -11,7 +11,7 @@
  */
 
 export type { Codec } from './codec.ts';
-export { type Api, ApiKey, type ApiName, APIS } from './generated/apis.ts';
+export { ApiKey, type ApiName, APIS } from './generated/apis.ts';
 export {
   ErrorCode,
   errorMessage,
@@ -22,7 +22,7 @@ export {
 } from './generated/errors.ts';
 export { requestHeaderVersion, responseHeaderVersion } from './header-version.ts';
 export { DecodeError, EncodeError, TooManyElements, withMessageName } from './protocol-error.ts';
-export { DEFAULT_MAX_ELEMENTS, MAX_STRING_LENGTH, Reader, type UnknownTaggedField } from './reader.ts';
+export { Reader } from './reader.ts';
 export { isZeroUuid, UUID_LENGTH, uuidEquals, uuidFromString, uuidToString, ZERO_UUID } from './uuid.ts';
-export { ZERO_COPY_MIN_BYTES, Writer } from './writer.ts';
+export { Writer } from './writer.ts';
 export { decodeUtf8 } from './text.ts';

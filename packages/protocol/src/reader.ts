@@ -26,7 +26,7 @@ export interface UnknownTaggedField {
  * bytes of memory, regardless of its wire size. A client that reads the metadata of a very large cluster
  * needs a higher limit.
  */
-export const DEFAULT_MAX_ELEMENTS = 1_000_000;
+const DEFAULT_MAX_ELEMENTS = 1_000_000;
 
 /** Each tagged field counts as this many elements, because legitimate messages have only a few. */
 const ELEMENTS_PER_TAG = 16;

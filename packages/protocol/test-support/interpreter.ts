@@ -38,7 +38,7 @@ export function interpretDefault(field: FieldSchema): Value {
   return Buffer.alloc(field.default.make === 'zero-uuid' ? 16 : 0);
 }
 
-export function newStruct(struct: StructSchema): StructValue {
+function newStruct(struct: StructSchema): StructValue {
   return Object.fromEntries(struct.fields.map((field) => [field.name, interpretDefault(field)]));
 }
 

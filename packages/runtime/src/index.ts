@@ -2,15 +2,7 @@
 // implementations are in `@moldau/runtime/node` and the simulated ones in `@moldau/runtime/simulated`.
 export { expiryNow, type Clock, type Timer } from './clock.ts';
 export type { Random } from './random.ts';
-export {
-  type Disk,
-  type DiskEntry,
-  DiskError,
-  type DiskErrorCode,
-  type DiskFile,
-  type DiskLock,
-  type OpenOptions,
-} from './disk.ts';
+export { type Disk, DiskError, type DiskFile, type DiskLock } from './disk.ts';
 export type {
   Address,
   Connection,
@@ -21,15 +13,7 @@ export type {
   TlsPeer,
   Network,
 } from './network.ts';
-export {
-  assertObjectKey,
-  type ObjectRange,
-  type ObjectStore,
-  ObjectStoreError,
-  type ObjectStoreErrorCode,
-  type PutOptions,
-  type StoredObject,
-} from './object-store.ts';
+export { type ObjectRange, type ObjectStore, ObjectStoreError, type StoredObject } from './object-store.ts';
 export {
   makeDurableDirectory,
   readFileIfExists,

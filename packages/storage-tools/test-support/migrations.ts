@@ -115,7 +115,7 @@ function newProcess(scheduler: SimulatedScheduler, objects: SimulatedObjectStore
 }
 
 /** The recovered state of one partition. */
-export interface LogSummary {
+interface LogSummary {
   readonly digest: PartitionDigest;
   readonly aborted: readonly AbortedTransaction[];
   readonly lastStableOffset: number;

@@ -19,7 +19,7 @@ import { createErrorResponse, isRejectable, type RejectableApi } from './error-r
 const TOPIC_LIST_FIELDS = ['topicData', 'topics', 'topicNames', 'groups', 'transactions'] as const;
 
 /** @param findTopicName returns the name of a topic id, or undefined if it is unknown */
-export function getRequestTopics(
+function getRequestTopics(
   message: unknown,
   findTopicName: (id: Uint8Array) => string | undefined,
 ): ReadonlySet<string> {

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-export const MAIN = fileURLToPath(new URL('../../../packages/cli/bin/moldau.mjs', import.meta.url));
+const MAIN = fileURLToPath(new URL('../../../packages/cli/bin/moldau.mjs', import.meta.url));
 /** A command that runs longer than this is considered hung. */
 const TIMEOUT_MS = 60_000;
 

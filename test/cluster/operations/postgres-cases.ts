@@ -13,13 +13,13 @@ import { type Deployment, numberedValues, type OperationsCase, until } from './d
 
 const PROGRAM = '/usr/sbin/pgbouncer';
 
-export interface PgBouncer extends Disposable {
+interface PgBouncer extends Disposable {
   /** Returns the URL of the case's database through the named pool. */
   poolUrl(pool: string): string;
 }
 
 /** @param pools PgBouncer's parameters for each pool, such as `pool_mode=session` */
-export async function startPgBouncer(
+async function startPgBouncer(
   deployment: Deployment,
   pools: Readonly<Record<string, string>>,
 ): Promise<PgBouncer> {

@@ -9,7 +9,7 @@ import { type Deployment, numberedValues, type OperationsCase, until } from './d
 
 // An HTTP proxy in front of the real object store that can change responses or reject all requests.
 
-export class StoreProxy implements Disposable {
+class StoreProxy implements Disposable {
   /** Changes the body of each successful GET of a log object. */
   tamper: ((body: Buffer) => Buffer) | undefined;
   /** Requests with these methods fail with 503. */

@@ -17,7 +17,7 @@ export interface DeferredTest {
   readonly subtestsBefore: number;
 }
 
-export const DEFERRED_TESTS: readonly DeferredTest[] = [];
+const DEFERRED_TESTS: readonly DeferredTest[] = [];
 
 export interface Expectation {
   readonly test: string;

@@ -12,7 +12,7 @@ import { installPythonEnvironment } from '../../harness/install-cache.ts';
 import { runCommand } from '../../harness/run-command.ts';
 import type { ServiceName } from '../../harness/killable-service.ts';
 
-export interface Destination {
+interface Destination {
   /** A name that is unique to the run, the sink and the input. */
   readonly name: string;
   /** Whether the records have no schema. */

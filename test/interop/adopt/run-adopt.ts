@@ -35,7 +35,7 @@ const FOLLOWED = /^ +(-?\d+) is followed by (\d+)$/;
 const COMPACTED = /^(compacted|__consumer_offsets|__transaction_state)-\d+$/;
 const RECORD = /^\| offset: (\d+) \w+: (-?\d+) keySize: (-?\d+) .*? key: (.*?)(?: payload: |$)/;
 
-export interface DumpResult {
+interface DumpResult {
   /** Number of files read. */
   readonly files: number;
   readonly errors: readonly string[];
@@ -47,7 +47,7 @@ export interface DumpResult {
 }
 
 /** Runs DumpLogSegments on every supported file in the partition directories under `logs`. */
-export async function dumpWithKafka(tools: ToolRunner, logs: string): Promise<DumpResult> {
+async function dumpWithKafka(tools: ToolRunner, logs: string): Promise<DumpResult> {
   const files = readdirSync(logs, { withFileTypes: true })
     .filter((entry) => entry.isDirectory() && /-\d+$/.test(entry.name))
     .flatMap(({ name }) => readdirSync(join(logs, name)).map((file) => join(logs, name, file)))

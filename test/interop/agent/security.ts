@@ -17,7 +17,7 @@ export interface PasswordCredentials {
   readonly delegationToken?: true;
 }
 
-export interface TokenCredentials {
+interface TokenCredentials {
   readonly mechanism: 'OAUTHBEARER';
   readonly token: string;
 }

@@ -76,7 +76,7 @@ export class ToolRunner {
 }
 
 /** The Kafka version that the suites compare with. */
-export const KAFKA_VERSION = '4.4.0';
+const KAFKA_VERSION = '4.4.0';
 
 const TOOLS = {
   topics: 'org.apache.kafka.tools.TopicCommand',

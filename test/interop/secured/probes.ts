@@ -18,7 +18,7 @@ import type { AuthMethod } from './secured-broker.ts';
 
 // A probe connects to a secured listener with one client, writes a few records and reads them back.
 
-export const RECORDS = 10;
+const RECORDS = 10;
 
 export interface ClientProbe {
   readonly name: string;
@@ -49,7 +49,7 @@ const JVM = ['-Xmx256m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
  */
 const TOOL_TIMEOUT_MS = String(DEFAULT_TIMEOUT_MS / 2);
 
-export const javaProbe: ClientProbe = {
+const javaProbe: ClientProbe = {
   name: 'Java',
   async prepare() {
     const { java, classPath } = await installKafka();

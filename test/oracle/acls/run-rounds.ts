@@ -38,7 +38,7 @@ export interface Server {
   awaitPropagation(): Promise<void>;
 }
 
-export const requestName = ({ api, version, variant }: RequestSpec): string =>
+const requestName = ({ api, version, variant }: RequestSpec): string =>
   [api, version, ...(variant === undefined ? [] : [variant])].join(' ');
 
 const ALL = 2;

@@ -7,7 +7,7 @@ export const TOPIC = 2;
 export const BROKER = 4;
 export const GROUP = 32;
 /** The last versions that identify topics by name. */
-export const PRODUCE_BY_NAME = 12;
+const PRODUCE_BY_NAME = 12;
 export const FETCH_BY_NAME = 12;
 export const OFFSETS_BY_NAME = 9;
 /** The last stable version (KIP-939). */

@@ -19,8 +19,8 @@ import type { SecuredServer } from '../secured-server.ts';
 /**
  * `nobody` is unauthenticated, `al by token` authenticates with the first token, and `cy` is a super user.
  */
-export const PRINCIPALS = ['al', 'bo', 'cy', 'di', 'al by token', 'nobody'] as const;
-export type Principal = (typeof PRINCIPALS)[number];
+const PRINCIPALS = ['al', 'bo', 'cy', 'di', 'al by token', 'nobody'] as const;
+type Principal = (typeof PRINCIPALS)[number];
 
 /** Timestamps are rounded to this unit, because a run against a real Kafka takes minutes. */
 const STEP_MS = 600_000;
@@ -28,7 +28,7 @@ const FAR_MS = 1e15;
 const USER = 'User';
 const FIRST = 'first';
 
-export interface Token {
+interface Token {
   readonly id: string;
   readonly secret: Uint8Array;
 }

@@ -8,7 +8,7 @@ import { type ChunkSpec, withChunking } from './chunking.ts';
 import type { AnyApi, ApiHandler } from './context.ts';
 import { type Guard, withGuard } from './guard.ts';
 
-export interface AuditEntry {
+interface AuditEntry {
   readonly action: string;
   readonly resources: readonly string[];
   /** Set for actions that clients may perform constantly. */

@@ -135,7 +135,7 @@ export class RequestAuthorizer {
   }
 }
 
-export type GuardResult<Request, Response> =
+type GuardResult<Request, Response> =
   | { readonly denied: Response }
   | { readonly allowed: Request; readonly finish?: (response: Response) => void };
 

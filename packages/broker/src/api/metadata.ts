@@ -32,13 +32,13 @@ import type { RequestContext, BrokerContext } from './context.ts';
 // the request asks for all topics. Auto-creating a topic needs CREATE on the cluster or on the topic.
 
 /** Versions 10 and 11 have a topic id field, but brokers do not support it. */
-export const TOPIC_IDS_VERSION = 12;
+const TOPIC_IDS_VERSION = 12;
 
 /**
  * The name that identifies a requested topic, or null if its id does. A non-zero id takes precedence:
  * the Java client sends an empty name with it, not null. The handler and the ACL check must agree on this.
  */
-export const requestedName = ({ name, topicId }: MetadataRequestTopic): string | null =>
+const requestedName = ({ name, topicId }: MetadataRequestTopic): string | null =>
   isZeroUuid(topicId) ? name : null;
 
 const metadataGuard: Guard<MetadataRequest, MetadataResponse> = (acl, request) => {

@@ -85,7 +85,7 @@ const LIMITS: readonly Limit[] = [
 ];
 
 /** Tracks usage across the changes of one request. */
-export class ConfigLimits {
+class ConfigLimits {
   readonly #image: MetadataImage;
   readonly #used = new Map<Limit, number>();
 
@@ -115,7 +115,7 @@ export class ConfigLimits {
   }
 }
 
-export const MAX_CONFIG_VALUE_BYTES = 32_767;
+const MAX_CONFIG_VALUE_BYTES = 32_767;
 
 export interface AlterContext {
   readonly config: BrokerConfig;

@@ -22,7 +22,7 @@ import type { ConfigDefinition, ConfigType, ConfigValue } from './config-definit
 /**
  * Returns the text that follows "Invalid value X for configuration Y: ", or undefined if the value is valid.
  */
-export type Validator = (
+type Validator = (
   value: ConfigValue,
   name: string,
 ) => { readonly displayValue?: string; readonly error: string } | undefined;
@@ -30,7 +30,7 @@ export type Validator = (
 const validators = new Map<string, Validator>();
 
 /** Returns the validator for a notation. */
-export function getValidator(notation: string): Validator {
+function getValidator(notation: string): Validator {
   let validator = validators.get(notation);
   if (validator === undefined) {
     validator = parseNotation(notation);

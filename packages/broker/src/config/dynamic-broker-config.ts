@@ -66,10 +66,7 @@ export function findSaslErrors(
 }
 
 /** Returns Kafka's error message for invalid dynamic broker configs, or undefined if they are valid. */
-export function validateBrokerConfig(
-  configs: ConfigOverrides,
-  isClusterDefault: boolean,
-): string | undefined {
+function validateBrokerConfig(configs: ConfigOverrides, isClusterDefault: boolean): string | undefined {
   const names = [...configs.keys()];
   const notAllowed =
     errorWithNames('Cannot update these configs dynamically', names.filter(isReadOnly)) ??

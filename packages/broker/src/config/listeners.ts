@@ -18,7 +18,7 @@ export interface ListenerAddress {
   readonly port: number;
 }
 
-export interface NamedAddress extends ListenerAddress {
+interface NamedAddress extends ListenerAddress {
   /** In upper case, because Kafka compares listener names that way. */
   readonly name: string;
 }
@@ -26,7 +26,7 @@ export interface NamedAddress extends ListenerAddress {
 const LISTENER = /^([A-Za-z0-9_.-]+):\/\/(?:\[([^\]]*)\]|([^:/]*)):(\d{1,5})$/;
 
 /** Returns undefined if `text` is not a valid listener address. */
-export function parseListener(text: string): NamedAddress | undefined {
+function parseListener(text: string): NamedAddress | undefined {
   const match = LISTENER.exec(text);
   const port = Number(match?.[4]);
   return match === null || port > 65_535
@@ -35,7 +35,7 @@ export function parseListener(text: string): NamedAddress | undefined {
 }
 
 const PROTOCOLS = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL'] as const;
-export type SecurityProtocol = (typeof PROTOCOLS)[number];
+type SecurityProtocol = (typeof PROTOCOLS)[number];
 
 export interface ListenerConfig {
   /** In upper case. */

@@ -13,7 +13,7 @@ import { SASL_CONFIGS } from './definitions/security-configs.ts';
 // Invariants: an error never quotes the text, because it contains passwords.
 
 /** The JAAS config is malformed. */
-export class JaasError extends Error {
+class JaasError extends Error {
   override readonly name = 'JaasError';
 }
 
@@ -120,8 +120,8 @@ function parseOauthConfig(listener: string, brokerValues: ConfigValues): OauthCo
   return config;
 }
 
-export const SASL_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const;
-export type SaslMechanism = (typeof SASL_MECHANISMS)[number];
+const SASL_MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const;
+type SaslMechanism = (typeof SASL_MECHANISMS)[number];
 
 export interface MechanismConfig {
   readonly name: SaslMechanism;

@@ -9,8 +9,6 @@ import type { ConfigValues } from './config-lookup.ts';
 import { TLS_CONFIGS } from './definitions/security-configs.ts';
 
 export type TlsConfig = ConfigOf<typeof TLS_CONFIGS>;
-/** The fields that a keystore and a truststore have in common. */
-export type KeyStoreConfig = Omit<TlsConfig['trusted'], 'certificates'>;
 
 const PROTOCOLS: readonly string[] = ['TLSv1.2', 'TLSv1.3'];
 /**

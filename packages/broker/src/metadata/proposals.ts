@@ -9,7 +9,7 @@ import { MetadataError } from './metadata-store.ts';
  * Returns true if the change is client-driven growth, which is rejected when the metadata is full. Removals
  * and changes that the broker itself needs are always allowed.
  */
-export function growsMetadata(change: MetadataChange): boolean {
+function growsMetadata(change: MetadataChange): boolean {
   switch (change.kind) {
     case 'topic-created':
       return !change.internal;

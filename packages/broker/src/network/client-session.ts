@@ -31,7 +31,7 @@ import { RequestPipeline, isProduce, type EncodedResponse, type ReceivedFrame } 
 import { UnsentResponses } from './unsent-responses.ts';
 
 /** The maximum number of queued requests per connection. */
-export const MAX_QUEUED_REQUESTS = 100;
+const MAX_QUEUED_REQUESTS = 100;
 /** A partly received request must be complete within this time, plus one second per 100 KB. */
 export const PARTIAL_REQUEST_TIMEOUT_MS = 60_000;
 const MIN_BYTES_PER_MS = 100;

@@ -79,7 +79,7 @@ interface TimedResult<Result> {
  *
  * @throws DecodeError
  */
-export async function decodeIncrementally(
+async function decodeIncrementally(
   codec: Codec<unknown>,
   reader: Reader,
   version: number,
@@ -101,7 +101,7 @@ export async function decodeIncrementally(
  *
  * @throws EncodeError
  */
-export async function encodeIncrementally(
+async function encodeIncrementally(
   codec: Codec<unknown>,
   writer: Writer,
   message: unknown,

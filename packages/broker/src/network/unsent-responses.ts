@@ -47,7 +47,7 @@ export class ResponseWindow {
 }
 
 /** A connection's next request waits while it has more unsent response bytes than this. */
-export const MAX_UNSENT_BYTES = 1024 * 1024;
+const MAX_UNSENT_BYTES = 1024 * 1024;
 
 export class UnsentResponses {
   readonly #connection: Connection;

@@ -159,7 +159,7 @@ export function validateSegmentSize(size: number, config: TopicConfig): BatchVal
 // individually (KIP-467).
 
 /** Maximum number of records listed in one error. A tiny compressed batch can hold millions. */
-export const MAX_RECORD_ERRORS = 10_000;
+const MAX_RECORD_ERRORS = 10_000;
 
 /** Validates the decompressed records of one batch, which may arrive in several chunks. */
 export class BatchRecordValidator implements RecordRules {

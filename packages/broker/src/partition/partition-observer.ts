@@ -29,7 +29,7 @@ import { type ProducerMemory, ProducerStateManager, readSequencedBatch } from '.
 // - Each entry completes exactly once. Appends complete in offset order.
 // - No entry succeeds before all of its records are durable.
 
-export interface PendingAppend {
+interface PendingAppend {
   readonly lastOffset: number;
   /** The result to report once it is durable. */
   readonly outcome: AppendResult;
@@ -39,7 +39,7 @@ export interface PendingAppend {
 /** Completed entries are removed from the front of the array once there are this many. */
 const TRIM_THRESHOLD = 1024;
 
-export class PendingAppends {
+class PendingAppends {
   /** Oldest first. Entries before `#start` have completed. */
   #appends: PendingAppend[] = [];
   #start = 0;

@@ -50,7 +50,7 @@ const BATCH_BYTES = 150;
 /** The client of entries that were recovered from the log or written by a coordinator. */
 export const NO_CLIENT = 0;
 
-export function producerBytes(entry: ProducerStateEntry | undefined): number {
+function producerBytes(entry: ProducerStateEntry | undefined): number {
   return entry === undefined ? 0 : ENTRY_BYTES + entry.batches.length * BATCH_BYTES;
 }
 
@@ -314,10 +314,7 @@ export function checkMarker(
 }
 
 /** Returns an error if the batch's epoch is older than the producer's current epoch. */
-export function checkEpoch(
-  entry: ProducerStateEntry | undefined,
-  batch: SequencedBatch,
-): Rejection | undefined {
+function checkEpoch(entry: ProducerStateEntry | undefined, batch: SequencedBatch): Rejection | undefined {
   if (entry === undefined || batch.producerEpoch >= entry.epoch) return undefined;
   return rejection(
     ErrorCode.INVALID_PRODUCER_EPOCH,

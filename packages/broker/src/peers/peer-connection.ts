@@ -33,14 +33,14 @@ import { type InProcessConnections, PeerError, type PeerErrorCode } from './peer
 
 // The client side of SASL authentication between broker processes (see security/sasl/peer-authentication.ts).
 
-export type SendRequest = <Request, Response>(
+type SendRequest = <Request, Response>(
   request: Codec<Request>,
   response: Codec<Response>,
   message: Request,
 ) => Promise<Response>;
 
 /** Authenticates both sides. Rejects if either side cannot prove that it belongs to the cluster. */
-export async function authenticateToPeer(
+async function authenticateToPeer(
   send: SendRequest,
   { id, secret }: Membership,
   random: Random,

@@ -41,7 +41,7 @@ import { createPartitionVerifier, createTransactionCoordinator } from './transac
  * Handles a request from the broker to itself, in the API's highest version, without encoding it. Throws if
  * the API is unknown.
  */
-export async function handleLocalRequest(
+async function handleLocalRequest(
   broker: BrokerContext,
   apis: ReadonlyMap<number, AnyApi>,
   apiKey: number,

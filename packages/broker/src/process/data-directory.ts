@@ -17,7 +17,7 @@ import {
 } from '@moldau/runtime';
 
 /** The format version of the data directory. Increase it for changes that older releases cannot read. */
-export const DATA_FORMAT = 1;
+const DATA_FORMAT = 1;
 
 const MAX_VERSION_FILE_BYTES = 4096;
 

@@ -53,7 +53,7 @@ import type { OpenStorage, Storage } from './storage.ts';
  *
  * @throws Error if a current dynamic config has an unresolved placeholder or is an invalid SASL config
  */
-export function watchDynamicConfigs(
+function watchDynamicConfigs(
   { metadata, brokerIds }: Pick<Storage, 'metadata' | 'brokerIds'>,
   config: BrokerConfig,
   logger: Logger,

@@ -15,7 +15,7 @@ import type { Clock } from '@moldau/runtime';
 import { FairQueue } from './fair-queue.ts';
 
 /** The length of a time slice. */
-export const SLICE_MS = 2;
+const SLICE_MS = 2;
 
 export class CooperativeScheduler {
   readonly #clock: Clock;

@@ -17,9 +17,9 @@ import {
 import { FairSemaphore } from './fair-semaphore.ts';
 
 /** Half of the thread pool's four threads. */
-export const MAX_CONCURRENT_DECOMPRESSIONS = 2;
+const MAX_CONCURRENT_DECOMPRESSIONS = 2;
 /** Data is decompressed inline if both its compressed and decompressed sizes are within this limit. */
-export const MAX_INLINE_DECOMPRESSION_BYTES = 64 * 1024;
+const MAX_INLINE_DECOMPRESSION_BYTES = 64 * 1024;
 
 /**
  * Returns undefined if the compressed or decompressed size exceeds `maxBytes`.

@@ -35,7 +35,7 @@ import {
 // A span is a range of adjacent records with the same delivery state. A span list is sorted, has no gaps, and
 // merges equal neighbours.
 
-export interface Span extends OffsetRange {
+interface Span extends OffsetRange {
   readonly state: 'available' | 'acquired' | 'done';
   readonly deliveryCount: number;
   /** Size of the range in which these records were first delivered. Throttling is relative to it. */
@@ -47,7 +47,7 @@ export interface Span extends OffsetRange {
   readonly change: SpanChange | undefined;
 }
 
-export interface SpanChange {
+interface SpanChange {
   readonly writeId: number;
   readonly to: 'available' | 'done';
   readonly deliveryCount: number;
@@ -55,16 +55,15 @@ export interface SpanChange {
 
 const IDLE = { memberId: '', lockedUntilMs: 0, change: undefined } as const;
 
-export const available = (deliveryCount: number) => ({ ...IDLE, state: 'available', deliveryCount }) as const;
+const available = (deliveryCount: number) => ({ ...IDLE, state: 'available', deliveryCount }) as const;
 /** Done spans drop their delivery count, so that adjacent ones always merge. */
-export const DONE = { ...IDLE, state: 'done', deliveryCount: 0, firstDeliverySize: 0 } as const;
+const DONE = { ...IDLE, state: 'done', deliveryCount: 0, firstDeliverySize: 0 } as const;
 
-export const isAvailable = ({ state, change }: Span): boolean =>
-  state === 'available' && change === undefined;
+const isAvailable = ({ state, change }: Span): boolean => state === 'available' && change === undefined;
 
-export const rangeLength = ({ firstOffset, lastOffset }: OffsetRange): number => lastOffset - firstOffset + 1;
+const rangeLength = ({ firstOffset, lastOffset }: OffsetRange): number => lastOffset - firstOffset + 1;
 
-export class SpanList {
+class SpanList {
   #spans: Span[] = [];
 
   get size(): number {
@@ -171,7 +170,7 @@ function appendMerging(spans: Span[], span: Span): void {
 }
 
 /** Collects the state changes of acknowledgements and coalesces them into state batches for one write. */
-export class StateChangeBuilder implements StateChange {
+class StateChangeBuilder implements StateChange {
   readonly stored: StateBatch[] = [];
   readonly archived: ArchivedRange[] = [];
   readonly #writeId: number;
@@ -213,7 +212,7 @@ function toDeliveryState(type: number): StoredDeliveryState {
 }
 
 /** Splits an acknowledgement batch into runs of offsets with the same type. */
-export function splitIntoRuns({
+function splitIntoRuns({
   firstOffset,
   lastOffset,
   acknowledgeTypes,

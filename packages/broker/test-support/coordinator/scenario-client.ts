@@ -5,7 +5,7 @@ import { type Codec, Reader, responseHeaderVersion } from '@moldau/protocol';
 import { encodeRequestFrame } from '@moldau/protocol/request-frame';
 
 /** The API version and client ID of a request. */
-export interface ScenarioClient {
+interface ScenarioClient {
   readonly apiVersion: number;
   readonly clientId?: string;
 }

@@ -59,7 +59,7 @@ import type { SimulatedClient } from '../simulation/simulated-client.ts';
 
 /** The last versions that identify topics by name. */
 export const PRODUCE_BY_NAME = 12;
-export const FETCH_BY_NAME = 12;
+const FETCH_BY_NAME = 12;
 
 /** The ListOffsets timestamp for the log start offset. */
 const EARLIEST = -2;

@@ -23,7 +23,7 @@ import {
 import { NoResponseError, type BrokerConnections } from './broker-connections.ts';
 import { checkRetriable, recordViolation, type ClusterRun } from './run-state.ts';
 
-export const SESSION_TIMEOUT_MS = 1500;
+const SESSION_TIMEOUT_MS = 1500;
 const REBALANCE_TIMEOUT_MS = 2000;
 /** A join may wait for the whole rebalance. */
 const JOIN_TIMEOUT_MS = REBALANCE_TIMEOUT_MS + SESSION_TIMEOUT_MS + 1000;

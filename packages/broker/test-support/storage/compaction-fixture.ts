@@ -229,7 +229,7 @@ export function toTable(records: readonly WrittenRecord[]): Map<string, string> 
   return new Map([...table].sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-export interface StoredBatch {
+interface StoredBatch {
   readonly baseOffset: number;
   readonly lastOffset: number;
   readonly producerId: number;

@@ -19,7 +19,6 @@ export {
   batchAt,
   range,
   readAll,
-  type BatchOptions,
 } from './log-fixture.ts';
 
 export const DIRECTORY = '/data/log';

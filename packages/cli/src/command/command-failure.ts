@@ -199,7 +199,7 @@ function explainKafkaError(error: KafkaErrorShape): ErrorExplanation {
 const NO_CONNECTION = /(?:no connection for \S+|the cluster could not be reached) within (\d+) ms/;
 
 /** Maps a Kafka or client error code to an exit code. */
-export function toExitCode(code: string): ExitCode {
+function toExitCode(code: string): ExitCode {
   if (NOT_FOUND_CODES.has(code)) return EXIT.notFound;
   if (UNREACHABLE_CODES.has(code)) return EXIT.unreachable;
   if (USAGE_CODES.has(code)) return EXIT.usage;

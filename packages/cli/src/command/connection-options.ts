@@ -22,7 +22,7 @@ import { usageFailure } from './command-failure.ts';
 import { hiddenAlias } from './option-alias.ts';
 import { collectList, parseDuration, tryParseAddress } from './option-values.ts';
 
-export const DEFAULT_BROKERS = ['localhost:9092'] as const;
+const DEFAULT_BROKERS = ['localhost:9092'] as const;
 
 const DEFAULT_TIMEOUT = 30_000;
 const HELP_GROUP = 'Connection options:';
@@ -101,7 +101,7 @@ function validateBrokers(brokers: readonly string[]): string | undefined {
 }
 
 /** Appends the default Kafka port if the address has none. */
-export function withDefaultPort(broker: string): string {
+function withDefaultPort(broker: string): string {
   return /:\d+$/.test(broker.replace(/^\[[^\]]*\]/, '')) ? broker : `${broker}:9092`;
 }
 

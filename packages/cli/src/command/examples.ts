@@ -2,7 +2,7 @@
 // command.
 
 /** Keyed by command path, such as "topics list". */
-export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
+const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   serve: [
     'moldau serve --secure',
     'moldau serve --data /var/lib/moldau --listen 0.0.0.0:9092 --set advertised.listeners=PLAINTEXT://kafka.example:9092',

@@ -11,7 +11,7 @@ import { EXIT } from './exit-code.ts';
 
 // Types of the command table. `moldau --help` needs only this table and loads no command's code.
 
-export interface CommandLeaf {
+interface CommandLeaf {
   readonly summary: string;
   /** Loads the command's code and adds the command and its options to `parent`. */
   readonly add: (parent: Command) => Promise<void>;
@@ -68,7 +68,7 @@ export async function createFullProgram(table: CommandTable): Promise<Command> {
 }
 
 /** Rewrites `moldau help topics list` to `moldau topics list --help`. */
-export function rewriteHelpCommand(argv: readonly string[]): readonly string[] {
+function rewriteHelpCommand(argv: readonly string[]): readonly string[] {
   return argv[0] === 'help' ? [...argv.slice(1).filter((word) => !word.startsWith('-')), '--help'] : argv;
 }
 

@@ -32,7 +32,7 @@ import { parseStartPosition, resolveStartOffset } from './start-position.ts';
 //   piped      value
 //   terminal   orders-0 @12  2026-11-24T10:00:00.000Z  o-1  value
 
-export type RecordPrinter = (record: RecordBytes) => Promise<void> | undefined;
+type RecordPrinter = (record: RecordBytes) => Promise<void> | undefined;
 
 const LINE_END = Buffer.from('\n');
 const EMPTY = Buffer.alloc(0);
@@ -40,10 +40,7 @@ const EMPTY = Buffer.alloc(0);
 const MAX_FORMATTED_BYTES = 32 * 1024 * 1024;
 
 /** @throws CommandFailure if the template is invalid */
-export async function createRecordPrinter(
-  output: Output,
-  template: string | undefined,
-): Promise<RecordPrinter> {
+async function createRecordPrinter(output: Output, template: string | undefined): Promise<RecordPrinter> {
   if (
     template === undefined &&
     output.format !== 'json' &&
@@ -102,14 +99,14 @@ function formatBytes(bytes: Uint8Array): string {
 
 const STALL_POLL_INTERVAL_MS = 250;
 
-export interface StallWatch extends Disposable {
+interface StallWatch extends Disposable {
   /** Aborted on timeout, with the consumer's error as the reason. */
   readonly signal: AbortSignal;
   /** Call this whenever records arrive from any partition. */
   recordProgress(): void;
 }
 
-export function watchStalls(
+function watchStalls(
   consumer: Pick<Consumer, 'status'>,
   timeoutMs: number,
   note: (text: string) => void,
@@ -138,7 +135,7 @@ export function watchStalls(
   };
 }
 
-export interface ConsumeOptions {
+interface ConsumeOptions {
   readonly group?: string;
   readonly from?: string;
   readonly last?: number;

@@ -71,7 +71,7 @@ export function checkDuplicateAddresses(brokers: readonly BrokerAddress[]): read
     );
 }
 
-export function isLoopback(host: string): boolean {
+function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || host.startsWith('127.') || host.endsWith('.localhost');
 }
 

@@ -45,7 +45,7 @@ export async function checkDataDirectory(
   return findings;
 }
 
-export function toPartitionFinding(damaged: CorruptPartition, data: string): Finding {
+function toPartitionFinding(damaged: CorruptPartition, data: string): Finding {
   const { partition, startOffset, endOffset, lost, problems, repaired } = damaged;
   const offsets = lost.reduce((sum, { from, to }) => sum + to - from, 0);
   const ranges = lost

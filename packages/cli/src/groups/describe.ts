@@ -56,7 +56,7 @@ export function addGroupsDescribe(parent: Command): void {
 }
 
 /** Formats partitions as `orders: 0-2,5  audit: 1`. */
-export function formatPartitions(partitions: readonly TopicPartition[]): string {
+function formatPartitions(partitions: readonly TopicPartition[]): string {
   const topics = Map.groupBy(partitions, ({ topic }) => topic);
   return [...topics]
     .sort(([a], [b]) => (a < b ? -1 : 1))

@@ -40,7 +40,7 @@ export function toShareGroupLag(
 }
 
 /** Fetches the lag of the given share groups. Groups whose offsets cannot be fetched are omitted. */
-export async function fetchShareGroupLags(
+async function fetchShareGroupLags(
   admin: Admin,
   groups: readonly string[],
   topics: readonly string[] | undefined,

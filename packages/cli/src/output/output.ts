@@ -31,7 +31,7 @@ export interface TableView extends Table {
   readonly cell?: (text: string, column: number, row: number) => string;
 }
 
-export interface FieldsView {
+interface FieldsView {
   readonly fields: readonly (readonly [string, Cell])[];
 }
 

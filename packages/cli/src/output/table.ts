@@ -16,7 +16,7 @@ import type stringWidth from 'string-width';
 const require = createRequire(import.meta.url);
 let measureWidth: typeof stringWidth | undefined;
 
-export function displayWidth(text: string): number {
+function displayWidth(text: string): number {
   if (/^[ -~]*$/.test(text)) return text.length;
   measureWidth ??= (require('string-width') as { readonly default: typeof stringWidth }).default;
   return measureWidth(text);
@@ -24,7 +24,7 @@ export function displayWidth(text: string): number {
 
 export type Cell = string | number | boolean | null | undefined;
 
-export interface Column {
+interface Column {
   readonly head: string;
   /** Default: right if all cells are numbers, otherwise left. */
   readonly align?: 'left' | 'right';

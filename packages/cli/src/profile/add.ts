@@ -48,7 +48,7 @@ export function addProfileAdd(parent: Command): void {
 }
 
 /** @throws CommandFailure */
-export function toProfile(options: ConnectionOptions): Profile {
+function toProfile(options: ConnectionOptions): Profile {
   if (options.brokers === undefined)
     throw usageFailure('A profile needs --brokers.', 'For example --brokers localhost:9092.');
   const tls = withoutUndefined<ProfileTls>({

@@ -10,7 +10,7 @@ export interface EntityOptions {
   readonly ip?: string;
 }
 
-export const DEFAULT_ENTITY = '<default>';
+const DEFAULT_ENTITY = '<default>';
 
 export function addEntityOptions(command: Command): Command {
   return command

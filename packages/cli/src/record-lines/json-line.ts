@@ -38,7 +38,7 @@ const MAYBE_INEXACT = /\d{16}|\d[.eE]|-0/;
  * Like JSON.parse, but a number that would print differently, such as a 19-digit id, stays raw JSON text.
  * @throws SyntaxError, or RangeError if the document has too many values or levels
  */
-export function parseExactJson(text: string): unknown {
+function parseExactJson(text: string): unknown {
   checkJsonLimits(text);
   if (!MAYBE_INEXACT.test(text)) return JSON.parse(text);
   return JSON.parse(text, (_, value: unknown, context?: { source: string }) =>
@@ -73,7 +73,7 @@ export function fieldAt(json: unknown, path: string): unknown {
 }
 
 /** The JSON encoding of bytes. */
-export type JsonBytes = string | null | { readonly base64: string };
+type JsonBytes = string | null | { readonly base64: string };
 
 export interface JsonRecord {
   readonly topic: string;

@@ -107,7 +107,7 @@ Other machines need only ca.pem from that directory. See docs/operations/securit
 
 const PROTOCOL = 'SASL_SSL';
 /** How often to check whether the certificate is near expiry. */
-export const RENEWAL_CHECK_INTERVAL_MS = 12 * 3_600_000;
+const RENEWAL_CHECK_INTERVAL_MS = 12 * 3_600_000;
 
 export interface SecureMode {
   /** `key=value` defaults that the user's configs override. */

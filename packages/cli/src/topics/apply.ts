@@ -82,7 +82,7 @@ const MARKS = {
   rejected: { sign: '!', style: 'red' },
 } as const;
 
-export function formatStep(step: TopicStep): string {
+function formatStep(step: TopicStep): string {
   switch (step.step) {
     case 'create': {
       const configs = Object.entries(step.configs).map(([name, value]) => `${name}=${value}`);

@@ -32,7 +32,7 @@ export interface Endpoint {
  * Rewrites the message in place and returns true if it changed. `toProxyAddress` maps a broker to its proxy
  * listener.
  */
-export async function rewriteResponse(
+async function rewriteResponse(
   apiKey: number,
   message: Record<string, unknown>,
   toProxyAddress: (broker: Endpoint) => Promise<Endpoint>,
@@ -85,7 +85,7 @@ function limitVersions(message: Record<string, unknown>): boolean {
 /** Kafka's default request size limit is 100 MiB. */
 const MAX_FRAME_BYTES = 256 * 1024 * 1024;
 
-export interface ConnectionEvents {
+interface ConnectionEvents {
   request(request: DecodedMessage): void;
   /** `ms` is the time since the request was forwarded. */
   response(response: DecodedMessage, ms: number): void;
@@ -103,7 +103,7 @@ interface PendingRequest {
 /**
  * Forwards frames until either side closes. Resolves with the error if the connection did not close cleanly.
  */
-export async function proxyConnection(
+async function proxyConnection(
   client: Socket,
   broker: Socket,
   events: ConnectionEvents,
@@ -171,7 +171,7 @@ function waitForDrain(socket: Socket): Promise<void> {
 }
 
 /** Splits a stream into frames, without their length prefixes. */
-export async function* readFrames(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, void> {
+async function* readFrames(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, void> {
   let chunks: Uint8Array[] = [];
   let buffered = 0;
   let needed = 4;

@@ -78,12 +78,12 @@ export interface Admin {
   readonly shareGroups: ShareGroupsAdmin;
 }
 
-export interface OffsetsAdmin {
+interface OffsetsAdmin {
   /** Looks up the earliest or latest offset of partitions, or the offset for a timestamp. */
   readonly list: OneOrMany<OffsetSpec, ListOffsetsResult, ListOffsetsOptions, TopicPartition>;
 }
 
-export interface TransactionsAdmin {
+interface TransactionsAdmin {
   /** Lists the transactional IDs on all coordinators (KIP-664). */
   list(options?: ListTransactionsOptions): Promise<readonly ListedTransaction[]>;
   readonly describe: OneOrMany<string, TransactionDescription, CallOptions>;
@@ -103,7 +103,7 @@ export interface TransactionsAdmin {
   findHanging(options?: FindHangingOptions): Promise<readonly HangingTransaction[]>;
 }
 
-export interface ReassignmentsAdmin {
+interface ReassignmentsAdmin {
   readonly alter: OneOrMany<Reassignment, void, AlterReassignmentsOptions, TopicPartition>;
   /** Lists the reassignments in progress (KIP-455). */
   list(
@@ -117,7 +117,7 @@ export interface ReassignmentsAdmin {
   ): Promise<Results<TopicPartition, void>>;
 }
 
-export interface ClusterAdmin {
+interface ClusterAdmin {
   /** Describes the brokers and the controller. */
   describe(options?: DescribeClusterOptions): Promise<ClusterDescription>;
   /** Lists the finalized and supported feature levels, sorted by name (KIP-584). */

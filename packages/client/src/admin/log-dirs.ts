@@ -19,7 +19,7 @@ import type { CallOptions } from './core/call-options.ts';
 import { executeBatch, executeOnBrokers, fetchBrokerIds } from './core/executor.ts';
 import { oneOrMany, type OneOrMany, type Results } from './core/results.ts';
 
-export interface LogDir {
+interface LogDir {
   readonly path: string;
   /** KAFKA_STORAGE_ERROR if the directory is offline, otherwise undefined. */
   readonly error: KafkaError | undefined;
@@ -41,7 +41,7 @@ export interface LogDir {
   })[];
 }
 
-export interface ReplicaMove extends TopicPartition {
+interface ReplicaMove extends TopicPartition {
   /** The ID of the broker that hosts the replica. */
   readonly broker: number;
   /** The absolute path of the target log directory on that broker. */

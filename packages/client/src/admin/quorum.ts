@@ -33,7 +33,7 @@ import { executeOne, type Outcome } from './core/executor.ts';
 import type { CallOptions } from './core/call-options.ts';
 import type { AdminContext } from './core/admin-context.ts';
 
-export interface QuorumReplica {
+interface QuorumReplica {
   readonly id: number;
   /** The ID of the metadata log directory of the replica. Undefined before Kafka 3.9. */
   readonly directoryId: string | undefined;
@@ -43,7 +43,7 @@ export interface QuorumReplica {
   readonly lastCaughtUp: number | undefined;
 }
 
-export interface QuorumDescription {
+interface QuorumDescription {
   readonly leader: number;
   readonly leaderEpoch: number;
   readonly highWatermark: number;
@@ -53,25 +53,25 @@ export interface QuorumDescription {
   readonly nodes: readonly QuorumNode[];
 }
 
-export interface QuorumNode {
+interface QuorumNode {
   readonly id: number;
   readonly listeners: readonly VoterListener[];
 }
 
-export interface VoterListener {
+interface VoterListener {
   /** The listener name, as in `controller.listener.names`. */
   readonly name: string;
   readonly host: string;
   readonly port: number;
 }
 
-export interface Voter {
+interface Voter {
   readonly id: number;
   /** The `directoryId` that `describe` reports for the controller. */
   readonly directoryId: string;
 }
 
-export interface VoterOptions extends CallOptions {
+interface VoterOptions extends CallOptions {
   /** If set, the request fails with INCONSISTENT_CLUSTER_ID on any other cluster. */
   readonly clusterId?: string;
 }

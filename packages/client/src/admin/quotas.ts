@@ -32,9 +32,9 @@ export interface QuotaEntity {
  * Quota values by name: `producer_byte_rate` and `consumer_byte_rate` (bytes per second),
  * `request_percentage`, `controller_mutation_rate` and `connection_creation_rate`.
  */
-export type QuotaValues = Readonly<Record<string, number>>;
+type QuotaValues = Readonly<Record<string, number>>;
 
-export interface QuotaFilter {
+interface QuotaFilter {
   /**
    * A name, null for the default entity, or `{ any: true }` for all. An omitted entity type matches anything,
    * unless `strict` requires it to be absent.
@@ -45,7 +45,7 @@ export interface QuotaFilter {
   readonly strict?: boolean;
 }
 
-export interface QuotaChange {
+interface QuotaChange {
   readonly entity: QuotaEntity;
   readonly set?: QuotaValues;
   readonly remove?: readonly string[];

@@ -69,7 +69,7 @@ export function mergeMetadata(
   return { image, errors };
 }
 
-export function toBrokerMap(response: MetadataResponse): Map<number, BrokerInfo> {
+function toBrokerMap(response: MetadataResponse): Map<number, BrokerInfo> {
   return new Map(
     response.brokers.map(({ nodeId, host, port, rack }) => [nodeId, { id: nodeId, host, port, rack }]),
   );

@@ -46,8 +46,6 @@ interface Lookup {
   failures: number;
 }
 
-export interface FoundCoordinator extends BrokerInfo {}
-
 export interface CoordinatorCacheOptions {
   readonly cluster: Pick<Cluster, 'request' | 'clock' | 'random' | 'retryBackoff'>;
   /** Called with the requests that were waiting for the coordinator. */

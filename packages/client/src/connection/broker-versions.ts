@@ -52,7 +52,7 @@ const API_VERSION_RELEASES: Readonly<Record<string, string>> = {
 };
 
 /** Returns the first Kafka release with this API, such as `3.0`. Returns undefined if it is not listed. */
-export function firstReleaseWithApi(api: string): string | undefined {
+function firstReleaseWithApi(api: string): string | undefined {
   return API_RELEASES[api];
 }
 
@@ -60,7 +60,7 @@ export function firstReleaseWithApi(api: string): string | undefined {
  * Returns the first Kafka release with this API version, such as `2.5`. Returns undefined if it is not
  * listed.
  */
-export function firstReleaseWithVersion(api: string, version: number): string | undefined {
+function firstReleaseWithVersion(api: string, version: number): string | undefined {
   return API_VERSION_RELEASES[`${api} ${version}`];
 }
 

@@ -26,7 +26,7 @@ import type { Authenticator } from './sasl/authenticator.ts';
 
 // The software name and version that the client reports in ApiVersions (KIP-511).
 
-export const CLIENT_SOFTWARE_NAME = 'moldau';
+const CLIENT_SOFTWARE_NAME = 'moldau';
 /** Must match package.json. A test checks this. */
 export const CLIENT_SOFTWARE_VERSION = '0.1.0';
 
@@ -50,7 +50,7 @@ const apiVersionsResponseCodec: Codec<ApiVersionsResponse> = {
 };
 
 /** The broker that the client's metadata locates at an address (KIP-1242). */
-export interface ExpectedBroker {
+interface ExpectedBroker {
   readonly clusterId: string;
   readonly nodeId: number;
 }
@@ -60,7 +60,7 @@ export interface ExpectedBroker {
  * @param expected Kafka 4.4 and later reject the handshake if they are not this broker
  * @throws KafkaError REBOOTSTRAP_REQUIRED (retriable) if another broker listens at the address
  */
-export async function negotiate(
+async function negotiate(
   connection: KafkaConnection,
   version: number,
   expected: ExpectedBroker | undefined,

@@ -18,7 +18,7 @@ export interface ExactlyOnceConsumer<R> {
 }
 
 /** The part of a transactional producer that `exactlyOnce()` uses. */
-export interface ExactlyOnceProducer {
+interface ExactlyOnceProducer {
   transaction<T>(body: (tx: Transaction) => Promise<T> | T, options?: TransactionOptions): Promise<T>;
 }
 

@@ -43,7 +43,7 @@ import type {
 // Applies the `onFailure` policy of `exactlyOnce()`.
 
 /** A record that failed all attempts or could not be deserialized. */
-export class FailedRecord {
+class FailedRecord {
   readonly raw: RawRecord;
   readonly error: unknown;
   /** Number of handler calls. It is 0 if deserialization failed. */
@@ -56,12 +56,12 @@ export class FailedRecord {
   }
 }
 
-export interface DeadLetterToSend {
+interface DeadLetterToSend {
   readonly topic: string;
   readonly message: RecordToSend<Uint8Array | null, Uint8Array | null>;
 }
 
-export class FailurePolicy {
+class FailurePolicy {
   readonly #onFailure: DeadLetter | 'skip' | 'stop';
   readonly #consumer: Pick<ExactlyOnceConsumer<ConsumerRecord>, 'groupMetadata'>;
   readonly #context: ExactlyOnceContext;
@@ -128,7 +128,7 @@ export class FailurePolicy {
   }
 }
 
-export function deadLetterError(topic: string, raw: RawRecord, cause: unknown): KafkaError {
+function deadLetterError(topic: string, raw: RawRecord, cause: unknown): KafkaError {
   const code = cause instanceof KafkaError ? cause.code : 'INVALID_STATE';
   const reason = cause instanceof Error ? cause.message : String(cause);
   return new KafkaError(code, {
@@ -147,7 +147,7 @@ export function deadLetterError(topic: string, raw: RawRecord, cause: unknown): 
 // - A partition that is lost, being revoked or repositioned is not rewound.
 
 /** The uncommitted offset range of one partition in the batch. */
-export interface OffsetRange {
+interface OffsetRange {
   readonly partition: OwnedPartition;
   first: number;
   next: number;
@@ -155,13 +155,13 @@ export interface OffsetRange {
 }
 
 /** The offset up to which a transaction processes a range. */
-export interface RangePosition {
+interface RangePosition {
   readonly range: OffsetRange;
   readonly next: number;
   readonly leaderEpoch: number;
 }
 
-export class OpenBatch<R extends ConsumerRecord> {
+class OpenBatch<R extends ConsumerRecord> {
   readonly #source: RecordSource<R>;
   readonly #ranges: OffsetRange[] = [];
   readonly records: R[] = [];
@@ -241,7 +241,7 @@ export class OpenBatch<R extends ConsumerRecord> {
   }
 }
 
-export function toOffsets(positions: readonly RangePosition[]): OffsetInTransaction[] {
+function toOffsets(positions: readonly RangePosition[]): OffsetInTransaction[] {
   return positions.map(({ range: { partition }, next, leaderEpoch }) => ({
     topic: partition.topic,
     partition: partition.partition,
@@ -259,7 +259,6 @@ export type {
   ExactlyOnceContext,
   ExactlyOnceHandler,
   ExactlyOnceOptions,
-  ExactlyOnceProducer,
 } from './exactly-once-options.ts';
 
 /**

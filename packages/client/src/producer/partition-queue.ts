@@ -29,7 +29,7 @@ import type { ProducerBatch } from './batch/producer-batch.ts';
 import type { IdAndEpoch, ProducerIdentity } from './producer-identity.ts';
 
 /** The number of batches per producer and partition that a broker remembers for deduplication. */
-export const MAX_SEQUENCED_BATCHES = 5;
+const MAX_SEQUENCED_BATCHES = 5;
 
 /** The result of `pick()`. */
 export type PickResult =

@@ -95,7 +95,7 @@ export function awaitFlush(
 // Errors for records that never reach a batch.
 
 /** Creates the error for a missing topic or record, which only untyped callers can pass. */
-export function invalidSendError(topic: unknown, record: unknown): KafkaError {
+function invalidSendError(topic: unknown, record: unknown): KafkaError {
   if (topic === undefined || topic === null)
     return clientError('INVALID_ARGUMENT', `the topic is ${String(topic)}`, {
       hint: 'Pass a topic name or the result of `topic(...)`.',
@@ -105,7 +105,7 @@ export function invalidSendError(topic: unknown, record: unknown): KafkaError {
   });
 }
 
-export function unknownPartitionError(topic: string, partitions: number, partition: number): KafkaError {
+function unknownPartitionError(topic: string, partitions: number, partition: number): KafkaError {
   return new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', {
     message: `the topic has ${partitions} partitions`,
     errorCode: 3,
@@ -115,7 +115,7 @@ export function unknownPartitionError(topic: string, partitions: number, partiti
   });
 }
 
-export function topicError(topic: string, error: unknown): KafkaError {
+function topicError(topic: string, error: unknown): KafkaError {
   if (!(error instanceof KafkaError))
     return clientError('INVALID_STATE', String(error), { topic, cause: error });
   if (error.code !== 'UNKNOWN_TOPIC_OR_PARTITION') return error;
@@ -128,12 +128,12 @@ export function topicError(topic: string, error: unknown): KafkaError {
   });
 }
 
-export function producerClosedError(reason: string): KafkaError {
+function producerClosedError(reason: string): KafkaError {
   return clientError('CLOSED', reason, { fatal: true });
 }
 
 /** Creates the error for a `send()` after `close()`. That record is certainly not stored. */
-export function sendAfterCloseError(): KafkaError {
+function sendAfterCloseError(): KafkaError {
   return clientError('CLOSED', 'the record was not sent because the producer is closed', {
     fatal: true,
     hint: 'Stop sending before you close the producer or its client.',

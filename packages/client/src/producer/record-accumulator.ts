@@ -123,7 +123,7 @@ export function rejectOnAbort(entry: WaitingRecord, signal: AbortSignal): void {
   entry.removeAbortListener = () => signal.removeEventListener('abort', onAbort);
 }
 
-export function markAppended(entry: WaitingRecord, batch: ProducerBatch): void {
+function markAppended(entry: WaitingRecord, batch: ProducerBatch): void {
   entry.finished = true;
   entry.removeAbortListener?.();
   entry.onAppended(batch);

@@ -43,7 +43,7 @@ import type { SharePartition } from './share-session.ts';
 // Invariants: a partition of a new or recreated topic is retried, never dropped. Only the latest assignment
 // is used.
 
-export interface AssignmentResolverEvents {
+interface AssignmentResolverEvents {
   /** Called with the assigned partitions whose topic names are known. */
   onResolved(partitions: readonly NamedPartition[]): void;
   failed(error: KafkaError): void;
@@ -52,7 +52,7 @@ export interface AssignmentResolverEvents {
 /** Retry interval while a topic is unknown. */
 const RETRY_INTERVAL_MS = 2_000;
 
-export class AssignmentResolver {
+class AssignmentResolver {
   readonly #cluster: Cluster;
   readonly #topics: readonly string[];
   readonly #events: AssignmentResolverEvents;
@@ -109,7 +109,7 @@ export class AssignmentResolver {
  *
  * @throws DeserializationError
  */
-export function deserializeHeld(
+function deserializeHeld(
   held: HeldRecord,
   serdes: { readonly key: Serde<unknown>; readonly value: Serde<unknown> },
   acknowledge: Acknowledge,
@@ -131,7 +131,7 @@ export function deserializeHeld(
 // Publishes `moldau.process` spans for share records. A span lasts from delivery until the record is
 // acknowledged or the consumer closes.
 
-export class RecordTracer {
+class RecordTracer {
   readonly #identity: { readonly clientId: string; readonly group: string };
   readonly #open = new Set<ProcessContext>();
 

@@ -13,7 +13,7 @@ import type { StoredRecord } from '../../src/record.ts';
 import { type Fault, ModelBrokers } from './model-broker.ts';
 
 /** An idempotent identity that needs no broker. */
-export class TestIdentity implements ProducerIdentity {
+class TestIdentity implements ProducerIdentity {
   readonly transactionalId = null;
   readonly transactional = false;
   readonly sequenced: boolean;

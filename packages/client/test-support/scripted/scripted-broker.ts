@@ -61,7 +61,7 @@ export interface Simulation {
   sleep(ms: number): Promise<void>;
 }
 
-export function createSimulation(seed: number): Simulation {
+function createSimulation(seed: number): Simulation {
   const scheduler = SimulatedScheduler.fromSeed(seed);
   return {
     scheduler,

@@ -28,7 +28,7 @@ import {
 import { stringifyJson } from '../data/payload.ts';
 import { type DataSchema, isPlainObject } from '../data/schema.ts';
 
-export type Shape =
+type Shape =
   | { readonly kind: 'boolean' | 'long' | 'float' | 'double' | 'string' | 'uuid' | 'json' | 'bytes' | 'date' }
   | { readonly kind: 'int'; readonly bits: 8 | 16 | 32 }
   | { readonly kind: 'decimal'; readonly precision: number; readonly scale: number }
@@ -39,7 +39,7 @@ export type Shape =
   | { readonly kind: 'struct'; readonly fields: readonly (readonly [name: string, type: StorageType])[] };
 
 /** Accumulates an estimate of the memory that values need until they are encoded, in bytes. */
-export interface Cost {
+interface Cost {
   bytes: number;
 }
 

@@ -12,7 +12,7 @@
 // value of a secret.
 
 /** The type names that Kafka Connect's REST API reports. */
-export type ConfigType = 'STRING' | 'LIST' | 'LONG' | 'BOOLEAN' | 'PASSWORD';
+type ConfigType = 'STRING' | 'LIST' | 'LONG' | 'BOOLEAN' | 'PASSWORD';
 
 export interface ConfigKey<T = unknown> {
   readonly type: ConfigType;

@@ -33,7 +33,7 @@ import {
  *
  * @throws RetriableError if the DataNode does not respond in time
  */
-export async function sendFile(endpoint: HttpEndpoint, url: string, content: Blob): Promise<Response> {
+async function sendFile(endpoint: HttpEndpoint, url: string, content: Blob): Promise<Response> {
   const timeoutSignal = AbortSignal.timeout(endpoint.timeoutMs);
   const headers = {
     ...endpoint.headers,

@@ -24,7 +24,7 @@ import { classifyRecordError } from '../source/source-record.ts';
 // - Memory is bounded by `maxBodyBytes` times `maxRequests`.
 // - At the limits, idle connections and slow uploads are closed in favour of new ones.
 
-export interface CollectorOptions {
+interface CollectorOptions {
   readonly path: string;
   /** Origins that may read the response, such as `https://shop.example`. `*` allows all. */
   readonly origins: readonly string[];
@@ -47,7 +47,7 @@ const REQUEST_TIMEOUT_MS = 10_000;
 /** The fraction of `maxRequests` that one address may use. */
 const MAX_FRACTION_PER_ADDRESS = 0.1;
 
-export function createCollector(options: CollectorOptions): Server {
+function createCollector(options: CollectorOptions): Server {
   const limiter = new RateLimiter(options.maxRate, options.clock);
   const maxPerAddress = Math.ceil(options.maxRequests * MAX_FRACTION_PER_ADDRESS);
   const countByAddress = new Map<string, number>();

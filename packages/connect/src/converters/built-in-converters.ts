@@ -162,7 +162,7 @@ function fixedSizeConverter({ name, type, size, read, write }: FixedSize): Conve
   });
 }
 
-export const PLAIN_CONVERTERS: readonly ConverterDefinition[] = [
+const PLAIN_CONVERTERS: readonly ConverterDefinition[] = [
   stringConverter,
   bytesConverter,
   ...FIXED_SIZE.map(fixedSizeConverter),

@@ -31,7 +31,7 @@ import { defineConverter, NO_REGISTRY_CONFIGS, SchemaCache } from './converter.t
 const ENVELOPE_TYPES = SCHEMA_TYPES.filter((type) => type !== 'json');
 
 /** Validates a parsed schema. Like Kafka, ignores attributes of the wrong type. @throws DataError */
-export function readEnvelopeSchema(json: unknown): DataSchema {
+function readEnvelopeSchema(json: unknown): DataSchema {
   if (!isPlainObject(json)) throw mismatch('a schema', json);
   const type = ENVELOPE_TYPES.find((item) => item === json.type);
   if (type === undefined) throw mismatch(`a schema type (${ENVELOPE_TYPES.join(', ')})`, json.type);
@@ -87,7 +87,7 @@ export const envelopeSchemaText: (schema: DataSchema) => string = memoizeBySchem
 );
 
 /** Like envelopeSchemaText(), but decimal defaults are numbers (`decimal.format=NUMERIC`). */
-export const numericEnvelopeSchemaText: (schema: DataSchema) => string = memoizeBySchema((schema) =>
+const numericEnvelopeSchemaText: (schema: DataSchema) => string = memoizeBySchema((schema) =>
   JSON.stringify(schemaJson(schema, true)),
 );
 

@@ -17,7 +17,7 @@ import { RestError } from './rest-error.ts';
 // The converters, transforms and predicates that `/connector-plugins` lists in addition to connectors, by
 // Java class name.
 
-export interface OtherPlugin {
+interface OtherPlugin {
   readonly class: string;
   readonly type: 'converter' | 'transformation' | 'predicate';
   readonly configDef: ConfigDef;
@@ -25,7 +25,7 @@ export interface OtherPlugin {
 
 const PACKAGE = 'org.apache.kafka.connect.transforms';
 
-export const OTHER_PLUGINS: readonly OtherPlugin[] = [
+const OTHER_PLUGINS: readonly OtherPlugin[] = [
   ...CONVERTERS.flatMap(({ name, classes, configDef }) =>
     (classes.length === 0 ? [name] : classes).map((item) => ({
       class: item,
@@ -48,7 +48,7 @@ export const OTHER_PLUGINS: readonly OtherPlugin[] = [
 ];
 
 /** Finds a plugin by its full or simple class name. */
-export function findOtherPlugin(name: string): OtherPlugin | undefined {
+function findOtherPlugin(name: string): OtherPlugin | undefined {
   return OTHER_PLUGINS.find((item) => item.class === name || item.class.endsWith(`.${name}`));
 }
 

@@ -78,7 +78,7 @@ export interface RestCredentials {
  *
  * @throws RestError 401 if the credentials are missing or wrong
  */
-export function authenticate(
+function authenticate(
   { user, password }: RestCredentials,
   { authorization = '' }: IncomingHttpHeaders,
 ): void {
@@ -87,7 +87,7 @@ export function authenticate(
     throw new RestError(401, 'User cannot access the resource.');
 }
 
-export const MAX_BODY_BYTES = 1_048_576;
+const MAX_BODY_BYTES = 1_048_576;
 const FORWARD_TIMEOUT_MS = 90_000;
 
 interface RouteMatch {

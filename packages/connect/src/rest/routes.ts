@@ -13,7 +13,7 @@ import { ConnectorViews, KAFKA_VERSION } from './connector-views.ts';
 import { type Level, LEVELS, type Loggers } from './loggers.ts';
 import { RestError } from './rest-error.ts';
 
-export interface RestRequest {
+interface RestRequest {
   /** The values of the path parameters, such as `:name`. */
   readonly path: readonly string[];
   readonly query: URLSearchParams;

@@ -21,7 +21,7 @@ type Pair = readonly [name: string, value: Uint8Array | null];
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-export class HeaderList implements Headers {
+class HeaderList implements Headers {
   readonly #pairs: readonly Pair[];
 
   constructor(pairs: readonly (readonly [string, HeaderValue])[]) {

@@ -15,7 +15,7 @@ import type { SinkConfig } from './sink-config.ts';
 import type { ConnectorLogger } from '../connector-log.ts';
 
 /** The stage that rejected a record, with Kafka Connect's names. */
-export type Stage = 'KEY_CONVERTER' | 'VALUE_CONVERTER' | 'TRANSFORMATION' | 'TASK_PUT';
+type Stage = 'KEY_CONVERTER' | 'VALUE_CONVERTER' | 'TRANSFORMATION' | 'TASK_PUT';
 
 export interface RejectedRecord {
   readonly record: RawRecord;

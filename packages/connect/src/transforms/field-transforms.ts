@@ -41,7 +41,7 @@ const QUOTED = /^`((?:\\`|\\(?!`)|[^\\])*?)`(?:\.([^]*)|$)/;
 const PLAIN = /^([^.]*)(?:\.([^]*))?$/;
 
 /** Returns the field names in a path, or undefined if a backtick is not closed. */
-export function parseFieldPath(text: string, syntax: 'V1' | 'V2'): readonly string[] | undefined {
+function parseFieldPath(text: string, syntax: 'V1' | 'V2'): readonly string[] | undefined {
   if (syntax === 'V1') return [text];
   const steps: string[] = [];
   let rest: string | undefined = text;

@@ -68,7 +68,7 @@ export const TRANSFORMS: readonly TransformDefinition[] = [
 
 // The built-in predicates, which select the records that a transform applies to (KIP-585).
 
-export type Predicate = (record: DataRecord) => boolean;
+type Predicate = (record: DataRecord) => boolean;
 
 export interface PredicateDefinition<S extends ConfigDef = ConfigDef> {
   readonly name: string;

@@ -53,7 +53,7 @@ const DEFAULT_HEARTBEAT_INTERVAL = 3_000;
 const DEFAULT_MAX_WAIT = 500;
 
 /** @throws KafkaJSNonRetriableError */
-export function checkConsumerConfig(config: ConsumerConfig): void {
+function checkConsumerConfig(config: ConsumerConfig): void {
   const { groupId } = config;
   if (typeof groupId !== 'string' || groupId === '')
     throw new KafkaJSNonRetriableError('Consumer groupId must be a non-empty string.');
@@ -68,7 +68,7 @@ export function checkConsumerConfig(config: ConsumerConfig): void {
  * The run commits offsets, so the client's auto-commit is off. The classic group protocol lets KafkaJS
  * members join the same group.
  */
-export function toConsumerOptions(config: ConsumerConfig): Omit<CommonConsumerOptions, 'assignors'> {
+function toConsumerOptions(config: ConsumerConfig): Omit<CommonConsumerOptions, 'assignors'> {
   return {
     group: config.groupId,
     protocol: 'classic',
@@ -102,7 +102,7 @@ export function toConsumerOptions(config: ConsumerConfig): Omit<CommonConsumerOp
 const HANDLER_GRACE_MS = 1_000;
 
 /** Starts `stop` for the consumer `owner`, without deadlocking if one of its handlers is the caller. */
-export function stopWithoutDeadlock(owner: object, stop: () => Promise<void>): Promise<void> {
+function stopWithoutDeadlock(owner: object, stop: () => Promise<void>): Promise<void> {
   const stopping = runOutsideHandlers(stop);
   return isInHandler(owner)
     ? Promise.race([stopping, sleep(HANDLER_GRACE_MS, undefined, { ref: false })])
@@ -111,7 +111,7 @@ export function stopWithoutDeadlock(owner: object, stop: () => Promise<void>): P
 
 // A consumer's subscriptions and the start position of each topic.
 
-export class Subscriptions {
+class Subscriptions {
   readonly #subscribed: { readonly topic: string | RegExp; readonly fromBeginning: boolean }[] = [];
 
   /** Adds a subscription and returns its literal topic names. @throws KafkaJSNonRetriableError */

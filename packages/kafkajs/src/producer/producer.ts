@@ -57,7 +57,7 @@ class AbortRequested extends Error {
   override name = 'Aborted';
 }
 
-export interface TransactionHooks {
+interface TransactionHooks {
   /** Returns a producer with this compression, replacing the previous one if necessary. */
   producer(codec: CodecName): Promise<TransactionalProducer>;
   send(sender: BatchSender, batch: ProducerBatch): Promise<RecordMetadata[]>;
@@ -75,7 +75,7 @@ interface OpenTransaction {
  * Begins a transaction that uses `codec`, unless its first send specifies another. @throws KafkaError if it
  * cannot begin
  */
-export async function beginTransaction(codec: CodecName, hooks: TransactionHooks): Promise<Transaction> {
+async function beginTransaction(codec: CodecName, hooks: TransactionHooks): Promise<Transaction> {
   try {
     return openTransaction(await begin(await hooks.producer(codec)), codec, hooks);
   } catch (error) {

@@ -34,10 +34,10 @@ const MIN_MATCH = 4;
 const SHORT_COPY = 24;
 
 /** The reason why a block cannot be decoded. */
-export type Lz4BlockFailure = 'corrupt' | 'output-full';
+type Lz4BlockFailure = 'corrupt' | 'output-full';
 
 /** The input position at which decoding of a block resumes. */
-export interface Lz4Pause {
+interface Lz4Pause {
   /** The start of the next sequence, or the end of the block when decoding is complete. */
   at: number;
 }
@@ -49,7 +49,7 @@ export interface Lz4Pause {
  * If `pause` is given, returns early once the output reaches `pauseAt`, and stores the input position in
  * `pause`.
  */
-export function decodeLz4Block(
+function decodeLz4Block(
   input: Uint8Array,
   at: number,
   end: number,
@@ -142,9 +142,9 @@ const BLOCK_CHECKSUM_FLAG = 0x10;
 const CONTENT_SIZE_FLAG = 0x08;
 const CONTENT_CHECKSUM_FLAG = 0x04;
 const UNSUPPORTED_FLAGS = 0x03;
-export const STORED_FLAG = 0x8000_0000;
+const STORED_FLAG = 0x8000_0000;
 
-export interface Lz4FrameHeader {
+interface Lz4FrameHeader {
   readonly independent: boolean;
   readonly blockChecksums: boolean;
   readonly contentChecksum: boolean;
@@ -153,12 +153,12 @@ export interface Lz4FrameHeader {
   readonly size: number;
 }
 
-export function uint32(bytes: Uint8Array, at: number): number {
+function uint32(bytes: Uint8Array, at: number): number {
   return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
 }
 
 /** @throws CompressionError */
-export function readLz4FrameHeader(bytes: Uint8Array): Lz4FrameHeader {
+function readLz4FrameHeader(bytes: Uint8Array): Lz4FrameHeader {
   if (bytes.length < MIN_HEADER_SIZE) throw corrupt('lz4', 'truncated frame header');
   if (uint32(bytes, 0) !== MAGIC) throw corrupt('lz4', 'invalid magic number');
   const flags = bytes[4]!;
@@ -186,7 +186,7 @@ export function readLz4FrameHeader(bytes: Uint8Array): Lz4FrameHeader {
 }
 
 /** Checks that the blocks exactly fill the frame. Returns an upper bound on the decompressed size. */
-export function maxLz4ContentSize(bytes: Uint8Array, header: Lz4FrameHeader): number {
+function maxLz4ContentSize(bytes: Uint8Array, header: Lz4FrameHeader): number {
   const checksumSize = header.blockChecksums ? 4 : 0;
   let upperBound = 0;
   let at = header.size;

@@ -11,7 +11,7 @@ import { type Codec, type CompressionError, corrupt, tooLarge } from './codec.ts
 
 let loaded: typeof Zlib | undefined;
 
-export function zlib(): typeof Zlib {
+function zlib(): typeof Zlib {
   return (loaded ??= process.getBuiltinModule('node:zlib'));
 }
 
@@ -23,14 +23,14 @@ const MAX_OUTPUT_CHUNK_SIZE = 256 * 1024;
 /** The typical compression ratio of text and JSON. */
 const TYPICAL_RATIO = 4;
 
-export function outputChunkSize(compressedSize: number): number {
+function outputChunkSize(compressedSize: number): number {
   return Math.min(Math.max(compressedSize * TYPICAL_RATIO, MIN_OUTPUT_CHUNK_SIZE), MAX_OUTPUT_CHUNK_SIZE);
 }
 
 // Chunked decompression. Each chunk is produced in the thread pool after the previous one has been consumed.
 
 /** The chunk size in bytes. It is large enough to amortize the thread handoff. */
-export const ZLIB_CHUNK_SIZE = 256 * 1024;
+const ZLIB_CHUNK_SIZE = 256 * 1024;
 
 /**
  * Yields the output of `stream` for `bytes`, which must not change until iteration ends. Stopping early
@@ -39,7 +39,7 @@ export const ZLIB_CHUNK_SIZE = 256 * 1024;
  * @param toError converts a stream error
  * @param tooLarge creates the error for an output above `maxSize` bytes
  */
-export async function* zlibChunks(
+async function* zlibChunks(
   stream: Transform,
   bytes: Uint8Array,
   maxSize: number,
@@ -68,7 +68,7 @@ export async function* zlibChunks(
 }
 
 /** Levels match Kafka's `compression.gzip.level`: 1 to 9, or -1 for the zlib default (6). */
-export const GZIP_DEFAULT_LEVEL = -1;
+const GZIP_DEFAULT_LEVEL = -1;
 
 function gunzipOptions(bytes: Uint8Array, maxSize: number): ZlibOptions {
   return { maxOutputLength: maxSize, chunkSize: outputChunkSize(bytes.length) };
@@ -112,7 +112,7 @@ export const gzip: Codec = {
 
 // zstd levels match Kafka's `compression.zstd.level`: -131072 to 22, with a default of 3.
 
-export const ZSTD_DEFAULT_LEVEL = 3;
+const ZSTD_DEFAULT_LEVEL = 3;
 
 function zstdDecompressOptions(bytes: Uint8Array, maxSize: number): ZstdOptions {
   return { maxOutputLength: maxSize, chunkSize: outputChunkSize(bytes.length), rejectGarbageAfterEnd: true };

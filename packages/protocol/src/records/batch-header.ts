@@ -32,7 +32,7 @@ export const LOG_OVERHEAD = 12;
 export const RECORD_BATCH_OVERHEAD = 61;
 
 export const BATCH_BASE_OFFSET_AT = 0;
-export const BATCH_LENGTH_AT = 8;
+const BATCH_LENGTH_AT = 8;
 export const BATCH_LEADER_EPOCH_AT = 12;
 export const BATCH_MAGIC_AT = 16;
 export const BATCH_CRC_AT = 17;
@@ -41,8 +41,8 @@ export const BATCH_LAST_OFFSET_DELTA_AT = 23;
 export const BATCH_BASE_TIMESTAMP_AT = 27;
 export const BATCH_MAX_TIMESTAMP_AT = 35;
 export const BATCH_PRODUCER_ID_AT = 43;
-export const BATCH_PRODUCER_EPOCH_AT = 51;
-export const BATCH_BASE_SEQUENCE_AT = 53;
+const BATCH_PRODUCER_EPOCH_AT = 51;
+const BATCH_BASE_SEQUENCE_AT = 53;
 export const BATCH_RECORD_COUNT_AT = 57;
 
 export const BATCH_MAGIC = 2;

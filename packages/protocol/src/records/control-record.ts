@@ -6,7 +6,7 @@
 import { RecordError } from './record-error.ts';
 import { BatchBuilder, type BatchOptions } from './record-writer.ts';
 
-export type EndTransactionType = 'abort' | 'commit';
+type EndTransactionType = 'abort' | 'commit';
 
 export interface EndTransactionMarker {
   readonly type: EndTransactionType;

@@ -5,9 +5,6 @@
 // integers. Above 32 bits, we compute with doubles and handle the sign separately, because the zigzag form of
 // a safe integer may not be safe.
 
-/** The maximum encoded size of a varint, in bytes. */
-export const MAX_VARINT_SIZE = 5;
-
 const MIN_FAST_VARLONG = -(2 ** 30);
 const MAX_FAST_VARLONG = 2 ** 30 - 1;
 

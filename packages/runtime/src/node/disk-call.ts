@@ -54,7 +54,7 @@ export function getErrno(error: unknown): string | undefined {
 }
 
 /** Maps a system error code to a DiskErrorCode. */
-export function diskErrorCode(errno: string | undefined): DiskErrorCode {
+function diskErrorCode(errno: string | undefined): DiskErrorCode {
   switch (errno) {
     case 'ENOENT':
       return 'NOT_FOUND';

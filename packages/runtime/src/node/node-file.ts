@@ -24,7 +24,7 @@ import { diskCall } from './disk-call.ts';
 export const MAX_BUFFERS_PER_WRITE = 1024;
 
 /** Linux writes at most 2^31 - 4096 bytes per call, and larger writes are no faster. */
-export const MAX_BYTES_PER_WRITE = 1 << 30;
+const MAX_BYTES_PER_WRITE = 1 << 30;
 
 /** The minimum size of one part of a durable write. Writes are split only at buffer boundaries. */
 export const MIN_PART_BYTES = 1 << 20;

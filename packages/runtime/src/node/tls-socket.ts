@@ -45,7 +45,7 @@ let ReadingSocket: SocketClass | undefined;
  *
  * @param accepted a socket that has not been read from or written to
  */
-export function createServerTlsSocket(
+function createServerTlsSocket(
   accepted: net.Socket,
   connection: NodeConnection,
   options: tls.TLSSocketOptions,

@@ -53,7 +53,7 @@ import type { SimulatedScheduler } from './simulated-scheduler.ts';
 // modifying a buffer before its write resolves changes the written data, and the seed determines the order of
 // concurrent writes.
 
-export class SimulatedFile implements DiskFile {
+class SimulatedFile implements DiskFile {
   readonly path: string;
   readonly #node: FileNode;
   readonly #machine: SimulatedMachine;

@@ -56,7 +56,7 @@ import { parseEpochsFile } from './kafka-log-dir.ts';
 //
 // Invariants: entries are in marker order.
 
-export class TransactionScan {
+class TransactionScan {
   /** The first offset of each producer's open transaction. */
   readonly #open = new Map<number, number>();
   #aborted: AbortedTransaction[] = [];
@@ -104,7 +104,7 @@ export class TransactionScan {
 }
 
 /** Decodes a `.txnindex` file up to its first invalid entry. */
-export function decodeTransactionIndex(content: Uint8Array, baseOffset: number): AbortedTransaction[] {
+function decodeTransactionIndex(content: Uint8Array, baseOffset: number): AbortedTransaction[] {
   const entries: AbortedTransaction[] = [];
   for (let at = 0; at + ABORTED_ENTRY_BYTES <= content.length; at += ABORTED_ENTRY_BYTES) {
     const entry = decodeAborted(content, at, (entries.at(-1)?.lastOffset ?? baseOffset - 1) + 1);
@@ -122,7 +122,7 @@ export function decodeTransactionIndex(content: Uint8Array, baseOffset: number):
 // - The source is never modified.
 
 /** State accumulated across the segments of a partition. */
-export interface PartitionScan {
+interface PartitionScan {
   /** The minimum base offset of the next batch. */
   nextOffset: number;
   /** True if an offset gap was found. */
@@ -133,7 +133,7 @@ export interface PartitionScan {
   readonly transactions: TransactionScan;
 }
 
-export interface SegmentSource {
+interface SegmentSource {
   readonly disk: Disk;
   readonly directory: string;
   readonly baseOffset: number;
@@ -142,7 +142,7 @@ export interface SegmentSource {
   readonly progress: (bytes: number) => void;
 }
 
-export interface AdoptedSegment {
+interface AdoptedSegment {
   /** Total size of the valid batches. */
   readonly size: number;
   readonly fileSize: number;
@@ -153,7 +153,7 @@ export interface AdoptedSegment {
  * @param to the target directory, or undefined for a dry run
  * @throws DiskError, or AdoptError `UNSUPPORTED` or `DAMAGED`
  */
-export async function adoptSegment(
+async function adoptSegment(
   source: SegmentSource,
   scan: PartitionScan,
   to: string | undefined,
@@ -251,7 +251,7 @@ async function closeAll(...files: readonly (DiskFile | undefined)[]): Promise<vo
   for (const file of files) await file?.close();
 }
 
-export async function writeSynced(disk: Disk, path: string, content: Uint8Array): Promise<void> {
+async function writeSynced(disk: Disk, path: string, content: Uint8Array): Promise<void> {
   const file = await disk.open(path, { mode: 'create' });
   try {
     if (content.length > 0) await file.write([content], 0);

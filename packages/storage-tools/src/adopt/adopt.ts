@@ -71,7 +71,7 @@ export interface AdoptProgress {
   readonly totalBytes: number;
 }
 
-export interface AdoptedTopic {
+interface AdoptedTopic {
   readonly name: string;
   readonly partitions: number;
   /** The sum of end offset minus start offset over all partitions. */

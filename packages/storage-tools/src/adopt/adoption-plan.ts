@@ -24,7 +24,7 @@ export interface AdoptionSelection {
   readonly allowGaps: boolean;
 }
 
-export interface PlannedPartition {
+interface PlannedPartition {
   readonly index: number;
   /** Undefined if the partition starts empty. */
   readonly source: { readonly dir: KafkaLogDir; readonly directory: KafkaPartitionDirectory } | undefined;
@@ -48,7 +48,7 @@ export interface AdoptionPlan {
   readonly notices: readonly string[];
 }
 
-export const TRANSACTION_TOPIC = '__transaction_state';
+const TRANSACTION_TOPIC = '__transaction_state';
 const SHARE_TOPIC = '__share_group_state';
 const MAX_LISTED = 5;
 

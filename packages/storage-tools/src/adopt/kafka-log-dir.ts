@@ -64,7 +64,7 @@ export function parseEpochsFile(content: Uint8Array): EpochEntry[] | undefined {
   return entries;
 }
 
-export const METADATA_TOPIC = '__cluster_metadata';
+const METADATA_TOPIC = '__cluster_metadata';
 const NOT_A_PARTITION = /\.[0-9a-f]{32}-(delete|future|stray)$/;
 const CLEAN_SHUTDOWN_FILES = ['.kafka_cleanshutdown'];
 

@@ -22,7 +22,7 @@ import { type MetadataRecord, readMetadataRecord } from '@moldau/protocol/record
 import type { Disk } from '@moldau/runtime';
 import { AdoptError } from './adopt-error.ts';
 
-export interface KafkaPartition {
+interface KafkaPartition {
   readonly replicas: readonly number[];
   readonly isr: readonly number[];
   readonly leader: number;
@@ -147,7 +147,7 @@ function replayBatch(
 }
 
 /** Applies metadata records. Exported for tests. Use `readClusterMetadata`. */
-export class MetadataReplay implements ClusterMetadata {
+class MetadataReplay implements ClusterMetadata {
   readonly topics = new Map<string, KafkaTopic>();
   readonly topicConfigs = new Map<string, Map<string, string>>();
   readonly brokerConfigs = new Map<string, string>();

@@ -53,7 +53,7 @@ export interface BatchDumpOptions {
 }
 
 /** Prints a batch that has passed `checkBatch`. Returns an error message if its records are unreadable. */
-export async function dumpBatch(
+async function dumpBatch(
   bytes: Uint8Array,
   at: number,
   position: number,

@@ -34,7 +34,7 @@ import { decoderForTopic, type RecordDecoder } from './record-decoders.ts';
 //
 // Zeros after the last entry are preallocated space that a crashed broker had not used. They end the dump.
 
-export type IndexKind = 'index' | 'timeindex' | 'txnindex';
+type IndexKind = 'index' | 'timeindex' | 'txnindex';
 
 const ENTRY_BYTES: Readonly<Record<IndexKind, number>> = {
   index: OFFSET_INDEX_ENTRY_BYTES,
@@ -49,7 +49,7 @@ const INDEX_ADVICE =
  * Returns 1 if the file is corrupt and 0 otherwise. Stops at the first corruption.
  * @throws DiskError
  */
-export async function dumpIndex(
+async function dumpIndex(
   disk: Disk,
   path: string,
   kind: IndexKind,
@@ -152,7 +152,7 @@ const METADATA_ADVICE =
  * Returns the number of corruptions found.
  * @throws DiskError
  */
-export async function dumpMetadata(disk: Disk, path: string, sink: DumpSink): Promise<number> {
+async function dumpMetadata(disk: Disk, path: string, sink: DumpSink): Promise<number> {
   const content = (await readFileIfExists(disk, path)) ?? new Uint8Array(0);
   const bytes = Buffer.from(content.buffer, content.byteOffset, content.byteLength);
   let corruptions = 0;
@@ -202,14 +202,14 @@ function tryParseJson(text: string): DumpValue | undefined {
 // checkpoint.
 
 /** Dumps one kind of file and returns the number of corruptions found. */
-export type SmallFileDump = (disk: Disk, path: string, sink: DumpSink) => Promise<number>;
+type SmallFileDump = (disk: Disk, path: string, sink: DumpSink) => Promise<number>;
 
 async function reportCorruptFile(sink: DumpSink, problem: string, advice: string): Promise<number> {
   await sink({ row: 'corruption', position: 0, problem, advice });
   return 1;
 }
 
-export const dumpSnapshot: SmallFileDump = async (disk, path, sink) => {
+const dumpSnapshot: SmallFileDump = async (disk, path, sink) => {
   const producers = decodeProducerSnapshot((await readFileIfExists(disk, path)) ?? new Uint8Array(0));
   if (producers === undefined) {
     return reportCorruptFile(
@@ -232,7 +232,7 @@ export const dumpSnapshot: SmallFileDump = async (disk, path, sink) => {
   return 0;
 };
 
-export const dumpEpochs: SmallFileDump = async (disk, path, sink) => {
+const dumpEpochs: SmallFileDump = async (disk, path, sink) => {
   const epochs = parseEpochsFile((await readFileIfExists(disk, path)) ?? new Uint8Array(0));
   if (epochs === undefined)
     return reportCorruptFile(
@@ -245,7 +245,7 @@ export const dumpEpochs: SmallFileDump = async (disk, path, sink) => {
 };
 
 /** Dumps `log-start-offset-checkpoint` and similar files. */
-export const dumpOffsets: SmallFileDump = async (disk, path, sink) => {
+const dumpOffsets: SmallFileDump = async (disk, path, sink) => {
   const content = (await readFileIfExists(disk, path)) ?? new Uint8Array(0);
   // Kafka creates the file empty and fills it later.
   if (content.length === 0) return 0;
@@ -260,7 +260,7 @@ export const dumpOffsets: SmallFileDump = async (disk, path, sink) => {
   return 0;
 };
 
-export const dumpPartitionMetadata: SmallFileDump = async (disk, path, sink) => {
+const dumpPartitionMetadata: SmallFileDump = async (disk, path, sink) => {
   const topicId = decodePartitionMetadata((await readFileIfExists(disk, path)) ?? new Uint8Array(0));
   if (topicId === undefined)
     return reportCorruptFile(
@@ -272,7 +272,7 @@ export const dumpPartitionMetadata: SmallFileDump = async (disk, path, sink) => 
   return 0;
 };
 
-export const dumpCheckpoint: SmallFileDump = async (disk, path, sink) => {
+const dumpCheckpoint: SmallFileDump = async (disk, path, sink) => {
   const slash = path.lastIndexOf('/');
   try {
     const checkpoint = await readCheckpoint(disk, slash < 0 ? '.' : path.slice(0, slash));

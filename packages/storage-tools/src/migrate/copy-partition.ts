@@ -33,7 +33,7 @@ const READ_BYTES = 4 * 1024 * 1024;
  * Yields the batches, starting with the batch that contains `from`.
  * @throws LogError `CORRUPT`, `IO` or `DAMAGED`
  */
-export async function* readBatches(log: PartitionLog, from: number): AsyncGenerator<AppendedBatch> {
+async function* readBatches(log: PartitionLog, from: number): AsyncGenerator<AppendedBatch> {
   let offset = Math.max(from, log.startOffset);
   const upToOffset = log.durableEndOffset;
   if (log.offlineError !== undefined) throw log.offlineError;
@@ -68,7 +68,7 @@ export async function* readBatches(log: PartitionLog, from: number): AsyncGenera
  * Returns the log's epochs with their start offsets, oldest first. The first epoch starts at the log start
  * offset.
  */
-export function listEpochs(log: PartitionLog): EpochEntry[] {
+function listEpochs(log: PartitionLog): EpochEntry[] {
   const entries: EpochEntry[] = [];
   for (let epoch = log.latestEpoch; epoch !== undefined;) {
     // An epoch starts where the previous epoch ended.

@@ -40,7 +40,7 @@ const NO_LEADER = -1;
  * Returns changes that create the missing topics, or that update epochs if the source has been used since an
  * earlier attempt.
  */
-export function topicChanges(image: MetadataImage, target: MetadataImage): MetadataChange[] {
+function topicChanges(image: MetadataImage, target: MetadataImage): MetadataChange[] {
   return [...image.topics.values()].flatMap(({ name, id, internal, partitions }): MetadataChange[] => {
     const states = partitions.map(withoutLeader);
     const existing = target.topics.get(name);
@@ -60,7 +60,7 @@ function withoutLeader({ leaderEpoch, replicas }: PartitionImage): PartitionImag
 }
 
 /** Returns the changes for everything except topics. */
-export function remainingMetadataChanges(image: MetadataImage, target: MetadataImage): MetadataChange[] {
+function remainingMetadataChanges(image: MetadataImage, target: MetadataImage): MetadataChange[] {
   const levels = new Map([
     ...Array.from(target.features.keys(), (name) => [name, 0] as const),
     ...image.features,
@@ -122,7 +122,7 @@ export interface MigrateProgress {
   readonly totalBytes: number;
 }
 
-export interface MigratedPartition {
+interface MigratedPartition {
   readonly topic: string;
   readonly partition: number;
   readonly startOffset: number;

@@ -105,7 +105,7 @@ export async function takeOver(context: RecoveryContext, acceptDataLoss: boolean
  * makes consumers check for truncation (KIP-320). A reused producer id would make the broker drop a new
  * producer's records as duplicates of an old producer's.
  */
-export function skipAhead(
+function skipAhead(
   image: MetadataImage,
   known: ReadonlyMap<string, LogEnd>,
   generation: number,

@@ -37,9 +37,9 @@ const LOG_OBJECT = /^log\/([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})$/;
  * - `corrupt`: the bytes fail their checksum or hold the wrong batches.
  * - `no-row`: the database has no row for these offsets.
  */
-export type RangeProblem = 'missing' | 'truncated' | 'corrupt' | 'no-row';
+type RangeProblem = 'missing' | 'truncated' | 'corrupt' | 'no-row';
 
-export interface UnreadableRange {
+interface UnreadableRange {
   readonly topic: string;
   readonly partition: number;
   readonly firstOffset: number;

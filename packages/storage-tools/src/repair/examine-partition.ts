@@ -25,7 +25,7 @@ import type { Disk } from '@moldau/runtime';
 //     [batch][batch] ...corrupt... [batch][batch]
 //      \____ run ___/               \____ run ___/
 
-export interface IntactRun {
+interface IntactRun {
   readonly path: string;
   /** The run occupies the file positions [from, to). */
   readonly from: number;
@@ -36,7 +36,7 @@ export interface IntactRun {
   isWholeFile: boolean;
 }
 
-export interface FileToRead {
+interface FileToRead {
   readonly path: string;
   /** From the file name. */
   readonly baseOffset: number;
@@ -51,7 +51,7 @@ export interface FileToRead {
  * may be lost.
  * @throws DiskError
  */
-export async function findIntactRuns(
+async function findIntactRuns(
   disk: Disk,
   { path, baseOffset: firstOffset, limit, mayHaveGaps }: FileToRead,
   epochs: LeaderEpochCache,

@@ -61,7 +61,7 @@ import { type Clock, type ObjectStore, ObjectStoreError, type Random } from '@mo
 // are kept.
 
 /** Inclusive at both ends. */
-export interface InclusiveOffsetRange {
+interface InclusiveOffsetRange {
   readonly firstOffset: number;
   readonly lastOffset: number;
 }

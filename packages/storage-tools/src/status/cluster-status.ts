@@ -34,7 +34,7 @@ export interface ProcessStatus {
   readonly unopenedNames: readonly string[];
 }
 
-export interface BrokerStatus {
+interface BrokerStatus {
   readonly id: number;
   readonly address: string;
   readonly rack: string | null;
@@ -59,7 +59,7 @@ export interface ClusterStatus {
   readonly blocked: string | null;
 }
 
-export interface StorageStatus {
+interface StorageStatus {
   /** Total size of all record batches. */
   readonly bytes: number;
   /** The part of `bytes` that is stored in PostgreSQL. */

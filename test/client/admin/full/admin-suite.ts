@@ -9,7 +9,7 @@ import { type KafkaCluster, PASSWORDS } from './kafka-cluster.ts';
 
 // Records which admin methods were called, so that a test can check that all are covered.
 
-export class MethodCoverage {
+class MethodCoverage {
   readonly #names = new Set<string>();
 
   /** Wraps the admin client and records each method access as `group.method`. */

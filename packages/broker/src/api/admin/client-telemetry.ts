@@ -21,7 +21,7 @@ import type { RequestContext } from '../context.ts';
 import { defineApi } from '../define-api.ts';
 
 /** Returns the client attributes that subscriptions match against. */
-export function toClientIdentity(
+function toClientIdentity(
   clientInstanceId: Uint8Array,
   { clientId, clientHost, connection }: RequestContext,
 ): ClientIdentity {

@@ -32,12 +32,12 @@ import {
 const LENGTH_SIZE = 4;
 
 /** Returns the largest response that the client's quota could ever allow. */
-export function maxFetchBytesForQuota({ quotas }: BrokerContext, context: RequestContext): number {
+function maxFetchBytesForQuota({ quotas }: BrokerContext, context: RequestContext): number {
   return quotas.active ? Math.trunc(quotas.maxFetchBytes(context)) : Number.POSITIVE_INFINITY;
 }
 
 /** Records the response against the quota. Returns true, and throttles the client, if it must be withheld. */
-export function exceedsQuota(
+function exceedsQuota(
   { quotas, clock }: BrokerContext,
   context: RequestContext,
   response: FetchResponse,

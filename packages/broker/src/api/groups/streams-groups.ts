@@ -50,7 +50,7 @@ const MAX_REPORTED_FAILURES = 3;
  * Creates the repartition and changelog topics of a Kafka Streams application, using the member's ACLs and
  * quota. Resolves to a status message if some could not be created, else undefined.
  */
-export async function createStreamsInternalTopics(
+async function createStreamsInternalTopics(
   broker: BrokerContext,
   context: RequestContext,
   missing: readonly InternalTopic[],

@@ -52,12 +52,12 @@ import type { RequestContext, BrokerContext } from '../context.ts';
 // Managing ACLs requires an authorizer and the matching permission on the cluster.
 
 /** Returns the error, or undefined if the client may alter ACLs. */
-export function checkAlterAcls(broker: BrokerContext, context: RequestContext): Outcome | undefined {
+function checkAlterAcls(broker: BrokerContext, context: RequestContext): Outcome | undefined {
   return checkAclAccess(broker, context, AclOperation.ALTER, 'No Authorizer is configured.');
 }
 
 /** Returns the error, or undefined if the client may describe ACLs. */
-export function checkDescribeAcls(broker: BrokerContext, context: RequestContext): Outcome | undefined {
+function checkDescribeAcls(broker: BrokerContext, context: RequestContext): Outcome | undefined {
   return checkAclAccess(broker, context, AclOperation.DESCRIBE, 'No Authorizer is configured on the broker');
 }
 

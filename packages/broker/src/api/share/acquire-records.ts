@@ -29,7 +29,7 @@ import { findAuthorizedPartition } from './share-session-request.ts';
 // Helpers that iterate over fetched batches and select those that contain acquired records.
 
 /** Yields the batches lazily, because a member usually needs only the first few. */
-export function* iterateBatches(
+function* iterateBatches(
   buffers: readonly Uint8Array[],
   aborted: readonly AbortedTransaction[],
 ): Generator<ReadBatch> {
@@ -62,10 +62,7 @@ function isAborted(
  * Returns the batches that overlap any of the ranges, merging adjacent ones into one view. Both inputs must
  * be in offset order.
  */
-export function selectBatchBytes(
-  buffers: readonly Uint8Array[],
-  ranges: readonly OffsetRange[],
-): Uint8Array[] {
+function selectBatchBytes(buffers: readonly Uint8Array[], ranges: readonly OffsetRange[]): Uint8Array[] {
   const views: Uint8Array[] = [];
   let next = 0;
   for (const buffer of buffers) {

@@ -43,7 +43,7 @@ import { getStreamsGroupState } from './streams/streams-group.ts';
 // DeleteGroups removes empty groups and all their offsets, including pending transactional offsets.
 
 /** One error per group, in request order. */
-export type DeleteGroupsResult = readonly ErrorName[];
+type DeleteGroupsResult = readonly ErrorName[];
 
 /** @param groupIds must not contain duplicates */
 export function deleteGroups(

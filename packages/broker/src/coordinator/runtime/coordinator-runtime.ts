@@ -35,7 +35,7 @@ import { UndoLog } from './undo-log.ts';
  * Groups a decision's records into batches. Only a `splittable` decision can produce more than one.
  * @throws CoordinatorError TOO_LARGE if records that must be atomic do not fit in one batch
  */
-export function splitIntoBatches(
+function splitIntoBatches(
   { records, splittable, effects = [] }: Pick<Decision<never>, 'records' | 'splittable' | 'effects'>,
   maxBatchBytes: number,
 ): readonly (readonly CoordinatorRecord[])[] {

@@ -44,8 +44,6 @@ import {
 } from './transaction-requests.ts';
 import { TransactionShards } from './transaction-shards.ts';
 
-export type { ProducerIdSource, TransactionCatalog } from './transaction-requests.ts';
-
 export interface TransactionCoordinatorOptions {
   readonly clock: Clock;
   readonly random: Random;

@@ -42,7 +42,7 @@ import { readTransactionRecord, transactionRecord, transactionTombstone } from '
 /** Limits how long one eviction blocks the event loop. */
 const MAX_EVICTIONS_PER_DECISION = 500;
 
-export function expireIds(state: TransactionStateManager, context: DecisionContext): TransactionDecision {
+function expireIds(state: TransactionStateManager, context: DecisionContext): TransactionDecision {
   const { idExpirationMs, removeExpiredIntervalMs } = state.environment.config;
   const oldestMs = context.nowMs - (context.expiryLagMs ?? 0) - idExpirationMs;
   const expired = [...state.transactions()].filter(
@@ -281,7 +281,7 @@ export const fenceProducer = (
  * consumers are not blocked forever. Runs every `transaction.abort.timed.out.transaction.cleanup.interval.ms`
  * while any transaction is open.
  */
-export function abortTimedOut(state: TransactionStateManager, context: DecisionContext): TransactionDecision {
+function abortTimedOut(state: TransactionStateManager, context: DecisionContext): TransactionDecision {
   const { abortTimedOutIntervalMs, retryDelayMs } = state.environment.config;
   const aborts: TransactionDecision[] = [];
   let delayMs = abortTimedOutIntervalMs;

@@ -27,7 +27,7 @@ import { chooseReplicas, interleaveRacks } from './replica-placement.ts';
 // Invariant: no more partitions move than the balancing requires.
 
 /** A partition whose leader is being determined. */
-export interface LeaderAssignment {
+interface LeaderAssignment {
   readonly topic: string;
   readonly index: number;
   readonly before: PartitionImage;
@@ -47,7 +47,7 @@ interface Transfers {
   readonly takes: Map<number, number>;
 }
 
-export class LeaderBalancer {
+class LeaderBalancer {
   readonly #racks: ReadonlyMap<number, string | null>;
   readonly #loads: Map<number, number>;
   readonly #spread = new TopicSpread();
@@ -154,7 +154,7 @@ export class LeaderBalancer {
 }
 
 /** Returns the replicas with `leader` moved to the front. */
-export function withPreferredLeader(replicas: readonly number[], leader: number): readonly number[] {
+function withPreferredLeader(replicas: readonly number[], leader: number): readonly number[] {
   return leader === replicas[0] ? replicas : [leader, ...replicas.filter((id) => id !== leader)];
 }
 

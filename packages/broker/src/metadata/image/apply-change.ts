@@ -46,7 +46,7 @@ export function buildTopicIndexes(topics: Iterable<TopicImage>): TopicIndexes {
 /**
  * Updates the partition counts per preferred leader. @param delta 1 for added partitions, -1 for removed ones
  */
-export function countPartitions(
+function countPartitions(
   byLeader: Map<number, number>,
   partitions: readonly PartitionImage[],
   delta: 1 | -1,

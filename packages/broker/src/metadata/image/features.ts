@@ -24,7 +24,7 @@ export const SHARE_VERSION = 'share.version';
 /** Level 1 enables streams groups (KIP-1071). */
 export const STREAMS_VERSION = 'streams.version';
 
-export const ELIGIBLE_LEADER_REPLICAS_VERSION = 'eligible.leader.replicas.version';
+const ELIGIBLE_LEADER_REPLICAS_VERSION = 'eligible.leader.replicas.version';
 export const KRAFT_VERSION = 'kraft.version';
 
 /** The range of levels that this broker supports. */

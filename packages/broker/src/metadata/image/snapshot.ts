@@ -25,13 +25,13 @@ import type {
 // loop.
 
 /** Fragments that form valid JSON when concatenated. */
-export type JsonFragments = Iterable<string>;
+type JsonFragments = Iterable<string>;
 
-export function jsonValue(small: unknown): JsonFragments {
+function jsonValue(small: unknown): JsonFragments {
   return [JSON.stringify(small)];
 }
 
-export function* jsonArray(elements: Iterable<unknown>): JsonFragments {
+function* jsonArray(elements: Iterable<unknown>): JsonFragments {
   yield '[';
   let comma = '';
   for (const element of elements) {
@@ -41,7 +41,7 @@ export function* jsonArray(elements: Iterable<unknown>): JsonFragments {
   yield ']';
 }
 
-export function* jsonObject(members: Iterable<readonly [string, JsonFragments]>): JsonFragments {
+function* jsonObject(members: Iterable<readonly [string, JsonFragments]>): JsonFragments {
   yield '{';
   let comma = '';
   for (const [name, fragments] of members) {

@@ -46,7 +46,7 @@ import {
 import { encodeFrame } from './metadata-frame.ts';
 
 /** The subset of a pino logger that this module uses. */
-export interface MetadataLogger {
+interface MetadataLogger {
   info(details: object, message: string): void;
   warn(details: object, message: string): void;
 }

@@ -33,7 +33,7 @@ const FILE_NAME_PATTERN = /^(\d{20})\.metadata$/;
 const TEMP_SUFFIX = '.new';
 
 /** A file is named after the version of its snapshot, so names sort by age. */
-export function metadataFileName(version: number): string {
+function metadataFileName(version: number): string {
   return `${String(version).padStart(20, '0')}.metadata`;
 }
 

@@ -21,7 +21,7 @@
 // contains a frame start. `findFrame` relies on this to search past an invalid frame.
 import { crc32c } from '@moldau/protocol/records';
 
-export const FORMAT_VERSION = 1;
+const FORMAT_VERSION = 1;
 export const FILE_HEADER_BYTES = 32;
 export const FRAME_HEADER_BYTES = 24;
 

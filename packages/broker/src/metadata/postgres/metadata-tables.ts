@@ -19,7 +19,7 @@ import type { MetadataImage, TopicImage } from '../image/image.ts';
 // - A partition row has the same leader epoch as the image.
 // - A deleted partition's epoch is higher than any in which it was led.
 
-export interface PartitionRow {
+interface PartitionRow {
   readonly topicId: string;
   readonly partition: number;
   readonly epoch: number;

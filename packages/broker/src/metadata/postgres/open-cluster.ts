@@ -27,7 +27,7 @@ import { type KnownSession, wasRolledBack } from './sessions.ts';
 //
 // Invariant: the directory id is durable before it is sent to the cluster.
 
-export interface ClusterIdentity {
+interface ClusterIdentity {
   /** The cluster id, or '' before the directory has joined a cluster. */
   readonly cluster: string;
   readonly folder: string;
@@ -37,7 +37,7 @@ export interface ClusterIdentity {
   readonly takeover?: number;
 }
 
-export class IdentityFile {
+class IdentityFile {
   readonly #disk: Disk;
   readonly #directory: string;
 

@@ -7,7 +7,7 @@ import { FairPool } from '../../resources/fair-pool.ts';
 import type { MetricPoint } from './otlp-metrics.ts';
 import type { ClientIdentity } from './subscription.ts';
 
-export interface ClientMetricValue {
+interface ClientMetricValue {
   readonly name: string;
   /** Sorted by name. */
   readonly attributes: readonly (readonly [name: string, value: string])[];

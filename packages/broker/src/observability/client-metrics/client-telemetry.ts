@@ -97,7 +97,7 @@ export class ClientInstance {
 export const INSTANCE_BYTES = 600;
 export const MAX_DECOMPRESSED_PUSH_BYTES = 16 * 1024 * 1024;
 /** Further data points in a push are skipped. */
-export const MAX_POINTS_PER_PUSH = 10_000;
+const MAX_POINTS_PER_PUSH = 10_000;
 /** Values become stale this many push intervals after the last push. */
 const STALE_AFTER_INTERVALS = 3;
 

@@ -17,7 +17,7 @@ export const CLIENT_SELECTORS = [
 export type ClientSelector = (typeof CLIENT_SELECTORS)[number];
 
 /** Subscribes to all metrics. */
-export const ALL_METRICS = '*';
+const ALL_METRICS = '*';
 
 /** A pattern that must match the whole string. */
 export interface TextPattern {

@@ -16,7 +16,7 @@ import { errorOutcome, SUCCESS, type Outcome } from '../../config/outcome.ts';
 import { validateAclFilter, isKnownCode, matchesFilter, type AclFilter } from './acl-filter.ts';
 
 /** Per cluster. Every ACL is held in memory and in metadata snapshots. */
-export const MAX_ACLS = 100_000;
+const MAX_ACLS = 100_000;
 /**
  * The maximum number of filter-to-ACL comparisons per request. It allows five filters that each scan all
  * ACLs.

@@ -15,7 +15,7 @@ import { validateQuotaValue } from './quota-limits.ts';
 
 /** Per cluster. Every entity is held in memory and in metadata snapshots. */
 export const MAX_QUOTA_ENTITIES = 10_000;
-export const MAX_ENTITY_NAME_LENGTH = 32_767;
+const MAX_ENTITY_NAME_LENGTH = 32_767;
 
 /** One entry of the request. */
 export interface QuotaAlteration {
@@ -23,7 +23,7 @@ export interface QuotaAlteration {
   readonly ops: readonly { readonly key: string; readonly value: number; readonly remove: boolean }[];
 }
 
-export interface AlteredQuotas extends Outcome {
+interface AlteredQuotas extends Outcome {
   readonly entity: readonly { readonly entityType: string; readonly entityName: string | null }[];
 }
 

@@ -27,7 +27,7 @@ export const REQUEST_PERCENTAGE = 'request_percentage';
 /** Partitions per second that a client may create or delete. */
 export const CONTROLLER_MUTATION_RATE = 'controller_mutation_rate';
 /** Connections per second that an address may open. */
-export const CONNECTION_CREATION_RATE = 'connection_creation_rate';
+const CONNECTION_CREATION_RATE = 'connection_creation_rate';
 
 /** The quotas that apply to users and client IDs. */
 export type ClientQuotaKey =

@@ -19,7 +19,7 @@ import { PEER_MECHANISM } from './peer-authentication.ts';
 /** Reauthenticating more often than this returns ILLEGAL_SASL_STATE, as in Kafka. */
 const MIN_REAUTHENTICATION_INTERVAL_MS = 1000;
 
-export interface SaslSession {
+interface SaslSession {
   readonly user: string;
   readonly mechanism: string;
   /** See SaslStep. */

@@ -29,7 +29,7 @@ const SET = 0x31;
 const CONSTRUCTED_CONTEXT = 0xa0;
 const CONTEXT = 0x80;
 
-export function tagged(tag: number, ...content: readonly Uint8Array[]): Buffer {
+function tagged(tag: number, ...content: readonly Uint8Array[]): Buffer {
   const body = Buffer.concat(content);
   return Buffer.concat([Buffer.from([tag]), encodeLength(body.length), body]);
 }
@@ -46,16 +46,16 @@ function toBigEndianBytes(number: number): number[] {
   return bytes.length === 0 ? [0] : bytes;
 }
 
-export const sequence = (...items: readonly Uint8Array[]): Buffer => tagged(SEQUENCE, ...items);
-export const set = (...items: readonly Uint8Array[]): Buffer => tagged(SET, ...items);
+const sequence = (...items: readonly Uint8Array[]): Buffer => tagged(SEQUENCE, ...items);
+const set = (...items: readonly Uint8Array[]): Buffer => tagged(SET, ...items);
 /** An explicit context tag `[n]`, which wraps complete values. */
-export const explicit = (n: number, ...items: readonly Uint8Array[]): Buffer =>
+const explicit = (n: number, ...items: readonly Uint8Array[]): Buffer =>
   tagged(CONSTRUCTED_CONTEXT | n, ...items);
 /** An implicit context tag `[n]`, which replaces the value's own tag. */
-export const implicit = (n: number, content: Uint8Array): Buffer => tagged(CONTEXT | n, content);
+const implicit = (n: number, content: Uint8Array): Buffer => tagged(CONTEXT | n, content);
 
 /** Encodes a non-negative big-endian integer. */
-export function integer(bytes: Uint8Array): Buffer {
+function integer(bytes: Uint8Array): Buffer {
   let at = 0;
   while (at < bytes.length - 1 && bytes[at] === 0) at += 1;
   const trimmed = bytes.subarray(at);
@@ -63,16 +63,15 @@ export function integer(bytes: Uint8Array): Buffer {
   return tagged(0x02, ...((trimmed[0] ?? 0) >= 0x80 ? [Buffer.from([0]), trimmed] : [trimmed]));
 }
 
-export const TRUE = tagged(0x01, Buffer.from([0xff]));
-export const octetString = (content: Uint8Array): Buffer => tagged(0x04, content);
-export const utf8String = (value: string): Buffer => tagged(0x0c, Buffer.from(value, 'utf8'));
+const TRUE = tagged(0x01, Buffer.from([0xff]));
+const octetString = (content: Uint8Array): Buffer => tagged(0x04, content);
+const utf8String = (value: string): Buffer => tagged(0x0c, Buffer.from(value, 'utf8'));
 
 /** @param unused the number of unused bits in the last byte */
-export const bitString = (content: Uint8Array, unused = 0): Buffer =>
-  tagged(0x03, Buffer.from([unused]), content);
+const bitString = (content: Uint8Array, unused = 0): Buffer => tagged(0x03, Buffer.from([unused]), content);
 
 /** Encodes a dotted object identifier such as `2.5.29.17`. */
-export function oid(dotted: string): Buffer {
+function oid(dotted: string): Buffer {
   const [first = 0, second = 0, ...rest] = dotted.split('.').map(Number);
   const encoded = [first * 40 + second, ...rest].flatMap((part) => {
     const groups = [part % 128];
@@ -84,7 +83,7 @@ export function oid(dotted: string): Buffer {
 }
 
 /** Encodes UTCTime up to 2049 and GeneralizedTime after that, as RFC 5280 requires. */
-export function time(ms: number): Buffer {
+function time(ms: number): Buffer {
   const digits = new Date(ms).toISOString().replace(/\.\d+Z$|[-:T]/g, '');
   return new Date(ms).getUTCFullYear() < 2050
     ? tagged(0x17, Buffer.from(`${digits.slice(2)}Z`))

@@ -13,12 +13,12 @@ import type { MetadataImage } from '../../metadata/image/image.ts';
 import type { DelegationTokenConfig } from '../../config/definitions/security-configs.ts';
 
 /** Size of the cluster's token pool, in slots. A token with names of usual length takes one slot. */
-export const MAX_TOKENS = 10_000;
+const MAX_TOKENS = 10_000;
 /** Slots that one requester may hold. */
 export const MAX_SLOTS_PER_REQUESTER = 1000;
 /** Valid tokens cannot be evicted, so the end of the pool is reserved for requesters that hold few slots. */
-export const RESERVED_TOKENS = 2000;
-export const MAX_RESERVED_SLOTS_PER_REQUESTER = 5;
+const RESERVED_TOKENS = 2000;
+const MAX_RESERVED_SLOTS_PER_REQUESTER = 5;
 export const MAX_RENEWERS = 100;
 /** A token takes one slot for every so many characters in the names of its principals. */
 const SLOT_CHARACTERS = 512;

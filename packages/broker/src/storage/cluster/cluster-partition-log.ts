@@ -51,7 +51,7 @@ import type { CommitMember } from './uploads.ts';
 /** The maximum number of rows examined per retention check. */
 const MAX_RETENTION_ROWS = 10_000;
 
-export interface RetainedLog {
+interface RetainedLog {
   readonly logId: number;
   readonly startOffset: number;
   readonly durableEndOffset: number;
@@ -64,7 +64,7 @@ export interface RetainedLog {
  * Returns the new log start offset and the number of rows before it.
  * @throws DatabaseError
  */
-export async function findRetentionStart(
+async function findRetentionStart(
   sequencer: Pick<Sequencer, 'spans'>,
   log: RetainedLog,
   { retentionBytes, retentionMs }: Pick<LogConfig, 'retentionBytes' | 'retentionMs'>,
@@ -93,12 +93,12 @@ export async function findRetentionStart(
 
 // Timestamp lookups. A query finds the row by its max timestamp, then the batch headers identify the batch.
 
-export interface TimeSearchDeps {
+interface TimeSearchDeps {
   readonly sequencer: Pick<Sequencer, 'findByTimestamp' | 'findMaxTimestamp'>;
   readonly stored: StoredBatches;
 }
 
-export interface SearchedLog {
+interface SearchedLog {
   readonly logId: number;
   readonly startOffset: number;
   readonly durableEndOffset: number;
@@ -108,7 +108,7 @@ export interface SearchedLog {
  * Returns the first batch at or after `fromOffset` that has a record with at least this timestamp.
  * @throws LogError or DatabaseError
  */
-export async function findByTimestamp(
+async function findByTimestamp(
   { sequencer, stored }: TimeSearchDeps,
   log: SearchedLog,
   timestamp: number,
@@ -134,7 +134,7 @@ export async function findByTimestamp(
  * Returns the first batch with the largest timestamp.
  * @throws LogError or DatabaseError
  */
-export async function findMaxTimestamp(
+async function findMaxTimestamp(
   { sequencer, stored }: TimeSearchDeps,
   log: SearchedLog,
   fromOffset: number,

@@ -175,7 +175,7 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
   }
 }
 
-export async function wrapDatabaseErrors<Result>(work: () => Promise<Result>): Promise<Result> {
+async function wrapDatabaseErrors<Result>(work: () => Promise<Result>): Promise<Result> {
   try {
     return await work();
   } catch (error) {

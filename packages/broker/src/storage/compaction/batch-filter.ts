@@ -65,7 +65,7 @@ export interface RecordBytes {
 }
 
 /** Larger record sets are compressed off the event loop. */
-export const SYNC_COMPRESS_MAX_BYTES = 16 * 1024;
+const SYNC_COMPRESS_MAX_BYTES = 16 * 1024;
 
 /**
  * Returns the decompressed records of the batch at `at`.

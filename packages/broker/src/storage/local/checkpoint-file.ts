@@ -73,7 +73,7 @@ export interface Checkpoint {
   readonly removed: readonly RemovedPartition[];
 }
 
-export const CHECKPOINT_FILE = 'checkpoint';
+const CHECKPOINT_FILE = 'checkpoint';
 const FIRST_LINE = /^moldau-log-checkpoint 1 ([0-9a-f]{8})$/;
 
 /**

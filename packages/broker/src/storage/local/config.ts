@@ -4,7 +4,7 @@
  * When a batch is acknowledged. `fsync`: once it would survive a power failure. `os`: once the operating
  * system has it, which survives only a process crash.
  */
-export type Durability = 'fsync' | 'os';
+type Durability = 'fsync' | 'os';
 
 export interface LocalLogConfig {
   readonly durability: Durability;

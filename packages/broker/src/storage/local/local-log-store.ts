@@ -52,11 +52,7 @@ import { WalFiles } from './wal/wal-files.ts';
  * Renames the directory, which makes the removal durable, and deletes its files.
  * @throws DiskError
  */
-export async function removePartitionDirectory(
-  disk: Disk,
-  storeDirectory: string,
-  id: PartitionId,
-): Promise<void> {
+async function removePartitionDirectory(disk: Disk, storeDirectory: string, id: PartitionId): Promise<void> {
   const path = `${storeDirectory}/${partitionDirectoryName(id)}`;
   const removed = `${storeDirectory}/${removedDirectoryName(id)}`;
   if (await disk.exists(path)) {

@@ -50,12 +50,12 @@ import { matchesFrameEntry, type ScannedFrame, scanWal, type SegmentSection } fr
 // - Segments are not truncated until the log is synced, because later frames may refer to their trailing
 //   bytes.
 
-export function beginRecovery({ segments }: LogState): void {
+function beginRecovery({ segments }: LogState): void {
   if (segments.active !== undefined) segments.active.trimLater = true;
 }
 
 /** Applies a WAL batch while the scan is still in progress. */
-export function recoverBatch(
+function recoverBatch(
   log: LocalPartitionLog,
   batch: AppendedBatch,
   beginsSegment: boolean,
@@ -68,7 +68,7 @@ export function recoverBatch(
 }
 
 /** Adds a batch from WAL frame `sequence` to the tail as durable. */
-export function addDurableBatch(
+function addDurableBatch(
   log: LocalPartitionLog,
   batch: AppendedBatch,
   beginsSegment: boolean,
@@ -82,7 +82,7 @@ export function addDurableBatch(
 }
 
 /** Advances the end offset of an offline log to `offset`, skipping any missing offsets. */
-export function resumeAt(log: LogState, offset: number): void {
+function resumeAt(log: LogState, offset: number): void {
   log.endOffset = Math.max(log.endOffset, offset);
   log.durableEndOffset = log.endOffset;
 }
@@ -91,7 +91,7 @@ export function resumeAt(log: LogState, offset: number): void {
  * Applies verified batches that were written directly to the active segment.
  * @throws DiskError, or LogError `CORRUPT`
  */
-export async function recoverSegment(
+async function recoverSegment(
   log: LocalPartitionLog,
   section: SegmentSection,
   maxTimestamps: readonly number[],
@@ -135,7 +135,7 @@ export async function recoverSegment(
  * not on disk. Another fsync alone would not write them.
  * @throws DiskError
  */
-export async function rewriteSegment(log: LogState, section: SegmentSection): Promise<void> {
+async function rewriteSegment(log: LogState, section: SegmentSection): Promise<void> {
   const segment = log.segments.active;
   if (segment?.baseOffset !== section.segmentBase) return;
   const bytes = new Uint8Array(section.batches.reduce((sum, batch) => sum + batch.length, 0));
@@ -208,7 +208,7 @@ function unflushedBatches({ tail, state }: LocalPartitionLog): CarriedBatch[] {
  * Durably writes the logs' unflushed batches as the first frame of a new WAL file.
  * @throws DiskError
  */
-export async function writeCarryOverFrame(
+async function writeCarryOverFrame(
   disk: Disk,
   storeDirectory: string,
   logs: Iterable<LocalPartitionLog>,

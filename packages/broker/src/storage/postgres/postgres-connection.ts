@@ -23,7 +23,7 @@ import type { PostgresAddress } from './postgres-address.ts';
 const HEADER_BYTES = 20;
 const BYTEA = 17;
 
-export function encodeByteArrays(list: readonly Uint8Array[]): Buffer {
+function encodeByteArrays(list: readonly Uint8Array[]): Buffer {
   const size = list.reduce((sum, bytes) => sum + 4 + bytes.length, HEADER_BYTES);
   const encoded = Buffer.allocUnsafe(size);
   let at = 0;
@@ -60,7 +60,7 @@ const CODES_BY_SQLSTATE: Readonly<Record<string, DatabaseErrorCode>> = {
 const PERMANENT_CONNECT_ERRORS = /^(28|3D|42501)/;
 
 /** Returns the SQLSTATE if the error came from the server. */
-export function getSqlState(error: unknown): string | undefined {
+function getSqlState(error: unknown): string | undefined {
   const code = (error as { code?: unknown } | null)?.code;
   // Node's own codes, such as EPIPE, contain no digits.
   return typeof code === 'string' && /^(?=.*\d)[0-9A-Z]{5}$/.test(code) ? code : undefined;

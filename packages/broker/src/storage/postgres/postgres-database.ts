@@ -25,7 +25,7 @@ const RETRY_MS = 500;
 const PING_INTERVAL_MS = 10_000;
 const PING = { name: 'still_there', text: 'select 1 as one', limitMs: 3000 };
 
-export class NotificationListener {
+class NotificationListener {
   readonly #clock: Clock;
   readonly #connect: Connect;
   readonly #channel: string;

@@ -36,7 +36,7 @@
 /** The SQL expression for a writer's token after it is fenced. */
 export const FENCED_TOKEN = 'turn + 1 + floor(random() * 1e9)::bigint';
 
-export const JOURNAL_SCHEMA = `
+const JOURNAL_SCHEMA = `
   -- One row per broker process incarnation. The column turn is its fencing token.
   create table writers (
     id    uuid primary key,
@@ -74,7 +74,7 @@ export const JOURNAL_SCHEMA = `
 
 // The tables for bucket ownership. See docs/internals/bucket-ownership.md for the protocol.
 
-export const OWNERSHIP_SCHEMA = `
+const OWNERSHIP_SCHEMA = `
   create table ownership (
     only_row    boolean primary key default true check (only_row),
     -- The id under which a new cluster registers in the bucket. It exists before the first write to the

@@ -20,7 +20,7 @@ export interface JumpLimits {
   readonly delayMs: number;
 }
 
-export interface Hold {
+interface Hold {
   /** Size of the jump, in milliseconds. */
   readonly lagMs: number;
   /** Running time until the jump is accepted, in milliseconds. */

@@ -7,7 +7,7 @@ import type { GroupTranscript } from './classic-transcript.ts';
 
 // Scenarios for transactional offset commits.
 
-export const TRANSACTION_SCENARIOS: Readonly<Record<string, Scenario>> = {
+const TRANSACTION_SCENARIOS: Readonly<Record<string, Scenario>> = {
   'transactional offsets become visible when the transaction commits': async (t) => {
     await t.init('p');
     await t.addGroup('p');

@@ -50,7 +50,7 @@ interface Transaction {
 const FIRST_PRODUCER_ID = 1000;
 const COORDINATOR_EPOCH = 0;
 
-export class FakeTransactionCoordinator implements PartitionVerifier {
+class FakeTransactionCoordinator implements PartitionVerifier {
   readonly #open = new Map<string, Transaction>();
   readonly #partitionFor: (groupId: string) => number;
   readonly #complete: (partition: number, marker: TransactionMarker) => Promise<ErrorCode>;

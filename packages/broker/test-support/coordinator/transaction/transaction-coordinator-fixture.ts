@@ -221,7 +221,7 @@ export class TransactionCoordinatorFixture {
 }
 
 /** Passes requests and responses through their codecs, which drops the fields that the API version lacks. */
-export function withWireEncoding(coordinator: () => TransactionCoordinator): TransactionApi {
+function withWireEncoding(coordinator: () => TransactionCoordinator): TransactionApi {
   const wrap =
     <Request, Response>(
       request: Codec<Request>,

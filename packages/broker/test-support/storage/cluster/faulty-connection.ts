@@ -17,7 +17,7 @@ import type { SequencerTables } from '../../../src/storage/cluster/sequencer/seq
 import type { Maintenance } from '../../../src/storage/cluster/maintenance/maintenance.ts';
 
 export type DatabaseOperation = keyof SequencerTables | keyof Maintenance | keyof OwnershipTables;
-export type DatabaseFault = 'FAILED' | 'CONFLICT' | 'LOST' | 'DROPPED' | 'LATE';
+type DatabaseFault = 'FAILED' | 'CONFLICT' | 'LOST' | 'DROPPED' | 'LATE';
 export type DatabaseFaults = SimulatedFaults<DatabaseOperation, DatabaseFault>;
 
 const COMMIT = { minMs: 1, maxMs: 5 };

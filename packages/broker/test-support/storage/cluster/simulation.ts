@@ -40,7 +40,7 @@ import type { DisabledChecks } from './simulated-sequencer.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
-export const RETENTION_MS = 7 * DAY_MS;
+const RETENTION_MS = 7 * DAY_MS;
 const SKEWS_MS = [0, 3000, 8 * DAY_MS, -8 * DAY_MS, 400 * DAY_MS];
 const SYNCHRONIZE_MS = 1000;
 const BAD_READ_RATE = 0.05;
@@ -48,7 +48,7 @@ const BAD_READ_RATE = 0.05;
 const CLEAN_READS_AFTER = 8;
 
 /** Guards that a test removes, to show that the checker would notice. */
-export interface RemovedClockAndReadGuards {
+interface RemovedClockAndReadGuards {
   /** Processes use their own wall clocks instead of PostgreSQL's. */
   readonly clusterClock?: boolean;
   /** A forward jump of PostgreSQL's clock is trusted immediately. */
@@ -59,7 +59,7 @@ export interface RemovedClockAndReadGuards {
   readonly readRetries?: boolean;
 }
 
-export class ClockAndReadFaults {
+class ClockAndReadFaults {
   readonly #trueClock: Clock;
   readonly #random: SeededRandom;
   readonly #removed: RemovedClockAndReadGuards;

@@ -24,7 +24,7 @@ import {
 
 const listConfigResourcesApi = { request: listConfigResourcesRequest, response: listConfigResourcesResponse };
 
-export async function listConfigResources(
+async function listConfigResources(
   context: AdminContext,
   options: CallOptions & { readonly types?: readonly ConfigResourceType[] } = {},
 ): Promise<readonly ConfigResource[]> {

@@ -82,7 +82,7 @@ export function formatResource({ type, name }: ConfigResource): string {
 }
 
 /** The level at which a config value is set. */
-export type ConfigSource = (typeof SOURCES)[number];
+type ConfigSource = (typeof SOURCES)[number];
 /** Indexed by the protocol value. */
 const SOURCES = [
   'unknown',
@@ -96,7 +96,7 @@ const SOURCES = [
   'group',
 ] as const;
 
-export type ConfigType = (typeof CONFIG_TYPES)[number];
+type ConfigType = (typeof CONFIG_TYPES)[number];
 const CONFIG_TYPES = [
   'unknown',
   'boolean',

@@ -10,7 +10,7 @@ export interface CallOptions {
 }
 
 /** In milliseconds. Matches `default.api.timeout.ms` of the Java client. */
-export const DEFAULT_CALL_TIMEOUT = 60_000;
+const DEFAULT_CALL_TIMEOUT = 60_000;
 
 /** The deadline of one call. */
 export class Deadline {

@@ -30,7 +30,7 @@ import { type ItemResult, Results } from './results.ts';
 /** The result that a broker returns for one item. */
 export type Outcome<Value> = { readonly value: Value } | ItemFailure;
 
-export interface ItemFailure {
+interface ItemFailure {
   readonly errorCode: number;
   readonly message?: string | null;
   /** Overrides the retry policy for this error code. `true` forces a retry and `never` prevents one. */

@@ -56,7 +56,7 @@ import { type AclOperation, decodeOperations } from '../security/operations.ts';
 // ListGroups is sent to every broker, because each reports only the groups that it coordinates.
 
 /** The group protocol: `classic`, `consumer` (KIP-848), `share` (KIP-932) or `streams` (KIP-1071). */
-export type GroupType = 'classic' | 'consumer' | 'share' | 'streams';
+type GroupType = 'classic' | 'consumer' | 'share' | 'streams';
 
 export interface ListedGroup {
   readonly group: string;
@@ -120,7 +120,7 @@ export async function listGroups(
   return matching.sort((a, b) => (a.group < b.group ? -1 : 1));
 }
 
-export interface GroupMember {
+interface GroupMember {
   readonly memberId: string;
   /** The group instance ID of a static member (KIP-345). */
   readonly instanceId: string | undefined;

@@ -17,7 +17,7 @@ import { listOffsets } from '../list-offsets.ts';
 import { committedOffsets, type CommittedOffset } from './group-offsets.ts';
 import { describeGroups } from './describe-groups.ts';
 
-export interface PartitionLag extends TopicPartition {
+interface PartitionLag extends TopicPartition {
   /** The committed offset, or undefined if there is none. */
   readonly committed: number | undefined;
   /** The log start offset, or undefined if it could not be fetched. */

@@ -46,7 +46,7 @@ import { seekGroup, type SeekOptions, type SeekStep, type SeekTarget } from './s
 
 const deleteGroupsApi = { request: deleteGroupsRequest, response: deleteGroupsResponse };
 
-export function deleteGroups(context: AdminContext): OneOrMany<string, void, CallOptions> {
+function deleteGroups(context: AdminContext): OneOrMany<string, void, CallOptions> {
   return oneOrMany((groups, options = {}) =>
     executeBatch<string, void>(
       context,
@@ -78,13 +78,13 @@ export function deleteGroups(context: AdminContext): OneOrMany<string, void, Cal
 // including static ones. Older brokers accept one member ID per request.
 
 /** Identifies a member by its group instance ID or its member ID. */
-export type MemberRef = { readonly instanceId: string } | { readonly memberId: string };
+type MemberRef = { readonly instanceId: string } | { readonly memberId: string };
 
 const leaveGroupApi = { request: leaveGroupRequest, response: leaveGroupResponse };
 const BATCHED_LEAVE_MIN_VERSION = 3;
 
 /** Per-member errors: UNKNOWN_MEMBER_ID, GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED. */
-export async function removeMembers(
+async function removeMembers(
   context: AdminContext,
   group: string,
   members: 'all' | readonly MemberRef[],
@@ -185,7 +185,7 @@ async function listMembers(
 }
 
 /** The committed offsets of a group in a serializable form. Restore them with `seek(group, { offsets })`. */
-export interface ExportedOffsets {
+interface ExportedOffsets {
   readonly group: string;
   readonly offsets: readonly CommittedOffset[];
 }

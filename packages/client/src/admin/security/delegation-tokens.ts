@@ -43,7 +43,7 @@ export interface DelegationToken {
   readonly maxAt: number;
 }
 
-export interface CreateTokenOptions extends CallOptions {
+interface CreateTokenOptions extends CallOptions {
   /** The principals that may renew the token in addition to the owner, for example `User:bob`. */
   readonly renewers?: readonly string[];
   /** The maximum lifetime in milliseconds. Defaults to the broker's `delegation.token.max.lifetime.ms`. */

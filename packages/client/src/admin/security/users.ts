@@ -35,12 +35,12 @@ const MIN_ITERATIONS = 4_096;
 const MAX_ITERATIONS = 16_384;
 const SALT_BYTES = 20;
 
-export interface ScramUser {
+interface ScramUser {
   readonly user: string;
   readonly credentials: readonly { readonly mechanism: ScramMechanism; readonly iterations: number }[];
 }
 
-export interface UserToSet {
+interface UserToSet {
   readonly user: string;
   readonly password: string;
   /** Defaults to `SCRAM-SHA-512`. */
@@ -49,7 +49,7 @@ export interface UserToSet {
   readonly iterations?: number;
 }
 
-export interface UserToDelete {
+interface UserToDelete {
   readonly user: string;
   readonly mechanism: ScramMechanism;
 }

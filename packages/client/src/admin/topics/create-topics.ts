@@ -24,7 +24,7 @@ import { oneOrMany, type OneOrMany } from '../core/results.ts';
 const NUM_PARTITIONS_CONFIG = 'num.partitions';
 const REPLICATION_FACTOR_CONFIG = 'default.replication.factor';
 
-export function usesDefaults(topic: CreatableTopic): boolean {
+function usesDefaults(topic: CreatableTopic): boolean {
   return topic.assignments.length === 0 && (topic.numPartitions < 0 || topic.replicationFactor < 0);
 }
 
@@ -33,7 +33,7 @@ export function usesDefaults(topic: CreatableTopic): boolean {
  *
  * @throws KafkaError UNSUPPORTED_BY_BROKER if those configs cannot be read
  */
-export async function withBrokerDefaults(
+async function withBrokerDefaults(
   context: AdminContext,
   topics: readonly CreatableTopic[],
   { timeout, signal }: RequestOptions,

@@ -38,7 +38,7 @@ export interface DescribeTopicsOptions extends CallOptions {
   readonly authorizedOperations?: boolean;
 }
 
-export interface PartitionDescription {
+interface PartitionDescription {
   readonly partition: number;
   /** The broker ID of the leader, or -1 if there is none. */
   readonly leader: number;

@@ -23,7 +23,7 @@ import {
 } from './describe-topics.ts';
 import type { DeclaredTopic, TopicStep } from './topic-plan.ts';
 
-export interface ListedTopic {
+interface ListedTopic {
   readonly name: string;
   /** The topic ID. Undefined before Kafka 2.8. */
   readonly id: string | undefined;

@@ -31,7 +31,7 @@ import { SaltedPasswordCache, scram } from './scram.ts';
 const SEPARATOR = '\u0001';
 
 /** @throws KafkaError INVALID_ARGUMENT if the token or an extension contains invalid characters */
-export function oauthBearer({ value, extensions = {} }: OauthToken): SaslExchange {
+function oauthBearer({ value, extensions = {} }: OauthToken): SaslExchange {
   if (typeof value !== 'string' || !/^[-._~+/A-Za-z0-9]+=*$/.test(value)) {
     throw clientError('INVALID_ARGUMENT', 'the OAUTHBEARER token callback returned an invalid token', {
       hint: '`token()` must return `{ value }` with only the token, without the `Bearer` prefix.',
@@ -55,7 +55,7 @@ export function oauthBearer({ value, extensions = {} }: OauthToken): SaslExchang
 
 // SASL/PLAIN (RFC 4616). It sends the password in clear text, so use it only over TLS or a trusted network.
 
-export function plain(username: string, password: string): SaslExchange {
+function plain(username: string, password: string): SaslExchange {
   return {
     first: () => Buffer.from(`\0${username}\0${password}`),
     next: () => Promise.resolve(undefined),

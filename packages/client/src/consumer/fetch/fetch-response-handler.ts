@@ -20,7 +20,7 @@ import { AbortedTransactions } from './partition-buffer.ts';
 
 // Classifies one partition's result in a Fetch response.
 
-export type FetchOutcome =
+type FetchOutcome =
   /** Buffer the records. */
   | 'records'
   /** The broker redirects the consumer to a preferred read replica. */
@@ -37,7 +37,7 @@ export type FetchOutcome =
   /** Authorization failed. The consumer fails. */
   | 'unauthorized';
 
-export function classifyPartitionData(data: PartitionData): FetchOutcome {
+function classifyPartitionData(data: PartitionData): FetchOutcome {
   switch (data.errorCode) {
     case ErrorCode.NONE:
       return data.preferredReadReplica >= 0 && isEmpty(data) ? 'other-replica' : 'records';

@@ -46,7 +46,7 @@ import { GroupOffsets } from './offset-store.ts';
 // which overrides the other clients' assignors. That requires an explicit `protocol: 'consumer'`.
 
 /** @throws KafkaError, which may be retriable */
-export async function chooseProtocol(cluster: Cluster, groupId: string): Promise<'classic' | 'consumer'> {
+async function chooseProtocol(cluster: Cluster, groupId: string): Promise<'classic' | 'consumer'> {
   const coordinator = { coordinator: 'group', key: groupId } as const;
   const version = await cluster.version(coordinator, CONSUMER_GROUP_HEARTBEAT, { connectionKey: 'group' });
   if (version === undefined || cluster.feature('group.version') < 1) return 'classic';
@@ -64,7 +64,7 @@ export async function chooseProtocol(cluster: Cluster, groupId: string): Promise
   return group.errorCode === ErrorCode.NONE && group.members.length > 0 ? 'classic' : 'consumer';
 }
 
-export { createOffsetStore, type OffsetStore } from './offset-store.ts';
+export { createOffsetStore } from './offset-store.ts';
 
 const STALL_THRESHOLD = 3;
 

@@ -41,7 +41,7 @@ import { byTopicAndPartition, partitionsByTopic } from './partition-set.ts';
 // Builds and parses OffsetCommit and OffsetFetch for all versions.
 
 /** From this version, both APIs identify topics by id. */
-export const TOPIC_IDS_VERSION = 10;
+const TOPIC_IDS_VERSION = 10;
 const GROUP_LIST_VERSION = 8;
 const REQUIRE_STABLE_VERSION = 7;
 
@@ -53,13 +53,13 @@ export interface FailedPartition extends TopicPartition {
   readonly errorCode: number;
 }
 
-export const hasAllTopicIds = (topics: Iterable<string>, ids: TopicIds): boolean =>
+const hasAllTopicIds = (topics: Iterable<string>, ids: TopicIds): boolean =>
   [...topics].every((topic) => {
     const id = ids.get(topic);
     return id !== undefined && !isZeroUuid(id);
   });
 
-export function buildOffsetCommitRequest(
+function buildOffsetCommitRequest(
   member: GroupMetadata,
   offsets: readonly OffsetToCommit[],
   ids: TopicIds,
@@ -92,7 +92,7 @@ export function buildOffsetCommitRequest(
  *
  * @throws KafkaError PROTOCOL_ERROR if the response omits a requested partition
  */
-export function parseOffsetCommitResponse(
+function parseOffsetCommitResponse(
   response: OffsetCommitResponse,
   ids: TopicIds,
   requested: readonly TopicPartition[],
@@ -110,7 +110,7 @@ export function parseOffsetCommitResponse(
 }
 
 /** @param member the member whose epoch the coordinator should validate (KIP-848), if any */
-export function buildOffsetFetchRequest(
+function buildOffsetFetchRequest(
   groupId: string,
   member: GroupMetadata | undefined,
   partitions: readonly TopicPartition[],
@@ -146,7 +146,7 @@ export function buildOffsetFetchRequest(
   });
 }
 
-export interface FetchedOffsets {
+interface FetchedOffsets {
   /** The group-level error code. */
   readonly errorCode: number;
   readonly offsets: readonly OffsetToCommit[];
@@ -159,7 +159,7 @@ export interface FetchedOffsets {
  * @throws KafkaError PROTOCOL_ERROR if it omits a requested partition. Treating that as "no committed offset"
  *   would skip or reprocess records.
  */
-export function parseOffsetFetchResponse(
+function parseOffsetFetchResponse(
   response: OffsetFetchResponse,
   ids: TopicIds,
   requested: readonly TopicPartition[],

@@ -25,7 +25,7 @@ import { type FoundOffset, listOffsetsOnce, type OffsetQuery } from './list-offs
 
 // Sends OffsetForLeaderEpoch to detect log truncation (KIP-320).
 
-export interface EpochQuery {
+interface EpochQuery {
   readonly topic: string;
   readonly partition: number;
   /** The current leader epoch according to the client's metadata. */
@@ -51,7 +51,7 @@ const API = { request: offsetForLeaderEpochRequest, response: offsetForLeaderEpo
  *
  * @throws KafkaError if the request fails
  */
-export async function fetchEpochEnd(
+async function fetchEpochEnd(
   cluster: Cluster,
   leader: number,
   query: EpochQuery,

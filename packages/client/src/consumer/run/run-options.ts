@@ -72,12 +72,12 @@ interface CommonRunOptions {
   readonly maxRecordsPerPartition?: number;
 }
 
-export interface RecordRunOptions<R> extends CommonRunOptions {
+interface RecordRunOptions<R> extends CommonRunOptions {
   readonly handler: (record: R, context: ProcessingContext) => unknown;
   readonly batch?: undefined;
 }
 
-export interface BatchRunOptions<R> extends CommonRunOptions {
+interface BatchRunOptions<R> extends CommonRunOptions {
   /**
    * Processes consecutive records of one partition or key. A batch that fails all attempts is retried record
    * by record, and records that still fail go to `onFailure`.

@@ -32,14 +32,14 @@ import type { FetchedRecords, OwnedPartition } from '../record-source.ts';
 // Invariants: `next` never decreases and never passes an unfinished record.
 
 /** A polled record that is not yet part of the completed prefix. */
-export interface PendingOffset {
+interface PendingOffset {
   readonly offset: number;
   /** The offset after this record, including any markers and compacted offsets that follow it. */
   next: number;
   finished: boolean;
 }
 
-export class CompletedPrefix<E extends PendingOffset> {
+class CompletedPrefix<E extends PendingOffset> {
   /** Entries in offset order. */
   readonly #entries = new Fifo<E>();
   #next: number | undefined;
@@ -110,7 +110,7 @@ export interface TaskEntry<R> extends PendingOffset {
   readonly bytes: number;
 }
 
-export type TaskState = 'ready' | 'running' | 'waiting' | 'recovering' | 'ended';
+type TaskState = 'ready' | 'running' | 'waiting' | 'recovering' | 'ended';
 
 export interface Task<R> {
   readonly queue: OrderedQueue<R>;

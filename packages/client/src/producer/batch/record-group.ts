@@ -7,7 +7,7 @@
 import type { KafkaError } from '../../errors/kafka-error.ts';
 
 /** The records stored in one partition. Other producers' records may be interleaved with them. */
-export interface StoredRange {
+interface StoredRange {
   readonly partition: number;
   readonly records: number;
   /**

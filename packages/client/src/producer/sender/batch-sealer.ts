@@ -13,7 +13,7 @@ import type { BufferPool } from '../batch/buffer-pool.ts';
 import type { ProducerBatch } from '../batch/producer-batch.ts';
 
 /** Batches up to this size are compressed synchronously, which is faster than using the thread pool. */
-export const SYNC_COMPRESSION_BYTES = 16 * 1024;
+const SYNC_COMPRESSION_BYTES = 16 * 1024;
 
 const NO_BYTES = new Uint8Array(0);
 

@@ -100,7 +100,7 @@ export function classifyBatchFailure(error: KafkaError, transactionalId: string)
   return isFatal ? { kind: 'fatal', error } : { kind: 'abortable', error, renew: true };
 }
 
-export function fencedError(transactionalId: string): KafkaError {
+function fencedError(transactionalId: string): KafkaError {
   return brokerError(E.PRODUCER_FENCED, {
     message:
       `this producer was fenced: another producer uses the transactional id ${transactionalId}, or ` +

@@ -247,7 +247,7 @@ function parseOffsetCommitResponse(
 }
 
 /** Returns the most severe outcome: fatal, then abortable, then retry. */
-export function mostSevere(outcomes: readonly TransactionOutcome[]): TransactionOutcome {
+function mostSevere(outcomes: readonly TransactionOutcome[]): TransactionOutcome {
   for (const kind of ['fatal', 'abortable'] as const) {
     const found = outcomes.find((outcome) => outcome.kind === kind);
     if (found !== undefined) return found;

@@ -30,7 +30,7 @@ import { TransactionManager } from './transaction-manager.ts';
 type Plain = Uint8Array | string | null;
 
 /** The record type that `tx.send()` accepts for a typed topic or a topic name. */
-export type RecordInTransaction<T extends AnyTopic | string> = T extends AnyTopic
+type RecordInTransaction<T extends AnyTopic | string> = T extends AnyTopic
   ? RecordFor<T>
   : RecordToSend<Plain, Plain>;
 
@@ -70,7 +70,7 @@ export interface TransactionOptions {
 }
 
 /** The underlying producer that sends a transaction's records. */
-export interface TransactionSender {
+interface TransactionSender {
   send(topic: never, record: never): Promise<StoredRecord>;
   sendMany(topic: never, records: never): Promise<unknown>;
   /** Resolves when all earlier records have been acknowledged or have failed. */
@@ -79,7 +79,7 @@ export interface TransactionSender {
   abortUnsent(error: KafkaError): void;
 }
 
-export interface TransactionDeps {
+interface TransactionDeps {
   readonly clock: Clock;
   /** Aborted when the client closes. */
   readonly closed: AbortSignal;
@@ -92,7 +92,7 @@ export interface TransactionDeps {
 const DEFAULT_RETRIES = 3;
 const DEFAULT_START_TIMEOUT = 60_000;
 
-export class TransactionRunner {
+class TransactionRunner {
   readonly #identity: TransactionManager;
   readonly #producer: TransactionSender;
   readonly #deps: TransactionDeps;

@@ -37,7 +37,7 @@ export interface ChangeRules {
   readonly stringColumn?: string | undefined;
 }
 
-export const KAFKA_KEY_NAMES = ['__connect_topic', '__connect_partition', '__connect_offset'];
+const KAFKA_KEY_NAMES = ['__connect_topic', '__connect_partition', '__connect_offset'];
 
 const NO_COLUMNS: ReadonlyMap<string, Data> = new Map();
 

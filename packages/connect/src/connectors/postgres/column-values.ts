@@ -95,7 +95,7 @@ interface Moment {
 }
 
 /** For `date`, `timestamp` and `timestamptz`. `zone` converts between instants and wall-clock times. */
-export function encodeMoment(
+function encodeMoment(
   value: unknown,
   schema: DataSchema | undefined,
   column: ColumnType,
@@ -151,7 +151,7 @@ function toInstant(local: bigint, zone: TimeZone): bigint {
 }
 
 /** For `time` and `timetz`. A time of day has no date, so it is never shifted by a time zone. */
-export function encodeTime(value: unknown, schema: DataSchema | undefined, column: ColumnType): string {
+function encodeTime(value: unknown, schema: DataSchema | undefined, column: ColumnType): string {
   let nanos: bigint;
   let offset = 'Z';
   if (getTemporalType(schema)?.kind === 'time') nanos = temporalCount(schema!, value, 'nanos');
@@ -171,7 +171,7 @@ export function encodeTime(value: unknown, schema: DataSchema | undefined, colum
 /** The fields of an unrestricted `interval`, in the upper half of its type modifier. */
 const ALL_INTERVAL_FIELDS = 0x7fff;
 
-export function encodeInterval(value: unknown, schema: DataSchema | undefined, column: ColumnType): string {
+function encodeInterval(value: unknown, schema: DataSchema | undefined, column: ColumnType): string {
   const { modifier } = column;
   if (modifier >= 0 && modifier >> 16 !== ALL_INTERVAL_FIELDS)
     throw new DataError('An interval column with restricted fields truncates values. Use a plain interval.');

@@ -7,7 +7,7 @@
 
 const SSL_MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'] as const;
 
-export type SslMode = (typeof SSL_MODES)[number];
+type SslMode = (typeof SSL_MODES)[number];
 
 export interface ConnectionUrl {
   /** Tried in order. The sink writes to the first server that accepts writes. */

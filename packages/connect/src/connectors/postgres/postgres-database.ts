@@ -50,7 +50,7 @@ export function sqlState(error: unknown): string | undefined {
  * @param address host, port and database, without credentials
  * @param phase no record is involved while connecting, so no error of that phase is a record's fault
  */
-export function classifyError(error: unknown, address: string, phase: 'connect' | 'query'): Error {
+function classifyError(error: unknown, address: string, phase: 'connect' | 'query'): Error {
   const state = sqlState(error);
   const reason = errorMessage(error);
   const options = { cause: error };

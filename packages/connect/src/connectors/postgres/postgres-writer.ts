@@ -72,7 +72,7 @@ const DEFINITION_CHANGED = new Set(['42P01', '42703', '42804']);
 /** One round creates the table, and another adds columns if a concurrent CREATE TABLE won. */
 const MAX_DDL_ROUNDS = 3;
 
-export class PostgresWriter implements PartitionWriter {
+class PostgresWriter implements PartitionWriter {
   readonly #options: WriterOptions;
   readonly #id: readonly [connector: string, topic: string, partition: number];
   readonly #offsets: string;

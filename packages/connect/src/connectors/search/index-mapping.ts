@@ -46,7 +46,7 @@ export interface DocumentOptions {
 }
 
 /** A field without a mapping. */
-export interface NewField {
+interface NewField {
   /** The type for it, or undefined to leave it to dynamic mapping. */
   readonly type: string | undefined;
   readonly number: 'integer' | 'fraction' | undefined;

@@ -54,7 +54,7 @@ import type { SchemaFormat } from './registry-converter.ts';
 const SAFE_VARINT_BYTES = 7;
 const MAX_VARINT_BYTES = 10;
 
-export class AvroReader {
+class AvroReader {
   readonly #bytes: Buffer;
   #position = 0;
 

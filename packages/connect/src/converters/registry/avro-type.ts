@@ -38,11 +38,11 @@ import {
 import { connectAttributes, toConnectAttributes } from './connect-attributes.ts';
 import type { RecordNesting } from './record-nesting.ts';
 
-export const UNION_NAME = 'io.confluent.connect.avro.Union';
-export const MAP_ENTRY = 'io.confluent.connect.avro.MapEntry';
+const UNION_NAME = 'io.confluent.connect.avro.Union';
+const MAP_ENTRY = 'io.confluent.connect.avro.MapEntry';
 
 /** Avro's names of Kafka Connect's logical types. */
-export const CONNECT_LOGICAL_TYPES: ReadonlyMap<string, string> = new Map([
+const CONNECT_LOGICAL_TYPES: ReadonlyMap<string, string> = new Map([
   ['date', DATE],
   ['time-millis', TIME],
   ['timestamp-millis', TIMESTAMP],
@@ -79,7 +79,7 @@ export interface AvroRecord {
   readonly fields: Map<string, { readonly type: AvroType; readonly default: unknown; readonly doc: unknown }>;
 }
 
-export interface AvroArray {
+interface AvroArray {
   readonly kind: 'array';
   readonly name: string;
   readonly attributes: Attributes;

@@ -59,7 +59,7 @@ const SCALARS: readonly (readonly [SchemaType, string, string | undefined])[] = 
 ];
 
 /** Derives DataSchemas from a JSON Schema and the schemas that it refers to. */
-export class JsonSchemaReader {
+class JsonSchemaReader {
   readonly #references: ReadonlyMap<string, unknown>;
   readonly #nesting: RecordNesting;
 
@@ -163,7 +163,7 @@ const fieldIndexes = memoizeBySchema(
  *
  * @throws DataError if that takes more than MAX_WIDENINGS changes
  */
-export function widen(schema: DataSchema, value: unknown, changes = { count: 0 }): DataSchema {
+function widen(schema: DataSchema, value: unknown, changes = { count: 0 }): DataSchema {
   const changed = (wider: DataSchema): DataSchema => {
     if (++changes.count <= MAX_WIDENINGS) return wider;
     throw new DataError(`The value differs from its JSON Schema in more than ${MAX_WIDENINGS} places.`);
@@ -221,7 +221,7 @@ function holds(schema: DataSchema, value: unknown): boolean {
 }
 
 /** Returns the JSON Schema of the payloads of `schema`. Undefined attributes disappear in JSON.stringify. */
-export function jsonSchemaFor(schema: DataSchema, plainDecimals: boolean): Node {
+function jsonSchemaFor(schema: DataSchema, plainDecimals: boolean): Node {
   const { name, ...metadata } = schema;
   const described = {
     ...typeAttributes(schema, plainDecimals),

@@ -44,7 +44,7 @@ import type { RecordNesting } from './record-nesting.ts';
 //                                                 VariableScaleDecimal
 // Invariants: a message whose fields are out of range is a DataError; it is never normalized.
 
-export interface KnownType {
+interface KnownType {
   readonly schema: DataSchema;
   /** Converts the message's field values, in the order of their numbers. */
   decode(fields: readonly unknown[]): unknown;
@@ -171,7 +171,7 @@ function decimal(parameters: ReadonlyMap<string, string>): KnownType {
  * @param parameters the `confluent.field_meta` parameters of the field that has this type
  * @param scalarSchema returns the schema of a Protobuf scalar type
  */
-export function findKnownType(
+function findKnownType(
   signature: string,
   parameters: ReadonlyMap<string, string>,
   scalarSchema: (type: string) => DataSchema,

@@ -239,7 +239,7 @@ const protocolNames = (member: ClassicMember | undefined): ReadonlySet<string> =
 export type ClassicGroupState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable';
 
 /** When the join phase ends. Times are monotonic milliseconds. */
-export type JoinDeadline =
+type JoinDeadline =
   /**
    * The first rebalance of an empty group. It is extended by `delayMs` while new members keep joining, for at
    * most `remainingMs` in total.

@@ -38,7 +38,7 @@ const MAX_PREFIX_LENGTH = 8_192;
  * Generates an unguessable member ID, `<prefix>-<uuid>`. The prefix is the client ID, or the instance ID of a
  * static member.
  */
-export const newMemberId = (random: Random, prefix: string): string =>
+const newMemberId = (random: Random, prefix: string): string =>
   `${prefix.slice(0, MAX_PREFIX_LENGTH)}-${newUuid(random)}`;
 
 /** Generates a version 4 UUID in the 8-4-4-4-12 hexadecimal form. */
@@ -57,7 +57,7 @@ export function newUuid(random: Random): string {
 const SKIP_ASSIGNMENT_VERSION = 9;
 
 /** Replaces `holder` with the joining client, under `memberId`. */
-export function replaceStaticMember(
+function replaceStaticMember(
   transition: ClassicGroupTransition,
   request: JoinRequest,
   holder: ClassicMember,
@@ -291,7 +291,7 @@ function rejoinAndRebalance(
 /**
  * Makes this request the member's pending JoinGroup. An earlier pending one fails with REBALANCE_IN_PROGRESS.
  */
-export function awaitJoin(
+function awaitJoin(
   transition: ClassicGroupTransition,
   member: ClassicMember,
   request: JoinRequest,

@@ -72,7 +72,7 @@ function failPendingSyncs(transition: ClassicGroupTransition): void {
  * sessions expire. If no members remain, the group is stored as Empty. Otherwise it responds to the pending
  * joins and waits for the leader's SyncGroup.
  */
-export function completeJoin(transition: ClassicGroupTransition): void {
+function completeJoin(transition: ClassicGroupTransition): void {
   transition.update({ joinDeadline: undefined });
   const missing = [...transition.group.members.values()].filter(
     (member) => member.awaitingJoin === undefined && member.groupInstanceId === null,

@@ -8,7 +8,7 @@ import type { TargetPartitions } from '../member-partitions.ts';
  * The `range` assignor. Splits each topic's partitions into one contiguous range per subscriber, in member
  * order. Topics with equal partition counts are split identically, which allows co-partitioned joins.
  */
-export function assignRanges(
+function assignRanges(
   members: readonly MemberSubscription[],
   partitionCount: (topicId: string) => number,
 ): ReadonlyMap<string, TargetPartitions> {
@@ -70,7 +70,7 @@ interface MemberLoad {
   readonly byTopic: Map<string, Set<number>>;
 }
 
-export function assignUniformly(
+function assignUniformly(
   members: readonly MemberSubscription[],
   partitionCount: (topicId: string) => number,
 ): ReadonlyMap<string, TargetPartitions> {

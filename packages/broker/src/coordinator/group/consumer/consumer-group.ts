@@ -26,7 +26,6 @@ import {
   type ConsumerMember,
   consumerMemberBytes,
   isReconciledTo,
-  LEAVE_GROUP_STATIC_MEMBER_EPOCH,
   partitionBytes,
   patternBytes,
 } from './consumer-member.ts';
@@ -53,7 +52,7 @@ export interface ResolvedPattern {
 
 export type ConsumerGroupState = 'Empty' | 'Assigning' | 'Reconciling' | 'Stable';
 
-export const INITIAL_EPOCHS: GroupEpochs = {
+const INITIAL_EPOCHS: GroupEpochs = {
   groupEpoch: 1,
   metadataHash: 0n,
   assignmentEpoch: 1,
@@ -161,7 +160,3 @@ export class ConsumerGroup {
     }
   }
 }
-
-/** Whether the member is a static member that has left temporarily. */
-export const hasLeftTemporarily = (member: ConsumerMember): boolean =>
-  member.memberEpoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH;

@@ -50,7 +50,7 @@ export const resetAssignmentEpochs = (owned: OwnedPartitions): OwnedPartitions =
   );
 
 /** Removes the members with a single group epoch bump. */
-export function fenceMembers(transition: ConsumerGroupTransition, memberIds: ReadonlySet<string>): void {
+function fenceMembers(transition: ConsumerGroupTransition, memberIds: ReadonlySet<string>): void {
   const removed = [...memberIds]
     .map((memberId) => transition.member(memberId))
     .filter((member) => member !== undefined);

@@ -31,7 +31,7 @@ export const LEAVE_GROUP_STATIC_MEMBER_EPOCH = -2;
 export const LEAVE_GROUP_MEMBER_EPOCH = -1;
 
 /** Additional metadata of a member that uses the classic protocol. */
-export interface ClassicMemberMetadata {
+interface ClassicMemberMetadata {
   readonly sessionTimeoutMs: number;
   readonly protocols: readonly MemberProtocol[];
 }

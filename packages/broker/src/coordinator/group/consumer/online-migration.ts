@@ -56,7 +56,7 @@ import { computeMetadataHash, maybeUpdateTargetAssignment } from './target-assig
 // SyncGroup (assignments). As in the clients, an unknown newer version is read as the highest known version.
 
 /** Returns undefined if the bytes are malformed. */
-export const readSubscription = (bytes: Uint8Array): ConsumerProtocolSubscription | undefined =>
+const readSubscription = (bytes: Uint8Array): ConsumerProtocolSubscription | undefined =>
   decodeEmbedded(consumerProtocolSubscription, bytes);
 
 /** Empty bytes decode to an empty assignment. Returns undefined if the bytes are malformed. */
@@ -77,7 +77,7 @@ function decodeEmbedded<Message>(codec: Codec<Message>, bytes: Uint8Array): Mess
 }
 
 /** Encodes the assignment in the same version as the member's subscription. Omits deleted topics. */
-export function writeAssignment(
+function writeAssignment(
   topics: TopicCatalog,
   partitions: ReadonlyMap<string, { keys(): Iterable<number> }>,
   subscription: Uint8Array,
@@ -94,7 +94,7 @@ export function writeAssignment(
 }
 
 /** Keys the partitions by topic ID. Omits unknown topics. */
-export function byTopicId(
+function byTopicId(
   topics: TopicCatalog,
   partitions: readonly { readonly topic: string; readonly partitions: readonly number[] }[],
 ): TargetPartitions {

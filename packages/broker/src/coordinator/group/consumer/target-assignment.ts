@@ -40,7 +40,7 @@ function subscribedTopicNames(transition: ConsumerGroupTransition, member: Consu
 }
 
 /** Counts the members that subscribe with the regular expression. */
-export function countPatternSubscribers(transition: ConsumerGroupTransition, pattern: string): number {
+function countPatternSubscribers(transition: ConsumerGroupTransition, pattern: string): number {
   let count = 0;
   for (const member of transition.members()) if (getPattern(member) === pattern) count++;
   return count;

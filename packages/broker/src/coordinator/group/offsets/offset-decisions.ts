@@ -77,7 +77,7 @@ export function commitOffsets(
 }
 
 /** Builds the records of a commit and the result for each partition. */
-export function buildOffsetRecords(
+function buildOffsetRecords(
   state: GroupMetadataManager,
   context: DecisionContext,
   {

@@ -16,10 +16,10 @@ import { status, type Status, type Topology } from './streams-group.ts';
 // assignment.
 
 /** Returns a topic's partition count, or undefined if the topic does not exist. */
-export type PartitionCountLookup = (topic: string) => number | undefined;
+type PartitionCountLookup = (topic: string) => number | undefined;
 
 /** @param existing must know all source topics */
-export function computeInternalPartitions(
+function computeInternalPartitions(
   topology: Topology,
   existing: PartitionCountLookup,
 ): ReadonlyMap<string, number> | GroupError | Status {
@@ -51,8 +51,7 @@ export function computeInternalPartitions(
 }
 
 /** Avoids `Math.max(...)`, because the array may exceed the limit on call arguments. */
-export const largest = (counts: readonly number[]): number =>
-  counts.reduce((max, count) => Math.max(max, count), 0);
+const largest = (counts: readonly number[]): number => counts.reduce((max, count) => Math.max(max, count), 0);
 
 const invalid = (text: string): GroupError => groupError('STREAMS_INVALID_TOPOLOGY', text);
 

@@ -224,7 +224,7 @@ const epoch = defineRecordType(streamsGroupMetadataType, streamsGroupMetadataKey
   },
 });
 
-export const TOPOLOGY_RECORD = defineRecordType(
+const TOPOLOGY_RECORD = defineRecordType(
   streamsGroupTopologyType,
   streamsGroupTopologyKey,
   streamsGroupTopologyValue,

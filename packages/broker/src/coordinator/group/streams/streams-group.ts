@@ -39,7 +39,7 @@ export function readTaskKey(key: string): { readonly role: TaskRole; readonly su
   return { role: key.slice(0, end) as TaskRole, subtopologyId: key.slice(end + 1) };
 }
 
-export interface TaskIds {
+interface TaskIds {
   subtopologyId: string;
   partitions: number[];
 }

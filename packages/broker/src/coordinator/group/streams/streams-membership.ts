@@ -73,7 +73,7 @@ export function validateStaticMember(
 }
 
 /** Transfers the tasks of the instance's previous member, if any, to the joining member. */
-export function withRejoinedInstance(
+function withRejoinedInstance(
   group: StreamsGroup,
   memberId: string,
   instanceId: string,
@@ -124,7 +124,7 @@ const inRole = (role: TaskRole, key: string): string => taskKey(role, readTaskKe
  * @param reported the tasks that the member reports as owned, if the request includes them
  * @param isDelayed true during the initial rebalance delay, when no tasks are assigned
  */
-export function reconcileTasks(
+function reconcileTasks(
   stored: StreamsGroup,
   { assignmentEpoch, targets }: StreamsGroup,
   member: StreamsMember,

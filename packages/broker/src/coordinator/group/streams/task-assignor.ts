@@ -17,7 +17,7 @@ import { readTaskKey, taskKey, type TaskOffset, type TaskRole } from './streams-
 // thousands.
 
 /** Per-task state is stored in the object and not in maps, because there may be many thousands of tasks. */
-export interface Task {
+interface Task {
   readonly subtopologyId: string;
   /** The subtopology's index in ID order. */
   readonly rank: number;
@@ -30,7 +30,7 @@ export interface Task {
   readonly processes: Process[];
 }
 
-export type AssignedRole = Exclude<TaskRole, 'warmup'>;
+type AssignedRole = Exclude<TaskRole, 'warmup'>;
 
 interface Process {
   readonly workers: PriorityQueue<Worker>;
@@ -40,13 +40,13 @@ interface Process {
   load: number;
 }
 
-export interface Worker {
+interface Worker {
   readonly process: Process;
   readonly tasks: Map<string, Set<number>>;
   count: number;
 }
 
-export class Workers {
+class Workers {
   readonly #workers = new Map<string, Worker>();
   readonly #processes = new PriorityQueue<Process>();
 

@@ -39,7 +39,7 @@ import type { Maintenance, Replacement } from './maintenance.ts';
 
 // Builds the compacted row that replaces one or more rows.
 
-export class CompactedRow {
+class CompactedRow {
   readonly baseOffset: number;
   nextOffset: number;
   /** True if a batch was removed or rewritten. */

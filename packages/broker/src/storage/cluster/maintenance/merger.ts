@@ -98,7 +98,7 @@ function includeEarlierRows(earlier: Rows, chosen: Rows, { mergedMaxBytes }: Mer
   return [...earlier.slice(first), ...chosen];
 }
 
-export const totalRowBytes = (rows: Rows): number => rows.reduce((sum, { length }) => sum + length, 0);
+const totalRowBytes = (rows: Rows): number => rows.reduce((sum, { length }) => sum + length, 0);
 
 /** Splits `runs` into consecutive groups of at most `maxBytes`. A larger run forms its own group. */
 export function packBySize<Item extends { readonly length: number }>(
@@ -138,7 +138,7 @@ interface Range {
  * Returns the bytes of each row, or undefined if a row was replaced concurrently.
  * @throws DatabaseError or ObjectStoreError
  */
-export async function readSources(
+async function readSources(
   rows: readonly UnmergedRow[],
   { maintenance, objects }: { readonly maintenance: Maintenance; readonly objects: ObjectStore },
 ): Promise<ReadonlyMap<UnmergedRow, Uint8Array> | undefined> {

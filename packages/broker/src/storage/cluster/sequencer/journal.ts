@@ -105,12 +105,12 @@ export function toStoredRow(row: CommitRow, bytes: Uint8Array | undefined): Stor
 const INLINE_ROW_BYTES = 256 * 1024;
 
 /** `baseOffset` is the partition's expected end offset, and `nextOffset` is its new end offset. */
-export interface MaterializedHead extends Pick<CommitHead, 'logId' | 'baseOffset' | 'nextOffset' | 'length'> {
+interface MaterializedHead extends Pick<CommitHead, 'logId' | 'baseOffset' | 'nextOffset' | 'length'> {
   /** The total number of offsets in the rows. Equals `nextOffset - baseOffset` if there are no gaps. */
   readonly offsets: number;
 }
 
-export interface MaterializedRow extends CommitRow {
+interface MaterializedRow extends CommitRow {
   /** The encoded part index. See `RowPartsBuilder`. */
   readonly parts: Uint8Array | undefined;
 }

@@ -69,7 +69,7 @@ import {
 
 // Decodes the result rows of the statements that open or describe partitions.
 
-export interface OpenedRow {
+interface OpenedRow {
   readonly topic_id: string;
   readonly partition: number;
   readonly id: number;
@@ -83,7 +83,7 @@ export interface OpenedRow {
 }
 
 /** Returns one result per requested partition, in request order. */
-export function inRequestOrder(
+function inRequestOrder(
   requested: readonly PartitionToFollow[],
   rows: readonly OpenedRow[],
 ): readonly (OpenedPartition | undefined)[] {
@@ -113,7 +113,7 @@ function toOpenedPartition(row: OpenedRow): OpenedPartition {
 }
 
 /** Formats `epoch:startOffset` pairs, such as `3:0 7:1500`. */
-export function formatEpochs(epochs: readonly EpochEntry[]): string {
+function formatEpochs(epochs: readonly EpochEntry[]): string {
   return epochs.map(({ epoch, startOffset }) => `${epoch}:${startOffset}`).join(' ');
 }
 

@@ -81,7 +81,7 @@ export interface Sequencer {
 }
 
 /** The offset range of a row. The rows of a partition are contiguous. */
-export interface Extent {
+interface Extent {
   readonly baseOffset: number;
   readonly nextOffset: number;
   /** -1 when no record has a timestamp. */

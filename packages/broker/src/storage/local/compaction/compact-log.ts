@@ -94,7 +94,7 @@ export async function findCleanableRange(log: LogState, nowMs: number): Promise<
 }
 
 /** Returns all segments except the active one, each with the base offset of the next segment. */
-export function sealedSegments(log: LogState): { readonly segment: Segment; readonly end: number }[] {
+function sealedSegments(log: LogState): { readonly segment: Segment; readonly end: number }[] {
   const { known } = log.segments;
   return known.slice(0, -1).map((segment, i) => ({ segment, end: known[i + 1]!.baseOffset }));
 }
@@ -115,7 +115,7 @@ const BLOCK_BYTES = 1024 * 1024;
 /** The maximum number of buffers per write (IOV_MAX). */
 const BLOCK_BATCHES = 1024;
 
-export class CleanedSegmentWriter {
+class CleanedSegmentWriter {
   readonly segment: Segment;
   /** True if a batch was removed or rewritten. */
   changed = false;

@@ -34,7 +34,7 @@ import type { SegmentList } from './segment-list.ts';
  * Returns the aborted transactions whose markers are in `segment` and below `endOffset`.
  * @throws LogError `CORRUPT` if the log itself is corrupt
  */
-export async function scanAborted(
+async function scanAborted(
   segments: SegmentList,
   segment: Segment,
   endOffset: number,

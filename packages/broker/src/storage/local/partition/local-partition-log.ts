@@ -48,7 +48,7 @@ export const MANY_SEGMENTS = 1000;
 const SMALL_SEGMENT_BYTES = 64 * 1024;
 
 /** Returns true if the `arriving` batches must start a new segment. */
-export function shouldRoll(log: LogState, arriving: readonly AppendedBatch[]): boolean {
+function shouldRoll(log: LogState, arriving: readonly AppendedBatch[]): boolean {
   const { config } = log;
   const segment = log.segments.active!;
   const { planned } = segment;

@@ -163,7 +163,7 @@ export class PartitionWriter {
  * Builds a checkpoint entry for the part of the log that is in segments. It never refers to a segment below
  * the start offset, because that segment is about to be deleted.
  */
-export function buildCheckpointEntry(log: LogState): Omit<PartitionCheckpoint, 'snapshot' | 'aborted'> {
+function buildCheckpointEntry(log: LogState): Omit<PartitionCheckpoint, 'snapshot' | 'aborted'> {
   const { id, startOffset, writtenEndOffset: endOffset, segments } = log;
   let active: PartitionCheckpoint['active'];
   let unwritten = 0;

@@ -32,7 +32,7 @@ type ReadConfig = Pick<LocalLogConfig, 'readAheadBytes' | 'verifyReads'>;
  * batch after a compaction gap. Returns undefined if the segment ends first.
  * @throws DiskError, or LogError `CORRUPT`
  */
-export async function readChunk(
+async function readChunk(
   segment: Segment,
   from: ScanPosition,
   offset: number,

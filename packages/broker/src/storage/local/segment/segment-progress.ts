@@ -14,7 +14,7 @@ export interface SegmentProgressState {
   readonly indexEntries: number;
 }
 
-export const EMPTY_PROGRESS: SegmentProgressState = {
+const EMPTY_PROGRESS: SegmentProgressState = {
   size: 0,
   firstTimestamp: -1,
   maxTimestamp: -1,

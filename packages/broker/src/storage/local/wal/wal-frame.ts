@@ -44,7 +44,7 @@ const BATCH_ENTRY_BYTES = 28;
 const TWO_TO_32 = 2 ** 32;
 
 /** The largest header that a scan accepts. A frame with a million small batches needs 28 MB. */
-export const MAX_HEADER_BYTES = 64 * 1024 * 1024;
+const MAX_HEADER_BYTES = 64 * 1024 * 1024;
 
 const KIND_BATCHES = 1;
 const KIND_START = 2;

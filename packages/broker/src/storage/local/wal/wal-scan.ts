@@ -54,7 +54,7 @@ const COPY_BYTES = 1024 * 1024;
  * Returns the path of the copy. If copying fails, returns the original path with a note, so that the
  * corruption is still reported.
  */
-export async function quarantine(disk: Disk, storeDirectory: string, path: string): Promise<string> {
+async function quarantine(disk: Disk, storeDirectory: string, path: string): Promise<string> {
   const directory = `${storeDirectory}/quarantine`;
   const target = `${directory}/${path.split('/').slice(-2).join('-')}`;
   try {

@@ -26,7 +26,7 @@ import {
 // Keys within a bucket keep insertion order. Java's tree buckets (8 or more collisions) are not modelled.
 
 /** Returns distinct `keys` in HashMap iteration order. */
-export function javaHashOrder(keys: readonly string[]): string[] {
+function javaHashOrder(keys: readonly string[]): string[] {
   let capacity = 16;
   while (keys.length > capacity * 0.75) capacity *= 2;
   return keys
@@ -49,7 +49,7 @@ const spread = (hash: number): number => hash ^ (hash >>> 16);
 // Rack information for the sticky assignor. Racks are ignored if no member has one or every partition is on
 // every rack.
 
-export class MemberRacks {
+class MemberRacks {
   /** Whether the assignment is rack-aware. */
   readonly enabled: boolean;
   readonly #members = new Map<string, string>();
@@ -107,13 +107,13 @@ export class MemberRacks {
 // If two members claim a partition, the higher generation wins. With equal generations the partition is
 // contested, and both must revoke it before it is assigned.
 
-export interface PreviousOwners {
+interface PreviousOwners {
   /** Existing partitions by member id, in the order of `members`. */
   readonly owned: ReadonlyMap<string, TopicPartition[]>;
   readonly contested: PartitionSet;
 }
 
-export function previousOwners(topics: GroupTopics, members: readonly MemberSubscription[]): PreviousOwners {
+function previousOwners(topics: GroupTopics, members: readonly MemberSubscription[]): PreviousOwners {
   const claims = new Map<string, { partition: TopicPartition; memberId: string; generation: number }>();
   const contested = new PartitionSet();
   for (const { memberId, owned, generation } of members) {
@@ -146,7 +146,7 @@ export function previousOwners(topics: GroupTopics, members: readonly MemberSubs
 // Step 3 terminates because each move lowers the sum of squared loads. The result is balanced by the Java
 // assignor's definition, but may differ from Java's result.
 
-export function assignMixed(
+function assignMixed(
   topics: GroupTopics,
   members: readonly MemberSubscription[],
   previous: PreviousOwners,
@@ -265,13 +265,13 @@ class MixedSticky {
 //
 // Step 1 visits members in the order of Java's HashMap, so that the same members keep the extra partitions.
 
-export interface StickyAssignment {
+interface StickyAssignment {
   readonly assignment: GroupAssignment;
   /** Partitions that another member may still own. They stay unassigned until the next rebalance. */
   readonly moving: PartitionSet;
 }
 
-export function assignUniformly(
+function assignUniformly(
   topics: GroupTopics,
   members: readonly MemberSubscription[],
   previous: PreviousOwners,

@@ -123,7 +123,7 @@ export type ClassicEffect =
 
 // The member's current subscription and the one in its last JoinGroup. The member must rejoin if they differ.
 
-export class JoinedSubscription {
+class JoinedSubscription {
   #current: ReadonlySet<string> = new Set();
   #sent: ReadonlySet<string> = new Set();
 
