@@ -57,6 +57,10 @@ const checks: readonly Check[] = [
   { name: 'directory sizes', run: () => findOversizedDirectories(imports.keys()).join('\n') || undefined },
   { name: 'vocabulary and line width', run: program(process.execPath, 'tools/vocabulary.ts') },
   {
+    name: 'unused files, exports and dependencies',
+    run: program(process.execPath, 'node_modules/knip/bin/knip.js', '--no-config-hints'),
+  },
+  {
     name: 'generated code (fix with npm run gen)',
     run: program(process.execPath, 'packages/protocol/gen/main.ts', '--check'),
   },
