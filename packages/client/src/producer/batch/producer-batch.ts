@@ -90,7 +90,7 @@ export class RecordPromises {
     this.#settle();
   }
 
-  /** Calls `callback` after all promises have settled. */
+  /** Calls `action` after all promises have settled. */
   afterSettled(action: () => void): void {
     void this.#settled.then(action);
   }
