@@ -32,7 +32,7 @@ const { values } = parseArgs({
   options: {
     seed: { type: 'string' },
     seeds: { type: 'string', default: '1000' },
-    fixtures: { type: 'string', default: '60' },
+    worlds: { type: 'string', default: '60' },
     kills: { type: 'string', default: '20' },
     only: { type: 'string' },
     records: { type: 'string', default: '100000' },
@@ -61,7 +61,7 @@ if (values.only === undefined || values.only === 'simulated') {
 for (const kind of SIMULATION_KINDS) {
   if (values.only !== kind && (values.only !== undefined || values.seed !== undefined)) continue;
   const first = values.seed === undefined ? 1 : Number(values.seed);
-  const requested = Number(values.only === kind ? values.seeds : values.fixtures);
+  const requested = Number(values.only === kind ? values.seeds : values.worlds);
   const count = values.seed === undefined ? requested : 1;
   const failures = await runSimulationSeeds(kind, first, count, print);
   passed += count - failures;
