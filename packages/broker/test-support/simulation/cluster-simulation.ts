@@ -183,7 +183,7 @@ class ClusterSimulation {
       recordViolation(
         this.#state,
         `${actors} did not converge within ${CONVERGENCE_TIMEOUT_MS} ms after the faults: ` +
-          `${this.#divergenceReason() ?? 'converged too late'}`,
+          (this.#divergenceReason() ?? 'converged too late'),
       );
   }
 
