@@ -14,18 +14,18 @@ import { ItemErrors, oneOrMany, Results } from './results.ts';
  */
 function createFixture(): {
   context: AdminContext;
-  refreshes: string[];
+  refreshes: number[];
   now: () => number;
   close: () => void;
 } {
   let now = 0;
-  const refreshes: string[] = [];
+  const refreshes: number[] = [];
   const closing = new AbortController();
   const cluster = {
     requestTimeout: 1_000,
     retryBackoff: { initial: 100, max: 1_000 },
     closed: closing.signal,
-    random: { integer: () => 200, bytes: (count: number) => new Uint8Array(count) },
+    random: { integer: (bound: number) => bound / 2, bytes: (count: number) => new Uint8Array(count) },
     clock: {
       now: () => now,
       monotonic: () => now,
@@ -39,8 +39,8 @@ function createFixture(): {
         return { cancel: () => (cancelled = true) };
       },
     },
-    refreshMetadata: (reason: string) => {
-      refreshes.push(reason);
+    refreshMetadata: () => {
+      refreshes.push(now);
       return Promise.resolve();
     },
   } as unknown as Cluster;
@@ -91,7 +91,7 @@ test('sends one request per target and retries only retriable items', async () =
     ),
   );
   assert.deepEqual(requests, ['1: a,b', '9: c', '1: b']);
-  assert.deepEqual(refreshes, ['testing']);
+  assert.equal(refreshes.length, 1);
   assert.deepEqual(results.values, ['A', 'B']);
   assert.equal(results.get('c')?.error?.message, 'INVALID_TOPIC_EXCEPTION: why (topic c)');
 });
