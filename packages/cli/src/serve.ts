@@ -77,7 +77,7 @@ function parseLease(text: string): number {
 function toDeploymentConfigs({ advertise, rack, secure }: DeploymentOptions): string[] {
   const host = advertise?.host.includes(':') ? `[${advertise.host}]` : advertise?.host;
   return [
-    // A secured listener has a different name, so secure-mode.ts advertises it.
+    // With --secure, the listener has a different name, and secure-mode.ts sets `advertised.listeners`.
     ...(advertise === undefined || secure === true
       ? []
       : [`advertised.listeners=PLAINTEXT://${host}:${advertise.port}`]),
@@ -106,11 +106,14 @@ async function selectStorage(options: DeploymentOptions): Promise<OpenStorage | 
 }
 
 /**
- * The process exits after this many ms even if shutdown has not finished. Acknowledged data is already
- * durable.
+ * How long shutdown may take before the process exits anyway. This is safe because acknowledged data is
+ * already durable.
  */
 const SHUTDOWN_TIMEOUT_MS = 5000;
-/** By this many ms after startup, an idle broker has finished its deferred startup work. */
+/**
+ * The delay before the one garbage collection after startup. By then, an idle broker has finished its
+ * deferred startup work.
+ */
 const STARTUP_GC_DELAY_MS = 10_000;
 /** The broker is idle if its event loop utilization is below this fraction. */
 const IDLE_UTILIZATION = 0.05;
@@ -330,7 +333,8 @@ function announce(
 
 /**
  * Runs one garbage collection if the broker is idle after startup. V8 releases memory only when it collects,
- * so an idle broker would otherwise keep the garbage from loading. A busy broker collects on its own.
+ * so an idle broker would otherwise keep the garbage that startup produced. A busy broker triggers
+ * collections anyway.
  */
 function scheduleStartupGc(): void {
   const start = performance.eventLoopUtilization();
@@ -371,6 +375,6 @@ function stopOnSignal(running: RunningBrokers, logger: Logger): void {
   };
   process.on('SIGTERM', stop);
   process.on('SIGINT', stop);
-  // The parent Node.js process that started this broker with an IPC channel has exited.
+  // Fires when a parent Node.js process that started this broker with an IPC channel exits.
   process.once('disconnect', () => stop('SIGTERM'));
 }

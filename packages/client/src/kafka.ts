@@ -230,7 +230,9 @@ export class Kafka {
       throw failures.find((error) => error instanceof UnacknowledgedRecords) ?? failures[0];
   }
 
-  /** Closes all clients of one kind concurrently. A failure or a slow close does not block the others. */
+  /**
+   * Closes all consumers or all producers concurrently. A failure or a slow close does not block the others.
+   */
   #closeAll(kind: 'consumer' | 'producer', timeout: number, failures: unknown[]): Promise<void> {
     const matching = [...this.#children].filter(([, childKind]) => childKind === kind);
     const closed = matching.map(async ([child]) => {

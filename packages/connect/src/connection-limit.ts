@@ -1,9 +1,9 @@
 // Bounds the connections of an HTTP server without letting idle or slow clients lock out the others.
 //
 // `server.maxConnections` rejects new connections, so a client that opens that many and sends nothing denies
-// service to everyone. At the limit, this module instead closes the oldest waiting connection of the address
-// that has the most. A connection is waiting unless the server is processing a request that has fully arrived
-// on it.
+// service to everyone. At the limit, this module instead picks the client address with the most connections
+// and closes its oldest waiting connection. A connection counts as waiting unless the server is processing a
+// fully received request on it.
 //
 // Invariants: at most `maxConnections` connections are open; a request that has fully arrived gets its
 // response.
@@ -18,7 +18,8 @@ interface Connection {
 }
 
 export function limitConnections(server: Server, maxConnections: number): void {
-  // An HTTPS request has a TLS socket on top of the accepted one. Both have the same remote address and port.
+  // Connections are keyed by remote address and port, not by socket. An HTTPS request has a TLS socket on top
+  // of the accepted socket, but both have the same remote address and port.
   const byAddress = new Map<string, Map<number, Connection>>();
   let count = 0;
 

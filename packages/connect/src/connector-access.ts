@@ -5,7 +5,8 @@
 // allows nothing that its operator has not listed.
 //
 // Invariants:
-// - A sink cannot write over a plugin, with or without allowlists. That would turn records into code.
+// - A sink cannot overwrite a plugin file, with or without allowlists. Otherwise record contents could run as
+//   code.
 // - On a worker, no connector can read or write a secret except through a config provider.
 
 import { resolve } from 'node:path';
@@ -25,9 +26,7 @@ import type { ConfigDef, ParsedConfig } from './config/config-def.ts';
 
 /** The resources that the connectors of a worker may use. Each list is empty by default. */
 export interface Allowlists {
-  /**
-   * Directories and files that connectors may read or write, for example with `files`, `lines` and `tail`.
-   */
+  /** Directories and files that connectors such as `files`, `lines` and `tail` may read or write. */
   readonly paths?: readonly string[];
   /** Regular expressions for the variables that `${env:NAME}` may read. Each must match the entire name. */
   readonly env?: readonly string[];
@@ -117,7 +116,8 @@ export function validatePaths(
     if (localPaths === undefined || raw[name] === undefined || config[name] === undefined) return [];
     return localPaths.extract(config[name]).flatMap((path) => {
       if (path.includes('\0')) return `"${name}" contains a NUL character.`;
-      // `link/..` differs between the kernel and path.resolve(), and a connector may use either.
+      // If `link` is a symlink, the kernel and path.resolve() resolve `link/..` differently. A connector may
+      // use either form, so check both.
       const forms = [path, resolve(path)];
       if (allowedPaths !== undefined && !forms.every((form) => isAllowedPath(form, allowedPaths)))
         return `"${name}" uses ${path}, which this worker does not allow. Start the worker with --allow-path.`;

@@ -32,11 +32,12 @@ import {
 } from './sink/sink-config.ts';
 import { SOURCE_CONFIG_DEF } from './source/source-config.ts';
 
-// Handles the configs of other vendors' connectors that the equivalent built-in sink does not have.
+// Handles config keys that another vendor's connector has but the equivalent built-in sink lacks.
+//
 // Invariants: such a config is rejected, or it is reported as having no effect. It is never dropped silently.
 
 interface VendorConfigs {
-  /** The remaining configs, with the defaults that depend on them. */
+  /** The configs that the built-in sink must still parse, with the defaults that depend on them. */
   readonly remaining: RawConfig;
   readonly errors: readonly string[];
   readonly warnings: readonly string[];
@@ -45,7 +46,10 @@ interface VendorConfigs {
 const CLIENT_OVERRIDE_REASON =
   "a connector uses the worker's brokers and credentials. Run it on a worker that is configured with them";
 
-/** Ignoring one of these would read another cluster, or read as another principal. */
+/**
+ * Consumer overrides that are rejected. If one were ignored, the sink would read from the wrong cluster or as
+ * the wrong principal.
+ */
 const CLIENT_OVERRIDES = Object.fromEntries(
   ['bootstrap.servers', 'security.protocol', 'sasl.', 'ssl.'].map((name) => [
     `consumer.override.${name}`,
@@ -110,12 +114,12 @@ function fixedConfigs(kind: 'sink' | 'source', connector?: string): FixedConfigs
   };
 }
 
-/** Returns the names of these configs, in the form of `ValidationOptions.ignoredConfigs`. */
+/** Returns the names of the fixed-behaviour configs, in the form of `ValidationOptions.ignoredConfigs`. */
 function runtimeConfigNames(kind: 'sink' | 'source'): Readonly<Record<string, string>> {
   return Object.fromEntries(Object.entries(fixedConfigs(kind)).map(([name, [{ doc }]]) => [name, doc]));
 }
 
-/** Returns warnings, and appends validation errors to `errors`. */
+/** Checks the fixed-behaviour configs. Returns warnings, and appends validation errors to `errors`. */
 function checkRuntimeConfigs(
   kind: 'sink' | 'source',
   raw: RawConfig,

@@ -85,7 +85,10 @@ function isPath(name: string): boolean {
   return /^\.{0,2}\/|^file:/.test(name);
 }
 
-/** Kafka Connect also accepts org.example.BookSinkConnector as BookSinkConnector and as BookSink. */
+/**
+ * Whether `name` selects `className`. Kafka Connect also accepts org.example.BookSinkConnector as
+ * BookSinkConnector and as BookSink.
+ */
 function isAlias(name: string, className: string): boolean {
   const simple = className.slice(className.lastIndexOf('.') + 1);
   return [className, simple, simple.replace(/Connector$/, '')].includes(name);

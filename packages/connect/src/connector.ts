@@ -44,7 +44,7 @@ export interface SinkRecord extends TopicPartition {
   readonly headers: Headers;
 }
 
-/** Marks a record as permanently unwritable. The record then follows errors.tolerance. */
+/** Marks a record as permanently unwritable. The record is then handled according to errors.tolerance. */
 export type RejectRecord = (record: SinkRecord, reason: unknown) => void;
 
 export interface WriteContext {
@@ -76,15 +76,15 @@ export interface PartitionWriter {
    */
   readonly position: number;
   /**
-   * Buffers records. After an error the writer is discarded. If it is a RetriableError, a new writer receives
-   * all records from the last durable offset on.
+   * Buffers records. If this method throws, the writer is discarded. After a RetriableError, a new writer
+   * receives all records starting at the last durable offset.
    *
    * @param nextOffset the offset after the last record
-   * @param reject marks a record as permanently unwritable. Valid until the next flush() has resolved,
-   *   because the original bytes are released then.
-   * @param flushDeadLetters if you reject records later, in flush(), await this before the destination's
-   *   offset moves past them. It stores their dead letters, and throws if the task must fail at a rejected
-   *   record.
+   * @param reject marks a record as permanently unwritable. It can be called only until the next flush() has
+   *   resolved, because the records' original bytes are released then.
+   * @param flushDeadLetters stores the dead letters of rejected records, and throws if the task must fail at
+   *   a rejected record. If you reject records later, in flush(), await this before the destination's offset
+   *   moves past them.
    */
   put(
     records: readonly SinkRecord[],
@@ -94,8 +94,8 @@ export interface PartitionWriter {
   ): Promise<void>;
   /**
    * Flushes the records that are due, or all records if `force` is true. Called after each put() and every
-   * second. After a RetriableError it is called again, so throw that only if the buffered records are still
-   * intact. Otherwise throw RewindError.
+   * second. After a RetriableError, flush() is called again, so throw that error only if the buffered records
+   * are still intact. Otherwise throw RewindError.
    *
    * @returns the offset before which the destination has every record
    */
@@ -138,8 +138,8 @@ export interface SinkDefinition<S extends ConfigDef = ConfigDef> {
   /** Other values of `connector.class` that select this connector, such as Java class names. */
   readonly aliases?: readonly string[];
   /**
-   * Configs of the aliased connectors that are accepted with a warning, each with the reason why it has no
-   * effect. A name that ends with a dot is a prefix.
+   * Configs of the connectors in `aliases` that are accepted with a warning. Maps each name to the reason why
+   * it has no effect. A name that ends with a dot is a prefix.
    */
   readonly ignoredConfigs?: Readonly<Record<string, string>>;
   /** Like `ignoredConfigs`, for configs that are rejected because ignoring them would change the result. */
@@ -185,7 +185,7 @@ export interface SinkDefinition<S extends ConfigDef = ConfigDef> {
  * UTF-8.
  */
 export interface SourceRecord {
-  /** Default: the connector's `topic` config. */
+  /** The destination topic. Default: the connector's `topic` config. */
   readonly topic?: string;
   readonly key?: unknown;
   readonly value: unknown;
@@ -210,8 +210,8 @@ export interface SourceContext<S extends ConfigDef> extends ConnectorContext<S> 
    */
   readonly offsets: () => Promise<SourceOffsets>;
   /**
-   * Produces a record. Resolves once the brokers have acknowledged it, or to undefined if a transform dropped
-   * it.
+   * Produces a record. Resolves once the brokers have acknowledged it. Resolves to undefined if a transform
+   * dropped the record.
    */
   readonly send: (record: SourceRecord) => Promise<StoredRecord | undefined>;
 }
@@ -264,8 +264,9 @@ export class RetriableError extends Error {
 }
 
 /**
- * A record can never be stored exactly. The record follows errors.tolerance. If `SinkWriter.write` throws
- * this, the runtime bisects the batch to find the record. Corresponds to Kafka Connect's DataException.
+ * The destination can never store this record without changing it. The record is handled according to
+ * errors.tolerance. If `SinkWriter.write` throws this, the runtime bisects the batch to find the record.
+ * Corresponds to Kafka Connect's DataException.
  */
 export class RecordError extends Error {
   override readonly name: string = 'RecordError';

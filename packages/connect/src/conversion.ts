@@ -3,7 +3,8 @@
 //     topic ── key.converter, value.converter ──> data ── transforms ──> sink
 //     source ── transforms ──> data ── key.converter, value.converter ──> topic
 //
-// Invariants: every config in one of these sections is applied, rejected, or reported as having no effect.
+// Invariant: every converter, transform or predicate config is applied, rejected, or reported as having no
+// effect.
 
 import type { Clock } from '@moldau/runtime';
 import {
@@ -20,7 +21,10 @@ import { planTransforms, type TransformAliases } from './transforms/transform-ch
 import type { Part, Transform } from './transforms/transform.ts';
 
 export interface Conversion {
-  /** Without a converter, text is UTF-8, bytes are unchanged, and everything else is JSON. */
+  /**
+   * The converter for record keys. Without a converter, text is encoded as UTF-8, bytes are unchanged, and
+   * everything else is JSON.
+   */
   readonly key: Converter | undefined;
   readonly value: Converter | undefined;
   readonly transform: Transform | undefined;
@@ -35,7 +39,10 @@ export type PlannedConversion = (clock: Clock) => Conversion;
 
 const SECTIONS = /^(?:(?:transforms|predicates|(?:key|value|header)\.converter)\.|header\.converter$)/;
 
-/** Headers are passed through as bytes, which is what these converters do for text. */
+/**
+ * The accepted values of `header.converter`. Headers are always passed through as bytes, which gives the same
+ * result as these converters for text headers.
+ */
 const HEADER_CONVERTERS = [
   'org.apache.kafka.connect.storage.SimpleHeaderConverter',
   'org.apache.kafka.connect.storage.StringConverter',
@@ -47,7 +54,10 @@ export function omitConversionConfigs(raw: RawConfig): RawConfig {
   return Object.fromEntries(Object.entries(raw).filter(([name]) => !SECTIONS.test(name)));
 }
 
-/** Appends validation errors to `errors`. If there are any, the result must not be used. */
+/**
+ * Validates the converter and transform configs, and returns a function that builds the pipeline. Appends
+ * validation errors to `errors`. If there are any, the result must not be used.
+ */
 export function planConversion(
   config: ConversionConfig,
   raw: RawConfig,

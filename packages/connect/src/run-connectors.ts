@@ -3,7 +3,7 @@
 //
 //     validate all configs ──> open each connector (start sink tasks, start sources) ──> run until close()
 //
-// Invariants: no record is read until every config is valid.
+// Invariant: no record is read until every config is valid.
 
 import { connect, type ConnectOptions, type Kafka, type Producer } from '@moldau/client';
 import type { ConnectorDefinition } from './connector.ts';
@@ -61,7 +61,8 @@ function plan(options: Omit<RunOptions, 'kafka'>): ReturnType<typeof planConnect
 /**
  * Starts the connectors in this process.
  *
- * @throws ConfigError before anything is connected, or the error that a connector throws when it is opened
+ * @throws ConfigError if a config is invalid. No connection has been opened at that point.
+ * @throws the error that a connector throws when it is opened
  */
 export async function runConnectors(options: RunOptions): Promise<RunningConnectors> {
   const planned = await plan(options);

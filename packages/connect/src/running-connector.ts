@@ -22,7 +22,10 @@ import type { ConnectorLogger } from './connector-log.ts';
 export interface ConnectorStatus {
   readonly name: string;
   readonly kind: 'sink' | 'source';
-  /** `retrying` means that the destination is failing and the connector is retrying with backoff. */
+  /**
+   * The connector's state. `retrying` means that the destination is failing and the connector is retrying
+   * with backoff.
+   */
   readonly state: 'running' | 'retrying' | 'failed' | 'stopped';
   /** The error that caused the `retrying` or `failed` state. */
   readonly lastError?: string;
@@ -160,7 +163,10 @@ async function openSink(
   };
 }
 
-/** An unclassified error is probably a bug, so its description includes the stack trace. */
+/**
+ * Describes the error that failed a connector. An error other than ConnectorFailure or KafkaError is probably
+ * a bug, so its description includes the stack trace.
+ */
 function describeFailure(error: unknown): string {
   if (error instanceof ConnectorFailure || error instanceof KafkaError) return errorMessage(error);
   const stack = error instanceof Error ? `\n${error.stack}` : '';

@@ -1,5 +1,5 @@
-// Protects the secrets in connector configs. It masks them for display, including those of converters, and
-// detects a change that would send a stored secret to a new destination.
+// Protects the secrets in connector and converter configs. This module masks secrets for display, and detects
+// a config change that would send a stored secret to a new destination.
 
 import type { ConfigDef } from './config/config-def.ts';
 import { maskSecrets, type RawConfig, toConfigString } from './config/parse-config.ts';
@@ -25,14 +25,14 @@ export function maskConnectorConfig(
   return maskSecrets({ ...CONVERTER_CONFIG_DEF, ...configDef }, config);
 }
 
-// Prevents a stored secret from being sent to a new destination.
-// The REST API never shows a secret, but a request can keep one: PUT sends `********`, PATCH omits the key,
-// and a
-// connector inherits the worker's converter configs. If the same request could change the URL, the connector
-// would
-// deliver the secret to a server that the caller controls.
-// Invariants: the test for a destination config is deliberately broad, because it must cover plugins too.
-// After a false match, the caller only has to send the secret again.
+// The rest of this file prevents a stored secret from being sent to a new destination.
+//
+// The REST API never shows a secret, but a request can reuse a stored one: PUT sends `********`, PATCH omits
+// the key, and a connector inherits the worker's converter configs. If the same request could change the URL,
+// the connector would deliver the secret to a server that the caller controls.
+//
+// The test for a destination config is deliberately broad, because it must cover plugins too. After a false
+// match, the caller only has to send the secret again.
 
 /** Names of configs that choose where a connector connects, or how it authenticates the server. */
 const DESTINATION =
@@ -40,8 +40,10 @@ const DESTINATION =
 const CONVERTER = /^(?:key|value)\.converter(?=$|\.)/;
 
 /**
- * Returns a config that differs between `before` and `after` and determines where `secret` is sent. A
- * converter's secret depends only on that converter's configs.
+ * Returns the name of a config that differs between `before` and `after` and that determines where a secret
+ * is sent. For a converter's secret, only that converter's configs are compared.
+ *
+ * @param secret the name of the config that holds the secret
  */
 export function changedDestination(secret: string, before: RawConfig, after: RawConfig): string | undefined {
   const scope = CONVERTER.exec(secret)?.[0];

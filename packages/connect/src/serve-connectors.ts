@@ -24,12 +24,16 @@ import { ConnectWorker, type WorkerOptions } from './worker/worker.ts';
 export interface ServeOptions {
   /** Connection options, or an existing client. An existing client is not closed. */
   readonly kafka: ConnectOptions | Kafka;
-  /** Default: 127.0.0.1:8083. Port 0 picks a free port. A non-loopback address requires `credentials`. */
+  /**
+   * The listen address of the REST API. Default: 127.0.0.1:8083. Port 0 picks a free port. A non-loopback
+   * address requires `credentials` or `allowAnonymous`.
+   */
   readonly listen?: { readonly host: string; readonly port: number };
   /** A PEM certificate and key, which enable HTTPS. All workers of a group must use the same scheme. */
   readonly tls?: { readonly cert: string; readonly key: string };
   /**
-   * Credentials for HTTP Basic authentication. All workers of a group must use the same ones. Default: none.
+   * Credentials for HTTP Basic authentication. All workers of a group must use the same credentials. Default:
+   * none.
    */
   readonly credentials?: RestCredentials;
   /**
@@ -58,8 +62,8 @@ export interface ServeOptions {
   /** Custom connectors. Select one by setting `connector.class` to its name. */
   readonly plugins?: readonly ConnectorDefinition[];
   /**
-   * Default converters for connectors that configure none: `key.converter`, `value.converter` and their
-   * sub-keys.
+   * The worker's converter configs: `key.converter`, `value.converter` and their sub-keys. They apply to
+   * connectors that do not configure their own converters.
    */
   readonly converters?: RawConfig;
   /** The variables for `${env:NAME}` placeholders. Default: `process.env`. */
@@ -79,7 +83,7 @@ export interface ServedConnectors extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** Each connection may buffer a request of up to 1 MiB. */
+/** Maximum number of connections to the REST API. Each connection may buffer a request of up to 1 MiB. */
 const MAX_CONNECTIONS = 256;
 /** Timeout for receiving a complete request. */
 const REQUEST_TIMEOUT_MS = 30_000;
@@ -89,7 +93,8 @@ const DEFAULT_LISTEN = { host: '127.0.0.1', port: 8083 };
 /**
  * Starts a worker, and resolves when its REST API is ready.
  *
- * @throws ConfigError for unsafe options, or the error that kept it from listening or using its topics
+ * @throws ConfigError if the options are unsafe
+ * @throws the underlying error if the worker cannot listen or cannot use its internal topics
  */
 export async function serveConnectors(options: ServeOptions): Promise<ServedConnectors> {
   const protectedPaths = [...(options.protectedPaths ?? []), process.execPath, ...process.argv.slice(1, 2)];

@@ -1,8 +1,9 @@
-// Adapts a KafkaJS custom SASL mechanism to the client. A KafkaJS provider calls `saslAuthenticate` once per
-// message. The client instead asks for a first message, then for one more after each broker challenge.
+// Adapts a KafkaJS custom SASL mechanism to the Moldau client. A KafkaJS provider drives the exchange, and
+// calls `saslAuthenticate` once per message. The Moldau client instead calls `first()` for the first message,
+// and `next()` after each broker challenge.
 //
-//   authenticate() ──saslAuthenticate(request)──> first, next ──> broker
-//        ^───────── parsed response <──decode, parse── challenge
+//     authenticate() ──saslAuthenticate(request)──> first, next ──> broker
+//          ^───────── parsed response <──decode, parse── challenge
 //
 // In KafkaJS, both requests and responses have an int32 length prefix.
 //
@@ -65,7 +66,8 @@ export function toCustomSasl(
 }
 
 /**
- * KafkaJS's `aws` mechanism, for brokers with STACK's AWS IAM login module. Amazon MSK does not support it.
+ * KafkaJS's `aws` mechanism, for brokers that run the third-party AWS IAM login module from STACK. Amazon MSK
+ * does not support this mechanism.
  */
 export function toAwsSasl(options: {
   readonly authorizationIdentity: string;

@@ -28,7 +28,7 @@ export interface ClientConnectionOptions {
 export class ClientConnection {
   readonly #options: ClientConnectionOptions;
   readonly retry: RetryPolicy;
-  /** In ms. */
+  /** The request timeout, in ms. */
   readonly requestTimeout: number;
   #client: Client | undefined;
   #connecting: Promise<Client> | undefined;
@@ -39,7 +39,11 @@ export class ClientConnection {
     this.requestTimeout = requestTimeout(options.config);
   }
 
-  /** @throws KafkaJSError if it is not connected */
+  /**
+   * The underlying Moldau client.
+   *
+   * @throws KafkaJSError if the connection is not open
+   */
   get client(): Client {
     if (this.#client !== undefined) return this.#client;
     throw new KafkaJSError(`The ${this.#options.ownerName} is disconnected`);
@@ -109,7 +113,9 @@ async function resolveConnectOptions(
 
 const isTransient = (error: KafkaError): boolean => error.retriable || error.code === 'TIMED_OUT';
 
-/** After a timeout, prefer the last connection error, which is more informative. */
+/**
+ * For a timeout that a connection failure caused, returns the connection error, which is more informative.
+ */
 function unwrapConnectionError(error: KafkaError): unknown {
   const cause = error.cause as KafkaError | undefined;
   return error.code === 'TIMED_OUT' && cause?.code === 'CONNECTION_FAILED' ? cause : error;

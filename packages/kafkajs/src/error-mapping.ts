@@ -102,8 +102,9 @@ export function isRestartable(error: Error): boolean {
 const UNREACHABLE_CODES = new Set(['CONNECTION_FAILED', 'TIMED_OUT']);
 
 /**
- * If every item of a batch request failed because no broker was reachable, throws that one error, as KafkaJS
- * does. @throws KafkaError
+ * Throws the first error if every item of a batch request failed because no broker was reachable. KafkaJS
+ * also reports this case as a single error.
+ * @throws KafkaError
  */
 export function throwIfUnreachable(results: Iterable<{ readonly error?: KafkaError | undefined }>): void {
   const errors = [...results].map(({ error }) => error);

@@ -15,9 +15,9 @@ export type MemberDescription = {
   clientHost: string;
   clientId: string;
   memberId: string;
-  /** Decode it with `AssignerProtocol.MemberAssignment.decode`. */
+  /** The member's encoded assignment. Decode it with `AssignerProtocol.MemberAssignment.decode`. */
   memberAssignment: Buffer;
-  /** Decode it with `AssignerProtocol.MemberMetadata.decode`. */
+  /** The member's encoded subscription. Decode it with `AssignerProtocol.MemberMetadata.decode`. */
   memberMetadata: Buffer;
 };
 
@@ -41,8 +41,8 @@ export type GroupDescriptions = { groups: GroupDescription[] };
 
 const DESCRIBE_GROUPS = { request: describeGroupsRequest, response: describeGroupsResponse };
 /**
- * From version 6, an unknown group is an error. Earlier versions report it as `Dead`, which KafkaJS
- * applications expect.
+ * The highest DescribeGroups version to use. From version 6, an unknown group is an error. Earlier versions
+ * report the group as `Dead`, which KafkaJS applications expect.
  */
 const MAX_VERSION = 5;
 const MAX_ATTEMPTS = 10;

@@ -113,7 +113,7 @@ export type RequestQueueSizeEvent = InstrumentationEvent<{
 /** A request that has completed, failed or timed out. */
 export interface CompletedRequest {
   readonly context: RequestContext;
-  /** A Unix timestamp in ms. */
+  /** When the request was sent, as a Unix timestamp in ms. */
   readonly sentAt: number;
   readonly timedOut: boolean;
   readonly failed: boolean;
@@ -212,7 +212,10 @@ export interface NetworkEventNames {
   readonly REQUEST_TIMEOUT: string;
 }
 
-/** Emits request events. It subscribes to the channel only while it is started and has listeners. */
+/**
+ * Emits request events. Subscribes to the diagnostics channel only between `start()` and `stop()`, and only
+ * while one of the events has a listener.
+ */
 export class NetworkEvents {
   readonly #instrumentation: Instrumentation;
   readonly #names: NetworkEventNames;
@@ -223,7 +226,10 @@ export class NetworkEvents {
   #started = false;
   #stop: (() => void) | undefined;
 
-  /** `extra` defines additional events that its callbacks derive from requests. */
+  /**
+   * @param customEvents the names of additional events, and the callbacks that emit them when a request
+   *   starts or ends
+   */
   constructor(
     instrumentation: Instrumentation,
     names: NetworkEventNames,

@@ -133,7 +133,10 @@ export function requestTimeout(config: KafkaConfig): number {
     : (config.requestTimeout ?? DEFAULT_REQUEST_TIMEOUT);
 }
 
-/** If `logger` is undefined, the options are only validated. */
+/**
+ * Converts the KafkaJS `sasl` config to the client's SASL options. Pass no `logger` to only validate the
+ * config.
+ */
 function toSaslOptions(sasl: KafkaConfig['sasl'], logger: Logger | undefined): SaslOptions | undefined {
   if (sasl === undefined || sasl === null) return undefined;
   if ('authenticationProvider' in sasl) {

@@ -2,7 +2,7 @@
 // write to.
 //
 // Invariants:
-// - Entries above the log level are neither formatted nor passed on.
+// - Entries that are more verbose than the log level are neither formatted nor written.
 // - `setLogLevel` affects every logger that has no level of its own.
 
 export const logLevel = {
@@ -54,7 +54,7 @@ export function createLogger(
   let sharedLevel = levelFromEnvironment(options.level ?? logLevel.INFO);
   const write = (options.creator ?? jsonToConsole)(sharedLevel);
   const createNamespaced = (name?: string, ownLevel?: logLevel): Logger => {
-    // The root logger has no namespace, although KafkaJS declares it as a string.
+    // The root logger's namespace is undefined, although the KafkaJS types declare it as a string.
     const namespace = name as string;
     const logAt =
       (label: Label) =>

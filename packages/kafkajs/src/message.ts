@@ -71,7 +71,11 @@ export function toOutgoingRecord(
   return headers === undefined || headers === null ? record : { ...record, headers: toHeaderPairs(headers) };
 }
 
-/** @throws TypeError for other types, as KafkaJS does. An object would be stored as `[object Object]`. */
+/**
+ * Converts a key, value or header value to a type that the client's producer accepts.
+ * @throws TypeError if the value is not a string, bytes or null, as KafkaJS does. An object would otherwise
+ *   be stored as `[object Object]`.
+ */
 function toBytes(value: unknown): Uint8Array | string | null {
   if (value === undefined || value === null) return null;
   if (typeof value === 'string' || value instanceof Uint8Array) return value;
@@ -125,7 +129,7 @@ function toHeaders(headers: Headers): IHeaders {
   const result: IHeaders = {};
   if (headers.size === 0) return result;
   for (const [name, bytes] of headers) {
-    // A header without a value is null, as in KafkaJS, although its types do not allow that.
+    // A header without a value is null, as in KafkaJS, although the KafkaJS types do not allow null.
     const value = asBuffer(bytes) as Buffer;
     const existing = Object.hasOwn(result, name) ? result[name] : undefined;
     if (existing === undefined && !Object.hasOwn(result, name)) result[name] = value;

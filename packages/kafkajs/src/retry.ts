@@ -54,7 +54,7 @@ export function retryBackoffMs(policy: RetryPolicy, failures: number, random: ()
   const delay = backoff({ initial, factor, jitter }, failures, {
     integer: (bound) => Math.floor(random() * bound),
   });
-  // KafkaJS applies its limit after the jitter.
+  // KafkaJS applies `maxRetryTime` after the jitter.
   return Math.min(Math.ceil(delay), maxRetryTime);
 }
 

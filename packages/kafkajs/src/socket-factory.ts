@@ -1,5 +1,4 @@
-// Supports KafkaJS's `socketFactory`, with which applications use proxies or set socket options.
-//
+// Supports KafkaJS's `socketFactory` option, which lets applications use a proxy or set socket options.
 // Invariants:
 // - The client gets a connection only after the factory has called `onConnect`.
 // - A socket that has failed or been abandoned is destroyed.
@@ -35,7 +34,8 @@ export class SocketFactoryNetwork implements Dialer {
     signal?: AbortSignal,
   ): Promise<Connection> {
     const connected = Promise.withResolvers<void>();
-    // KafkaJS passes `ssl` through unchanged, although it declares it as an object.
+    // KafkaJS passes `ssl` through even if it is a boolean or undefined, although its types declare an
+    // object.
     const ssl = this.#ssl as tls.ConnectionOptions;
     const socket = this.#factory({ host, port, ssl, onConnect: connected.resolve });
     const stopWatchingAbort = destroyOnAbort(socket, signal);

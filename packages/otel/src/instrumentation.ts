@@ -50,7 +50,10 @@ type ReadonlyHeaders = Iterable<readonly [string, Uint8Array | null]>;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** Replaces an existing header, so that a forwarded record carries the context of its new send. */
+/**
+ * Sets a header. It replaces a header of the same name, so that a forwarded record carries the trace context
+ * of its new send.
+ */
 const headerSetter: TextMapSetter<HeaderList> = {
   set(headers, key, value) {
     const at = headers.findIndex((header) => header.key === key);
@@ -74,8 +77,8 @@ export interface InstrumentationOptions {
   /** Default: a meter from the global meter provider. */
   readonly meter?: Meter;
   /**
-   * `child` makes the process span part of the producer's trace. `link` starts a separate trace that links to
-   * it. Default: `child`.
+   * How a process span relates to the send span of its record. `child` makes the process span part of the
+   * producer's trace. `link` starts a separate trace that links to the send span. Default: `child`.
    */
   readonly process?: 'child' | 'link';
   /**
@@ -91,8 +94,8 @@ const VERSION = '0.1.0';
 /** The context of the record being processed, for `inProcessSpan`. */
 const processContextStore = new AsyncLocalStorage<Context | undefined>();
 /**
- * The same storage, cast for `bindStore`. Node's types say that a bound store holds the message, but it holds
- * the transform's result.
+ * `processContextStore`, cast for `bindStore`. Node's types say that a bound store holds the channel's
+ * message, but it holds the result of the transform function that is passed to `bindStore`.
  */
 const boundStore = processContextStore as AsyncLocalStorage<unknown> as AsyncLocalStorage<ProcessContext>;
 
@@ -216,7 +219,8 @@ class Instrumentation {
   }
 
   /**
-   * Both the bound store and the subscription may call this, in either order. It starts the span only once.
+   * Starts the record's process span, unless it is already started, and returns a context that contains the
+   * span. Both the `bindStore` transform and the channel subscriber may call this method, in either order.
    */
   #processStart(processed: ProcessContext): Context {
     const existing = this.#active.get(processed);

@@ -21,7 +21,8 @@ export function canonicalPath(path: string, links = 0): string {
     const real = attempt(() => realpathSync.native(current));
     if (real !== undefined) {
       const joined = join(real, ...missing);
-      // `missing/../link` can lead back into directories that exist.
+      // A `..` after a missing component, as in `missing/../link`, can lead back to a path that exists. That
+      // path may contain links, so resolve it again.
       return missing.includes('..') && links < MAX_LINKS ? canonicalPath(joined, links + 1) : joined;
     }
     if (dirname(current) === current) return join(current, ...missing);

@@ -32,8 +32,9 @@ export function backoff(policy: BackoffPolicy, failures: number, random: JitterS
 }
 
 /**
- * Returns a source that repeats its first value. Use it for items that should be retried in one request, such
- * as the partitions of one consumer. Different owners still get different delays.
+ * Returns a jitter source that always repeats its first random value. Use it for items that should be retried
+ * in one request, such as the partitions of one consumer. Each call returns an independent source, so
+ * different consumers still get different delays.
  */
 export function fixedJitter(random: JitterSource): JitterSource {
   let value: number | undefined;

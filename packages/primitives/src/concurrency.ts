@@ -56,8 +56,8 @@ export class KeyedMutex<Key> {
 }
 
 /**
- * Runs `work` for each item, in order, with at most `concurrency` calls in progress. Rejects with the first
- * error.
+ * Calls `work` for each item, with at most `concurrency` calls in progress. The calls start in the order of
+ * the items. Rejects with the first error.
  */
 export async function forEachConcurrent<Item>(
   items: Iterable<Item>,

@@ -1,13 +1,12 @@
 // Resolves placeholders in config values, as Kafka's config providers do (KIP-297, KIP-421, KIP-887,
 // KIP-993).
-//
 //     ${env:SHOP_PASSWORD}                    an environment variable
 //     ${file:/etc/shop.properties:password}   one property of a .properties file
 //     ${directory:/run/secrets:password}      the content of one file in a directory
 //
 // Invariants:
-// - A placeholder is resolved or rejected. Kafka leaves an unresolved placeholder in the value, which can
-//   make its literal text a password.
+// - A placeholder is either resolved or rejected. Kafka instead leaves an unresolved placeholder in the
+//   value, so the placeholder's literal text can end up being used as a password.
 // - No error message contains a resolved value.
 // - A provider checks its allowlist before it reads, so an error does not reveal which other files exist.
 
@@ -16,7 +15,10 @@ import { basename, join } from 'node:path';
 import { isAllowedPath } from './allowed-paths.ts';
 import { parseProperties } from './properties.ts';
 
-/** Maximum size of one file, and of all the values resolved into one config value, in bytes. */
+/**
+ * The maximum size in bytes of a file that a provider reads. It also limits the total size of the
+ * replacements in one config value.
+ */
 const MAX_BYTES = 1_048_576;
 /** Maximum number of placeholders in one config value. Each one can cost a file read. */
 const MAX_PLACEHOLDERS = 100;
@@ -26,7 +28,8 @@ const PLACEHOLDER = /\$\{([\w.-]+):([^{}]*)\}/g;
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
- * Returns the value for the text after the provider's name, such as `/etc/shop.properties:password`.
+ * Resolves a reference to its value. The reference is the placeholder's text after the provider name, such as
+ * `/etc/shop.properties:password`.
  * @throws ConfigProviderError
  */
 export type ConfigProvider = (reference: string) => string;
@@ -77,7 +80,8 @@ export function resolvePlaceholders(
 /**
  * Creates the provider for `${env:NAME}`.
  *
- * @param allowed must match the entire name of every variable that may be read. Default: all variables.
+ * @param allowed the allowlist pattern. A variable may be read only if the pattern matches its name. Default:
+ *   all variables are allowed.
  */
 export function envProvider(environment: Environment, allowed?: RegExp): ConfigProvider {
   return (reference) => {
@@ -195,14 +199,20 @@ function splitList(text: string): string[] {
     .filter((part) => part !== '');
 }
 
-/** Splits at the first colon, as Kafka does, except for the colon of a Windows drive. */
+/**
+ * Splits a reference into path and key at the first colon, as Kafka does. The colon after a Windows drive
+ * letter is skipped.
+ */
 function splitReference(reference: string): { path: string; key: string } {
   const [, path, key] = /^((?:[A-Za-z]:(?=[\\/]))?[^:]+):(.+)$/s.exec(reference) ?? [];
   if (path === undefined || key === undefined) fail('the placeholder needs both a path and a key');
   return { path, key };
 }
 
-/** Opens without blocking and checks the open file, because a FIFO or a device could stall the process. */
+/**
+ * Reads a regular file of at most MAX_BYTES. A FIFO or a device could stall the process, so the file is
+ * opened in non-blocking mode and its type is checked before the read.
+ */
 function readSmallFile(path: string, allowedPaths: readonly string[] | undefined): string {
   if (allowedPaths !== undefined && !isAllowedPath(path, allowedPaths))
     fail(`${path} is not in the provider's allowed paths`);

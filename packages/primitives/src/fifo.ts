@@ -2,7 +2,7 @@
 //
 // Invariants: the slots before `#head` are cleared, so a removed item can be garbage collected.
 
-/** The array is compacted once it has this many unused slots and they are the majority. */
+/** The array is compacted once at least this many slots, and at least half of all slots, are unused. */
 const MIN_UNUSED_SLOTS = 64;
 
 export class Fifo<T> {

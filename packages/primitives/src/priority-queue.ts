@@ -1,5 +1,4 @@
-// A binary min-heap, and a priority queue with one priority per key on top of it.
-//
+// A binary min-heap, and a keyed priority queue that is built on it. Each key in the queue has one priority.
 // Invariants: the same sequence of calls always yields the same order, also among equal items.
 
 export class MinHeap<T> {

@@ -16,7 +16,7 @@ interface PropertiesEntry {
 }
 
 export interface ParsedProperties {
-  /** In file order. If a key is repeated, its last value applies. */
+  /** The entries in file order. If a key is repeated, its last value applies. */
   readonly entries: readonly PropertiesEntry[];
   readonly errors: readonly string[];
 }

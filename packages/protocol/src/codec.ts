@@ -36,7 +36,8 @@ export interface Codec<T> {
 }
 
 /**
- * Wraps the generated read and write functions. It checks the version and adds the message name to errors.
+ * Creates a codec from the generated read and write functions. The codec checks the version and adds the
+ * message name to errors.
  */
 export function defineCodec<T>(
   name: string,

@@ -15,8 +15,9 @@ const tables = buildTables();
 
 function buildTables(): Int32Array {
   const result = new Int32Array(256 * TABLE_COUNT);
-  // The checksum of a byte is the XOR of the checksums of its bits. This keeps the loops short. Longer loops
-  // would trigger V8's optimizing compiler at startup, which costs 5 MB.
+  // Build table 0 from the checksums of single bits: the checksum of a byte is the XOR of the checksums of
+  // its bits. This takes far fewer iterations than computing each byte bit by bit. A long-running loop would
+  // trigger V8's optimizing compiler at startup, which costs 5 MB of memory.
   for (let bit = 128, crc = 1; bit > 0; bit >>= 1) {
     crc = (crc & 1) === 0 ? crc >>> 1 : (crc >>> 1) ^ POLYNOMIAL;
     for (let byte = 0; byte < 256; byte += 2 * bit) result[byte + bit] = result[byte]! ^ crc;

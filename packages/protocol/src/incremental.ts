@@ -13,7 +13,9 @@
 import type { Reader } from './reader.ts';
 import type { Writer } from './writer.ts';
 
-/** The maximum number of array elements to process without yielding. This many take about 2 ms. */
+/**
+ * The maximum number of array elements to process without yielding. Processing that many takes about 2 ms.
+ */
 export const MAX_SYNC_ELEMENTS = 5000;
 
 /** The server-side incremental codec of one API. A function is undefined if its message has no arrays. */
@@ -37,7 +39,7 @@ export function* readElements<Element>(
   return array;
 }
 
-/** @param length negative for a null array */
+/** Like `readElements`, but returns null if `length` is negative. */
 export function* readElementsOrNull<Element>(
   length: number,
   read: (length: number) => Element[],

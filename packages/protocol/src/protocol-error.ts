@@ -8,7 +8,10 @@
  */
 
 abstract class FieldError extends Error {
-  /** The message name and version. Empty until the error leaves the codec. */
+  /**
+   * The name and version of the protocol message, such as `FetchRequest v12`. Empty until withMessageName()
+   * sets it.
+   */
   messageLabel = '';
   /** The field path, for example `topics[3].partitions[0].fetchOffset`. */
   path: string;
@@ -32,7 +35,7 @@ abstract class FieldError extends Error {
  */
 export class DecodeError extends FieldError {
   readonly code = 'ERR_PROTOCOL_DECODE';
-  /** The position of the field in the input. */
+  /** The byte position in the input at which decoding failed. */
   readonly position: number;
 
   constructor(path: string, reason: string, position: number) {
@@ -69,7 +72,10 @@ export function within(error: unknown, field: string, index = -1): unknown {
   return error;
 }
 
-/** Adds the message name and version to an error as it leaves the codec. */
+/**
+ * Adds the name and version of the protocol message to a decode or encode error. A codec calls this before it
+ * rethrows the error.
+ */
 export function withMessageName(error: unknown, name: string, version: number): unknown {
   if (error instanceof FieldError && error.messageLabel === '') {
     error.messageLabel = `${name} v${version}`;

@@ -28,7 +28,10 @@ export interface UnknownTaggedField {
  */
 const DEFAULT_MAX_ELEMENTS = 1_000_000;
 
-/** Each tagged field counts as this many elements, because legitimate messages have only a few. */
+/**
+ * Each tagged field counts as this many elements towards `maxElements`. The weight is high because legitimate
+ * messages have only a few tagged fields.
+ */
 const ELEMENTS_PER_TAG = 16;
 
 /** The maximum length of a protocol string, in UTF-8 bytes. */
@@ -236,8 +239,8 @@ export class Reader {
   }
 
   /**
-   * This and the following methods read only the elements. The caller has already read and validated
-   * `length`.
+   * Reads `length` elements. Like the other array methods below, it expects that the caller has already read
+   * and validated the length.
    */
   int8Array(length: number, field: string): number[] {
     const array: number[] = [];
@@ -299,7 +302,10 @@ export class Reader {
     return length < 0 ? null : this.stringArray(length, field, compact);
   }
 
-  /** Reads the marker of a nullable struct: 1 if it is present, -1 for null. */
+  /**
+   * Reads the marker byte of a nullable struct (1 for present, -1 for null). Returns true if the struct is
+   * present.
+   */
   present(field: string): boolean {
     return this.int8(field) >= 0;
   }

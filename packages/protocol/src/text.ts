@@ -36,7 +36,10 @@ export function decodeUtf8(bytes: Uint8Array, start: number, end: number): strin
   return decoder.decode(bytes.subarray(start, end));
 }
 
-/** Decodes four characters per step to reduce intermediate strings. Returns undefined for non-ASCII input. */
+/**
+ * Decodes a short ASCII string, four characters per step to create fewer intermediate strings. Returns
+ * undefined for non-ASCII input.
+ */
 function decodeShort(bytes: Uint8Array, start: number, end: number): string | undefined {
   let text = '';
   let i = start;

@@ -1,12 +1,11 @@
 /**
- * Writes the primitive types of the Kafka protocol into a growing buffer.
- *
+ * Writes the primitive types of the Kafka protocol into a growing buffer. The output is a list of chunks,
+ * suitable for one writev.
  *   chunks:   [ ........ ][ records ][ .... ][ records ]     finished. Record batches are held by reference
  *   current:  [ start ....... position ........ ]            being filled
  *
  * Byte fields of at least ZERO_COPY_MIN_BYTES are not copied, so they must not change until the output has
- * been sent. The output is a list of chunks, suitable for one writev. A value that does not fit its type
- * throws an EncodeError that names the field.
+ * been sent. A value that does not fit its type throws an EncodeError that names the field.
  */
 
 import { EncodeError, TooManyElements } from './protocol-error.ts';
@@ -17,12 +16,15 @@ import { UUID_LENGTH } from './uuid.ts';
 /** Byte fields of at least this size become separate chunks. Smaller fields are cheaper to copy. */
 export const ZERO_COPY_MIN_BYTES = 1024;
 
-/** Strings below this length are first written as ASCII, which makes their byte length known in advance. */
+/**
+ * Strings shorter than this take a fast path that assumes ASCII, so that their UTF-8 length need not be
+ * computed first.
+ */
 const SHORT_STRING_LENGTH = 64;
 
 /**
- * The maximum length of an error message, in characters. At three bytes per character, it still fits into a
- * protocol string.
+ * The maximum length of an `errorMessage` field, in characters. Even at three bytes per character, the text
+ * fits into a protocol string.
  */
 const MAX_ERROR_MESSAGE_LENGTH = 10_000;
 
@@ -41,7 +43,7 @@ export class Writer {
   #elementsLeft: number;
   #elementsSinceYield = 0;
 
-  /** @param maxElements the limit on array elements in total. Exceeding it throws TooManyElements. */
+  /** @param maxElements the maximum total number of array elements. Writing more throws TooManyElements. */
   constructor(initialSize = 512, maxElements = Infinity) {
     this.#bytes = allocate(initialSize);
     this.#elementsLeft = maxElements;
@@ -219,7 +221,10 @@ export class Writer {
     else this.compactString(value, field);
   }
 
-  /** This and the following methods write an array of buffers as their concatenation. */
+  /**
+   * Writes a bytes field. If `value` is an array of buffers, this method and its variants below write their
+   * concatenation.
+   */
   byteString(value: Uint8Array | readonly Uint8Array[] | null, field: string): void {
     if (value === null) throw nullError(field);
     this.int32(totalLength(value), field);
@@ -264,7 +269,10 @@ export class Writer {
     this.uvarint(array === null ? 0 : array.length + 1);
   }
 
-  /** This and the following methods write only the elements. The caller has already written the length. */
+  /**
+   * Writes the elements of an array. Like the other array methods below, it expects that the caller has
+   * already written the length.
+   */
   int8Array(array: readonly number[], field: string): void {
     for (let i = 0; i < array.length; i++) this.int8(array[i]!, field);
   }
@@ -292,7 +300,10 @@ export class Writer {
     }
   }
 
-  /** Starts a tagged field. Everything written until `endTag` is its content. */
+  /**
+   * Starts a tagged field and returns the output offset to pass to `endTag`. Everything written until then is
+   * the field's content.
+   */
   beginTag(tag: number): number {
     this.uvarint(tag);
     this.#openTags++;
@@ -367,8 +378,8 @@ export class Writer {
   }
 
   /**
-   * Writes a short ASCII string after `prefix` reserved bytes, and returns the position of those bytes.
-   * Returns -1 without advancing if the string is long or not ASCII.
+   * Reserves `prefixSize` bytes for the length and writes a short ASCII string after them. Returns the
+   * position of the reserved bytes. Returns -1 without advancing if the string is long or not ASCII.
    */
   #shortText(value: string | null, field: string, prefix: number): number {
     if (value === null) throw nullError(field);
@@ -427,7 +438,10 @@ export class Writer {
     if (this.#position + size > this.#bytes.length) this.#grow(size);
   }
 
-  /** Only the unfinished part is copied. Finished chunks keep referring to the old buffer. */
+  /**
+   * Switches to a larger buffer. Only the unfinished part is copied. Finished chunks keep referring to the
+   * old buffer.
+   */
   #grow(size: number): void {
     const filled = this.#position - this.#start;
     const bytes = allocate(Math.max(2 * this.#bytes.length, 2 * (filled + size)));
@@ -447,8 +461,8 @@ export class Writer {
 }
 
 /**
- * Truncates an error message. It may quote a maximum-length name from the client, which would otherwise make
- * the response impossible to encode.
+ * Truncates the value if the field is `errorMessage`. An error message may quote a maximum-length name from
+ * the client, which would otherwise make the response impossible to encode.
  */
 function truncateErrorMessage(value: string, field: string): string {
   return field === 'errorMessage' && value.length > MAX_ERROR_MESSAGE_LENGTH

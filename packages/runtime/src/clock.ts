@@ -13,8 +13,8 @@ export interface Clock {
   /** Wall-clock time in milliseconds since the Unix epoch, as used for record timestamps. May jump. */
   now(): number;
   /**
-   * How many milliseconds of `now()` come from forward jumps that are not trusted yet. Only a clock that
-   * detects jumps has this method. See `expiryNow`.
+   * Returns how many milliseconds the wall clock has gained through recent forward jumps, which may be clock
+   * errors. `expiryNow` subtracts this amount. Only a clock that detects jumps has this method.
    */
   expiryLagMs?(): number;
   /** Monotonic time in milliseconds from an arbitrary origin. Use it for timeouts and durations. */
@@ -32,11 +32,13 @@ export interface Clock {
 }
 
 /**
- * The time to compare with when data is deleted because of its age, in milliseconds since the Unix epoch.
- * It equals `clock.now()` except for a while after a forward jump. Never store it as a timestamp.
+ * Returns the current time for age-based deletion, in milliseconds since the Unix epoch. It equals
+ * `clock.now()`, except that it lags for a while after the wall clock jumps forward. This keeps a clock error
+ * from expiring data early. Never store the result as a timestamp.
  */
 export function expiryNow(clock: Pick<Clock, 'now' | 'expiryLagMs'>): number {
-  // In this order, a jump between the two calls makes the result too early and never too late.
+  // Read `now()` before the lag. If the clock jumps between the two calls, the result is then too early,
+  // never too late.
   const nowMs = clock.now();
   return nowMs - (clock.expiryLagMs?.() ?? 0);
 }

@@ -1,14 +1,15 @@
-// The Disk interface and its durability guarantees. The Node disk provides these guarantees, and the
-// simulated disk provides nothing more.
+// The Disk interface and its durability guarantees. The Node disk provides these guarantees. The simulated
+// disk provides these and no stronger ones.
 //
 // Invariants:
-// - Written bytes survive a power loss only after a `sync` that started after the write has resolved.
-// - Bytes written by `writeDurably` survive once that call has resolved. It does not cover other writes.
+// - Written bytes survive a power loss only once a `sync` has resolved. That `sync` must start after the
+//   write has resolved.
+// - Bytes written by `writeDurably` survive once that call has resolved. The call does not cover other
+//   writes.
 // - Creating, renaming or removing a file or directory survives only after `syncDirectory` of the parent
 //   directory has resolved.
 // - After a failed sync, all bytes written since the last successful sync may be lost, even if a retry
 //   succeeds. The caller must stop the broker and recover by scanning the file.
-//
 // Paths use `/` and are absolute or relative to the working directory. All sizes and positions are in bytes.
 
 export interface DiskFile {
@@ -47,7 +48,10 @@ export interface OpenOptions {
    * - `create`: read-write. The file is created if it is missing.
    */
   readonly mode: 'read' | 'write' | 'create';
-  /** The file contains credentials. It gets mode 0600, also if it already exists. */
+  /**
+   * Restricts the file to its owner (mode 0600), even if it already exists. Use it for files that contain
+   * credentials.
+   */
   readonly ownerOnly?: boolean;
 }
 
@@ -94,8 +98,9 @@ export interface Disk {
    */
   lock(path: string, options?: { readonly timeoutMs?: number }): Promise<DiskLock>;
   /**
-   * Acquires a shared lock on the existing file at `path`, which prevents exclusive locks. Writes nothing, so
-   * it is safe for reading the directory of another program. Throws the same errors as `lock`.
+   * Acquires a shared lock on the existing file at `path`, which prevents exclusive locks. It writes nothing
+   * to disk, so it is safe to use in a directory that belongs to another program. Throws the same errors as
+   * `lock`.
    */
   lockShared(path: string): Promise<DiskLock>;
 }

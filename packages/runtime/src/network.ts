@@ -10,8 +10,8 @@ export interface ConnectionHandler {
   data(bytes: Uint8Array): void;
   /**
    * Optionally supplies the buffer for the next read, which avoids copying large payloads. `data` then
-   * receives the filled part of it. Called after each `data` call. Return undefined to use the buffer of the
-   * network layer.
+   * receives the filled part of that buffer. The network layer calls this method after each `data` call.
+   * Return undefined to use the network layer's own buffer.
    */
   readBuffer?(): Uint8Array | undefined;
   /**
@@ -27,7 +27,8 @@ export interface ConnectionHandler {
 
 export interface Connection {
   /**
-   * On a TLS listener, describes the peer once the handshake has completed. No data is delivered before then.
+   * The peer's TLS identity, on a TLS listener. It is set once the handshake has completed. No data is
+   * delivered before then.
    */
   readonly tlsPeer?: TlsPeer | undefined;
   readonly remote: Address;
@@ -61,8 +62,8 @@ export interface TlsPeer {
   /** The verified certificate of the peer in DER format. Undefined if the peer presented none. */
   readonly certificate: Uint8Array | undefined;
   /**
-   * Returns keying material (RFC 5705) that only the two ends of this connection know. A signature over it
-   * cannot be replayed on another connection.
+   * Returns keying material (RFC 5705) that only the two ends of this connection know. A signature over this
+   * material cannot be replayed on another connection.
    */
   channelBinding(): Uint8Array;
 }
@@ -106,8 +107,8 @@ export interface Network extends Dialer {
   tlsDialer?(context: () => SecureContext): Dialer;
   /**
    * Listens on `address`. Port 0 selects a free port. `accept` returns the handler for a new connection, or
-   * undefined to reject it. With TLS, `accept` runs before the handshake, so connection limits also cover
-   * clients that never complete it.
+   * undefined to reject the connection. With TLS, `accept` runs before the handshake, so connection limits
+   * also cover clients that never complete the handshake.
    */
   listen(
     address: Address,

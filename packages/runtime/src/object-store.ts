@@ -49,7 +49,10 @@ export interface ObjectRange {
 }
 
 export interface PutOptions {
-  /** Fails with EXISTS if the key exists, even if an earlier abandoned write of this caller created it. */
+  /**
+   * If true, `put` fails with EXISTS when the key already exists. This includes a key that the same caller
+   * created with an earlier write that it abandoned.
+   */
   readonly ifAbsent?: boolean;
 }
 
@@ -79,13 +82,14 @@ export class ObjectStoreError extends Error {
 const MAX_KEY_BYTES = 900;
 
 /**
- * A control character, a backslash, or a segment that is empty, `.` or `..`. Stores and proxies alter those.
+ * Matches a key with a control character, a lone surrogate, a backslash, or a path segment that is empty, `.`
+ * or `..`. Object stores and proxies alter such keys.
  */
 const INVALID_KEY = /[\p{Cc}\p{Cs}\\]|(?:^|\/)\.{0,2}(?:\/|$)/u;
 
 /**
- * Asserts that every store accepts the key. A caller that builds a key from external data must check it
- * first.
+ * Asserts that the key is valid in every supported object store. A caller that builds a key from external
+ * data must validate that data first.
  */
 export function assertObjectKey(key: string): void {
   const valid = Buffer.byteLength(key) <= MAX_KEY_BYTES && !INVALID_KEY.test(key);

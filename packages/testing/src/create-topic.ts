@@ -11,7 +11,8 @@ export type NewTopic =
     };
 
 /**
- * Internal, because its type would expose all of the broker's types.
+ * Creates the topic and waits until it is writable. This function is not public, because its signature would
+ * expose all of the broker's types.
  * @internal
  * @throws Error with Kafka's message if the topic is invalid
  */

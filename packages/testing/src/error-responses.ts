@@ -208,7 +208,7 @@ const ERROR_RESPONSES = {
             }),
           ),
         }),
-  // Versions up to 3 request one key and have a top-level error.
+  // Requests up to version 3 have a single key, and their response has a top-level error.
   FindCoordinator: (errorCode, { coordinatorKeys }: FindCoordinatorRequest) =>
     coordinatorKeys.length === 0
       ? newFindCoordinatorResponse({ errorCode, nodeId: -1 })
@@ -257,8 +257,8 @@ const ERROR_RESPONSES = {
         }),
       ),
     }),
-  // Versions up to 7 request one group and have a top-level error. Before version 2, the error is per
-  // partition.
+  // Requests up to version 7 have a single group, and their response has a top-level error. Before version 2,
+  // the error is per partition.
   OffsetFetch: (errorCode, { groups, topics }: OffsetFetchRequest) =>
     groups.length > 0
       ? newOffsetFetchResponse({

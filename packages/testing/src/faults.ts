@@ -98,8 +98,8 @@ export interface DelayFault extends FaultMatch {
 
 export interface DisconnectFault extends FaultMatch {
   /**
-   * `request` disconnects before the request is handled. `response` handles it and drops the response.
-   * Default: `request`.
+   * When to disconnect. `request` disconnects before the request is handled. `response` handles the request
+   * and disconnects instead of responding. Default: `request`.
    */
   readonly after?: 'request' | 'response';
 }
@@ -198,7 +198,8 @@ export class Faults {
   }
 
   /**
-   * The broker calls this for each request. Its type would expose all of the broker's types.
+   * Applies the active faults. The broker calls it for each request. It is not public, because its type would
+   * expose all of the broker's types.
    * @internal
    */
   readonly interceptor: RequestInterceptor = (request, handle) => {
@@ -249,5 +250,5 @@ async function dropResponse(pending: unknown): Promise<never> {
   throw disconnectError();
 }
 
-/** Throwing this error closes the connection. */
+/** Creates an error that makes the broker close the connection when it is thrown. */
 const disconnectError = (): Error => new InvalidRequestError('connection closed by an injected fault');

@@ -37,8 +37,8 @@ export interface StartBrokerOptions {
    */
   readonly clock?: ClockMode;
   /**
-   * Enables TLS, SASL authentication and ACLs, like `moldau serve --secure`. `connection` has the admin's
-   * credentials. Default: false.
+   * Enables TLS, SASL authentication and ACLs, like `moldau serve --secure`. `TestBroker.connection` then
+   * includes the admin's credentials. Default: false.
    */
   readonly secure?: boolean;
   /** The level of the broker's log on stderr. Default: `silent`. */
@@ -58,8 +58,8 @@ const HOST = '127.0.0.1';
 const DIRECTORY = '/data';
 
 /**
- * Defaults that keep tests fast: groups rebalance immediately, session timeouts may be short, and connections
- * survive a clock that is advanced by hours.
+ * Defaults for tests. Groups rebalance immediately, session timeouts may be short, and idle connections stay
+ * open even if a test advances the clock by hours.
  */
 const TEST_CONFIG: Readonly<Record<string, string | number | boolean>> = {
   'group.initial.rebalance.delay.ms': 0,
@@ -68,7 +68,8 @@ const TEST_CONFIG: Readonly<Record<string, string | number | boolean>> = {
   'transaction.state.log.num.partitions': 4,
   'connections.max.idle.ms': -1,
   'log.retention.check.interval.ms': 10_000,
-  // A test that advances the clock while the broker is stopped expects data to expire after the restart.
+  // Trust forward clock jumps immediately. A test that advances the clock while the broker is stopped expects
+  // data to expire after the restart.
   'moldau.clock.jump.delay.ms': 0,
 };
 
@@ -112,8 +113,8 @@ export class TestBroker {
   }
 
   /**
-   * Options for `connect(broker.connection)`. For a secured broker, they authenticate as the super user
-   * `admin`.
+   * Options for `connect(broker.connection)`. For a secured broker, they include the credentials of the super
+   * user `admin`.
    */
   get connection(): TestConnection {
     return { brokers: this.brokers, ...this.#security?.connection };
@@ -124,7 +125,7 @@ export class TestBroker {
     return this.#clock;
   }
 
-  /** Starts the broker again with the same data and ports. */
+  /** Starts the broker. After `stop`, it keeps the same data and ports. */
   async start(): Promise<void> {
     assert(this.#closed === undefined, 'the broker has been closed');
     assert(this.#run === undefined, 'the broker is already running');

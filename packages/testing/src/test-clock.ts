@@ -1,14 +1,12 @@
 // The test broker's clock. I/O is real, but the test controls time.
-//
 //   real     time passes normally, and `advance` jumps ahead
 //   manual   time passes only through `advance`, so nothing expires while a debugger is paused
-//
 // In both modes, the wall clock starts at the real time.
 //
 // `advance` fires due timers one by one, each at its own time. After each timer, it lets promises settle and
 // ready I/O run, so that the timer's effects happen before the next one fires. It does not wait for clients.
-// A group member whose session timeout is skipped has sent no heartbeat and is removed.
-//
+// If it advances past a group member's session timeout, that member has had no chance to heartbeat and is
+// removed.
 // Invariants:
 // - `monotonic` never decreases.
 // - Timers of a killed process never fire.
@@ -32,7 +30,7 @@ export type ClockMode = 'real' | 'manual';
 const MAX_TIMEOUT_MS = 0x7fffffff;
 
 interface PendingTimer extends Timer {
-  /** In `monotonic` time. */
+  /** When the timer is due, in `monotonic` time. */
   readonly dueMs: number;
   readonly callback: () => void;
 }
@@ -44,7 +42,8 @@ export class TestClock implements ControllableClock {
   /** The total time added by `advance`. In manual mode, this is the whole elapsed time. */
   #advancedMs = 0;
   /**
-   * In creation order. A linear scan is fine, because there is about one timer per session or delayed fetch.
+   * The pending timers, in creation order. A linear scan is fine, because there is about one timer per
+   * session or delayed fetch.
    */
   readonly #timers = new Set<PendingTimer>();
   #realTimer: NodeJS.Timeout | undefined;
@@ -68,7 +67,10 @@ export class TestClock implements ControllableClock {
     return this.#advancing.run(() => this.#advance(ms));
   }
 
-  /** Returns a view of the clock for one run of the broker. Killing it cancels that run's timers. */
+  /**
+   * Returns a view of the clock for one run of the broker. Calling `kill` on the view cancels that run's
+   * timers.
+   */
   forProcess(): ProcessClock {
     return new ProcessClock(this);
   }

@@ -27,15 +27,15 @@ type Accept = (connection: Connection) => ConnectionHandler | undefined;
 
 interface PersistentListener {
   readonly listener: Listener;
-  /** Undefined while the broker is down. */
+  /** The running broker's accept callback. Undefined while the broker is down. */
   accept: Accept | undefined;
-  /** The TLS options of the current run. */
+  /** The TLS options that the broker passed when it last started. */
   tls: ListenerTls | undefined;
 }
 
 export class TestNetwork implements Network {
   readonly #network = new NodeNetwork();
-  /** In the order in which the brokers start listening. */
+  /** The listening sockets, in the order in which the brokers start listening. */
   readonly #persistent: PersistentListener[] = [];
   readonly #connections = new Set<PausableConnection>();
   #listening = 0;
@@ -53,7 +53,10 @@ export class TestNetwork implements Network {
     };
   }
 
-  /** Opens a connection between brokers. It is paused and closed through its accepting side. */
+  /**
+   * Opens a connection between brokers. It needs no wrapper here, because `pause` and `disconnectAll` act on
+   * its accepting side.
+   */
   connect(address: Address, open: (connection: Connection) => ConnectionHandler): Promise<Connection> {
     return this.#network.connect(address, open);
   }
@@ -78,7 +81,10 @@ export class TestNetwork implements Network {
     for (const pausable of this.#connections) pausable.destroy();
   }
 
-  /** Called when the broker stops. Connections are rejected until the next run listens on the same ports. */
+  /**
+   * Called when the broker stops. Connections are rejected until the broker restarts and listens on the same
+   * ports.
+   */
   down(): void {
     for (const persistent of this.#persistent) persistent.accept = undefined;
     this.disconnectAll();
@@ -121,7 +127,10 @@ interface PendingWrite {
   readonly sent: (() => void) | undefined;
 }
 
-/** A broker-side connection that can be paused. */
+/**
+ * A broker-side connection that a test can freeze. Freezing stops all traffic, and is independent of the
+ * broker's own `pause` for backpressure.
+ */
 class PausableConnection implements Connection, ConnectionHandler {
   readonly #connection: Connection;
   readonly #onClosed: () => void;
@@ -201,8 +210,8 @@ class PausableConnection implements Connection, ConnectionHandler {
   }
 
   /**
-   * Buffers data that arrives while paused. It must be copied, because `bytes` is valid only during this
-   * call.
+   * Delivers data to the broker, or buffers it while the connection is frozen. Buffered data must be copied,
+   * because `bytes` is valid only during this call.
    */
   data(bytes: Uint8Array): void {
     if (this.#frozen || this.#received.length > 0) this.#received.push(bytes.slice());

@@ -19,7 +19,10 @@ import { defineApi } from './define-api.ts';
 /** Valid client software names and versions (KIP-511). */
 const SOFTWARE_PATTERN = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/;
 const CLIENT_SOFTWARE_VERSION = 3;
-/** Clients that use older versions fail if a feature's minimum level is 0 (KAFKA-17011). */
+/**
+ * Clients that send an ApiVersions version below this one fail if a feature's minimum level is 0
+ * (KAFKA-17011).
+ */
 const FEATURE_LEVEL_ZERO_VERSION = 4;
 
 /**
@@ -36,8 +39,9 @@ const ADVERTISED_VERSION_OVERRIDES: ReadonlyMap<
 ]);
 
 /**
- * Advertised only while a subscription exists, as Kafka advertises them only if a metrics plugin is
- * configured. Otherwise every client would call them, and librdkafka would log "client instance id changed".
+ * The telemetry APIs. They are advertised only while a client metrics subscription exists (Kafka advertises
+ * them only if a metrics plugin is configured). Otherwise every client would call them, and librdkafka would
+ * log "client instance id changed".
  */
 const TELEMETRY_APIS: ReadonlySet<number> = new Set([ApiKey.GetTelemetrySubscriptions, ApiKey.PushTelemetry]);
 
@@ -72,7 +76,7 @@ export function apiVersions(apis: () => Iterable<AnyApi>): AnyApi {
           version: request.clientSoftwareVersion,
         };
       const { clusterId, nodeId } = request;
-      // KIP-1242: a client sends both ids or neither.
+      // KIP-1242: a client sends both the cluster ID and the node ID, or neither.
       if (!valid || (clusterId === null) !== (nodeId === -1))
         return buildApiVersionsResponse([], ErrorCode.INVALID_REQUEST);
       const { image } = broker.metadata;
@@ -92,8 +96,8 @@ export function apiVersions(apis: () => Iterable<AnyApi>): AnyApi {
 }
 
 /**
- * The feature fields of the response. The epoch only has to increase when a level changes, so the image
- * version serves.
+ * Returns the feature fields of the response. The version of the metadata image is used as the features
+ * epoch, because the epoch only has to increase whenever a feature level changes.
  */
 function describeFeatures(
   image: MetadataImage,

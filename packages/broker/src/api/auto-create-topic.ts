@@ -35,7 +35,9 @@ export async function ensureInternalTopic(broker: BrokerContext, name: string): 
   return create(broker, internalTopicSpec(name, broker.config, image.brokers.size));
 }
 
-/** Creates a dead-letter topic for records that share groups archive (KIP-1191). */
+/**
+ * Creates a dead-letter topic, which receives the records that a share group could not process (KIP-1191).
+ */
 export function createDeadLetterTopic(broker: BrokerContext, name: string): Promise<ErrorCode> {
   const configs = [{ name: 'errors.deadletterqueue.group.enable', value: 'true' }];
   return create(broker, { name, numPartitions: -1, replicationFactor: -1, assignments: [], configs });

@@ -14,7 +14,9 @@
 import type { CooperativeScheduler } from '../resources/cooperative-scheduler.ts';
 import type { AnyApi, BrokerContext } from './context.ts';
 
-/** One level of nested arrays, such as topics or partitions. */
+/**
+ * One level of a request's nested arrays, such as topics or partitions. The last level is the innermost one.
+ */
 export interface ChunkLevel {
   readonly requestField: string;
   /** The name of the corresponding array in the response. */
@@ -38,8 +40,8 @@ export interface ChunkSpec {
    */
   readonly innerField?: string;
   /**
-   * Set if the handler rejects duplicates. A duplicated element is then passed to it exactly twice. Otherwise
-   * the last occurrence wins.
+   * True if the handler rejects duplicates. A duplicated element is then passed to the handler exactly twice.
+   * If not true, only the last occurrence of the element is passed.
    */
   readonly rejectsDuplicates?: boolean;
   /**
@@ -80,8 +82,8 @@ type Elements = Map<unknown, unknown>;
 /**
  * Wraps an API so that its requests are handled in chunks.
  *
- * @param specs one per request layout, if that differs between versions. The first whose array is non-empty
- *   is used.
+ * @param specs one spec for each layout that the request has across its versions. The first spec whose
+ *   top-level array is non-empty in the request is used.
  */
 export function withChunking(api: AnyApi, specs: readonly ChunkSpec[]): AnyApi {
   const { request, response } = api;
@@ -145,7 +147,10 @@ async function handleEachChunk(
   return merger.response;
 }
 
-/** Counts last-level elements, and higher elements that have no children. May stop counting above `limit`. */
+/**
+ * Counts the last-level elements, plus the outer elements that have no children. May stop early once the
+ * count exceeds `limit`.
+ */
 function countElements(request: Struct, levels: readonly ChunkLevel[], limit: number): number {
   const [level, ...lowerLevels] = levels;
   const elements = request[(level as ChunkLevel).requestField];
@@ -211,7 +216,8 @@ function* deduplicate(
 }
 
 /**
- * Fast path: most topics in a large request have one partition, so there is nothing to deduplicate or split.
+ * Returns true if the element has exactly one child, which needs no deduplication or splitting. This is a
+ * fast path, because most topics in a large request have one partition.
  */
 function isSingleChild({ levels, innerField }: ChunkSpec, element: Struct, depth: number): boolean {
   const childField = (levels[depth + 1] as ChunkLevel).requestField;

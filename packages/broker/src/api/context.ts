@@ -27,19 +27,21 @@ import type { FetchSessionCache } from './fetch/fetch-session.ts';
 /** The part of the process's state that the storage engine provides. */
 export interface StorageContext {
   /**
-   * The clock for everything above the storage layer. It is guarded against jumps, and follows PostgreSQL's
-   * clock in a cluster.
+   * The clock for everything above the storage layer. It is protected against jumps of the system time. In a
+   * cluster, it follows PostgreSQL's clock.
    */
   readonly clock: Clock;
   readonly metadata: MetadataStore;
   readonly logs: LogStore;
   /** The log directory that DescribeLogDirs reports. */
   readonly logDir: string;
-  /** Authenticates the processes of a cluster to each other. Undefined for the local engine. */
+  /**
+   * Authenticates the processes of a cluster to each other. Undefined if the broker is not in cluster mode.
+   */
   readonly membership: Membership | undefined;
   /**
-   * Returns false if the process's lease may have expired. Another process may then lead its partitions and
-   * have appended to them.
+   * Returns false if this process's cluster membership lease may have expired. Another process may then have
+   * become the leader of this process's partitions and appended to them.
    */
   readonly holdsLease: () => boolean;
 }
@@ -53,7 +55,10 @@ export interface ProcessContext extends StorageContext {
   readonly partitions: PartitionManager;
   readonly mutationQuotas: MutationQuotas;
   readonly telemetry: ClientTelemetry;
-  /** A long-running handler yields through it, with `context.connection` as the owner. */
+  /**
+   * Lets a long-running handler yield to the event loop. Handlers pass `context.connection` as the owner of
+   * the work.
+   */
   readonly scheduler: CooperativeScheduler;
   readonly decompression: Decompressor;
 }
@@ -79,7 +84,7 @@ export interface BrokerContext extends ProcessContext {
   readonly quotas: ClientQuotas;
 }
 
-/** The part of a BrokerContext that exists before the coordinators, which are built from it. */
+/** The part of a BrokerContext that is created first and is used to construct the coordinators. */
 export type BaseBrokerContext = ProcessContext &
   Pick<BrokerContext, 'brokerId' | 'peers' | 'access' | 'audit'>;
 
@@ -91,7 +96,10 @@ export interface ClientConnection {
   readonly listener: string;
   /** The connection's SASL state. */
   readonly authenticator: SaslAuthenticator;
-  /** From ApiVersions (KIP-511). Undefined before that request, and for older clients. */
+  /**
+   * The client software name and version from ApiVersions (KIP-511). Undefined before that request, and for
+   * older clients.
+   */
   software: { readonly name: string; readonly version: string } | undefined;
 }
 
@@ -105,7 +113,10 @@ export interface RequestContext {
   /** The client's address in Kafka's format, such as `/127.0.0.1`. */
   readonly clientHost: string;
   readonly connection: ClientConnection;
-  /** The pooled buffer that holds a Produce request. Code that keeps views of the request must retain it. */
+  /**
+   * The pooled buffer that holds a Produce request. Code that keeps views into the request's bytes must
+   * retain this buffer.
+   */
   readonly memory: PooledBuffer | undefined;
   /**
    * Sets the response's throttle time and mutes the connection for that long. If called more than once, the
@@ -113,16 +124,20 @@ export interface RequestContext {
    */
   throttle(ms: number): void;
   /**
-   * Records the processing time so far against the request quota, applies the throttle and returns it in ms.
-   * The dispatcher calls this for every request with a response. A handler calls it earlier if its response
-   * depends on the result.
+   * Charges the processing time so far to the client's request quota and applies the resulting throttle.
+   * Returns the throttle time in ms.
+   *
+   * The dispatcher calls this for every request that has a response. A handler calls it earlier if the
+   * handler's response depends on the throttle time.
    */
   throttleForWork(): number;
   /**
-   * Reserves memory before building a large response. Returns the bytes granted, which are fewer for a slow
-   * client, or a promise if the pool is full. Releases the previous reservation.
+   * Reserves memory before building a large response, and releases the previous reservation. Returns the
+   * number of bytes granted, which is lower for a slow client. Returns a promise if the memory pool is
+   * exhausted.
    *
-   * Pass 0 before waiting for something else. That releases the reservation and any large-request permit.
+   * Pass 0 before waiting for something else. That releases the reservation, and also the permit that limits
+   * concurrent large requests, if this request holds one.
    */
   reserveResponseBytes(requestedBytes: number): number | Promise<number>;
   /** Calls back once when the connection closes. Returns a function that unsubscribes. */

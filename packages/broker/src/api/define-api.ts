@@ -1,6 +1,8 @@
-// Defines an API: its codecs, ACL check, audit entries and handler. `defineApi` composes them:
+// Defines an API by its codecs, guard (ACL check), audit entries and handler. `defineApi` composes them:
 //
 //   dispatcher -> audit -> chunking or length check -> guard -> handler
+//
+// Chunking splits a large request into smaller ones, so that the broker can yield between them.
 import { ErrorCode } from '@moldau/protocol';
 import { errorOutcome, type Outcome } from '../config/outcome.ts';
 import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
@@ -11,7 +13,9 @@ import { type Guard, withGuard } from './guard.ts';
 interface AuditEntry {
   readonly action: string;
   readonly resources: readonly string[];
-  /** Set for actions that clients may perform constantly. */
+  /**
+   * True to rate-limit this entry in the audit log. Use it for actions that clients may perform very often.
+   */
   readonly rateLimited?: boolean;
 }
 
@@ -31,7 +35,9 @@ export const succeeded = ({ errorCode }: { readonly errorCode: number }): boolea
 // Some requests must be processed atomically, such as a subscription, an assignment or a filter. They cannot
 // be split into chunks, so their arrays are limited to a length far above what any client sends.
 
-/** Sorting this many names takes about 10 ms. */
+/**
+ * The maximum array length in a request that cannot be chunked. Sorting this many names takes about 10 ms.
+ */
 export const MAX_UNCHUNKED_ELEMENTS = 20_000;
 
 /** Returns an error if a top-level array of the request is too long, else undefined. */
@@ -53,7 +59,10 @@ export interface Api<Request, Response> extends ApiHandler<Request, Response> {
    * itself.
    */
   readonly guard?: Guard<Request, Response>;
-  /** Required for an API that changes state. It runs if an authorizer is configured. Guards audit denials. */
+  /**
+   * Derives the audit entries, and is required for an API that changes state. It runs only if an authorizer
+   * is configured. Denials are audited separately, by the guard.
+   */
   readonly audit?: AuditExtractor<Request, Response>;
   /** How to split a large request into chunks. The guard and the handler run once per chunk. */
   readonly chunking?: ChunkSpec | readonly ChunkSpec[];

@@ -46,7 +46,7 @@ const BATCHED_VERSION = 4;
 
 const GROUP_KEY_TYPE = 0;
 const TRANSACTION_KEY_TYPE = 1;
-/** Indexed by key type. */
+/** The authorization error for each coordinator type, indexed by `keyType`. */
 const COORDINATOR_DENIED = [
   { errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED, errorMessage: GROUP_DENIED_MESSAGE },
   {

@@ -15,7 +15,7 @@ import { AclOperation, CLUSTER_NAME, ResourceType } from '../metadata/image/acl-
 import { type Actor, type AuditLog, enumName } from '../observability/audit-log.ts';
 import type { ApiHandler, RequestContext, BrokerContext } from './context.ts';
 
-/** Per request. Further denials appear in the response but are not audited. */
+/** The maximum number of denials audited per request. Further denials appear only in the response. */
 const MAX_RECORDED_DENIALS = 20;
 /** The maximum number of response objects searched for authorization errors. */
 const MAX_SEARCHED_OBJECTS = 2000;
@@ -39,7 +39,7 @@ interface Denial {
  * A failed check alone is not a denial, because some requests need only one of two permissions.
  */
 export class DenialRecorder {
-  /** Allocated lazily, because most requests have no denials. */
+  /** The failed checks. The array is allocated lazily, because most requests have none. */
   #recorded: Denial[] | undefined;
   #closed = false;
 
@@ -211,13 +211,13 @@ export function requireClusterOperation<Request, Response>(
   return (acl, request) => (acl.allowsCluster(operation) ? { allowed: request } : { denied: deny(request) });
 }
 
-/** For a described group that uses a topic which the client may not describe. */
+/** The error message for describing a group that uses a topic which the client may not describe. */
 export const GROUP_TOPICS_DENIED_MESSAGE =
   'The group has described topic(s) that the client is not authorized to describe.';
 
 // The authorized-operations bit fields of KIP-430, with every operation that exists for the resource type.
-// Bit n stands for the AclOperation with code n. If an authorizer is configured, the guards reduce them to
-// what the client may do.
+// Bit n stands for the AclOperation with code n. If an authorizer is configured, the guards clear the bits of
+// the operations that the client may not perform.
 
 const { READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE } = AclOperation;
 const { CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS, IDEMPOTENT_WRITE } = AclOperation;

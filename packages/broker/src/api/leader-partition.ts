@@ -38,7 +38,7 @@ export function findLeaderPartition(broker: BrokerContext, name: string, index: 
   return { error: ErrorCode.NONE, partition, image, topic };
 }
 
-/** Validates the client's leader epoch (KIP-320). A negative `claimed` skips the check. */
+/** Validates the leader epoch that the client sent (KIP-320). A negative `clientEpoch` skips the check. */
 export function checkLeaderEpoch(claimed: number, current: number): ErrorCode {
   if (claimed < 0 || claimed === current) return ErrorCode.NONE;
   return claimed < current ? ErrorCode.FENCED_LEADER_EPOCH : ErrorCode.UNKNOWN_LEADER_EPOCH;

@@ -31,12 +31,16 @@ import type { RequestContext, BrokerContext } from './context.ts';
 // The ACL check. A topic that the client may not describe is denied if the request names it, and omitted if
 // the request asks for all topics. Auto-creating a topic needs CREATE on the cluster or on the topic.
 
-/** Versions 10 and 11 have a topic id field, but brokers do not support it. */
+/**
+ * The first version that can look up topics by id. Versions 10 and 11 have the field, but brokers do not
+ * support it.
+ */
 const TOPIC_IDS_VERSION = 12;
 
 /**
- * The name that identifies a requested topic, or null if its id does. A non-zero id takes precedence:
- * the Java client sends an empty name with it, not null. The handler and the ACL check must agree on this.
+ * Returns the name of a requested topic, or null if the topic is requested by id. A non-zero id takes
+ * precedence, because the Java client sends an empty name, not null, along with an id. The handler and the
+ * ACL check must both use this rule.
  */
 const requestedName = ({ name, topicId }: MetadataRequestTopic): string | null =>
   isZeroUuid(topicId) ? name : null;
@@ -56,8 +60,8 @@ const metadataGuard: Guard<MetadataRequest, MetadataResponse> = (acl, request) =
     }),
   );
   const all = request.topics === null || request.topics.length === 0;
-  // In version 0, an empty list means all topics. If all named topics are denied, keep one in the request and
-  // prevent its creation.
+  // If all named topics are denied, keep one in the request and prevent its creation. An empty list would
+  // mean all topics in version 0.
   const allDenied = !all && allowed.length === 0;
   return {
     allowed: allDenied
@@ -69,7 +73,7 @@ const metadataGuard: Guard<MetadataRequest, MetadataResponse> = (acl, request) =
         : response.topics.filter(({ name }) => name === null || !all || canDescribeTopic(acl, name));
       response.topics = [...visible, ...denials];
       if (request.includeTopicAuthorizedOperations) {
-        // This includes topics that do not exist.
+        // Authorized operations are also reported for topics that do not exist.
         for (const topic of visible)
           if (topic.name !== null)
             topic.topicAuthorizedOperations = authorizedTopicOperations(acl, topic.name);
@@ -143,7 +147,7 @@ async function describeRequestedTopics(
     }
     return topics;
   }
-  // Versions without this field decode it as true.
+  // In versions without `allowAutoTopicCreation`, the field decodes as true.
   const mayCreate = request.allowAutoTopicCreation && broker.config.autoCreateTopicsEnable;
   const requestedTopics = request.topics ?? [];
   if (
@@ -180,7 +184,8 @@ async function describeRequestedTopic(
   }
   const topic = broker.metadata.image.topics.get(topicName);
   if (topic !== undefined) return describeTopic(broker, topic, request);
-  // The guard skips this check for a topic that exists, and the topic may have been deleted since.
+  // Check CREATE permission here too. The ACL check before the handler skips it for an existing topic, and
+  // the topic may have been deleted since then.
   const isAuthorized = broker.access.canCreateTopic(context, topicName);
   const quota = broker.mutationQuotas.forRequest(context, true);
   const error = await autoCreateTopic(broker, topicName, mayCreate && isAuthorized, quota);
@@ -214,7 +219,10 @@ function describeTopic(
   });
 }
 
-/** If the partition is corrupt, all replicas are offline, because they share the same files. */
+/**
+ * Returns the offline replicas of a partition. If the partition is corrupt, all its replicas are offline,
+ * because they share the same files.
+ */
 export function offlineReplicas({ partitions }: BrokerContext, topic: TopicImage, index: number): number[] {
   const isCorrupt = partitions.get(topic.id, index)?.log.offlineError !== undefined;
   return isCorrupt ? [...topic.partitions[index]!.replicas] : [];

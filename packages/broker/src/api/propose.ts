@@ -9,13 +9,16 @@ import type { BrokerContext } from './context.ts';
 export type ProposalResult<Result> =
   | { readonly result: Result; readonly failure: undefined }
   /**
-   * The change could not be stored and nothing has changed. The error is retriable unless the metadata is
-   * full.
+   * The change could not be stored and nothing has changed. The error is retriable unless the metadata store
+   * has reached its size limit.
    */
   | { readonly result: undefined; readonly failure: Outcome };
 
 /**
- * Proposes a change. Waits until it is durable, new partitions are open and deleted partitions are removed.
+ * Proposes a metadata change. Waits until the change is durable, new partitions are open and deleted
+ * partitions are removed.
+ *
+ * @param decide computes the changes, and the result for the caller, from the current metadata image
  */
 export async function propose<Result>(
   broker: BrokerContext,

@@ -25,9 +25,9 @@ import { errorOutcome, type Outcome, SUCCESS } from './outcome.ts';
 import { brokerLayers } from './resolve-config.ts';
 import { validateTopicConfigs } from './topic-config.ts';
 
-// Limits the total size of group configs and client metrics subscriptions. A client can create these under
-// any name, and their stored size understates their cost. 50 bytes of group config take 300 bytes in memory,
-// and every subscription is matched against each client.
+// Limits on the total size of group configs and client metrics subscriptions. A client can create these under
+// any name, and they cost more than their stored size suggests. A group config of 50 bytes takes 300 bytes in
+// memory, and every subscription is matched against each client.
 //
 // Invariants: a change that adds nothing is never rejected, so configs that already exceed a limit can still
 // be changed and removed.
@@ -41,8 +41,8 @@ interface Limit {
 }
 
 /**
- * The minimum cost of a pattern with a counted repetition or a Unicode class, which is expensive even if it
- * is short.
+ * The cost of a pattern is normally its length. A pattern with a counted repetition or a Unicode class is
+ * expensive even if it is short, so it costs at least this much.
  */
 const EXPENSIVE_PATTERN_COST = 250;
 
@@ -84,7 +84,7 @@ const LIMITS: readonly Limit[] = [
   ),
 ];
 
-/** Tracks usage across the changes of one request. */
+/** Checks the changes of one request against `LIMITS`, and tracks their combined usage. */
 class ConfigLimits {
   readonly #image: MetadataImage;
   readonly #used = new Map<Limit, number>();
@@ -94,7 +94,8 @@ class ConfigLimits {
   }
 
   /**
-   * Reserves what a change adds, or returns an error. Call it before validation, which compiles the patterns.
+   * Counts a change towards the limits, or returns an error if it would exceed one. Call this before
+   * validation, because validation compiles the patterns.
    */
   reserve(resource: ConfigResource, current: ConfigOverrides, next: ConfigOverrides): Outcome | undefined {
     const reservations: [Limit, number][] = [];
@@ -120,8 +121,8 @@ const MAX_CONFIG_VALUE_BYTES = 32_767;
 export interface AlterContext {
   readonly config: BrokerConfig;
   /**
-   * The broker that received the request. It accepts changes to its own configs and to the cluster-wide
-   * defaults.
+   * The ID of the broker that received the request. That broker accepts changes only to its own configs and
+   * to the cluster-wide defaults.
    */
   readonly brokerId: number;
   /** Configs that the request does not name are kept with `incremental`, and removed with `replace`. */
@@ -212,7 +213,10 @@ function alterResource(
   return { resource, configs: difference(stored, next) };
 }
 
-/** Returns the grantor after the change, undefined if there is none, or the authorization error. */
+/**
+ * Returns the group's dead-letter grantor after the change. The grantor is the client that last changed the
+ * group's dead-letter configs. Returns undefined if there is no grantor, or the error if authorization fails.
+ */
 function deadLetterGrantor(
   image: MetadataImage,
   { configs }: AlterConfigsResource,

@@ -2,8 +2,8 @@
 //
 //     file text, key=value ... -> originals (text by name) -> validated -> BrokerConfig
 //
-// `withDynamicConfigs` applies dynamic broker configs (KIP-226) on top of it. topic-config.ts applies topic
-// overrides.
+// `withDynamicConfigs` applies dynamic broker configs (KIP-226) on top of this static config. topic-config.ts
+// applies topic overrides.
 import { type Environment, parseProperties } from '@moldau/primitives/config';
 import type { ConfigOverrides } from '../metadata/image/image.ts';
 import type { ConfigOf, ConfigValue } from './config-definition.ts';
@@ -19,7 +19,10 @@ import { type ListenerConfig, parseListeners, selectInterBrokerListener } from '
 
 const BROKER_CONFIGS = { ...GENERAL_CONFIGS, ...COORDINATOR_CONFIGS, tokens: DELEGATION_TOKEN_CONFIGS };
 
-/** One field for each key of the tables, and the fields that need further parsing. */
+/**
+ * The typed broker config. It has one field for each key in `BROKER_CONFIGS`, plus fields that need further
+ * parsing.
+ */
 export interface BrokerConfig extends ConfigOf<typeof BROKER_CONFIGS> {
   /** The static configs as text, with placeholders resolved. */
   readonly originals: ReadonlyMap<string, string>;
@@ -27,7 +30,7 @@ export interface BrokerConfig extends ConfigOf<typeof BROKER_CONFIGS> {
   readonly placeholders: ConfigPlaceholders;
 
   readonly nodeId: number;
-  /** True if the operator set the id. Cluster mode then does not assign a different one. */
+  /** True if the operator set `node.id` or `broker.id`. Cluster mode then does not assign a different id. */
   readonly nodeIdIsSet: boolean;
   /** The client and inter-broker listeners, in the order of `listeners`. Never empty. */
   readonly listeners: readonly ListenerConfig[];
@@ -45,7 +48,10 @@ export interface BrokerConfig extends ConfigOf<typeof BROKER_CONFIGS> {
 }
 
 export interface BrokerConfigResult {
-  /** Valid only if there are no errors. An invalid value is replaced by its default. */
+  /**
+   * The parsed config. Use it only if `errors` is empty, because each invalid value is replaced by its
+   * default.
+   */
   readonly config: BrokerConfig;
   /** One message per invalid config. */
   readonly errors: readonly string[];
@@ -57,7 +63,7 @@ export interface BrokerConfigResult {
  * Parses the static broker config.
  *
  * @param file the text of server.properties, or '' if there is none
- * @param sets `key=value` overrides, which take precedence over the file
+ * @param assignments the `key=value` arguments of `--set`, which take precedence over the file
  * @param environment the variables that an `env` config provider reads
  */
 export function parseBrokerConfig(
@@ -115,8 +121,8 @@ function parseResolvedConfigs(originals: ReadonlyMap<string, string>, placeholde
 /**
  * Returns the config with dynamic broker configs applied.
  *
- * @param overrides in increasing precedence: the cluster-wide defaults (`image.brokerConfigs.get('')`), then
- *   the broker's own
+ * @param overrides the dynamic configs in increasing order of precedence: first the cluster-wide defaults
+ *   (`image.brokerConfigs.get('')`), then the per-broker configs
  */
 export function withDynamicConfigs(
   config: BrokerConfig,
@@ -278,7 +284,7 @@ const STICKY_ASSIGNOR_CLASS = 'org.apache.kafka.coordinator.group.streams.assign
 
 function validateStreamsConfigs(values: ConfigValues): void {
   const { streamsAssignorName } = OTHER_GROUP_CONFIGS;
-  // The group config is one name, but its synonym is a list.
+  // The group config holds one assignor name, but the broker config that it falls back to holds a list.
   const assignors = [values.getSynonym(streamsAssignorName)].flat();
   values.require(
     streamsAssignorName,

@@ -47,8 +47,8 @@ export function validateClientMetricsConfig(configs: ConfigOverrides): Outcome |
 }
 
 /**
- * Parses a subscription. An invalid one, which this code did not validate when it was stored, requests no
- * metrics.
+ * Parses a stored subscription. It can be invalid if other code stored it without this validation. An invalid
+ * subscription requests no metrics.
  */
 function clientMetricsSubscription(configs: ConfigOverrides): ClientMetricsSubscription {
   if (validateClientMetricsConfig(configs) !== undefined) {
@@ -72,7 +72,10 @@ export function defaultPushIntervalMs(): number {
 export class ClientMetricsSubscriptions {
   readonly #image: () => MetadataImage;
   #configs: ReadonlyMap<string, ConfigOverrides> | undefined;
-  /** Avoids recompiling the patterns of unchanged subscriptions. */
+  /**
+   * The parsed subscriptions, keyed by their configs. The cache avoids recompiling the patterns of unchanged
+   * subscriptions.
+   */
   readonly #cache = new WeakMap<ConfigOverrides, ClientMetricsSubscription>();
   #current: readonly ClientMetricsSubscription[] = [];
 

@@ -46,7 +46,10 @@ export interface ConfigDefinition {
    */
   readonly supported: boolean;
   readonly dynamic: DynamicScope;
-  /** An internal config, for tests and emergencies. It is described only if it is set. */
+  /**
+   * True for an internal config, which is meant for tests and emergencies. DescribeConfigs lists it only if
+   * it is set.
+   */
   readonly internal: boolean;
   /** The description for users. May be empty for a config that has no effect. */
   readonly documentation: string;
@@ -59,7 +62,7 @@ export interface ConfigDefinition {
 }
 
 export interface Synonym extends ConfigDefinition {
-  /** Converts the broker config's unit to the topic config's unit. Default: 1. */
+  /** The multiplier that converts the broker config's unit to the topic config's unit. Default: 1. */
   readonly factor?: number | undefined;
 }
 
@@ -136,7 +139,7 @@ interface KeyOptions<Default, Valid> {
   /** The update mode of a broker config. Default: `read-only`. */
   readonly dynamic?: DynamicScope;
   readonly internal?: boolean;
-  /** Default: true. */
+  /** False if the broker accepts the config but ignores it. Default: true. */
   readonly supported?: boolean;
   /** Declares the broker configs that a topic or group config falls back to, in order of precedence. */
   readonly synonyms?: readonly RelatedConfig<Default, Valid>[];
@@ -146,14 +149,17 @@ interface KeyOptions<Default, Valid> {
   readonly max?: RelatedConfig<Default, Valid>;
 }
 
-/** A broker config that belongs to a topic or group config. It inherits every property that it omits. */
+/**
+ * A broker config that is declared as part of a topic or group config, as its fallback or bound. Any omitted
+ * property is inherited from that topic or group config.
+ */
 interface RelatedConfig<Default, Valid> extends Partial<
   Omit<KeyOptions<Default, Valid>, 'synonyms' | 'min' | 'max'>
 > {
   readonly name: string;
   readonly type?: ConfigType;
   readonly default?: Default | null;
-  /** Converts the broker config's unit to the topic config's unit. */
+  /** The multiplier that converts the broker config's unit to the topic config's unit. */
   readonly factor?: number;
 }
 
@@ -183,7 +189,7 @@ function define(
   };
 }
 
-/** The value of a key without a default may be undefined. */
+/** A function that declares a key. If the key has no default, the type of its value includes undefined. */
 type DeclareKey<T, Default, Valid = never> = <D extends Default | null>(
   name: string,
   defaultValue: D,
@@ -195,7 +201,10 @@ const keyOfType =
   (name, defaultValue, options) =>
     new ConfigKey(define({ name, type, default: defaultValue }, options));
 
-/** A string states a number that JavaScript would round, or format differently from Java. */
+/**
+ * A numeric default. Use the string form for a number that JavaScript would round, or would format
+ * differently from Java.
+ */
 type Numeric = number | `${number}`;
 type Range = `[${number},...]` | `[${number},...,${number}]` | `[${number},...,${number}] or -1`;
 
@@ -210,7 +219,7 @@ export const double: DeclareKey<number, Numeric, Range> = keyOfType('DOUBLE');
 export const string: DeclareKey<string, string, string> = keyOfType('STRING');
 export const password: DeclareKey<string, string> = keyOfType('PASSWORD');
 export const className: DeclareKey<string, string> = keyOfType('CLASS');
-/** The default is a comma-separated string. */
+/** Declares a LIST config. Its default is given as a comma-separated string. */
 export const list: DeclareKey<readonly string[], string, string> = keyOfType('LIST');
 
 /** Declares a STRING whose value has the union type of `choices`. */

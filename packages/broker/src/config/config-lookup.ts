@@ -52,7 +52,7 @@ export class ConfigValues {
   readonly #errors: ConfigError[];
   readonly #prefixes: readonly string[];
 
-  /** @param prefixes tried in order before the unprefixed name */
+  /** @param prefixes the name prefixes to try, in order, before the unprefixed name */
   constructor(
     values: ReadonlyMap<string, ConfigValue>,
     errors: ConfigError[],
@@ -93,7 +93,10 @@ export class ConfigValues {
     return key.read(this.lookup);
   }
 
-  /** Returns the value of the first broker config that a topic or group config falls back to. */
+  /**
+   * Returns the value of the first synonym of a topic or group config. A synonym is a broker config that it
+   * falls back to.
+   */
   getSynonym<T>(key: ConfigKey<T>): T {
     return key.read(({ synonyms: [first] = [] }) => first && this.lookup(first));
   }

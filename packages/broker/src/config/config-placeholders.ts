@@ -20,7 +20,7 @@ import { parseConfigValue } from './config-value.ts';
 import { findBrokerDefinition } from './config-lookup.ts';
 
 export interface ResolvedConfigs {
-  /** Omits the configs that could not be resolved. */
+  /** The configs with their placeholders resolved. Configs that could not be resolved are omitted. */
   readonly configs: ConfigOverrides;
   readonly errors: readonly string[];
 }
@@ -32,7 +32,10 @@ export class ConfigPlaceholders {
   /** Errors in the declaration of the providers. */
   readonly errors: readonly string[] = [];
   readonly #providers: ConfigProviders = new Map();
-  /** Avoids reading files on every request. An entry lasts until any config of the same resource changes. */
+  /**
+   * Caches the results, so that files are not read on every request. An entry lasts until any config of the
+   * same resource changes.
+   */
   readonly #resolved = new WeakMap<ConfigOverrides, ResolvedConfigs>();
 
   constructor(staticConfigs: ConfigOverrides, environment: Environment) {

@@ -70,7 +70,7 @@ export interface BrokerConfigLayer {
 // One resource of an AlterConfigs or IncrementalAlterConfigs request, and the checks of its structure.
 
 export const AlterOperation = { SET: 0, DELETE: 1, APPEND: 2, SUBTRACT: 3 } as const;
-/** Indexed by operation code. */
+/** The names of the operations, indexed by operation code. */
 export const OPERATION_NAMES = ['SET', 'DELETE', 'APPEND', 'SUBTRACT'];
 
 export interface AlterConfigsResource {
@@ -86,12 +86,15 @@ export interface AlterConfigsResource {
 }
 
 /**
- * Limits the configs of one resource, and of one request for it. Broker resources accept unknown names, so
- * their number would otherwise be unbounded.
+ * The maximum number of configs that a resource can have, and that one request can name for a resource.
+ * Broker resources accept unknown config names, so the number would otherwise be unbounded.
  */
 export const MAX_CONFIGS_PER_RESOURCE = 1_000;
 
-/** Returns an error message if the changes are malformed for any resource type, or undefined. */
+/**
+ * Runs the checks that apply to every resource type. Returns an error message if the changes are malformed,
+ * and undefined otherwise.
+ */
 export function validateChangeStructure(configs: AlterConfigsResource['configs']): string | undefined {
   // Check the count first, because validation blocks the event loop.
   if (configs.length > MAX_CONFIGS_PER_RESOURCE) {

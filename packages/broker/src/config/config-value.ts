@@ -20,7 +20,8 @@ import type { ConfigDefinition, ConfigType, ConfigValue } from './config-definit
 // The messages are Kafka's, because tools and tests match on them.
 
 /**
- * Returns the text that follows "Invalid value X for configuration Y: ", or undefined if the value is valid.
+ * Checks a value. Returns undefined if it is valid. Otherwise `error` is the text that follows "Invalid value
+ * X for configuration Y: ", and `displayValue`, if set, is shown as X.
  */
 type Validator = (
   value: ConfigValue,
@@ -66,7 +67,8 @@ function parseNotation(notation: string): Validator {
     notation === 'non-null string' || notation === 'non-empty list',
     `unknown notation of valid values: ${notation}`,
   );
-  // A parsed string is never null. Kafka also accepts an empty list here, unless the quorum needs the config.
+  // Neither notation needs a check. A parsed string is never null. Kafka accepts an empty list despite
+  // "non-empty list", unless its KRaft quorum needs the config.
   return () => undefined;
 }
 

@@ -2,8 +2,8 @@
 // CreateTopics response.
 //
 // A config's synonyms are all sources that could provide its value, in order of precedence. As in Kafka, the
-// list starts at the broker config that corresponds to it. Synonyms with higher precedence are listed only
-// under their own name.
+// list starts at the broker config with the described name. For example, `log.retention.hours` does not list
+// `log.retention.ms`, although that config takes precedence.
 import { hasPlaceholder } from '@moldau/primitives/config';
 import { ErrorCode } from '@moldau/protocol';
 import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
@@ -56,7 +56,10 @@ const IGNORED_NOTE = 'Moldau validates, stores and describes this config, but it
 
 export interface DescribeContext {
   readonly config: BrokerConfig;
-  /** The broker that received the request. It describes only itself and the cluster-wide defaults. */
+  /**
+   * The ID of the broker that received the request. Of the broker resources, that broker describes only its
+   * own and the cluster-wide defaults.
+   */
   readonly brokerId: number;
   /** The logger's level in lower case. Needed only to describe BROKER_LOGGER resources. */
   readonly logLevel?: string;
@@ -165,7 +168,10 @@ function describeGroup(
   });
 }
 
-/** Only the subscription can set these configs, so it is their only synonym. */
+/**
+ * Describes the configs of a client metrics subscription. They have no broker-level fallback, so the only
+ * synonym is the subscription's own value.
+ */
 function describeClientMetrics(overrides: ConfigOverrides | undefined): DescribedConfig[] {
   return [...CLIENT_METRICS_CONFIG_DEFS.values()].map((definition) => {
     const subscription = { configs: overrides, source: ConfigSource.CLIENT_METRICS_CONFIG };
@@ -198,8 +204,8 @@ function describeBroker(layers: readonly BrokerConfigLayer[]): DescribedConfig[]
 }
 
 /**
- * Hides the resolved values of dynamic placeholders. Otherwise a client could read the broker's files and
- * environment.
+ * Hides the values of dynamic configs that contain a config provider placeholder. Otherwise a client could
+ * use placeholders to read the broker's files and environment.
  */
 function redactResolved(
   configs: readonly DescribedConfig[],

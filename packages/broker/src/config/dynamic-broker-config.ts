@@ -10,8 +10,9 @@ import { BROKER_CONFIG_DEFS } from './definitions/all-configs.ts';
 const LISTENER_PREFIX = /^listener\.name\.[^.]+\.(.+)$/;
 
 /**
- * Validates the dynamic configs that a broker resource would have after a change, and returns the first
- * error. The client receives the error, so it never contains the value of a placeholder.
+ * Validates the dynamic configs that a broker resource would have after a change, and returns the first error
+ * message. The message never contains the value of a config provider placeholder, because it is sent to the
+ * client.
  *
  * @param resourceName the broker id, or '' for the cluster-wide defaults
  */
@@ -35,8 +36,8 @@ export function validateDynamicBrokerConfig(
     .filter(([, text]) => hasPlaceholder(text))
     .map(([name]) => name);
   if (error === undefined || names.length === 0) return error;
-  // A check may quote a value split or trimmed, so searching the message for it is not enough. A message is
-  // safe if it also occurs when no placeholder is resolved.
+  // A message may quote a resolved value in split or trimmed form, so searching the message for the value is
+  // not enough. A message is safe to return if validation also produces it without resolving any placeholder.
   const safe = [
     validateBrokerConfig(next, isDefault),
     validateBrokerConfig(withoutPlaceholders(next), isDefault),
@@ -55,7 +56,7 @@ function withoutPlaceholders(configs: ConfigOverrides = new Map()): ConfigOverri
 
 /**
  * Returns the errors in the SASL configs that result from `overrides`. SASL configs take effect at the next
- * startup, where an invalid one would stop the broker.
+ * startup, and an invalid SASL config would prevent the broker from starting.
  */
 export function findSaslErrors(
   config: BrokerConfig,
@@ -126,7 +127,7 @@ export class DynamicBrokerConfig {
     this.#current = staticConfig;
   }
 
-  /** Recomputed only when the dynamic broker configs have changed. */
+  /** The current config. It is recomputed only when the dynamic broker configs have changed. */
   get current(): BrokerConfig {
     const configs = this.#image().brokerConfigs;
     if (configs !== this.#configs) {

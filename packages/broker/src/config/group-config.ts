@@ -22,8 +22,8 @@ import {
 import { brokerLayers, resolveBrokerConfig, resolveConfig, type ResolvedConfig } from './resolve-config.ts';
 
 /**
- * Names the client that last changed the dead-letter configs (security/acls/dead-letter-access.ts). It is
- * stored with a group's configs, but clients can neither set nor describe it.
+ * The name of a hidden group config that identifies the client that last changed the group's dead-letter
+ * configs (see security/acls/dead-letter-access.ts). Clients can neither set nor describe it.
  */
 export const DEAD_LETTER_GRANTOR = 'moldau.deadletterqueue.grantor';
 
@@ -117,8 +117,8 @@ function validateStringConfigs(configs: ConfigOverrides): string[] {
 const NO_OVERRIDES: ConfigOverrides = new Map();
 
 /**
- * Caches the typed config of each group of one type. Every request reads the config, so it is recomputed only
- * after a change.
+ * Caches the typed config of each group of one group type. Every request reads the config, so it is
+ * recomputed only after a change.
  */
 export class GroupConfigs<Table extends ConfigTable> {
   readonly #image: () => MetadataImage;

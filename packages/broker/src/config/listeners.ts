@@ -13,13 +13,13 @@ import { parseTlsConfig, type TlsConfig } from './tls-config.ts';
 // Parses a listener address in the form that `listeners` and `advertised.listeners` use: NAME://host:port.
 
 export interface ListenerAddress {
-  /** Empty means all interfaces. */
+  /** The host name or IP address. An empty string means all interfaces. */
   readonly host: string;
   readonly port: number;
 }
 
 interface NamedAddress extends ListenerAddress {
-  /** In upper case, because Kafka compares listener names that way. */
+  /** The listener name in upper case, which is how Kafka compares listener names. */
   readonly name: string;
 }
 
@@ -38,10 +38,10 @@ const PROTOCOLS = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL'] as const;
 type SecurityProtocol = (typeof PROTOCOLS)[number];
 
 export interface ListenerConfig {
-  /** In upper case. */
+  /** The listener name in upper case. */
   readonly name: string;
   readonly protocol: SecurityProtocol;
-  /** Undefined if `listeners` is not set. */
+  /** The bind address. Undefined if `listeners` is not set. */
   readonly address: ListenerAddress | undefined;
   /** The address that clients connect to. Undefined means the bind address. */
   readonly advertised: ListenerAddress | undefined;
@@ -49,7 +49,10 @@ export interface ListenerConfig {
   readonly sasl: SaslConfig | undefined;
   /** Undefined if the listener does not use TLS. */
   readonly tls: TlsConfig | undefined;
-  /** The listener's limit, which applies in addition to the broker-wide one. Undefined if it has none. */
+  /**
+   * The listener's connection limit, which applies in addition to the broker-wide limit. Undefined if the
+   * listener has none.
+   */
   readonly maxConnections: number | undefined;
   /** The listener's limit on new connections per second. Undefined if it has none. */
   readonly connectionCreationRate: number | undefined;
@@ -96,8 +99,9 @@ export function parseListeners(values: ConfigValues): readonly ListenerConfig[] 
 }
 
 /**
- * Selects the inter-broker listener. It is the one that `inter.broker.listener.name` names, else the first
- * with the inter-broker protocol (PLAINTEXT by default), else the first listener.
+ * Selects the inter-broker listener. In order of preference, it is the listener named by
+ * `inter.broker.listener.name`, the first listener that uses the inter-broker protocol (PLAINTEXT by
+ * default), or the first listener.
  */
 export function selectInterBrokerListener(
   listeners: readonly ListenerConfig[],

@@ -2,8 +2,8 @@
 //
 //     resource override -> per-broker dynamic -> cluster-wide dynamic -> static -> default
 //
-// Invariants: a stored value that does not parse is skipped, and is never an error. It was valid for the
-// version that accepted it.
+// Invariants: a stored value that does not parse is skipped, and never causes an error. Such a value was
+// valid for the Moldau version that stored it.
 import type { MetadataImage } from '../metadata/image/image.ts';
 import type { BrokerConfig } from './broker-config.ts';
 import type { ConfigDefinition, Synonym } from './config-definition.ts';
@@ -19,7 +19,7 @@ const BROKER_FAMILIES = [...TOPIC_CONFIG_DEFS.values()]
 /** Returns the synonyms that DescribeConfigs lists for the broker config `name`. */
 export function brokerSynonyms(name: string): readonly string[] {
   const family = BROKER_FAMILIES.find((names) => names.includes(name));
-  // log.flush.scheduler.interval.ms is only a fallback, so it has no synonyms itself.
+  // log.flush.scheduler.interval.ms is listed as a synonym of other configs, but has no synonyms itself.
   return family === undefined || name === 'log.flush.scheduler.interval.ms' ? [name] : family;
 }
 

@@ -1,4 +1,4 @@
-// The SASL configs of a listener: the enabled mechanisms, and the configs of each.
+// The SASL configs of a listener: the enabled mechanisms, and the configs of each mechanism.
 import type { ConfigOf } from './config-definition.ts';
 import type { ConfigValues } from './config-lookup.ts';
 import { SASL_CONFIGS } from './definitions/security-configs.ts';

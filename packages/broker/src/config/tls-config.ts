@@ -12,15 +12,16 @@ export type TlsConfig = ConfigOf<typeof TLS_CONFIGS>;
 
 const PROTOCOLS: readonly string[] = ['TLSv1.2', 'TLSv1.3'];
 /**
- * Many Kafka configs still list these. Java accepts the names but never negotiates them, and neither do we.
+ * Many Kafka configs still list these protocols. Like Java, Moldau accepts the names but never negotiates the
+ * protocols.
  */
 const OBSOLETE_PROTOCOLS: readonly string[] = ['SSLv2Hello', 'SSLv3', 'TLSv1', 'TLSv1.1'];
 
 /**
  * Parses the TLS configs of a listener.
  *
- * @param usesSasl as in Kafka, a SASL_SSL listener requests client certificates only if `ssl.client.auth` is
- *   set with its prefix
+ * @param usesSasl true for a SASL_SSL listener. As in Kafka, such a listener ignores the broker-wide
+ *   `ssl.client.auth` and uses only `listener.name.<name>.ssl.client.auth`.
  */
 export function parseTlsConfig(listener: string, usesSasl: boolean, brokerValues: ConfigValues): TlsConfig {
   const values = brokerValues.forListener(listener);

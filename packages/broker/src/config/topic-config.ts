@@ -10,16 +10,21 @@ import { OTHER_TOPIC_CONFIGS, TOPIC_CONFIGS } from './definitions/topic-configs.
 import { INTERNAL_TOPICS, SHARE_STATE_TOPIC } from './internal-topics.ts';
 import { brokerLayers, resolveConfig, type ResolvedConfig } from './resolve-config.ts';
 
-// Forces safe values for the configs of internal topics, regardless of topic and broker configs. These topics
+// Internal topics get fixed values for some configs, regardless of topic and broker configs. These topics
 // hold the state of all groups and transactions. A wrong `retention.ms` would lose offsets, and a wrong
 // `max.message.bytes` would block commits. Other configs apply as usual.
 
-/** Kafka's default for `message.max.bytes`. The coordinators are tested with batches of this size. */
+/**
+ * The lowest `max.message.bytes` of an internal topic. It is Kafka's default, and the coordinators are tested
+ * with batches of this size.
+ */
 const MIN_BATCH_BYTES = 1_048_588;
 
 /**
- * @param compacts false for a topic whose records depend on earlier ones. Its coordinator deletes obsolete
- *   records.
+ * Returns `config` with the fixed values of an internal topic.
+ *
+ * @param compacts whether the topic is compacted. False if its records depend on earlier records. The topic's
+ *   coordinator then deletes obsolete records itself.
  */
 function internalTopicConfig(config: TopicConfig, compacts: boolean): TopicConfig {
   return {

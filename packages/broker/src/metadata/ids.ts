@@ -33,9 +33,9 @@ export function newUuid(random: Random): string {
 type ClusterCreated = Extract<MetadataChange, { kind: 'cluster-created' }>;
 
 /**
- * Returns the change that creates the cluster, or nothing if it already exists.
- * @throws MetadataError `STALLED_CONNECTIONS` if there are topics but no cluster id, which means that a
- *   migration is incomplete
+ * Returns the change that creates the cluster, or nothing if the cluster already exists.
+ * @throws MetadataError `UNFINISHED` if there are topics but no cluster id, which means that a migration is
+ *   incomplete
  */
 export function planClusterCreation(image: MetadataImage, random: Random): readonly ClusterCreated[] {
   if (image.clusterId !== '') return [];

@@ -35,10 +35,10 @@ export interface MetadataStore {
 }
 
 /**
- * - `SATURATED`: the size limit is reached. Removals are still possible.
+ * - `FULL`: the size limit is reached. Removals are still possible.
  * - `UNAVAILABLE`: the change could not be stored. It may be retried.
  * - `CORRUPT`: the stored metadata is unreadable. The message gives the location, and nothing was changed.
- * - `STALLED_CONNECTIONS`: a migration is incomplete and must finish before a broker can start.
+ * - `UNFINISHED`: a migration is incomplete and must finish before a broker can start.
  * - `CLOSED`: the metadata store is closed.
  */
 export type MetadataErrorCode = 'FULL' | 'UNAVAILABLE' | 'CORRUPT' | 'UNFINISHED' | 'CLOSED';
@@ -79,7 +79,10 @@ export class ImagePublisher {
     };
   }
 
-  /** @param topics the names of the changed topics */
+  /**
+   * Makes `image` the current image and notifies the listeners.
+   * @param topics the names of the changed topics
+   */
   publish(image: MetadataImage, topics: ReadonlySet<string>): void {
     const previous = this.#image;
     this.#image = image;

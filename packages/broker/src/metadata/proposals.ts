@@ -6,8 +6,8 @@ import type { MetadataImage } from './image/image.ts';
 import { MetadataError } from './metadata-store.ts';
 
 /**
- * Returns true if the change is client-driven growth, which is rejected when the metadata is full. Removals
- * and changes that the broker itself needs are always allowed.
+ * Returns true if a client requested the change and it adds metadata. Such changes are rejected when the
+ * metadata is full. Removals and changes that the broker itself needs are always allowed.
  */
 function growsMetadata(change: MetadataChange): boolean {
   switch (change.kind) {
@@ -28,12 +28,15 @@ function growsMetadata(change: MetadataChange): boolean {
   }
 }
 
-/** The maximum numbers of partitions, ACLs and credentials, with typical names, use about half of this. */
+/**
+ * The default size limit of the metadata. With typical names, the maximum numbers of partitions, ACLs and
+ * credentials use about half of it.
+ */
 export const DEFAULT_MAX_BYTES = 64 << 20;
 
 /**
- * Extra space for ACLs, credentials and quotas. A client that fills the metadata with topics or group configs
- * must not be able to stop an administrator from locking it out.
+ * Extra space for ACLs, credentials and quotas. An administrator must still be able to lock out a client that
+ * has filled the metadata with topics or group configs.
  */
 export const SECURITY_RESERVE_BYTES = 1 << 20;
 
@@ -51,7 +54,7 @@ export function metadataFullError(): MetadataError {
 export interface Proposal {
   /**
    * Returns the changes for `image`, or undefined if the proposal threw and has already failed. It is called
-   * again if another write wins.
+   * again if another write commits first.
    */
   decide(image: MetadataImage): readonly MetadataChange[] | undefined;
   /** Completes the proposal after its latest changes have become durable. */
@@ -98,8 +101,8 @@ export interface ProposalBatch {
 }
 
 /**
- * Evaluates the proposals in order, each against the image that the previous ones produced. @param
- * availableBytes how many bytes may be added
+ * Evaluates the proposals in order, each against the image that the previous ones produced.
+ * @param availableBytes how many bytes may be added
  */
 export function evaluateProposals(
   proposals: readonly Proposal[],

@@ -42,7 +42,10 @@ const LINGER_MS = 10_000;
 
 const NO_CHANNEL_BINDING = Buffer.alloc(0);
 
-/** Prefers OpenSSL's `reason`, because its full message is cluttered with source locations. */
+/**
+ * Returns the text to log for a TLS error. It prefers OpenSSL's `reason`, because the full message is
+ * cluttered with source locations.
+ */
 const tlsErrorReason = (error: Error & { readonly reason?: string }): string => error.reason ?? error.message;
 
 /** The listeners' state that all brokers of a process share. */
@@ -58,13 +61,13 @@ export interface NetworkContext {
   /** Buffers for Produce requests. */
   readonly bufferPool: BufferPool;
   readonly maxSocketsPerBroker: number;
-  /** Keyed by listener name. */
+  /** The TLS context of each listener, keyed by listener name. */
   readonly tls: ReadonlyMap<string, ListenerTlsContext>;
   /** Fetches the text at a URL. Used for the JWKS. */
   readonly readUrl: (url: string) => Promise<string>;
   /** If false, passwords are hashed on the event loop. */
   readonly useThreads: boolean;
-  /** For tests. */
+  /** A test hook that sees every request before its handler does. */
   readonly interceptor: RequestInterceptor | undefined;
 }
 
@@ -192,8 +195,8 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   }
 
   /**
-   * Evaluated lazily. By the first request, a broker in this process has registered its end of the
-   * connection.
+   * The user name that ACLs and quotas apply to. It is computed on first use, because a broker in this
+   * process may not register its end of the connection until just before its first request.
    */
   get principal(): string {
     this.#isInProcess ??= this.#context.inProcessConnections.has(this.#connection);
@@ -258,8 +261,8 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
 
   onClosed(callback: () => void): () => void {
     if (this.#closed) {
-      // The connection closed while the caller was working. Defer the callback so that the caller can finish
-      // recording what it must release.
+      // The connection has already closed. Defer the callback, so that the caller can first finish setting up
+      // the state that the callback releases.
       const timer = this.#context.broker.clock.setTimer(0, callback);
       return () => timer.cancel();
     }
@@ -468,8 +471,8 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   }
 
   /**
-   * Returns the total bytes that the client has sent and read. Returns undefined while it is waiting for the
-   * broker, either to write its records or to resume reading.
+   * Returns the total bytes that the client has sent and read. Returns undefined while the client is waiting
+   * for the broker to write its records or to resume reading.
    */
   #transferredBytes(): number | undefined {
     const { depth, isProducing: hasProduced } = this.#pipeline;

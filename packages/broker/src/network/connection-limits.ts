@@ -22,7 +22,7 @@ export interface ConnectionOrigin {
 
 /** Kafka's default, meaning unlimited. */
 const UNLIMITED_RATE = 2_147_483_647;
-/** A rate of 0 would cause an infinite delay. */
+/** The lowest rate that is applied, in connections per second. A rate of 0 would cause an infinite delay. */
 const MIN_RATE = 0.1;
 
 export class ConnectionLimits {
@@ -32,7 +32,10 @@ export class ConnectionLimits {
   readonly #byListener = new Map<string, number>();
   readonly #byUser = new Map<string, number>();
   #total = 0;
-  /** Keyed by listener name. The empty key is the broker-wide bucket. */
+  /**
+   * The token buckets for the connection creation rate, keyed by listener name. The empty key is the
+   * broker-wide bucket.
+   */
   readonly #permits = new Map<string, TokenBucket>();
 
   /**

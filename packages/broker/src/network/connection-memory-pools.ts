@@ -41,9 +41,9 @@ export function perConnectionLimit(pool: MemoryPool): number {
 
 // Accounts for one connection's complete and partial requests in the shared request memory pools.
 //
-// - A frame that arrives in one chunk is counted on arrival.
-// - A frame that spans chunks reserves its full size when it begins. Reading pauses until the reservation is
-//   granted.
+// - A frame (one request) that arrives in a single socket read is counted on arrival.
+// - A frame that spans several reads reserves its full size when it begins. Reading pauses until the
+//   reservation is granted.
 // - The memory is released when the request completes or is dropped.
 //
 // Invariants: each frame is counted exactly once, from its first byte until it is finished, even if the
@@ -53,7 +53,7 @@ export class RequestMemory {
   readonly #memoryPools: ConnectionMemoryPools;
   readonly #owner: MemoryOwner;
   readonly #resume: () => void;
-  /** Keyed by pool. */
+  /** This connection's reservation in each pool. */
   readonly #reservations = new Map<object, MemoryReservation>();
   /** The reservation for the previous request. The next request is assumed to be of similar size. */
   #last: MemoryReservation;

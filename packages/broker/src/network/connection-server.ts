@@ -89,8 +89,8 @@ export class ConnectionServer {
   }
 
   /**
-   * Starts serving connections. Until then they are rejected, because ports are bound before recovery
-   * completes.
+   * Starts serving connections. Ports are bound before recovery completes, and connections are rejected until
+   * this is called.
    */
   open(): void {
     this.#open = true;

@@ -155,20 +155,23 @@ export class RunningRequest implements RequestContext {
   readonly requestBytes: number;
   /** Callbacks to run once the response has been sent. */
   readonly sentCallbacks: (() => void)[] = [];
-  /** Releases the large-request permit. Undefined if the request does not hold one. */
+  /**
+   * Releases the request's permit from LargeRequestLimiter, which limits how many decoded large requests are
+   * in memory. Undefined if the request holds no permit.
+   */
   permit: (() => void) | undefined;
   /** How long to mute the connection. */
   throttleMs = 0;
   readonly #channel: RequestChannel;
   readonly #clock: Clock;
-  /** Undefined if no quotas apply. */
+  /** The client quotas, or undefined if none apply to this request. */
   readonly #quotas: ClientQuotas | undefined;
   /** The start of the current unrecorded work interval. Undefined while the request waits. */
   #workingSinceMs: number | undefined;
   #unrecordedMs = 0;
   #quotaChecked = false;
 
-  /** @param quotas undefined if no quotas apply */
+  /** @param quotas the client quotas, or undefined if none apply to this request */
   constructor(
     { frame, memory }: ReceivedFrame,
     channel: RequestChannel,
@@ -280,7 +283,10 @@ export interface RequestChannel {
   readonly principal: string;
   /** Stops reading and starting requests for `ms`. Responses are still sent. */
   mute(ms: number): void;
-  /** See RequestContext. With `force`, it never waits and may exceed the pool's limit. */
+  /**
+   * Reserves memory for a response (see RequestContext). With `force`, the call never waits and may exceed
+   * the pool's limit.
+   */
   reserveResponseBytes(requestedBytes: number, force: boolean): number | Promise<number>;
   onClosed(callback: () => void): () => void;
 }
@@ -294,7 +300,10 @@ export class Dispatcher {
   readonly #largeRequests: LargeRequestLimiter;
   readonly #interceptor: RequestInterceptor | undefined;
 
-  /** @param largeRequests shared by all brokers of the process */
+  /**
+   * @param largeRequests limits how many decoded large requests are in memory. All brokers of the process
+   *   share it.
+   */
   constructor(
     broker: BrokerContext,
     apis: ReadonlyMap<number, AnyApi>,
@@ -436,8 +445,8 @@ export class Dispatcher {
       return { clientId, ...message };
     };
     try {
-      // An inter-broker request is made on behalf of a client request that already holds a permit. Waiting
-      // for another could deadlock.
+      // An inter-broker request is made on behalf of a client request that already holds a large-request
+      // permit. Waiting for a second permit could deadlock.
       const admitted =
         channel.principal === BROKER_PRINCIPAL
           ? { decoded: await decode(maxArrayLength), release: undefined }
@@ -527,7 +536,7 @@ interface HandledRequest {
   readonly api: AnyApi;
   readonly version: number;
   readonly correlationId: number;
-  /** Undefined if the request could not be decoded. */
+  /** The request's context, or undefined if the request could not be decoded. */
   readonly running: RunningRequest | undefined;
   readonly result: unknown;
 }

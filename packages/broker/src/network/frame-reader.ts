@@ -2,9 +2,9 @@
 //
 //   stream:  [len][ frame ..... ][len][ frame ][len][ fra     <- chunks end anywhere
 //
-// The network layer reuses its chunks, so each frame is copied once into its own buffer. Record batches are
-// later kept as views of that buffer. For a large frame only the start is copied, and the network layer reads
-// the rest directly into `receiveBuffer`.
+// A chunk is the data of one socket read. The network layer reuses the memory of its chunks, so each frame is
+// copied once into its own buffer. Record batches are later kept as views of that buffer. For a large frame
+// only the start is copied, and the network layer reads the rest directly into `receiveBuffer`.
 //
 // Only Produce requests use pooled buffers (storage/buffer-pool.ts), because only their lifetime is tracked.
 // A large frame's full buffer is allocated after its first megabytes arrive, so a client cannot force an
@@ -59,7 +59,8 @@ export class FrameReader {
   #filled = 0;
 
   /**
-   * @param onFrame receives the frame and, if it is in a pooled buffer, that buffer, which it must release
+   * @param onFrame receives each frame, and its pooled buffer if it has one. The callback must release that
+   *   buffer.
    */
   constructor(
     limits: FrameLimits,
@@ -89,7 +90,8 @@ export class FrameReader {
   /**
    * Consumes the next bytes of the stream and delivers every frame that they complete.
    *
-   * @throws FrameTooLargeError after which the connection must be closed
+   * @throws FrameTooLargeError if a frame's size is negative or above the limit. The caller must then close
+   *   the connection.
    */
   push(chunk: Uint8Array): void {
     let position = 0;

@@ -7,13 +7,14 @@
 //   up to 20,000            three at a time
 //   more                    one at a time
 //
-// A request waits before it is decoded. Waiting requests are served round-robin by connection.
+// A large request waits for a permit before it is decoded. Waiting requests are served round-robin by
+// connection.
 //
 // Invariants:
 // - A permit is released exactly once, when its request completes or starts waiting for records or other
 //   clients.
-// - A request that holds a permit never waits for response memory. It would have to either block other
-//   requests or stay in memory without a permit.
+// - A request that holds a permit never waits for response memory. If it waited with the permit, it would
+//   block other requests. If it released the permit first, its decoded form would stay in memory uncounted.
 import { TooManyElements } from '@moldau/protocol';
 import { FairSemaphore } from '../resources/fair-semaphore.ts';
 
@@ -31,7 +32,11 @@ export class LargeRequestLimiter {
   readonly #large = new FairSemaphore(MAX_CONCURRENT_LARGE_REQUESTS);
   readonly #huge = new FairSemaphore(1);
 
-  /** @param decode is called again with a higher limit if the request exceeds the first one */
+  /**
+   * Waits for a permit, then decodes the request.
+   * @param decode decodes the request with a limit on its elements. It is called again with a higher limit if
+   *   the request exceeds the first one.
+   */
   async admit<Decoded>(
     owner: object,
     maxElements: number,

@@ -8,13 +8,16 @@ import type { BrokerConfig } from '../config/broker-config.ts';
 import type { FrameLimits } from './frame-reader.ts';
 import type { EncodedResponse } from './request-pipeline.ts';
 
-/** No known client needs more than five requests to authenticate. */
+/**
+ * The number of requests that a client may send before it has authenticated. No known client needs more than
+ * five.
+ */
 export const MAX_UNAUTHENTICATED_REQUESTS = 20;
 const LENGTH_SIZE = 4;
 const API_KEY_SIZE = 2;
 
 export interface ListenerContext {
-  /** Upper case, as in `listeners`. */
+  /** The listener name in upper case, as in the `listeners` config. */
   readonly name: string;
   readonly authentication: AuthenticationPolicy;
   /** Undefined if the listener does not use TLS. */

@@ -81,14 +81,15 @@ export class RequestPipeline {
   }
 
   /**
-   * Called when bytes arrive. Ensures that a client with one request in flight never waits for the scheduler.
+   * Called when bytes arrive. If the pipeline is empty, the next request starts without yielding, so a client
+   * that sends one request at a time never waits for the scheduler.
    */
   onData(): void {
     if (this.depth === 0) this.#skipYield = true;
   }
 
   receive(received: ReceivedFrame): void {
-    // The frame arrived in the same chunk as a request that closed the connection.
+    // The frame arrived in the same socket read as a request that closed the connection.
     if (this.#closed) return this.#finish(received);
     this.#queued.push(received);
     this.#pump();

@@ -18,8 +18,8 @@ import type { EncodedResponse } from './request-pipeline.ts';
 // memory until the client has read it, so slow clients get small responses, and a client that never reads
 // holds only one.
 //
-// The window starts at 1 MB. It doubles after a fast read, up to the maximum, and halves after a slow read,
-// down to 1 MB.
+// The window is that maximum size. It starts at 1 MB. It doubles after a fast read, up to the connection's
+// limit, and halves after a slow read, down to 1 MB.
 export const MIN_WINDOW_BYTES = 1024 * 1024;
 /** The window doubles if a response is read within this time. */
 export const FAST_READ_MS = 100;
@@ -93,7 +93,8 @@ export class UnsentResponses {
     this.#syncReservation();
     if (requestedBytes === 0) return 0;
     const bytes = Math.min(requestedBytes, this.#window.bytes);
-    // The first batch is always returned in full, however few bytes were requested.
+    // Reserve at least the minimum window, because a fetch returns its first batch in full, however few bytes
+    // were requested.
     const reserved = Math.max(bytes, MIN_WINDOW_BYTES);
     if (this.#reservation.reserve(reserved, () => this.#onGranted?.())) {
       this.#reserved = reserved;

@@ -1,8 +1,7 @@
 // Writes audit entries to the broker log, in a fixed format (see docs/operations/security.md#audit-logging):
 //
 //   {"audit":"topic.create","user":"alice","from":"10.0.0.7","what":"orders",...}
-//   {"audit":"denied","user":"bob","from":"10.0.0.9","what":"topic
-//   orders","operation":"write","times":41,...}
+//   {"audit":"denied","user":"bob","from":"10.0.0.9","what":"topic orders","operation":"write",...}
 //
 // Invariants:
 // - Callers pass only names, never config values or secrets.
@@ -32,7 +31,10 @@ export class AuditLog {
   readonly #clock: Pick<Clock, 'monotonic'>;
   /** Occurrences of each event since it was last logged. */
   readonly #tracked = new Map<string, { readonly sinceMs: number; times: number }>();
-  /** Keeps a client that is denied on many resources from hiding the denials of other clients. */
+  /**
+   * Chooses the tracked event to evict. It keeps a client that is denied on many resources from hiding the
+   * denials of other clients.
+   */
   readonly #pool = new FairPool<string>();
   #untracked = 0;
 
@@ -100,7 +102,7 @@ export class AuditLog {
   #ensureCapacity({ principal, clientHost }: Actor, nowMs: number): boolean {
     if (this.#tracked.size < MAX_TRACKED_EVENTS) return true;
     for (const [key, { sinceMs }] of this.#tracked) {
-      // The map is in insertion order.
+      // The map is in insertion order, so stop at the first recent entry.
       if (nowMs - sinceMs < PERIOD_MS) break;
       this.#tracked.delete(key);
       this.#pool.delete(key);

@@ -6,14 +6,15 @@ import type { LogLevel } from './log-level.ts';
 // Rate-limits repeated warnings and errors. Rejected clients retry immediately, often thousands of times a
 // minute. Without a limit, their log lines would fill the disk and hide everything else.
 //
-// Invariants: the first 20 lines with each message are written per minute. The number of suppressed lines is
-// logged before the first line of the next minute.
+// Invariants:
+// - At most 20 lines with the same message are written per minute.
+// - The number of suppressed lines is logged before the first line of the next minute.
 
 const PERIOD_MS = 60_000;
 const MAX_LINES_PER_PERIOD = 20;
 /**
- * Pino's level numbers. Lower levels are not limited because the operator enabled them, and fatal ends the
- * process.
+ * Pino's numbers for the two levels that are rate-limited. Lower levels are exempt because the operator chose
+ * to enable them. Fatal lines are exempt because they end the process.
  */
 const WARN = 40;
 const ERROR = 50;
@@ -110,7 +111,10 @@ export function createLogger(level: LogLevel, terminal: boolean, clock: Pick<Clo
   );
 }
 
-/** Serializes an error without appending its cause's message if its own message already contains it. */
+/**
+ * Serializes an error like pino does, but does not append the cause's message if the error's own message
+ * already contains it.
+ */
 export function serializeError(error: Error): SerializedError {
   const serialized = pino.stdSerializers.err(error);
   const { cause } = error;

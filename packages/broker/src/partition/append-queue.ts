@@ -1,6 +1,6 @@
-// Orders produced batches on their way to a partition's log. Most batches are prepared synchronously and
-// appended immediately. While one is prepared asynchronously, later batches of the same connection are
-// queued.
+// Orders produced batches on their way to a partition's log. Each batch is first prepared: its records are
+// validated and, if necessary, recompressed. Most batches are prepared synchronously and appended
+// immediately. While a batch is prepared asynchronously, later batches of the same connection are queued.
 //
 //   connection A:  [ preparing ][ queued ][ queued ]
 //   connection B:  [ preparing ]                        ----> appended as each becomes ready
@@ -22,8 +22,8 @@ export interface ProducedAppend extends ProducedBatch {
   readonly leaderEpoch: number;
   readonly done: (outcome: AppendResult) => void;
   /**
-   * Set for the first batch of a transaction. Checked just before the append, because the transaction may end
-   * while the batch waits.
+   * The result of verifying the transaction with its coordinator. Set for the first batch of a transaction.
+   * It is checked just before the append, because the transaction may end while the batch waits.
    */
   readonly verified?: Verified | undefined;
 }

@@ -32,7 +32,7 @@ export interface AppendResult {
   readonly message: string | null;
   /** The offset of the first record, or -1 if nothing was appended. */
   readonly baseOffset: number;
-  /** Milliseconds since the Unix epoch if the topic uses LogAppendTime, else -1. */
+  /** The append time in milliseconds since the Unix epoch if the topic uses LogAppendTime, else -1. */
   readonly logAppendTimeMs: number;
   /** The records that caused the rejection (KIP-467). Empty if the error concerns the whole batch. */
   readonly recordErrors: readonly InvalidRecord[];

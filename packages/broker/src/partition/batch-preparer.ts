@@ -38,8 +38,8 @@ import {
 } from './log-validator.ts';
 
 /**
- * An uncompressed batch up to this size is scanned synchronously, which takes 1 ms with tiny records. Equals
- * the default `max.message.bytes`.
+ * An uncompressed batch up to this size is scanned synchronously, which takes 1 ms with tiny records. The
+ * value equals the default `max.message.bytes`.
  */
 const MAX_SYNC_SCAN_BYTES = 1_048_588;
 /** The number of bytes scanned between chances to yield to the event loop. */
@@ -51,7 +51,10 @@ const BATCH_COST_BYTES = 1024;
 export type PreparedBatch = Uint8Array | BatchValidationError;
 
 export interface ProducedBatch {
-  /** The header must have passed `validateProducedBatch`. Its max timestamp is corrected in place. */
+  /**
+   * The record batch, whose header must have passed `validateProducedBatch`. Its max timestamp is corrected
+   * in place.
+   */
   readonly records: Uint8Array;
   /** The arrival time, in milliseconds since the Unix epoch. */
   readonly nowMs: number;
@@ -65,7 +68,10 @@ export class BatchPreparer {
   readonly #maxSyncScanBytes: number;
   #bytesSinceYield = 0;
 
-  /** @param maxSyncBytes pass Infinity to do all work on the event loop, as the simulation requires */
+  /**
+   * @param maxSyncBytes the size up to which a batch is processed synchronously. Pass Infinity to do all work
+   *   on the event loop, as simulation tests require.
+   */
   constructor(
     scheduler: CooperativeScheduler,
     maxSyncBytes?: number,
@@ -77,7 +83,8 @@ export class BatchPreparer {
   }
 
   /**
-   * Returns synchronously if possible. Throws or rejects only for system errors, never for an invalid batch.
+   * Validates the batch and recompresses it if necessary. Returns synchronously if possible. Throws or
+   * rejects only for system errors, never for an invalid batch.
    */
   prepare(batch: ProducedBatch, config: TopicConfig): PreparedBatch | Promise<PreparedBatch> {
     const { records, owner } = batch;

@@ -29,20 +29,25 @@ export const EARLIEST_TIMESTAMP = -2;
 export const MAX_TIMESTAMP = -3;
 /** The first local offset (KIP-405). Moldau treats all offsets as local. */
 export const EARLIEST_LOCAL_TIMESTAMP = -4;
-/** The last offset in tiered storage (KIP-1005). Moldau never has one. */
+/** The last offset in tiered storage (KIP-1005). Moldau has no tiered storage, so it never finds one. */
 export const LATEST_TIERED_TIMESTAMP = -5;
-/** The first offset pending upload to tiered storage (KIP-1023). Moldau never has one. */
+/**
+ * The first offset pending upload to tiered storage (KIP-1023). Moldau has no tiered storage, so it never
+ * finds one.
+ */
 export const EARLIEST_PENDING_UPLOAD_TIMESTAMP = -6;
 
 export interface FoundOffset {
   readonly error: ErrorCode;
-  /** -1 when nothing was found. */
+  /** The offset that was found, or -1 if there is none. */
   readonly offset: number;
   readonly timestamp: number;
   readonly leaderEpoch: number;
 }
 
-/** The resources for a search, and the owner that they are charged to. */
+/**
+ * The scheduler and decompressor for a search, and the owner (usually a connection) whose work it counts as.
+ */
 export interface SearchContext {
   readonly scheduler: CooperativeScheduler;
   readonly decompression: Decompressor;
@@ -87,8 +92,8 @@ export async function findOffset(
 const ifBefore = (end: number, found: FoundOffset): FoundOffset => (found.offset < end ? found : NOT_FOUND);
 
 /**
- * The first record of `timestamp` or later. A batch's max timestamp can belong to a record that
- * DeleteRecords or compaction has removed, so a candidate batch may have no match.
+ * Finds the first record whose timestamp is `timestamp` or later. A batch's max timestamp can belong to a
+ * record that DeleteRecords or compaction has removed, so a candidate batch may have no match.
  */
 async function findFirst(
   partition: Partition,
@@ -121,8 +126,8 @@ async function findLargest(partition: Partition, context: SearchContext): Promis
 }
 
 /**
- * The batch's first record of `timestamp` or later, or else its first record with the largest timestamp.
- * Records before offset `start` are ignored.
+ * Finds the batch's first record whose timestamp is `timestamp` or later. If there is none, returns its first
+ * record with the largest timestamp. Records before offset `start` are ignored.
  */
 async function searchBatch(
   batch: Uint8Array,
@@ -148,7 +153,7 @@ async function searchBatch(
     });
   } catch (error) {
     if (!(error instanceof RecordError || error instanceof CompressionError)) throw error;
-    // Earlier versions stored batches without validating their records. Fall back to the header.
+    // Earlier Moldau releases stored batches without validating their records. Fall back to the batch header.
     found.offset = Math.max(start, batchBaseOffset(batch, 0));
     found.timestamp = batchMaxTimestamp(batch, 0);
   }

@@ -31,7 +31,7 @@ import type { BatchValidationError, InvalidRecord } from './append-result.ts';
 
 export interface Recompression {
   readonly codec: CodecName;
-  /** Undefined selects the codec's default. */
+  /** The compression level, or undefined for the codec's default. */
   readonly level: number | undefined;
 }
 
@@ -46,7 +46,10 @@ export function findRecompression(batch: Uint8Array, config: Compression): Recom
   return { codec, level: compressionLevel(codec, config) };
 }
 
-/** Snappy has no levels, and the LZ4 library does not expose them. */
+/**
+ * Returns the configured level for gzip or zstd. Snappy has no levels, and the LZ4 library does not expose
+ * its levels.
+ */
 function compressionLevel(codec: CodecName, config: Compression): number | undefined {
   if (codec === 'gzip') return config.compressionGzipLevel;
   return codec === 'zstd' ? config.compressionZstdLevel : undefined;
@@ -128,7 +131,7 @@ export function validateProducedBatch(
       message: `The base offset of the record batch should be 0, but it is ${baseOffset}. The broker assigns offsets.`,
     };
   }
-  // A batch that will be recompressed is checked afterwards.
+  // If the batch will be recompressed, its size is checked against `segment.bytes` after recompression.
   if (findRecompression(records, config) === undefined) {
     const tooLong = validateSegmentSize(size, config);
     if (tooLong !== undefined) return tooLong;
@@ -136,7 +139,10 @@ export function validateProducedBatch(
   return undefined;
 }
 
-/** Checks the batch against `max.message.bytes`. A recompressed batch is checked both before and after. */
+/**
+ * Checks a batch size against `max.message.bytes`. A recompressed batch is checked before and after
+ * recompression.
+ */
 export function validateMessageSize(size: number, config: TopicConfig): BatchValidationError | undefined {
   if (size <= config.maxMessageBytes) return undefined;
   return {

@@ -7,9 +7,9 @@
 //   ordered by first offset:   [ended 10][open 14][ended 15][open 20]
 //                               ^ first unstable offset: read_committed stops here
 //
-// The cost of an operation barely depends on the number of producers. New transactions are appended, because
-// offsets only grow. A completed one in the middle is removed lazily, when it reaches the head or half the
-// entries are completed.
+// The cost of an operation barely depends on the number of producers. New transactions are appended to the
+// array, because offsets only grow. A transaction is completed once its marker is durable. Its entry is
+// removed lazily, when it reaches the head of the array or when half of the entries are completed.
 //
 // Invariants:
 // - A transaction is unstable until its marker is durable.
@@ -19,13 +19,13 @@ import assert from 'node:assert';
 interface Transaction {
   readonly producerId: number;
   readonly firstOffset: number;
-  /** The offset of its marker. */
+  /** The offset of the transaction's marker, or undefined while the transaction is open. */
   markerOffset: number | undefined;
   /** True once the marker is durable. */
   completed: boolean;
 }
 
-/** The minimum number of completed entries for which the array is compacted. */
+/** The array is compacted only when at least this many entries can be removed. */
 const MIN_ENTRIES_TO_COMPACT = 64;
 
 export class OpenTransactions {
@@ -64,7 +64,7 @@ export class OpenTransactions {
       this.#entries.push(transaction);
       return;
     }
-    // Only snapshot entries arrive out of order.
+    // Transactions begin out of order only while a producer snapshot is being loaded.
     this.#entries.splice(this.#indexOf(firstOffset), 0, transaction);
     this.#firstOpen = 0;
   }
@@ -102,8 +102,8 @@ export class OpenTransactions {
   }
 
   /**
-   * Rolls back to `endOffset`. Removes transactions that began at or after it and reopens those that ended
-   * there.
+   * Rolls back to `endOffset`. Removes the transactions that began at or after that offset, and reopens those
+   * whose marker is at or after it.
    */
   discard(endOffset: number): void {
     while (

@@ -1,10 +1,10 @@
 // Opens, configures and removes this process's partitions according to the metadata image.
 //
-// With the local engine, every partition is open, whichever of the process's brokers leads it. With the
-// cluster engine, only partitions led by this process are open. They are closed and reopened for each leader
-// epoch, because another process may have written in between.
+// With the local storage engine, every partition is open, regardless of which broker in this process leads
+// it. With the cluster storage engine, only partitions led by this process are open. They are closed and
+// reopened for each leader epoch, because another process may have written to them in between.
 //
-// Work is serialized per topic and always uses the latest image, so intermediate changes cost nothing.
+// Work is serialized per topic and always uses the latest image, so intermediate images are skipped.
 //
 // Invariants:
 // - A partition is visible only after its log is open and recovered.
@@ -29,8 +29,8 @@ import type { BatchPreparer } from './batch-preparer.ts';
 import { Partition } from './partition.ts';
 import type { ProducerMemory } from './producer-state-manager.ts';
 
-// Read-only views of partitions that other processes lead, for clients that fetch from the nearest broker
-// (KIP-392).
+// FollowerPartitions holds read-only views of partitions that other processes lead, for clients that fetch
+// from the nearest broker (KIP-392).
 //
 // A partition is opened on the first fetch and then polled for new records. It is closed when it has been
 // idle for a while or can no longer catch up.
@@ -39,7 +39,10 @@ import type { ProducerMemory } from './producer-state-manager.ts';
 
 /** The polling interval, which bounds how far a follower lags behind the leader. */
 const CATCH_UP_INTERVAL_MS = 20;
-/** Active readers fetch at least every `fetch.max.wait.ms`, which is 500 ms by default. */
+/**
+ * A partition is closed after this long without a fetch. Active readers fetch at least every
+ * `fetch.max.wait.ms`, which is 500 ms by default.
+ */
 const IDLE_TIMEOUT_MS = 10_000;
 
 export interface FollowerPartitionsOptions {
@@ -67,8 +70,8 @@ export class FollowerPartitions {
   }
 
   /**
-   * Returns the partition. Returns undefined while it is being opened or if opening failed, and the client
-   * retries.
+   * Returns the partition, and starts opening it on first use. Returns undefined while the partition is being
+   * opened or if opening failed. The client then retries its fetch.
    */
   get({ id: topicId, name }: TopicImage, index: number): Partition | undefined {
     const key = `${index} ${topicId}`;
@@ -147,7 +150,10 @@ const RETRY_MS = 500;
 export interface PartitionManagerOptions {
   readonly metadata: MetadataStore;
   readonly logs: LogStore;
-  /** Cluster engine only: the same log store, and the IDs of this process's brokers. */
+  /**
+   * Set only with the cluster engine. Holds `logs` as a SharedLogStore, and the IDs of this process's
+   * brokers.
+   */
   readonly shared?: { readonly logs: SharedLogStore; readonly brokerIds: ReadonlySet<number> } | undefined;
   readonly config: BrokerConfig;
   readonly clock: Clock;
@@ -159,7 +165,7 @@ export interface PartitionManagerOptions {
 /** A partition that has been opened. It may have been closed since. */
 interface OpenPartition {
   readonly partition: Partition;
-  /** The leader epoch in which it was opened. */
+  /** The leader epoch in which the partition was opened. */
   readonly leaderEpoch: number;
 }
 
@@ -167,7 +173,7 @@ interface OpenPartition {
 interface Topic {
   readonly id: string;
   readonly name: string;
-  /** By partition index. Undefined for partitions that are not open. */
+  /** The opened partitions, by partition index. An element is undefined if that partition is not open. */
   readonly opened: (OpenPartition | undefined)[];
 }
 
@@ -286,8 +292,8 @@ export class PartitionManager {
   }
 
   /**
-   * Closes partitions whose leadership has moved and wakes waiting fetches, so that they fail now and not at
-   * their timeout.
+   * Closes the partitions whose leadership has moved. Wakes waiting fetches, so that they fail immediately
+   * instead of timing out.
    */
   #closeMoved(topic: TopicImage | undefined, before: TopicImage | undefined): void {
     const opened = before === undefined ? undefined : this.#byId.get(before.id)?.opened;
@@ -374,7 +380,7 @@ export class PartitionManager {
       partition.observer.attach(await logs.open(id, config.log, partition.observer, leaderEpoch));
     } catch (error) {
       releaseProducers(partition);
-      // A later image will name the new leader.
+      // Another process has become the leader. A later metadata image will report that change.
       if (error instanceof LogError && error.code === 'FENCED') return;
       throw error;
     }

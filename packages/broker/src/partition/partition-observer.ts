@@ -22,8 +22,8 @@ import { type AppendResult, fromLogError } from './append-result.ts';
 import { decodeProducerSnapshot, encodeProducerSnapshot } from './producer-snapshot.ts';
 import { type ProducerMemory, ProducerStateManager, readSequencedBatch } from './producer-state-manager.ts';
 
-// Tracks a partition's appends that are not yet durable, and the duplicates and other callers that wait for
-// them.
+// PendingAppends tracks a partition's appends that are not yet durable. It also tracks callers that wait for
+// those appends, such as a producer that sent a duplicate batch.
 //
 // Invariants:
 // - Each entry completes exactly once. Appends complete in offset order.
@@ -31,7 +31,7 @@ import { type ProducerMemory, ProducerStateManager, readSequencedBatch } from '.
 
 interface PendingAppend {
   readonly lastOffset: number;
-  /** The result to report once it is durable. */
+  /** The result to report once the append is durable. */
   readonly outcome: AppendResult;
   readonly done: (outcome: AppendResult) => void;
 }
@@ -40,7 +40,7 @@ interface PendingAppend {
 const TRIM_THRESHOLD = 1024;
 
 class PendingAppends {
-  /** Oldest first. Entries before `#start` have completed. */
+  /** The appends, oldest first. Entries before `#start` have completed. */
   #appends: PendingAppend[] = [];
   #start = 0;
   /** Duplicates whose original is not yet durable, in any order. */
@@ -69,7 +69,10 @@ class PendingAppends {
     for (const pending of completed) pending.done(pending.outcome);
   }
 
-  /** Fails the entries from `endOffset` on, which the log has discarded. */
+  /**
+   * Completes all entries after the log has discarded its records at or after `endOffset`. Entries with
+   * discarded records fail, and the others succeed.
+   */
   onDiscarded(endOffset: number, error: LogError): void {
     const lost = [...this.#appends.slice(this.#start), ...this.#duplicates];
     this.#appends = [];
@@ -92,7 +95,10 @@ class PendingAppends {
   }
 }
 
-/** Waits for records. `wake` may be called spuriously, so the waiter must check for itself. */
+/**
+ * A request that waits for new records. `wake` may be called spuriously, so the waiter must recheck its
+ * condition.
+ */
 export interface PartitionWaiter {
   wake(): void;
 }

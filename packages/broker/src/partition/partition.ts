@@ -59,7 +59,10 @@ const MAX_OFFSET = Number.MAX_SAFE_INTEGER;
 
 export class Partition {
   readonly id: PartitionId;
-  /** Pass this to the log store when opening the log, and then attach the log to it. */
+  /**
+   * Receives the log's events. Pass the observer to the log store when opening the log, and then call
+   * `observer.attach(log)`.
+   */
   readonly observer: PartitionObserver;
   readonly verifications: TransactionVerifications;
   readonly #clock: Clock;
@@ -133,7 +136,8 @@ export class Partition {
    * Appends the batch of a produce request. The partition takes ownership of `records`, which it modifies in
    * place, and of the pooled buffer `memory` that holds them.
    *
-   * With a `gate`, the first batch of a transaction waits until the coordinator has confirmed the partition.
+   * If `gate` is given, the first batch of a transaction waits until the transaction coordinator confirms
+   * that the partition is part of the transaction.
    *
    * `done` is called exactly once: synchronously for most rejections, otherwise when the batch is durable or
    * has failed.
@@ -212,8 +216,8 @@ export class Partition {
   }
 
   /**
-   * Returns true if the batch should be appended. Otherwise it is a duplicate or invalid, and `done` has been
-   * taken care of.
+   * Returns true if the batch should be appended. Returns false for a duplicate or invalid batch. In that
+   * case, this method calls `done`, either immediately or later.
    */
   #checkSequence(records: Uint8Array, done: (outcome: AppendResult) => void): boolean {
     const batch = readSequencedBatch(records, 0);

@@ -1,10 +1,10 @@
 // Limits the entries that partitions hold for producers that have not appended yet: rejected sequences
 // (RejectedSequences) and transaction verifications (TransactionVerifications).
 //
-// Each partition has its own lists. A list evicts its oldest entry to add a new one when:
-// - it has reached the per-partition limit; or
-// - the total limit is reached and the list has at least an equal share, so one client cannot evict the
-//   entries of others.
+// Each partition has one list of each kind. A list evicts its oldest entry to add a new one when:
+// - the list has reached the per-partition limit; or
+// - the limit for all lists is reached and this list is at least of average size. One client therefore cannot
+//   evict the entries of others.
 //
 // After an eviction, the partition treats the producer like any unknown producer.
 //
@@ -43,11 +43,11 @@ export class PendingProducerLimit {
   }
 }
 
-// Remembers the first sequence of an unknown producer whose batch was rejected or discarded, for example on a
-// full disk.
+// RejectedSequences remembers the first sequence of an unknown producer whose batch was rejected or
+// discarded, for example on a full disk.
 //
-// An unknown producer may start at any sequence. Without this, a later in-flight batch could be appended
-// before the retry of the first, which would then be lost.
+// An unknown producer may start at any sequence. If the rejected sequence were not remembered, a later
+// in-flight batch could be appended before the retry of the first batch. The first batch would then be lost.
 //
 // Invariant: memory is bounded. After an eviction, the producer is treated like any unknown producer.
 

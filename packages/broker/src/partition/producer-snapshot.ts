@@ -14,7 +14,8 @@
 //                timestamp int64
 //
 // Kafka stores only each producer's last batch, so after a restart it rejects retries of earlier batches. The
-// trailer stores the whole deduplication window. Files without a trailer are also accepted.
+// trailer, which starts at the magic, stores each producer's whole deduplication window (its last five
+// batches). Files without a trailer are also accepted.
 //
 // Invariants: Kafka's tools can read the file, and a corrupt file is rejected as a whole.
 import { addToSequence, crc32c } from '@moldau/protocol/records';

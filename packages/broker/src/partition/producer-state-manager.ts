@@ -26,28 +26,32 @@ import { OpenTransactions } from './open-transactions.ts';
 import { PENDING_ENTRY_BYTES, PendingProducerLimit, RejectedSequences } from './pending-producers.ts';
 import type { TransactionMarker } from './transaction-marker.ts';
 
-// Limits the memory used by the producer state of all partitions in the process.
+// ProducerMemory limits the memory used by the producer state of all partitions in the process.
 //
-// A client can create any number of producer IDs, and each is retained for a day in every partition that it
-// wrote to. Near the limit, the heaviest quarter of the entries is evicted, where
+// A client can create any number of producer IDs, and each ID is retained for a day in every partition that
+// the producer wrote to. Near the limit, the quarter of the entries with the highest weight is evicted, where
 //
 //   weight = idle time x number of entries owned by the same connection
 //
 // A client that creates thousands of producers therefore evicts its own entries, not those of others. An
-// entry with an open transaction or a non-durable append is never evicted. An evicted producer is treated as
-// after `producer.id.expiration.ms`, so any sequence is accepted.
+// entry with an open transaction or a non-durable append is never evicted. An evicted producer is treated
+// like one that expired after `producer.id.expiration.ms`, so any sequence is accepted.
 //
-// Eviction scans the entries round-robin, one slice at a time. The weight threshold comes from a sample of
-// the recently scanned entries, so a slice without heavy entries loses none.
+// Eviction scans the entries round-robin, one slice of `SCAN_SLICE_ENTRIES` entries at a time. The weight
+// threshold comes from a sample of the recently scanned entries, so nothing is evicted from a slice that has
+// only low-weight entries.
 //
 // Invariants:
 // - The byte count equals the total of all producer states.
 // - One scan covers at most one slice, because it blocks the event loop.
 
-/** Measured heap sizes. */
+/** Measured heap sizes of a producer entry and of one retained batch. */
 const ENTRY_BYTES = 350;
 const BATCH_BYTES = 150;
-/** The client of entries that were recovered from the log or written by a coordinator. */
+/**
+ * The `client` value of entries that belong to no connection, because they were recovered from the log or
+ * written by a coordinator.
+ */
 export const NO_CLIENT = 0;
 
 function producerBytes(entry: ProducerStateEntry | undefined): number {
@@ -62,16 +66,19 @@ const SCAN_SLICE_ENTRIES = 1024;
  */
 const SAMPLE_INTERVAL = 32;
 const SAMPLE_COUNT = 2048;
-/** Minimum growth between scans, which matters if a scan finds nothing to evict. */
+/**
+ * Memory use must grow by this much before the next scan. This prevents constant scanning when nothing can be
+ * evicted.
+ */
 const SCAN_INTERVAL_BYTES = 8192;
 
 type ScannedEntry = readonly [state: ProducerStateManager, producerId: number, entry: ProducerStateEntry];
 
 export class ProducerMemory {
-  /** Gets one sixteenth of the memory, for producers that have not appended yet. */
+  /** Limits the entries of producers that have not appended yet to one sixteenth of the memory. */
   readonly pendingLimit: PendingProducerLimit;
   readonly #clock: Clock;
-  /** Eviction starts at this size, early enough to finish a full round before the limit. */
+  /** Eviction starts at this size, which is early enough to scan all entries before the limit is reached. */
   readonly #evictionThresholdBytes: number;
   readonly #states = new Set<ProducerStateManager>();
   readonly #clients = new WeakMap<object, number>();
@@ -176,7 +183,10 @@ export class ProducerMemory {
 export interface SequencedBatch {
   readonly producerId: number;
   readonly producerEpoch: number;
-  /** -1 for a coordinator's batch of transactional offsets, of which only the epoch is checked. */
+  /**
+   * The sequence of the first record. It is -1 for a coordinator's batch of transactional offset commits. For
+   * such a batch, only the epoch is checked.
+   */
   readonly baseSequence: number;
   readonly lastOffsetDelta: number;
   readonly transactional: boolean;
@@ -219,12 +229,17 @@ export type SequenceCheck =
 const NEXT: SequenceCheck = { kind: 'next' };
 /** At this epoch, the coordinator can no longer bump the epoch for a marker. */
 const MAX_PRODUCER_EPOCH = 32_767;
-/** From this transaction version on, a marker has a higher epoch than the batches of its transaction. */
+/**
+ * Starting with this transaction version, a marker has a higher epoch than the batches of its transaction.
+ */
 const EPOCH_BUMPING_VERSION = 2;
 
-/** The state of a producer from its verification until its first append. */
+/** The state of a producer between the coordinator's verification of its transaction and its first append. */
 export interface Verification {
-  /** The lowest sequence that was submitted or rejected. A higher one must not be appended first. */
+  /**
+   * The lowest sequence that was submitted or rejected. No batch with a higher sequence may be appended
+   * before it.
+   */
   readonly lowestSequence: number;
   /** True if the transaction uses version 2. */
   readonly bumpsEpochs: boolean;
@@ -284,7 +299,7 @@ function findDuplicate(entry: ProducerStateEntry, batch: SequencedBatch): BatchM
 
 /**
  * Returns an error if the marker is fenced. A marker without an open transaction is valid, because its epoch
- * still fences.
+ * is still needed to fence late batches.
  */
 export function checkMarker(
   entry: ProducerStateEntry | undefined,
@@ -334,7 +349,10 @@ function rejection(error: ErrorCode, message: string): Rejection {
   return { kind: 'rejected', error, message };
 }
 
-/** Matches the maximum `max.in.flight.requests.per.connection` of an idempotent producer. */
+/**
+ * The number of recent batches retained per producer. Equals the maximum
+ * `max.in.flight.requests.per.connection` of an idempotent producer.
+ */
 export const NUM_BATCHES_TO_RETAIN = 5;
 
 export interface BatchMetadata {
@@ -347,7 +365,7 @@ export interface BatchMetadata {
 
 export interface ProducerStateEntry {
   readonly epoch: number;
-  /** Oldest first, at most `NUM_BATCHES_TO_RETAIN`. */
+  /** The producer's latest batches, oldest first. At most `NUM_BATCHES_TO_RETAIN` are retained. */
   readonly batches: readonly BatchMetadata[];
   /** The broker time of the last append in milliseconds, for `producer.id.expiration.ms`. */
   readonly lastSeenMs: number;
@@ -357,7 +375,7 @@ export interface ProducerStateEntry {
   readonly coordinatorEpoch: number;
   /** First offset of the open transaction, or -1. */
   readonly transactionFirstOffset: number;
-  /** The connection that appended last, for ProducerMemory. Not persisted. */
+  /** The ID of the connection that appended last, from `ProducerMemory.getClientId`. Not persisted. */
   readonly client: number;
 }
 
@@ -370,14 +388,17 @@ interface UndoRecord {
 export class ProducerStateManager {
   readonly transactions = new OpenTransactions();
   readonly #memory: ProducerMemory | undefined;
-  /** Modified only by #set. */
+  /** The entries by producer ID. Modified only by #set. */
   readonly #entries = new Map<number, ProducerStateEntry>();
   readonly #rejectedSequences: RejectedSequences;
-  /** Non-durable appends, oldest first. Entries before `#undoStart` are already durable. */
+  /**
+   * Undo records of non-durable appends, oldest first. Records before `#undoStart` belong to appends that
+   * have become durable.
+   */
   #undo: UndoRecord[] = [];
   #undoStart = 0;
 
-  /** @param memory the limit that entries are charged to. Without it, they are unlimited. */
+  /** @param memory the memory limit that the entries count against. If it is omitted, there is no limit. */
   constructor(memory?: ProducerMemory) {
     this.#memory = memory;
     this.#rejectedSequences = new RejectedSequences(memory?.pendingLimit);
@@ -407,7 +428,7 @@ export class ProducerStateManager {
 
   /**
    * Records that the log rejected a valid batch, so that an unknown producer's later batches cannot overtake
-   * it.
+   * the rejected one.
    */
   onAppendRejected(batch: SequencedBatch): void {
     if (batch.baseSequence >= 0 && !this.#entries.has(batch.producerId))
@@ -431,7 +452,8 @@ export class ProducerStateManager {
   }
 
   /**
-   * Records an append that `check` allowed. `nowMs` is the broker time. It can be undone until it is durable.
+   * Records an append that `check` allowed. The append can be undone until it is durable. `nowMs` is the
+   * broker time.
    */
   append(
     batch: SequencedBatch,
@@ -523,7 +545,7 @@ export class ProducerStateManager {
     }
   }
 
-  /** Undoes all appends from `endOffset` on. */
+  /** Undoes all appends at or after `endOffset`. */
   discard(endOffset: number): void {
     this.transactions.discard(endOffset);
     while (this.#undo.length > this.#undoStart) {
@@ -536,8 +558,8 @@ export class ProducerStateManager {
   }
 
   /**
-   * Removes producers that have been idle since `oldestMs` and have no open transaction or pending append.
-   * Returns their number.
+   * Removes producers that have been idle since before `oldestMs` and have no open transaction or pending
+   * append. Returns the number of producers removed.
    */
   expire(oldestMs: number): number {
     const pendingIds = this.pendingProducerIds();
@@ -559,7 +581,7 @@ export class ProducerStateManager {
     return pendingIds;
   }
 
-  /** The producer must have no open transaction and no pending append. */
+  /** Removes a producer. It must have no open transaction and no pending append. */
   remove(producerId: number): void {
     this.#set(producerId, undefined);
   }

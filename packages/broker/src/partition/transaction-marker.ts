@@ -7,16 +7,16 @@
 export interface TransactionMarker {
   readonly producerId: number;
   /**
-   * With transaction version 2 this is already bumped, which fences batches that arrive after the marker
-   * (KIP-890).
+   * The producer's epoch. With transaction version 2, the coordinator has already bumped it, which fences
+   * batches that arrive after the marker (KIP-890).
    */
   readonly producerEpoch: number;
   /** The leader epoch of the coordinator's partition, which fences former coordinators. */
   readonly coordinatorEpoch: number;
   readonly committed: boolean;
   /**
-   * The transaction's `transaction.version`. With 0 and 1, the marker may have the epoch of the batches. With
-   * 2, it must be higher.
+   * The transaction's `transaction.version`. With versions 0 and 1, the marker may have the same epoch as the
+   * transaction's batches. With version 2, the marker's epoch must be higher.
    */
   readonly transactionVersion: number;
 }

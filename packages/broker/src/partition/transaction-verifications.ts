@@ -1,16 +1,18 @@
-// Holds back the first batch of a transaction until the coordinator has verified or added the partition
-// (KIP-890). This prevents hanging transactions that the coordinator does not know about.
+// Holds back the first batch of a transaction until the coordinator has verified that the partition is in the
+// transaction, or has added it (KIP-890). This prevents hanging transactions that the coordinator does not
+// know about.
 //
 // A batch that continues an open transaction is appended directly. Otherwise the partition sends one request
-// to the coordinator, and later batches of the producer queue up. The response applies to all of them:
-// - Success: they are appended.
+// to the coordinator, and later batches of the producer queue up. The response applies to all queued batches:
+// - Success: the batches are appended.
 // - CONCURRENT_TRANSACTIONS: the markers of the previous transaction are still being written. The partition
 //   retries after a short delay, which is faster than the producer's own backoff.
-// - Any other error: they are rejected with it.
+// - Any other error: the batches are rejected with that error.
 //
-// A marker appended in the meantime invalidates a success, and the batches fail with INVALID_TXN_STATE. With
-// transaction version 2 they are verified again instead. That marker belongs to the previous transaction,
-// because a marker of the current one would fence the batch with a newer epoch.
+// If a marker is appended while the request is in flight, a successful response is no longer valid, and the
+// batches fail with INVALID_TXN_STATE. With transaction version 2, the batches are verified again instead. In
+// that version the marker must belong to the previous transaction, because a marker of the current
+// transaction would fence the batches with a newer epoch.
 //
 // The lowest submitted sequence is retained until a batch is appended. If an unknown producer's first batch
 // fails verification, a later batch must not be appended in its place.
@@ -24,8 +26,8 @@ import { PendingProducerLimit } from './pending-producers.ts';
 import type { SequencedBatch, Verification } from './producer-state-manager.ts';
 
 /**
- * Maximum number of a producer's batches queued for one verification. Exceeds
- * `max.in.flight.requests.per.connection`.
+ * Maximum number of a producer's batches queued for one verification. This is well above an idempotent
+ * producer's `max.in.flight.requests.per.connection`.
  */
 export const MAX_QUEUED_BATCHES = 32;
 
@@ -36,11 +38,14 @@ const NEVER_VERIFIED: Verified = () => false;
 
 /** Connects a batch to its transaction coordinator. */
 export interface TransactionGate {
-  /** Resolves with NONE or with the error for the producer. Never rejects. */
+  /**
+   * Sends the verification request. Resolves with NONE, or with the error to return to the producer. Never
+   * rejects.
+   */
   verify(): Promise<ErrorCode>;
   /**
-   * Called on CONCURRENT_TRANSACTIONS. Resolves when it is time to retry. Returns undefined if the retry time
-   * is used up.
+   * Called on CONCURRENT_TRANSACTIONS. Resolves when it is time to retry. Returns undefined if the retry
+   * deadline has passed.
    */
   backoff(): Promise<void> | undefined;
   /** Whether this broker is still the leader, which may change while the request is in flight. */
@@ -54,8 +59,8 @@ export interface UnverifiedBatch {
   readonly batch: SequencedBatch;
   readonly gate: TransactionGate;
   /**
-   * Called once. With NONE, the batch may be appended while `verified` returns true. Otherwise it is
-   * rejected.
+   * Called once with the result. If `error` is NONE, the batch may be appended as long as `verified` returns
+   * true. With any other error, the batch must be rejected.
    */
   onVerified(error: ErrorCode, message: string | null, verified: Verified): void;
 }
@@ -68,13 +73,19 @@ interface ProducerVerification extends Verification {
   lowestSequence: number;
   bumpsEpochs: boolean;
   readonly sinceMs: number;
-  /** In arrival order. The first batch triggered the request. Empty if no request is in flight. */
+  /**
+   * The batches that wait for the response, in arrival order. The first batch triggered the request. Empty if
+   * no request is in flight.
+   */
   waiting: UnverifiedBatch[];
-  /** The number of leading batches that arrived before invalidation. The response applies only to them. */
+  /**
+   * The number of batches at the front of `waiting` that arrived before `isInvalidated` was set. The response
+   * applies only to these batches.
+   */
   coveredCount: number;
   /**
-   * True once a batch or marker of the producer was appended. The in-flight response does not apply to later
-   * batches.
+   * True once a batch or marker of the producer has been appended, or this entry has been evicted. The
+   * in-flight response does not apply to batches that arrive afterwards.
    */
   isInvalidated: boolean;
 }
@@ -124,11 +135,15 @@ export class TransactionVerifications {
     });
   }
 
-  /** Retries for all queued batches. The previous transaction's marker may have arrived in the meantime. */
+  /**
+   * Resends the verification request for all queued batches. The previous transaction's marker may have
+   * arrived during the backoff.
+   */
   #retry(before: ProducerVerification, first: UnverifiedBatch): void {
     let verification = before;
     if (before.isInvalidated) {
-      // Use a new object, so that batches verified before the marker and not yet appended stay invalid.
+      // Copy the entry and leave the old one invalidated. Batches that were verified before the marker, but
+      // are not appended yet, must stay invalid.
       verification = { ...before, isInvalidated: false };
       before.waiting = [];
       this.#set(first.batch.producerId, verification);
@@ -154,7 +169,8 @@ export class TransactionVerifications {
   }
 
   /**
-   * Releases the entries from the shared limit when the partition is removed. Queued batches still complete.
+   * Stops counting this partition's entries against the shared limit. Called when the partition is removed.
+   * Queued batches still complete.
    */
   release(): void {
     this.#limit.onResize(this.#byProducer.size, 0);
@@ -185,7 +201,10 @@ export class TransactionVerifications {
     }
   }
 
-  /** Also invalidates the entry, because a later marker could no longer do so. */
+  /**
+   * Removes the entry. Also invalidates it, because a later marker could no longer find the entry to
+   * invalidate it.
+   */
   #evict(producerId: number, existing: ProducerVerification): void {
     existing.isInvalidated = true;
     this.#set(producerId, undefined);

@@ -31,7 +31,7 @@ import {
 } from '../security/sasl/peer-authentication.ts';
 import { type InProcessConnections, PeerError, type PeerErrorCode } from './peers.ts';
 
-// The client side of SASL authentication between broker processes (see security/sasl/peer-authentication.ts).
+// Sends one request of the SASL exchange between broker processes (see security/sasl/peer-authentication.ts).
 
 type SendRequest = <Request, Response>(
   request: Codec<Request>,
@@ -39,7 +39,10 @@ type SendRequest = <Request, Response>(
   message: Request,
 ) => Promise<Response>;
 
-/** Authenticates both sides. Rejects if either side cannot prove that it belongs to the cluster. */
+/**
+ * Runs the client side of mutual authentication. Rejects if either side cannot prove that it belongs to the
+ * cluster.
+ */
 async function authenticateToPeer(
   send: SendRequest,
   { id, secret }: Membership,
@@ -76,11 +79,17 @@ export interface PeerConnectionOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly clientId: string;
-  /** The connection is registered here, so that a broker of the same process recognizes it. */
+  /**
+   * The registry of connections opened by this process. It lets another broker in the same process recognize
+   * this connection.
+   */
   readonly inProcessConnections: InProcessConnections;
-  /** Returns the broker's current address, or undefined if the broker is unknown. */
+  /** Returns the remote broker's current address, or undefined if that broker is unknown. */
   address(): Address | undefined;
-  /** The credentials for authenticating to another process. Undefined if all brokers run in this process. */
+  /**
+   * The credentials for authenticating to another process. Undefined if the remote broker runs in this
+   * process.
+   */
   readonly members: Membership | undefined;
   readonly requestTimeoutMs: number;
   readonly reconnectBackoffMs: number;
@@ -98,7 +107,7 @@ export class PeerConnection {
   readonly #pending = new Map<number, PendingRequest>();
   /** Frames to send once the connection is ready. */
   #unsent: Uint8Array[] = [];
-  /** Set once the connection is authenticated. */
+  /** The open connection. Undefined until authentication has completed. */
   #connection: Connection | undefined;
   #authenticating: Connection | undefined;
   #connecting = false;
@@ -134,8 +143,8 @@ export class PeerConnection {
   }
 
   /**
-   * Fails pending requests after the broker has left the cluster. A powered-off machine neither responds nor
-   * closes the connection.
+   * Fails pending requests after the remote broker has left the cluster. They would otherwise wait for their
+   * timeout, because a powered-off machine neither responds nor closes the connection.
    */
   onBrokerRemoved(): void {
     this.#disconnect('UNKNOWN_BROKER', 'the broker has left the cluster');
@@ -158,7 +167,10 @@ export class PeerConnection {
     return this.#send(buildFrame, this.#connection);
   }
 
-  /** @param connection if undefined, the request is sent once a connection is ready */
+  /**
+   * @param connection the connection to write to. If it is undefined, the request is sent once a connection
+   *   is ready.
+   */
   #send(
     buildFrame: (correlationId: number) => Uint8Array,
     connection: Connection | undefined,
@@ -264,7 +276,10 @@ export class PeerConnection {
     pending.resolve(response);
   }
 
-  /** A missing response blocks all later ones, so the connection is closed. */
+  /**
+   * Rejects a request that timed out. Also closes the connection, because a missing response blocks all later
+   * responses.
+   */
   #onTimeout(correlationId: number): void {
     const pending = this.#pending.get(correlationId);
     if (pending === undefined) return;

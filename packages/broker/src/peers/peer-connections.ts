@@ -21,7 +21,7 @@ export interface PeerConnectionsOptions {
   members(brokerId: number): Membership | undefined;
   /** Handles a request from this broker to itself, at the highest API version. */
   handleLocally(apiKey: number, request: unknown): Promise<unknown>;
-  /** Default 30 seconds. */
+  /** How long to wait for a response, in milliseconds. Default: 30 seconds. */
   readonly requestTimeoutMs?: number;
   /** The initial and maximum backoff after a failed connection attempt. */
   readonly reconnectBackoffMs?: number;

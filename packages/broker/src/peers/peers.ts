@@ -43,11 +43,11 @@ export class PeerError extends Error {
   }
 }
 
-// Tracks the connections between brokers of this process, so that the accepting broker can trust them without
-// authentication. A pair of addresses identifies at most one TCP connection.
+// InProcessConnections tracks the connections between brokers of this process, so that the accepting broker
+// can trust them without authentication. A pair of addresses identifies at most one TCP connection.
 //
-// Invariant: both endpoints are compared. Another process on the machine can use the same local port to reach
-// a different address.
+// Invariant: both endpoints of a connection are compared. One endpoint is not enough, because another process
+// on the machine can use the same local port to reach a different address.
 
 type Endpoints = Pick<Connection, 'local' | 'remote'>;
 

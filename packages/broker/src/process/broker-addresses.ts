@@ -1,8 +1,7 @@
-// Computes the bind, advertised and inter-broker addresses of a process's brokers. Each broker uses the ports
-// after those of the previous one, one per listener:
+// Computes the bind, advertised and inter-broker addresses of a process's brokers. Each broker uses one port
+// per listener, starting after the last port of the previous broker. With two listeners:
 //
-//   broker 0    9092 9093        a broker takes the ports behind those of the one before, one for each of its
-//                                listeners
+//   broker 0    9092 9093
 //   broker 1    9094 9095
 import type { Address } from '@moldau/runtime';
 import type { BrokerConfig } from '../config/broker-config.ts';
@@ -11,7 +10,10 @@ import { type BrokerImage, findEndpoint, type MetadataImage } from '../metadata/
 
 const WILDCARD_HOSTS: readonly string[] = ['', '0.0.0.0', '::'];
 
-/** Shifts the first broker's address to that of the broker with this index. */
+/**
+ * Returns the address of the broker at `index`, given the address of the first broker. Port 0 (any free port)
+ * stays 0.
+ */
 export function addressForBroker({ host, port }: Address, index: number, listeners: number): Address {
   return { host, port: port === 0 ? 0 : port + index * listeners };
 }
@@ -27,8 +29,8 @@ export function toLocalAddress({ host, port }: Address): Address {
 }
 
 /**
- * A TLS listener advertises its configured host name instead of the resolved address, because the certificate
- * is issued for the name.
+ * Returns the address to advertise if none is configured. A TLS listener advertises its configured host name
+ * instead of the bound address, because the certificate is issued for the name.
  */
 function defaultAdvertisedAddress({ address, tls }: ListenerConfig, bound: Address): Address {
   const isName = tls !== undefined && address !== undefined && !WILDCARD_HOSTS.includes(address.host);

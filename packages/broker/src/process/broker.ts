@@ -52,7 +52,10 @@ async function handleLocalRequest(
   return api.handle(broker, createLocalContext(broker, api.request.highestVersion), request);
 }
 
-/** A context without a connection: it is never throttled and never closes. */
+/**
+ * Creates the context for a request that has no connection. The request is never throttled, and `onClosed`
+ * never fires.
+ */
 const createLocalContext = (broker: BrokerContext, apiVersion: number): RequestContext => ({
   apiVersion,
   clientId: `broker-${broker.brokerId}`,
@@ -192,7 +195,7 @@ export class Broker {
     this.#server.open();
   }
 
-  /** Closes and rejects connections until `open` is called. */
+  /** Closes existing connections and rejects new ones until `open` is called. */
   suspend(): void {
     this.#server.suspend();
   }
@@ -202,7 +205,7 @@ export class Broker {
     const { metadata, brokerId } = this.context;
     const others = [...metadata.image.brokers.keys()].filter((id) => id !== brokerId);
     const responses = others.map((id) => this.#peers.send(id, METADATA, newMetadataRequest({ topics: [] })));
-    // The first such response decides, because other brokers may be unresponsive.
+    // Resolve as soon as one response omits this broker, because the remaining brokers may be unresponsive.
     return new Promise((resolve) => {
       const checks = responses.map(async (response) => {
         if ((await response).brokers.every(({ nodeId }) => nodeId !== brokerId)) resolve(true);
@@ -243,7 +246,10 @@ function createListenerContexts(broker: BrokerContext, network: NetworkContext):
   }));
 }
 
-/** Returns the partition count of `__consumer_offsets`, or the configured count if it does not exist yet. */
+/**
+ * Returns the partition count of `__consumer_offsets`, or the configured count if the topic does not exist
+ * yet.
+ */
 function offsetsPartitionCount(image: MetadataImage, config: BrokerConfig): number {
   return image.topics.get(GROUP_METADATA_TOPIC)?.partitions.length ?? config.offsetsTopicNumPartitions;
 }

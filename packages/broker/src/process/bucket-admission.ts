@@ -1,4 +1,6 @@
-// Connects a broker process or a migration to bucket ownership (log/cluster/ownership/).
+// Checks that a PostgreSQL database owns the bucket before a broker process or a migration uses the two
+// together. This keeps a copy of the database, such as a restored backup, from changing the bucket. The
+// ownership protocol is in log/cluster/ownership/.
 import type { Clock, ObjectStore, Random } from '@moldau/runtime';
 import type { Database } from '../storage/postgres/database.ts';
 import { probeObjectStore } from '../storage/cluster/object-store-probe.ts';
@@ -18,14 +20,17 @@ export interface AdmissionOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** How often the generation advances, in ms. */
+  /**
+   * How often the owner advances the generation, in ms. The generation is a counter that is stored in both
+   * the database and the bucket, and reveals an outdated database.
+   */
   readonly intervalMs: number;
   readonly readOnly: boolean;
 }
 
 /**
- * Resolves when the database may use the bucket, or in read-only mode, when it is known to be a copy. A copy
- * writes nothing to the bucket here, not even the probe.
+ * Resolves when the database may use the bucket. In read-only mode, resolves when the database is known to be
+ * a copy. In that mode nothing is written to the bucket, not even the test object of `probeObjectStore`.
  *
  * @throws OwnershipError, DatabaseError, ObjectStoreError (rejects)
  */

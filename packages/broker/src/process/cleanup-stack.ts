@@ -29,9 +29,9 @@ export class CleanupStack {
   }
 
   /**
-   * Runs all steps, even if some fail.
+   * Runs all steps in reverse order, even if some fail.
    *
-   * @throws the failure, or an AggregateError if several steps failed
+   * @throws the error of the failed step, or an AggregateError if several steps failed
    */
   async run(): Promise<void> {
     const failures: unknown[] = [];

@@ -19,9 +19,9 @@ import { CleanupStack } from './cleanup-stack.ts';
 import { waitForService } from './wait-for-service.ts';
 
 export interface ClusterStorageOptions {
-  /** `postgres://user@host/database`. List several hosts to allow failover to a standby. */
+  /** The database URL, `postgres://user@host/database`. List several hosts to allow failover to a standby. */
   readonly postgres: string;
-  /** `s3://name` or `s3://name/prefix`. */
+  /** The bucket URL, `s3://name` or `s3://name/prefix`. */
   readonly bucket: string;
   /** The endpoint of an S3-compatible service other than AWS. */
   readonly endpoint: string | undefined;
@@ -29,13 +29,13 @@ export interface ClusterStorageOptions {
   readonly leaseMs: number;
   /** The software version, shown in the cluster status. */
   readonly program: string;
-  /** Serves a copy of the database without ever changing the bucket. Default false. */
+  /** If true, the broker runs on a copy of the database and never changes the bucket. Default: false. */
   readonly readOnly?: boolean | undefined;
 }
 
 /**
- * @throws DataDirectoryError, DatabaseError, ObjectStoreError, MetadataError, LogError or OwnershipError when
- *   the storage is opened
+ * Returns a function that opens the cluster storage engine. That function rejects with a DataDirectoryError,
+ * DatabaseError, ObjectStoreError, MetadataError, LogError or OwnershipError.
  */
 export const clusterStorageEngine =
   (clusterOptions: ClusterStorageOptions): OpenStorage =>
@@ -69,7 +69,8 @@ async function openClusterStorage(
     const intervalMs = leaseMs;
     const ownership = await admitToBucket({ database, objects, clock, random, logger, intervalMs, readOnly });
     cleanup.push(() => ownership.close());
-    // The loss is recorded first, so that no broker starts on this database, whatever its data directory.
+    // If PostgreSQL has lost acknowledged data, record that before reporting the error. No broker can then
+    // start on this database, even with a different data directory.
     const recordLoss = async (error: unknown): Promise<void> => {
       if (isDataLoss(error)) await ownership.reportLoss();
     };

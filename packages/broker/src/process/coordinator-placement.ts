@@ -122,7 +122,10 @@ export class CoordinatorPlacement {
     if (broker !== undefined) type.getCoordinator(broker).onResignation(index);
   }
 
-  /** Notifies the coordinator immediately. Its requests wait until the partition is open and loaded. */
+  /**
+   * Notifies the coordinator of its election immediately. Requests to the coordinator wait until the
+   * partition is open and loaded.
+   */
   #becomeLeader(type: CoordinatorType, index: number, reported: Leadership): void {
     const broker = this.#brokers.get(reported.leader);
     if (broker === undefined) return;
@@ -142,8 +145,8 @@ export class CoordinatorPlacement {
   }
 
   /**
-   * Waits for the partition to open. Never resolves if leadership moves first, because nothing waits for it
-   * then.
+   * Waits for the partition to open. The promise never settles if leadership moves first, because the
+   * coordinator has then resigned and no longer waits for the log.
    */
   async #waitForLog(type: CoordinatorType, index: number, reported: Leadership): Promise<CoordinatorLog> {
     for (;;) {

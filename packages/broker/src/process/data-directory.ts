@@ -22,9 +22,10 @@ const DATA_FORMAT = 1;
 const MAX_VERSION_FILE_BYTES = 4096;
 
 /**
- * - `LOCKED`: another process holds the directory.
+ * The data directory cannot be used. `code` gives the reason:
+ * - `LOCKED`: another process holds the lock on the directory.
  * - `FORMAT`: the format version is unsupported or unreadable.
- * - `ENGINE`: the directory belongs to the other storage engine.
+ * - `ENGINE`: the directory was created by a different storage engine (local or cluster).
  */
 export class DataDirectoryError extends Error {
   override readonly name = 'DataDirectoryError';
@@ -53,8 +54,8 @@ export async function openDataDirectory(
   directory: string,
   isCluster = false,
 ): Promise<DataDirectory> {
-  // Sync the parent directories too. If their entries were lost, all acknowledged data would be lost with
-  // them.
+  // Sync the parent directories too. If a crash lost their directory entries, all acknowledged data would be
+  // lost.
   await makeDurableDirectory(disk, directory);
   const lock = await acquireLock(disk, directory);
   try {
@@ -110,8 +111,8 @@ async function checkVersion(disk: Disk, directory: string): Promise<void> {
 }
 
 /**
- * Without this check, a forgotten --cluster flag would start an empty broker, and clients would recreate
- * their topics in it.
+ * Checks that the directory was created by the requested storage engine. Without this check, a forgotten
+ * --cluster flag would start an empty broker, and clients would recreate their topics in it.
  */
 async function checkEngine(disk: Disk, directory: string, isCluster: boolean): Promise<void> {
   const otherEnginePath = isCluster ? 'logs' : 'metadata/cluster.json';

@@ -6,15 +6,18 @@
 // Invariants: the allocations never add up to more than the limit.
 
 /**
- * The write-ahead log has up to 32 active files plus its free files, each opened twice. The other reserved
- * files are short-lived.
+ * Descriptors reserved for files other than segments. The write-ahead log has up to 32 active files plus
+ * spare files, and opens each file twice. The other files are open only briefly.
  */
 const RESERVED_DESCRIPTORS = 160;
-/** A segment that is written durably is opened twice. */
+/** A segment that receives synced writes is opened twice. */
 const DESCRIPTORS_PER_SEGMENT = 2;
-/** More open segments do not improve performance. */
+/** The maximum number of open segments. Keeping more of them open does not improve performance. */
 const MAX_SEGMENTS = 1000;
-/** Connections get most of the limit, because reopening a segment is cheap and rejecting a client is not. */
+/**
+ * The largest fraction of the available descriptors that segments may use. Connections get the rest, because
+ * reopening a segment is cheap and rejecting a client is not.
+ */
 const MAX_SEGMENT_FRACTION = 1 / 4;
 
 export interface FileDescriptorBudget {

@@ -1,4 +1,5 @@
-// Creates the first administrator of a secured broker, before any client could do so.
+// Creates the first administrator of a secured broker. No client can do this, because no user exists yet to
+// authenticate as.
 import { randomBytes } from 'node:crypto';
 import { type ScramCredential, scramKey, ScramMechanism } from '../metadata/image/credentials.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
@@ -10,8 +11,8 @@ const SALT_BYTES = 24;
 const MECHANISMS = Object.values(ScramMechanism);
 
 /**
- * Creates a user with credentials for both SCRAM mechanisms. Returns false, and keeps the password, if the
- * user already exists.
+ * Creates a user with credentials for both SCRAM mechanisms. If the user already exists, returns false and
+ * leaves the existing password unchanged.
  */
 export async function ensureUser(
   { context: { metadata } }: Broker,

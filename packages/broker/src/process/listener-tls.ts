@@ -8,13 +8,15 @@ import type { BrokerConfig } from '../config/broker-config.ts';
 import type { TlsConfig } from '../config/tls-config.ts';
 
 export interface ListenersTls {
-  /** Keyed by listener name. Contains only TLS listeners. */
+  /** The TLS context of each TLS listener, keyed by listener name. */
   readonly byListener: ReadonlyMap<string, ListenerTlsContext>;
   close(): void;
 }
 
 /**
- * @param current returns the current broker config
+ * Loads the certificates of all TLS listeners.
+ *
+ * @param getCurrentConfig returns the current broker config
  * @throws CertificateError
  */
 export async function openListenersTls(

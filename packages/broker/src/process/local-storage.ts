@@ -12,9 +12,11 @@ import { openLocalClock } from '../storage/time/local-clock.ts';
 import { CleanupStack } from './cleanup-stack.ts';
 
 /**
+ * Returns a function that opens the local storage engine. That function rejects with a DataDirectoryError,
+ * MetadataError, LogError or DiskError.
+ *
  * @param durability with `fsync`, records are synced before they are acknowledged. With `os`, they are only
  *   written to the page cache.
- * @throws DataDirectoryError, MetadataError, LogError or DiskError when the storage is opened
  */
 export const localStorageEngine =
   (durability: 'fsync' | 'os'): OpenStorage =>
@@ -75,7 +77,7 @@ async function openLocalStorage(options: StorageOptions, durability: 'fsync' | '
   });
 }
 
-/** Creates the cluster on first start, and registers this run's brokers in the metadata. */
+/** Creates the cluster on first start, and registers this process's brokers in the metadata. */
 async function registerBrokers(
   { config, random }: StorageOptions,
   metadata: MetadataStore,
@@ -93,8 +95,8 @@ async function registerBrokers(
       return { changes, response: undefined };
     });
   } catch (error) {
-    // The disk is full. If the brokers are unchanged, only the run counter is lost, so start anyway and serve
-    // reads.
+    // UNAVAILABLE means that the disk is full. If the brokers are unchanged, the failed write would only have
+    // counted this start. In that case, start anyway and serve reads.
     if (!(isUnchanged && error instanceof MetadataError && error.code === 'UNAVAILABLE')) throw error;
   }
 }

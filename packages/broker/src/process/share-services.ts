@@ -33,7 +33,10 @@ const PRODUCE = { request: produceRequest, response: produceResponse };
 const ALL_REPLICAS = -1;
 const TIMEOUT_MS = 10_000;
 
-/** Returns the dead-letter topic (KIP-1191), the reason why it is unusable, or undefined if none is set. */
+/**
+ * Returns the group's dead-letter topic (KIP-1191). Returns a string with the reason if the topic is
+ * unusable, or undefined if the group has none configured.
+ */
 async function resolveDeadLetterTopic(
   broker: BrokerContext,
   groupId: string,
@@ -84,7 +87,10 @@ async function produceToLeader(
 
 const LIST_OFFSETS = { request: listOffsetsRequest, response: listOffsetsResponse };
 
-/** @param getBroker returns the complete context. It is called only after this function has returned. */
+/**
+ * @param getBroker returns the complete broker context. It is not called before `createShareServices` has
+ *   returned.
+ */
 export function createShareServices(
   base: BaseBrokerContext,
   memoryBudget: MemoryBudget,
@@ -108,7 +114,7 @@ export function createShareServices(
     },
   });
   const partitions = createSharePartitions(base, getBroker, getGroupConfig, store);
-  // An administrator may request thousands of partitions in one call.
+  // Yield to the event loop between calls, because one admin request may cover thousands of partitions.
   const afterYield = async <Result>(call: () => Promise<Result>): Promise<Result> => {
     await scheduler.yieldIfNeeded(store);
     return call();

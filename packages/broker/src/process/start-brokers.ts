@@ -1,8 +1,7 @@
 // The composition root. Starts the components of a broker process in dependency order, and stops them in
 // reverse order so that no acknowledged data is lost.
 //
-//   storage -> bind ports -> register brokers -> open partitions -> coordinators -> serve -> take over
-//   leadership
+//   storage -> bind ports -> register brokers -> open partitions -> coordinators -> serve -> become leader
 //
 // Invariants:
 // - No request is served before recovery is complete.
@@ -47,9 +46,10 @@ import { StepDown } from './step-down.ts';
 import type { OpenStorage, Storage } from './storage.ts';
 
 /**
- * Checks that this process can apply the stored dynamic broker configs. Another process may have accepted
- * them, with different environment variables and files. After startup, an unresolved placeholder is logged
- * and the config keeps its static or default value. Returns a function that stops watching.
+ * Checks that this process can apply the stored dynamic broker configs, and then watches them for changes.
+ * The process that accepted a config may have had different environment variables and files, so a placeholder
+ * in a value may not resolve here. After startup, such a placeholder is only logged, and the config keeps its
+ * static or default value. Returns a function that stops watching.
  *
  * @throws Error if a current dynamic config has an unresolved placeholder or is an invalid SASL config
  */
@@ -82,7 +82,7 @@ function watchDynamicConfigs(
   return async () => unsubscribe();
 }
 
-/** The idle memory that the Produce buffer pool keeps. */
+/** The maximum total size of the unused buffers that the Produce buffer pool retains. */
 const MAX_IDLE_BUFFER_BYTES = 16 * 1024 * 1024;
 
 export interface StartOptions {
@@ -91,7 +91,7 @@ export interface StartOptions {
     readonly random: Random;
     readonly disk: Disk;
     readonly network: Network;
-    /** Fetches the text at a URL or file path. Used for the JWKS. */
+    /** Fetches the text at a URL or file path. Used to load the JSON Web Key Set (JWKS) for OAUTHBEARER. */
     readonly readUrl?: (url: string) => Promise<string>;
     /** Set to false to run all compression and hashing on the event loop, as simulations require. */
     readonly threads?: false;
@@ -109,15 +109,15 @@ export interface StartOptions {
   readonly listen: Address;
   readonly brokers: number;
   /**
-   * For the local engine. With `fsync`, records are synced before they are acknowledged. With `os`, they are
-   * only written to the page cache.
+   * The durability mode of the local engine. With `fsync`, records are synced before they are acknowledged.
+   * With `os`, they are only written to the page cache.
    */
   readonly durability: 'fsync' | 'os';
   readonly config: BrokerConfig;
   readonly logger: Logger;
-  /** Called on a fatal storage error. The process must exit, and recovers at its next startup. */
+  /** Called on a fatal storage error. The process must exit. Storage is recovered at the next startup. */
   readonly onFatal: (reason: Error) => void;
-  /** For tests. Sees every request before its handler does. */
+  /** A test hook that sees every request before the request's handler does. */
   readonly interceptor?: RequestInterceptor;
 }
 
@@ -188,7 +188,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     const stepDown = new StepDown(brokers, clock, logger);
     cleanup.push(async () => stepDown.close());
     storage.onClusterUnreachable((unreachable) => stepDown.setUnreachable(unreachable));
-    // This runs first at shutdown, so that clients are redirected to the new leaders.
+    // At shutdown, leave the cluster first, so that clients are redirected to the new leaders.
     cleanup.push(() => storage.leave().then(() => partitions.whenIdle()));
     await storage.ready();
     const healer = new ReplicaHealer({
@@ -203,7 +203,10 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
   });
 }
 
-/** The TLS code is loaded only if a listener needs it. */
+/**
+ * Loads the listeners' certificates. The TLS module is imported lazily, so that it is loaded only if a
+ * listener needs it.
+ */
 async function openTls(...options: Parameters<typeof openListenersTls>): ReturnType<typeof openListenersTls> {
   const tls = await import('./listener-tls.ts');
   return await tls.openListenersTls(...options);

@@ -1,11 +1,12 @@
 // Stops serving clients if this process has been removed from the cluster without noticing.
 //
-// A process that cannot reach PostgreSQL may have lost its partitions. Its clients would not find the new
-// leaders, because it can still respond to their heartbeats, fetches and metadata requests. So while
-// PostgreSQL is unreachable, it polls the other brokers. If one reports that it has been removed, it closes
-// all connections until it has rejoined.
+// A process that cannot reach PostgreSQL may have lost leadership of its partitions. Its clients would not
+// look for the new leaders, because the process can still respond to their heartbeats, fetches and metadata
+// requests. The process therefore polls the other brokers while PostgreSQL is unreachable. If another broker
+// reports that this process has been removed, this process closes all connections until it has rejoined.
 //
-// Otherwise it keeps serving. If the database is down for all processes, no failover can have happened.
+// Without such a report, the process keeps serving. If the database is down for all processes, no failover
+// can have happened.
 import type { Clock, Timer } from '@moldau/runtime';
 import type { Broker } from './broker.ts';
 import type { Logger } from '../observability/logger.ts';

@@ -8,7 +8,7 @@ import type { BrokerConfig } from '../config/broker-config.ts';
 import type { Logger } from '../observability/logger.ts';
 
 export interface Storage extends StorageContext {
-  /** The same log store with its cluster-only operations. Undefined for the local engine. */
+  /** The same object as `logs`, typed with its cluster-only operations. Undefined for the local engine. */
   readonly shared: SharedLogStore | undefined;
   /** The IDs of this process's brokers. */
   readonly brokerIds: readonly number[];
@@ -19,8 +19,9 @@ export interface Storage extends StorageContext {
   /** Called once the brokers are serving. They then receive their share of partition leadership. */
   ready(): Promise<void>;
   /**
-   * Calls back with true when the process may have been replaced without noticing, and with false once its
-   * metadata is current again. The local engine never calls back.
+   * Registers a callback. It receives true when the process has lost contact with the cluster, so that its
+   * partitions may have failed over. It receives false once the process's metadata is current again. The
+   * local engine never calls it.
    */
   onClusterUnreachable(callback: (unreachable: boolean) => void): void;
   /**
@@ -29,8 +30,8 @@ export interface Storage extends StorageContext {
    */
   reportUnopened?(partitions: () => readonly string[]): void;
   /**
-   * Hands leadership to other brokers, if any, during a graceful shutdown. Requests are still served
-   * meanwhile.
+   * Hands leadership to other brokers, if any, during a graceful shutdown. Requests are still served during
+   * the handover.
    */
   leave(): Promise<void>;
   /** Commits appended records and releases all resources. */
@@ -49,7 +50,7 @@ export interface StorageOptions {
   readonly maxOpenFiles: number;
   readonly config: BrokerConfig;
   readonly logger: Logger;
-  /** Called on a fatal storage error. The process must exit, and recovers at its next startup. */
+  /** Called on a fatal storage error. The process must exit. Storage is recovered at the next startup. */
   readonly onFatal: (reason: Error) => void;
 }
 

@@ -70,14 +70,17 @@ export function createPartitionVerifier(broker: BaseBrokerContext): PartitionVer
   });
 }
 
-/** Returns the partition count of `__transaction_state`, or the configured count if it does not exist yet. */
+/**
+ * Returns the partition count of `__transaction_state`, or the configured count if the topic does not exist
+ * yet.
+ */
 function transactionPartitionCount(image: MetadataImage, config: BrokerConfig): number {
   return image.topics.get(TRANSACTION_STATE_TOPIC)?.partitions.length ?? config.transactionTopicNumPartitions;
 }
 
 /**
- * A partition that is missing from the metadata has been deleted, because the metadata is durable and
- * authoritative.
+ * Finds the broker to send a partition's transaction marker to. A partition that is missing from the metadata
+ * must have been deleted, because the metadata is durable and authoritative.
  */
 function findMarkerLeader(image: MetadataImage, topic: string, partition: number): MarkerLeader {
   const found = image.topics.get(topic)?.partitions[partition];

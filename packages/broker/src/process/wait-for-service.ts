@@ -1,5 +1,6 @@
 // Waits for PostgreSQL or object storage during startup. After a power failure, brokers often start before
-// the database does. Exiting instead could make a service manager stop restarting the broker.
+// the database does. If the broker exited instead of waiting, a service manager might stop restarting it
+// after a few attempts.
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import type { Logger } from '../observability/logger.ts';

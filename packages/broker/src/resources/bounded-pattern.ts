@@ -2,28 +2,34 @@
 //
 // RE2's matching time is proportional to both the input length and the compiled program size. A short
 // expression can compile to a large program: `(a?){1000}` takes 150 ms on a 240-character name, and there may
-// be a million names. Both sizes are therefore limited.
+// be a million names. The program size and the input length are therefore both limited.
 import { RE2JS } from 're2js';
 
 export interface BoundedPattern {
   matches(text: string): boolean;
 }
 
-/** Maximum expression length. Compiling takes up to 0.1 ms per character. Topic names have at most 249. */
+/**
+ * Maximum expression length. Compiling takes up to 0.1 ms per character. For comparison, a topic name has at
+ * most 249 characters.
+ */
 const MAX_LENGTH = 1000;
 /** Maximum number of instructions in the compiled program. `[0-9a-f]{8}-service-(a|b)-.*` has 30. */
 const MAX_PROGRAM_SIZE = 250;
 /** Maximum expression length after expanding repetitions. This bounds the compilation cost. */
 const MAX_EXPANDED_LENGTH = 200_000;
-/** Maximum program size times input length (about 30 ms). Longer inputs are treated as not matching. */
+/**
+ * Maximum product of program size and input length, which takes about 30 ms to match. An input that exceeds
+ * this limit is treated as not matching.
+ */
 const MAX_WORK = 100_000;
 
 /**
- * Returns undefined if the expression is invalid or too large.
+ * Compiles the expression. Returns undefined if it is invalid or too large.
  *
  * @param flags RE2JS flags
- * @param isLongLived true if the pattern outlives the request. It then matches without the DFA cache, which
- *   is faster but grows to 8 MB.
+ * @param isLongLived true if the pattern outlives the request. The pattern then does not use RE2's DFA cache.
+ *   That cache speeds up matching, but can grow to 8 MB.
  */
 export function compileBoundedPattern(
   expression: string,
@@ -33,7 +39,7 @@ export function compileBoundedPattern(
   if (expression.length > MAX_LENGTH) return undefined;
   let repeats = 1;
   for (const [, min, max] of expression.matchAll(/\{(\d+),?(\d*)\}/g)) repeats += Number(max || min);
-  // Squared because repetitions can be nested.
+  // `repeats` is squared because repetitions can be nested.
   if (expression.length * repeats * repeats > MAX_EXPANDED_LENGTH) return undefined;
   try {
     const compiled = RE2JS.compile(expression, flags);

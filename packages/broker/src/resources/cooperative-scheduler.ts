@@ -4,9 +4,9 @@
 //   task A:      [ step ] [ step ] [ step ] yield                         [ step ] ...
 //   event loop:                             sockets, timers, task B ...
 //
-// A long-running task calls `yieldIfNeeded` between steps and awaits the promise, if it gets one. One waiting
-// task resumes per event loop iteration, round-robin by owner (usually a connection). A client that sends a
-// hundred large requests therefore delays only itself.
+// A long-running task calls `yieldIfNeeded` between steps, and awaits the result if it is a promise. One
+// waiting task resumes per event loop iteration, round-robin by owner (usually a connection). A client that
+// sends a hundred large requests therefore delays only itself.
 //
 // Invariants:
 // - Every waiting task resumes, in FIFO order per owner.
@@ -46,9 +46,10 @@ export class CooperativeScheduler {
 
   /**
    * Returns undefined if the slice has time left, else a promise that resolves when the task may resume. Call
-   * it between steps that each take well under a millisecond.
+   * this method between steps that each take well under a millisecond.
    *
-   * @param owner waiting tasks resume round-robin by owner
+   * @param owner the object that the task works for, usually a connection. Waiting tasks resume round-robin
+   *   by owner.
    */
   yieldIfNeeded(owner: object): Promise<void> | undefined {
     this.startSlice();

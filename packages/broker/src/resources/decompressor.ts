@@ -1,9 +1,10 @@
-// Decompresses client data for inspection. A few bytes can expand to 100 MB, so the size decides where it
-// runs:
+// Decompresses client data for inspection. A few bytes can expand to 100 MB, so the size of the data
+// determines where decompression runs:
 //
-// - Small input and output: inline, because a round trip to a thread would take longer.
-// - Anything else: on the libuv thread pool, limited by a semaphore. Disk I/O also needs those threads, and
-//   each job holds memory.
+// - Small input and output: inline, that is, synchronously on the event loop. A round trip to a thread would
+//   take longer.
+// - Anything else: on the libuv thread pool. A semaphore limits these jobs, because disk I/O also needs those
+//   threads and each job holds memory.
 //
 // Invariants:
 // - The event loop only decompresses small inputs.
@@ -16,13 +17,14 @@ import {
 } from '@moldau/protocol/compression';
 import { FairSemaphore } from './fair-semaphore.ts';
 
-/** Half of the thread pool's four threads. */
+/** Decompression may use half of the thread pool's four threads. */
 const MAX_CONCURRENT_DECOMPRESSIONS = 2;
 /** Data is decompressed inline if both its compressed and decompressed sizes are within this limit. */
 const MAX_INLINE_DECOMPRESSION_BYTES = 64 * 1024;
 
 /**
- * Returns undefined if the compressed or decompressed size exceeds `maxBytes`.
+ * Decompresses the data synchronously. Returns undefined if the compressed or decompressed size exceeds
+ * `maxBytes`.
  *
  * @throws CompressionError if the data is invalid
  */
@@ -43,11 +45,14 @@ export function decompressSmall(
 }
 
 export class Decompressor {
-  /** Exposed for callers that decompress incrementally. */
+  /** Limits concurrent jobs on the thread pool. Public for callers that decompress incrementally. */
   readonly semaphore: FairSemaphore;
   readonly maxInlineBytes: number;
 
-  /** @param maxInlineBytes pass Infinity to keep all work on the event loop, as simulations require */
+  /**
+   * @param maxInlineBytes the largest size to decompress on the event loop. Pass Infinity to keep all work
+   *   there, as simulations require.
+   */
   constructor(
     maxInlineBytes = MAX_INLINE_DECOMPRESSION_BYTES,
     semaphore = new FairSemaphore(MAX_CONCURRENT_DECOMPRESSIONS),
@@ -59,7 +64,8 @@ export class Decompressor {
   /**
    * Decompresses the data and returns the result of `inspect`, which must not retain the bytes.
    *
-   * @param owner waiting jobs are served round-robin by owner
+   * @param owner the object that the job works for, usually a connection. Waiting jobs are served round-robin
+   *   by owner.
    * @throws CompressionError if the data is invalid or too large
    */
   async withDecompressed<T>(

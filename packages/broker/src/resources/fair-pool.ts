@@ -1,5 +1,5 @@
-// Tracks which clients hold the entries of a shared, bounded pool, and picks the entry to evict when it is
-// full.
+// Tracks which clients hold the entries of a shared, bounded pool, and picks the entry to evict when the pool
+// is full.
 //
 // A holder is a path such as [principal, host, connection]. Usage is compared level by level, so opening more
 // connections or using more hosts does not increase a principal's share. The caller owns the entries and the
@@ -24,13 +24,13 @@ export const toHolderPath = ({ principal, clientHost, connection }: PoolClient):
   connection,
 ];
 
-/** A holder dominates a cache when it has more than this fraction of it. */
+/** A top-level holder dominates a cache when it holds more than this fraction of the total weight. */
 const DOMINANT_SHARE = 1 / 16;
 
 class Holder<Item> {
   weight = 0;
   readonly children = new Map<unknown, Holder<Item>>();
-  /** Only in leaves. Least recently used first. */
+  /** The items of this holder, least recently used first. Empty unless the holder is a leaf. */
   readonly items = new Set<Item>();
 
   get largestChild(): Holder<Item> | undefined {
@@ -39,7 +39,10 @@ class Holder<Item> {
     return largest;
   }
 
-  /** The least recently used item of the largest leaf. */
+  /**
+   * The item to evict: the least recently used item of the leaf that is reached by following the largest
+   * child at each level.
+   */
   get victim(): Item | undefined {
     return this.largestChild?.victim ?? this.items.values().next().value;
   }
@@ -53,7 +56,7 @@ interface Entry<Item> {
 
 export class FairPool<Item> {
   readonly #root = new Holder<Item>();
-  /** Least recently used first. */
+  /** All entries, least recently used first. */
   readonly #entries = new Map<Item, Entry<Item>>();
 
   /** Total weight of all entries. */
@@ -61,7 +64,7 @@ export class FairPool<Item> {
     return this.#root.weight;
   }
 
-  /** Adds the item, or updates its holder and weight. It becomes the most recently used one. */
+  /** Adds the item, or updates its holder and weight. The item becomes the most recently used one. */
   set(item: Item, path: HolderPath, weight = 1): void {
     this.delete(item);
     let node = this.#root;
@@ -102,11 +105,11 @@ export class FairPool<Item> {
   }
 
   /**
-   * For pools that can reject a request: the item to evict for `path`, or undefined if that holder already
-   * has its fair share.
+   * Returns the item to evict in favour of the holder at `path`, or undefined if that holder already has its
+   * fair share. Use this for pools that can reject a request.
    *
-   * @param exceeds compares two weights. The default leaves a margin, so two holders never evict each other
-   *   in turn.
+   * @param exceeds returns true if another holder's weight is large enough, compared with the requester's, to
+   *   justify an eviction. The default leaves a margin, so that two holders never evict each other in turn.
    */
   victimFor(path: HolderPath, exceeds = (other: number, own: number) => other > own + 1): Item | undefined {
     let node: Holder<Item> | undefined = this.#root;
@@ -120,8 +123,8 @@ export class FairPool<Item> {
   }
 
   /**
-   * For caches that must admit every new entry: the least recently used item of the dominant holder, or of
-   * the whole pool if no holder dominates. Undefined if the pool is empty.
+   * The least recently used item of the dominant holder, or of the whole pool if no holder dominates.
+   * Undefined if the pool is empty. Use this for caches that must admit every new entry.
    */
   get cacheVictim(): Item | undefined {
     const largest = this.#root.largestChild;

@@ -7,7 +7,7 @@
 import { Fifo } from '@moldau/primitives';
 
 export class FairQueue<Item> {
-  /** In round-robin order: the first owner is served next. */
+  /** One queue per owner, in round-robin order. The first owner is served next. */
   readonly #queues = new Map<object | string, Fifo<Item>>();
   #size = 0;
 

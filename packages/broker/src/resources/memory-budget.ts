@@ -1,6 +1,6 @@
 // Divides the memory that clients may cause the process to hold (`moldau.memory.max.bytes`) into categories.
-// Each category is enforced separately, by delaying or evicting its largest user, so one category cannot
-// starve another.
+// Each category has its own limit, so one category cannot starve another. A limit is enforced by delaying or
+// evicting the category's largest user.
 //
 //   requests   3/8   requests being received, queued or processed   network/connection-memory-pools.ts
 //   responses  2/8   responses that clients have not read           network/unsent-responses.ts
@@ -17,11 +17,11 @@ import { getHeapStatistics } from 'node:v8';
 
 const MB = 1024 * 1024;
 
-/** Code, threads and the young generation of the heap. */
+/** Fixed process overhead: code, threads and the young generation of the heap. */
 const PROCESS_BYTES = 130 * MB;
 /** Fixed storage overhead: log tails, the read cache, data awaiting a checkpoint, and the buffer pool. */
 const LOG_BYTES = 110 * MB;
-/** Uncollected garbage per live byte. */
+/** The allowance for garbage that has not been collected yet, as a fraction of the live bytes. */
 const GARBAGE_RATIO = 0.5;
 
 const MIN_BYTES = 64 * MB;
@@ -86,9 +86,9 @@ export function maxResidentBytes(config: MemoryConfig): number {
 }
 
 /**
- * Returns the limits on persistent coordinator state, across all brokers and partitions of the process. They
- * depend on the heap size, because all of that state is loaded at startup. Groups and their committed offsets
- * get 1/8 of the heap, and transactional IDs 1/16.
+ * Returns the limits on persistent coordinator state, across all brokers and partitions of the process. The
+ * limits depend on the heap size, because all of that state is loaded at startup. Groups and their committed
+ * offsets get 1/8 of the heap, and transactional IDs get 1/16.
  */
 export function coordinatorStateLimits(heapBytes: number = getHeapStatistics().heap_size_limit): {
   readonly offsets: number;
@@ -101,8 +101,8 @@ export function coordinatorStateLimits(heapBytes: number = getHeapStatistics().h
 const PARTITION_BYTES = 4096;
 
 /**
- * Returns how many partitions fit in a quarter of the heap. With more, the process could run out of memory,
- * and would do so again on every restart.
+ * Returns how many partitions fit in a quarter of the heap. With more partitions, the process could run out
+ * of memory, and would do so again on every restart.
  */
 export function maxPartitionsForHeap(heapBytes: number = getHeapStatistics().heap_size_limit): number {
   return Math.floor(heapBytes / 4 / PARTITION_BYTES);

@@ -1,11 +1,12 @@
 // Accounts for one category of memory that clients cause the process to hold (memory-budget.ts lists the
 // categories).
 //
-// Reservations succeed immediately while the pool has capacity. When it is full, they wait in FIFO order.
-// While any are waiting, a check every 250 ms evicts clients that have not sent or read for a second,
-// starting with the one that has held the most memory for the longest time.
+// Reservations succeed immediately while the pool has capacity. When the pool is full, reservations wait in
+// FIFO order. While any reservation is waiting, a check runs every 250 ms and evicts clients that have
+// neither sent nor read data for a second. The client with the largest product of reserved bytes and stall
+// time is evicted first.
 //
-// A slow client is never evicted while the pool has capacity, or while it is waiting for the broker.
+// A slow client is never evicted while the pool has capacity, or while the client is waiting for the broker.
 //
 // Invariants:
 // - Reserved bytes are released exactly once.
@@ -17,19 +18,20 @@ const STALL_CHECK_INTERVAL_MS = 250;
 /** A client that makes no progress for this long may be evicted. */
 export const STALLED_MS = 1000;
 /**
- * The fraction of its reservation that a client must transfer to count as making progress. This defeats
- * slowloris clients. At this rate the transfer takes about a minute.
+ * The fraction of its reserved bytes that a client must transfer within `STALLED_MS` to count as making
+ * progress. This defeats slowloris clients. At the minimum rate, transferring all reserved bytes takes about
+ * a minute.
  */
 const MIN_PROGRESS_FRACTION = 1 / 64;
 
 /** The client on whose behalf memory is reserved. */
 export interface MemoryOwner {
   /**
-   * Returns the total bytes that the client has sent or read, or undefined while it is waiting for the
-   * broker.
+   * Returns the total bytes that the client has sent or read, or undefined while the client is waiting for
+   * the broker.
    */
   transferredBytes(): number | undefined;
-  /** Must release all of the client's memory immediately. */
+  /** Evicts the client. Must release all of the client's memory immediately. */
   evict(): void;
 }
 
@@ -43,8 +45,8 @@ export class MemoryPool {
   readonly #clock: Clock;
   #used = 0;
   /**
-   * The non-empty reservations. An array, because a Set would be rehashed every few requests as entries come
-   * and go.
+   * The non-empty reservations. This is an array, because a Set would be rehashed every few requests as
+   * entries come and go.
    */
   readonly #reservations: MemoryReservation[] = [];
   readonly #pending = new Map<MemoryReservation, PendingReservation>();
@@ -146,7 +148,7 @@ export class MemoryPool {
 export class MemoryReservation {
   readonly pool: MemoryPool;
   readonly owner: MemoryOwner;
-  /** Modified only by the pool. */
+  /** The number of reserved bytes. Modified only by the pool. */
   bytes = 0;
   /** Position in the pool's array while the reservation is non-empty. Modified only by the pool. */
   index = 0;
@@ -174,8 +176,8 @@ export class MemoryReservation {
   }
 
   /**
-   * Reserves more bytes and returns true if the pool has capacity. Otherwise returns false and calls
-   * `onGranted` once they are reserved. Only one call may be pending at a time.
+   * Reserves more bytes and returns true if the pool has capacity. Otherwise returns false, and calls
+   * `onGranted` once the bytes have been reserved. Only one call may be pending at a time.
    */
   reserve(bytes: number, onGranted: () => void): boolean {
     return this.pool.reserve(this, { bytes, onGranted });

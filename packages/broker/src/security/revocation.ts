@@ -4,8 +4,8 @@
 // delegation tokens. Kafka checks them at authentication only. We check them for the life of the connection.
 //
 // Invariants:
-// - The result depends only on the current image, so a broker that skips intermediate images still sees a
-//   revocation. Deleting and recreating a user revokes the old user's connections.
+// - The result depends only on the current metadata image, so a broker that skips intermediate images still
+//   sees a revocation. Deleting and recreating a user revokes the old user's connections.
 // - A password change does not revoke established connections, so passwords can be rotated without an outage.
 import { type DelegationToken, type ScramCredential, scramKey } from '../metadata/image/credentials.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
@@ -16,8 +16,8 @@ export type StoredCredential = ScramCredential | DelegationToken;
 const isToken = (credential: StoredCredential): credential is DelegationToken => 'owner' in credential;
 
 /**
- * When a connection that authenticated with `credential` must be closed, in ms since the Unix epoch.
- * Returns -Infinity if the credential was deleted, and Infinity if it does not expire.
+ * Returns the time at which a connection that authenticated with `credential` must be closed, in ms since the
+ * Unix epoch. Returns -Infinity if the credential was deleted, and Infinity if it does not expire.
  */
 export function validUntilMs(image: MetadataImage, credential: StoredCredential): number {
   if (isToken(credential)) return image.delegationTokens.get(credential.id)?.expiresMs ?? -Infinity;

@@ -1,8 +1,9 @@
 // Stored SCRAM credentials (KIP-554): altering them, describing them and deriving them from passwords. Error
 // codes and messages follow Kafka.
 //
-// Invariants: deleting a user's last credential removes the user's delegation tokens in the same commit. A
-// password can be changed even when the credential pool is full.
+// Invariants:
+// - Deleting a user's last credential removes the user's delegation tokens in the same commit.
+// - A password can be changed even when the cluster has reached `MAX_CREDENTIALS`.
 import { createHash, createHmac, pbkdf2, pbkdf2Sync } from 'node:crypto';
 import { promisify } from 'node:util';
 import { ErrorCode } from '@moldau/protocol';
@@ -28,12 +29,15 @@ export interface AlteredCredential extends Outcome {
 }
 
 /**
- * Kafka's limits. Fewer iterations are too weak, and more would make authentication too expensive for the
- * broker.
+ * Kafka's limits on the iteration count. Fewer iterations are too weak, and more would make authentication
+ * too expensive for the broker.
  */
 const MIN_ITERATIONS = 4096;
 const MAX_ITERATIONS = 16_384;
-/** Per cluster. Every credential is held in memory and in metadata snapshots. */
+/**
+ * The maximum number of credentials per cluster. Every credential is held in memory and in metadata
+ * snapshots.
+ */
 export const MAX_CREDENTIALS = 100_000;
 /** Without these limits a single credential could fill the metadata. Kafka's clients send a 26-byte salt. */
 const MAX_NAME_LENGTH = 1024;
@@ -48,9 +52,11 @@ const HASHES: Readonly<Record<number, 'sha256' | 'sha512'>> = {
 export const MAX_ALTERATIONS = 10_000;
 
 /**
- * For `MetadataStore.propose`. Returns one result per user.
+ * Computes the metadata changes for AlterUserScramCredentials, to be passed to `MetadataStore.propose`. The
+ * response has one result per user.
  *
- * @param hashed converts an upsertion to a stored credential. Callers can precompute this for large requests.
+ * @param deriveCredential converts an upsertion to a stored credential. For large requests, callers can pass
+ *   a function that returns precomputed credentials.
  */
 export function alterCredentials(
   image: MetadataImage,
@@ -202,6 +208,7 @@ export function describeCredentials(
   });
 }
 
+/** The parameters for deriving a salted password. */
 export interface Salting {
   readonly mechanism: number;
   readonly iterations: number;

@@ -1,5 +1,5 @@
-// Writes the records that a share group has archived to its dead-letter topic (KIP-1191, Kafka 4.4). Headers
-// identify the source record and the reason.
+// Writes the records that a share group has archived to the group's dead-letter topic (KIP-1191, Kafka 4.4).
+// Each dead letter has context headers (`__dlq.errors.*`) that identify the source record and the reason.
 //
 //   rejected or delivery limit reached --> copy from the log (optional) --> produce --> store as archived
 //
@@ -41,8 +41,8 @@ export interface DeadLetterWriterOptions {
   readonly random: Random;
   readonly decompression: Decompressor;
   /**
-   * Returns the group's dead-letter topic, undefined if it has none, or a string that explains why the topic
-   * is unusable.
+   * Returns the group's dead-letter topic. Returns undefined if the group has none, or a string with the
+   * reason if the topic is unusable.
    */
   findTopic(groupId: string, sourceTopic: string): Promise<DeadLetterTopic | string | undefined>;
   produce(topic: string, partition: number, records: Uint8Array): Promise<ErrorCode>;
@@ -151,7 +151,7 @@ export class DeadLetterWriter {
       while (cursor.next()) {
         if (cursor.offset < from || cursor.offset > range.lastOffset) continue;
         if (batch.isFull) return cursor.offset;
-        // The added context headers must not push the dead letter over the limit on headers.
+        // Drop the original headers if adding the context headers could exceed MAX_RECORD_HEADERS.
         const headers = cursor.headerCount > MAX_RECORD_HEADERS - 16 ? [] : cursor.headers;
         batch.add(cursor.offset, { key: cursor.key, value: cursor.value, headers });
       }
@@ -223,8 +223,8 @@ class DeadLetterBatch {
   }
 
   /**
-   * Returns a fresh copy on every call, because the log writes offsets into it. Undefined if the batch is
-   * empty.
+   * Returns the encoded batch, or undefined if it has no records. Every call returns a fresh copy, because
+   * the log writes offsets into the bytes.
    */
   build(): Uint8Array | undefined {
     if (this.#builder.recordCount === 0) return undefined;

@@ -2,7 +2,7 @@
 import type { ErrorCode } from '@moldau/protocol';
 import type { StateBatch } from '../coordinator/share/state-batches.ts';
 
-/** The values used on the wire. */
+/** The acknowledgement types, with their values on the wire. */
 export const AcknowledgeType = { GAP: 0, ACCEPT: 1, RELEASE: 2, REJECT: 3, RENEW: 4 } as const;
 
 export interface AcknowledgedBatch {
@@ -24,11 +24,13 @@ export interface AcquiredRange extends OffsetRange {
 /** The offset range of a batch in the log. */
 export interface ReadBatch extends OffsetRange {
   /**
-   * False for a batch of an aborted transaction. As in Kafka, markers are delivered and acknowledged as gaps.
+   * False for a batch of an aborted transaction. True for transaction markers: as in Kafka, they are
+   * delivered, and the client acknowledges them as gaps.
    */
   readonly deliverable: boolean;
 }
 
+/** A member's request to acquire records from batches that were read from the log. */
 export interface Acquisition {
   readonly memberId: string;
   readonly lockedUntilMs: number;
@@ -37,7 +39,7 @@ export interface Acquisition {
    * If true, a batch is split to acquire at most `maxRecords`. Otherwise the last batch is acquired in full.
    */
   readonly strict: boolean;
-  /** Approximate size of the returned ranges, which clients can acknowledge as a unit. */
+  /** The approximate number of records in each returned range. A client can acknowledge a range as a unit. */
   readonly batchSize: number;
   /** The offset at which the log was read. */
   readonly fromOffset: number;
@@ -54,7 +56,7 @@ export interface DeliveryLimits {
 
 /** Records that were archived without being accepted. */
 export interface ArchivedRange extends AcquiredRange {
-  /** `exhausted` means that the delivery count limit was reached. */
+  /** `rejected`: a member rejected the records. `exhausted`: the delivery count limit was reached. */
   readonly reason: 'rejected' | 'exhausted';
 }
 

@@ -1,22 +1,22 @@
 // The delivery state of one share partition's records (KIP-932), as a state machine without clock or I/O.
 //
-//               acquire (delivery count + 1)
-//   available ------------------------------> acquired ------ accept, reject ------> done
-//       ^                                        |                                    ^
-//       +-------- release, lock expiry ----------+---- the same, at delivery limit ---+
+//   available ------ acquire (delivery count + 1) ------> acquired ------ accept, reject ------> done
+//   acquired ------- release or lock expiry, below the delivery limit -------------------------> available
+//   acquired ------- release or lock expiry, at the delivery limit ----------------------------> done
 //
 // An acknowledgement takes effect once it is persisted. Until then the record stays acquired with a pending
 // change, which is dropped if the write fails. Adjacent records in the same state form one span, so a million
-// in-flight records need only a few spans:
+// in-flight records need only a few spans. Records before `start` are done, and records at or after `end`
+// have never been acquired:
 //
 //      start                                        end
-//   .....|  acquired  | done | acquired |  available  |.....   before start: done; from end: never acquired
+//   .....|  acquired  | done | acquired |  available  |.....
 //
 // Invariants:
 // - Spans cover start to end without gaps or overlaps. Leading done spans are dropped and the start offset
 //   advances.
-// - A record leaves `acquired` only through its own member, lock expiry or deletion from the log. `done` is
-//   final.
+// - A record stops being `acquired` only if the member that holds it acknowledges it or leaves, if its lock
+//   expires, or if it is deleted from the log. `done` is final.
 // - There are at most 2n + 1 spans for n records in flight.
 import { ErrorCode } from '@moldau/protocol';
 import { type StateBatch, StoredDeliveryState } from '../coordinator/share/state-batches.ts';
@@ -38,9 +38,12 @@ import {
 interface Span extends OffsetRange {
   readonly state: 'available' | 'acquired' | 'done';
   readonly deliveryCount: number;
-  /** Size of the range in which these records were first delivered. Throttling is relative to it. */
+  /**
+   * The number of records in the range in which these records were first delivered. Redeliveries are limited
+   * to a fraction of this size (see `throttledSize`).
+   */
   readonly firstDeliverySize: number;
-  /** Meaningful only while the span is acquired. */
+  /** The member that holds the records. Meaningful only while the span is acquired. */
   readonly memberId: string;
   readonly lockedUntilMs: number;
   /** The pending state change, and the write that persists it. */
@@ -56,7 +59,7 @@ interface SpanChange {
 const IDLE = { memberId: '', lockedUntilMs: 0, change: undefined } as const;
 
 const available = (deliveryCount: number) => ({ ...IDLE, state: 'available', deliveryCount }) as const;
-/** Done spans drop their delivery count, so that adjacent ones always merge. */
+/** The fields of a done span. The delivery count is reset to 0, so that adjacent done spans always merge. */
 const DONE = { ...IDLE, state: 'done', deliveryCount: 0, firstDeliverySize: 0 } as const;
 
 const isAvailable = ({ state, change }: Span): boolean => state === 'available' && change === undefined;
@@ -232,7 +235,10 @@ export class InFlightRecords {
   readonly #spans = new SpanList();
   #start: number;
 
-  /** @param stored sorted by offset. Offsets between the batches become available with delivery count 0. */
+  /**
+   * @param stored the persisted state batches, sorted by offset. Offsets between the batches become available
+   *   with delivery count 0.
+   */
   constructor(startOffset: number, stored: readonly StateBatch[] = []) {
     this.#start = startOffset;
     for (const { firstOffset, lastOffset, deliveryState, deliveryCount } of stored) {
@@ -267,7 +273,8 @@ export class InFlightRecords {
   }
 
   /**
-   * The number of records from `startOffset` on that are done, or will be once pending changes are persisted.
+   * The number of records at or after `startOffset` that are done, or will be done once pending changes are
+   * persisted.
    */
   get doneCount(): number {
     return this.#spans.count(({ change, state }) => (change?.to ?? state) === 'done');
@@ -305,11 +312,14 @@ export class InFlightRecords {
     let { strict } = acquisition;
     let remaining = maxRecords;
     let readTo = fromOffset;
-    /** The delivery count of the records, if this delivery is throttled. */
+    /**
+     * Set if this delivery is throttled (see `throttledSize`). Holds the delivery count that all of its
+     * records must have.
+     */
     let throttledAt: number | undefined;
     for (const { firstOffset, lastOffset, deliverable } of batches) {
       if (remaining <= 0) break;
-      // Offsets that compaction has removed would otherwise block the start offset forever.
+      // Skip the offsets that compaction has removed. They would otherwise block the start offset forever.
       this.#skip(readTo, firstOffset - 1);
       readTo = lastOffset + 1;
       if (!deliverable) {
@@ -368,8 +378,8 @@ export class InFlightRecords {
   }
 
   /**
-   * Releases a departed member's records. The delivery is counted, because a record may have crashed the
-   * member.
+   * Releases the records of a member that has left. The delivery still counts towards the limit, because a
+   * record may have crashed the member.
    */
   release(memberId: string, writeId: number, limits: DeliveryLimits): StateChange {
     const changes = new StateChangeBuilder(writeId, limits);
@@ -382,7 +392,7 @@ export class InFlightRecords {
     return changes;
   }
 
-  /** Applies the write's pending changes if it succeeded, and drops them otherwise. */
+  /** Applies the pending changes of a write if the write succeeded, and drops them otherwise. */
   completeWrite(writeId: number, isStored: boolean): void {
     for (const span of this.#spans.all()) {
       const { change } = span;
@@ -463,7 +473,10 @@ export class InFlightRecords {
     }));
   }
 
-  /** Returns the last offset needed to cover `records` available or new records, starting at `offset`. */
+  /**
+   * Returns the offset up to which new records must be tracked, so that `recordCount` records are available
+   * at or after `offset`.
+   */
   #lastWithin(offset: number, records: number): number {
     const tracked = this.#spans.within(offset, Infinity).filter(isAvailable);
     return this.endOffset + records - 1 - tracked.reduce((sum, span) => sum + rangeLength(span), 0);
@@ -477,8 +490,8 @@ export class InFlightRecords {
   }
 
   /**
-   * Marks available records that cannot be delivered as done. Acquired ones are left for their member to
-   * acknowledge.
+   * Marks the available records in an undeliverable range as done. Acquired records are left for their member
+   * to acknowledge.
    */
   #skip(firstOffset: number, lastOffset: number): void {
     if (lastOffset < firstOffset) return;
@@ -498,9 +511,11 @@ export class InFlightRecords {
 }
 
 /**
- * How many records may be delivered together, or undefined if there is no limit. One poison record fails
- * every record delivered with it. From half the delivery limit on, each attempt therefore halves the size of
- * the first delivery, and the last attempt delivers single records. The numbers are Kafka's.
+ * Returns how many records may be redelivered together, or undefined if there is no limit.
+ *
+ * One poison record can fail every record that is delivered with it. Once the delivery count reaches half of
+ * the limit, each attempt therefore delivers half as many records as the previous one. The last attempt
+ * delivers records one at a time. These rules match Kafka's.
  */
 function throttledSize({ deliveryCount, firstDeliverySize }: Span, limit: number): number | undefined {
   const from = Math.max(2, Math.ceil(limit / 2));

@@ -11,7 +11,7 @@ export interface ShareGroupServices {
   /** The share partitions that this broker leads. */
   readonly partitions: SharePartitionManager;
   readonly sessions: ShareSessionCache;
-  /** The group coordinator's client for the share coordinators. */
+  /** The client through which the group coordinator calls the share coordinators. */
   readonly persister: Persister;
   getConfig(groupId: string): ShareGroupConfig;
 }

@@ -1,8 +1,8 @@
 // Manages the share partitions that this broker leads.
 //
 // A share partition is loaded from the share coordinator on first use. It is closed when its group's last
-// session on this broker ends. Its state is persisted, and an administrator may reset the group's offsets
-// while it is closed.
+// session on this broker ends. The next use loads the persisted state again, because an administrator may
+// have reset the group's offsets in the meantime.
 import { ErrorCode } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import type { ShareGroupConfig } from '../config/definitions/group-configs.ts';

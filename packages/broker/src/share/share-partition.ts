@@ -6,14 +6,14 @@
 //                                               ^                  |
 //                                               +-- completeWrite -+--> respond, wake fetches
 //
-// One write is in flight at a time. Changes made meanwhile go into the next write.
+// Only one write is in flight at a time. Changes made during a write go into the next write.
 //
 // Invariants:
 // - An acknowledgement succeeds only after it is persisted.
 // - After a leader change or an offset reset, nothing more is written. `closed` becomes true and the next
 //   request reloads the state.
-// - One waiting fetch is woken at a time, and it wakes the next when it is done. This avoids a thundering
-//   herd.
+// - Only one waiting fetch is woken at a time. When that fetch is done, it wakes the next one. This avoids a
+//   thundering herd.
 import { ErrorCode } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import { EarliestTimer } from '../coordinator/runtime/earliest-timer.ts';
@@ -98,7 +98,7 @@ export class SharePartition implements PartitionWaiter {
     return this.#closed || this.partition.closed;
   }
 
-  /** For tests and debugging. */
+  /** The delivery state of the records. Exposed for tests and debugging. */
   get state(): InFlightRecords {
     return this.#state;
   }
@@ -176,8 +176,8 @@ export class SharePartition implements PartitionWaiter {
   }
 
   /**
-   * Persists the initial start offset. Otherwise a restart would recompute it and skip the records produced
-   * meanwhile.
+   * Persists the initial start offset. Otherwise a restart would compute a new start offset and skip the
+   * records produced since the first one was chosen.
    */
   async storeStart(): Promise<ErrorCode> {
     return this.#store({ stored: [], archived: [] }, true);
@@ -239,14 +239,14 @@ export class SharePartition implements PartitionWaiter {
       const { stored, archived, done } = this.#pending;
       const writeId = this.#nextWriteId++;
       this.#pending = emptyWrite();
-      // Capture the state before awaiting. Records archived meanwhile belong to the next write, after their
-      // own dead letters.
+      // Capture the state before awaiting. Records that are archived during the await belong to the next
+      // write, because their dead letters must be written first.
       const state = {
         leaderEpoch: this.leaderEpoch,
         stateEpoch: this.#stateEpoch,
         startOffset: this.#state.startOffset,
-        // Only storeStart() writes no batches. For DescribeShareGroupOffsets, -1 means that nothing was
-        // consumed.
+        // Only storeStart() writes an empty list of batches. It stores -1, which DescribeShareGroupOffsets
+        // interprets as "nothing consumed yet".
         deliveryCompleteCount: stored.length === 0 ? -1 : this.#state.doneCount,
         stateBatches: stored,
       };

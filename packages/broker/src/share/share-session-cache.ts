@@ -6,8 +6,8 @@
 //
 // Invariants:
 // - A member has at most one session on this broker, and a session never outlives its connection.
-// - There are at most `maxSessions` sessions with `maxPartitions` partitions in total. At either limit, the
-//   client that holds the most loses a session (resources/fair-pool.ts).
+// - There are at most `maxSessions` sessions with `maxPartitions` partitions in total. At either limit, a
+//   session is evicted from the client with the highest usage (resources/fair-pool.ts).
 import { ErrorCode } from '@moldau/protocol';
 import { FairPool, toHolderPath, type HolderPath, type PoolClient } from '../resources/fair-pool.ts';
 
@@ -25,22 +25,25 @@ export interface SessionConnection extends PoolClient {
 }
 
 export interface ShareSessionLimits {
-  /** `group.share.max.share.sessions` */
+  /** The maximum number of sessions (`group.share.max.share.sessions`). */
   readonly maxSessions: number;
-  /** Total over all sessions. */
+  /** The maximum number of partitions, summed over all sessions. */
   readonly maxPartitions: number;
 }
 
 export class ShareSession {
   readonly groupId: string;
   readonly memberId: string;
-  /** Keyed by topic ID and partition, in the order of the next fetch. */
+  /**
+   * The session's partitions, keyed by topic ID and partition index, in the order in which the next fetch
+   * reads them.
+   */
   readonly partitions = new Map<string, SessionPartition>();
   /** The epoch expected in the next request. */
   epoch = 1;
-  /** True once the member has closed the session or disconnected. */
+  /** True once the session has been closed, replaced or evicted, or its connection has closed. */
   ended = false;
-  /** Set when the session ends. Resolves once its records are released. */
+  /** Set when the session ends. Resolves once the member's records have been released. */
   released: Promise<void> | undefined;
   /** The client that the session is charged to. */
   holder: HolderPath = [];
@@ -66,14 +69,14 @@ const partitionKey = ({ topicId, partition }: SessionPartition): string => `${to
 
 export class ShareSessionCache {
   readonly #limits: ShareSessionLimits;
-  /** By group, then by member. */
+  /** The sessions by group ID, then by member ID. */
   readonly #sessions = new Map<string, Map<string, ShareSession>>();
   readonly #onEnd: (session: ShareSession) => void;
   readonly #slots = new FairPool<ShareSession>();
-  /** Weighted by the number of partitions. */
+  /** Tracks each client's use of `maxPartitions`. A session's weight is its number of partitions. */
   readonly #partitions = new FairPool<ShareSession>();
 
-  /** @param onEnd called when a member closes its session or disconnects */
+  /** @param onEnd called when a member closes its session or disconnects, or when a session is evicted */
   constructor(limits: ShareSessionLimits, onEnd: (session: ShareSession) => void) {
     this.#limits = limits;
     this.#onEnd = onEnd;
@@ -135,7 +138,10 @@ export class ShareSessionCache {
     this.#onEnd(session);
   }
 
-  /** Evicting removes a whole session to gain one partition, so the victim must be much larger. */
+  /**
+   * Evicts another session so that `session` can add a partition. A whole session is lost to gain one
+   * partition, so the victim must hold more than twice as many partitions.
+   */
   #evictFor(session: ShareSession): boolean {
     const exceeds = (other: number, current: number): boolean => other > 2 * (current + 1);
     return this.#evict(this.#partitions.victimFor([...session.holder, session], exceeds));

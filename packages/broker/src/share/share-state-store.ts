@@ -1,8 +1,8 @@
-// The client that reads and writes share partition state at the share coordinator, on whichever broker that
-// runs.
+// The client that reads and writes share partition state. It sends each request to the broker that currently
+// runs the partition's share coordinator.
 //
-// Invariant: a write with an unknown outcome is retried. This is safe because writes carry absolute state and
-// are idempotent.
+// Invariant: a write with an unknown outcome is retried. This is safe because writes carry absolute state,
+// not increments, and are therefore idempotent.
 import { backoff, sleep } from '@moldau/primitives';
 import {
   deleteShareGroupStateRequest,
@@ -46,12 +46,14 @@ export interface StateToStore {
 export interface StateRead {
   readonly errorCode: ErrorCode;
   readonly stateEpoch: number;
-  /** -1 if not yet determined. */
+  /** The share partition's start offset, or -1 if it has not been determined yet. */
   readonly startOffset: number;
   readonly stateBatches: readonly StateBatch[];
 }
 
-/** The methods never reject. A timeout is returned as an error code. */
+/**
+ * Reads and writes share partition state. The methods never reject. A timeout is returned as an error code.
+ */
 export interface ShareStateStore {
   read(id: SharePartitionId, leaderEpoch: number): Promise<StateRead>;
   write(id: SharePartitionId, state: StateToStore): Promise<ErrorCode>;
@@ -65,7 +67,7 @@ export interface RemoteShareStateStoreOptions {
   readonly peers: Pick<Peers, 'send'>;
 }
 
-/** The shape that all five APIs share: per-partition requests and results. */
+/** The shape common to the five share group state APIs: a request and a result for each partition. */
 type StateApi<Fields, Result> = PeerApi<
   { groupId: string; topics: { topicId: Uint8Array; partitions: ({ partition: number } & Fields)[] }[] },
   { results: { topicId: Uint8Array; partitions: ({ errorCode: number } & Result)[] }[] }

@@ -13,8 +13,6 @@ export interface AbortedTransaction {
   readonly lastStableOffset: number;
 }
 
-// Finds the aborted transactions that overlap an offset range.
-
 /**
  * Collects the aborted transactions that have records in the range. Entries must be visited in marker order.
  */
@@ -30,7 +28,10 @@ export class AbortedTransactionSearch {
     this.#upToOffset = upToOffset;
   }
 
-  /** Returns false if the search is complete after this entry. */
+  /**
+   * Adds the entry to `found` if it overlaps the range. Returns false if the search is complete after this
+   * entry.
+   */
   visit(entry: AbortedTransaction): boolean {
     if (entry.firstOffset < this.#upToOffset) this.found.push(entry);
     this.complete = entry.lastStableOffset >= this.#upToOffset;

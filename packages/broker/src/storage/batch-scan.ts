@@ -6,7 +6,8 @@
 //
 // Invariants:
 // - Any file content is handled without throwing.
-// - Memory use is limited to one block, or to the largest batch that the file actually contains.
+// - Memory use is limited to one read block (`BLOCK_BYTES`), or to the largest batch that the file actually
+//   contains.
 import { crc32 } from 'node:zlib';
 import {
   batchBaseOffset,
@@ -22,7 +23,10 @@ const BLOCK_BYTES = 1024 * 1024;
 /** No broker accepts a batch this large, so a larger length field indicates corruption. */
 const MAX_BATCH_BYTES = 512 * 1024 * 1024;
 
-/** Receives one valid batch. `bytes` is reused after the call. Return false to stop after this batch. */
+/**
+ * Receives one valid batch, which starts at index `at` of `bytes` and at `position` in the file. `bytes` is
+ * reused after the call. Return false to stop after this batch.
+ */
 export type BatchVisitor = (
   bytes: Uint8Array,
   at: number,
@@ -113,15 +117,13 @@ const FAILURE_DESCRIPTIONS: Partial<Record<BatchFailure, string>> = {
   'unknown-magic': 'unknown batch format',
 };
 
-// Resynchronizes a scan after a corrupt region.
-
 /** How far to search for the next valid batch. */
 const RESYNC_BYTES = 64 * 1024 * 1024;
 const RESYNC_BLOCK_BYTES = 1024 * 1024;
 
 /**
- * Returns the position of the first valid batch at or after `from`, or undefined if there is none within
- * `RESYNC_BYTES`.
+ * Finds where a scan can resume after a corrupt region. Returns the position of the first valid batch at or
+ * after `from`, or undefined if there is none within `RESYNC_BYTES`.
  */
 export async function findNextValidBatch(
   file: DiskFile,

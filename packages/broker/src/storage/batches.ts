@@ -60,13 +60,13 @@ export function recordsMaxTimestamp(bytes: Uint8Array, at: number): number {
   return batchRecordCount(bytes, at) === 0 ? -1 : batchMaxTimestamp(bytes, at);
 }
 
-// Empty batches fill offset ranges that were lost or compacted away, so that the log has no gaps. Consumers
-// skip them.
+// Filler batches are empty batches that cover offset ranges which were lost or compacted away, so that the
+// log has no gaps. Consumers skip them.
 
 /** The largest number of offsets that one batch can span. */
 const MAX_OFFSETS = 0x7fffffff;
 
-/** Yields empty batches that cover the offsets [from, to). */
+/** Yields filler batches that cover the offsets [from, to). */
 export function* emptyBatches(from: number, to: number, leaderEpoch: number): Generator<AppendedBatch> {
   for (let baseOffset = from; baseOffset < to; baseOffset += MAX_OFFSETS) {
     const lastOffsetDelta = Math.min(to - baseOffset, MAX_OFFSETS) - 1;
@@ -90,14 +90,14 @@ export function* emptyBatches(from: number, to: number, leaderEpoch: number): Ge
 }
 
 /**
- * Returns true for a filler batch. Returns false for the empty batches that compaction keeps to preserve
- * producer state.
+ * Returns true for a filler batch, which has no records and no producer ID. Returns false for the empty
+ * batches that compaction keeps to preserve producer state.
  */
 export function isEmptyBatch(bytes: Uint8Array, at: number): boolean {
   return batchRecordCount(bytes, at) === 0 && batchProducerId(bytes, at) === NO_PRODUCER_ID;
 }
 
-// Reads transaction markers from control batches.
+// A transaction marker, as stored in a control batch.
 
 export interface LoggedMarker {
   readonly producerId: number;

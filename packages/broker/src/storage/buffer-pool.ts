@@ -2,14 +2,16 @@
 //
 //   size classes: 4 KB, 5, 6, 7, 8, 10, 12, 14, 16, 20 ... 2 MB
 //
-// There are four classes per doubling, so at most a fifth of a buffer is unused. When idle buffers exceed the
-// limit, the pool drops buffers of the least recently used class. This lets it adapt to a changed workload.
+// There are four size classes per doubling, so at most a fifth of a buffer is unused. When the idle buffers
+// exceed `maxIdleBytes`, the pool drops buffers of the least recently used class. This lets the pool adapt to
+// a changed workload.
 import assert from 'node:assert';
 
-// A reference-counted buffer that holds record batches and returns to its pool after the last release.
+// A PooledBuffer is a reference-counted buffer that holds record batches. It returns to its pool after the
+// last release.
 //
-// Allocating a buffer per request is the largest cost on a busy broker. The kernel zeroes every new page, and
-// the garbage collector frees the memory late.
+// Without pooling, allocating a buffer per request would be the largest cost on a busy broker. The kernel
+// zeroes every new page, and the garbage collector frees the memory late.
 //
 //   request received -> +1 (request)      response sent     -> -1
 //   batch appended   -> +1 (log tail)     evicted from tail -> -1      at 0: back to the pool
@@ -27,7 +29,7 @@ export interface PooledBuffer {
   release(): void;
 }
 
-/** Node's own Buffer pool serves smaller allocations. */
+/** Smaller allocations are left to Node's own Buffer pool. */
 export const MIN_POOLED_BYTES = 4 * 1024;
 export const MAX_POOLED_BYTES = 2 * 1024 * 1024;
 const CLASSES_PER_DOUBLING = 4;
@@ -68,7 +70,7 @@ export class BufferPool {
     return new PoolAllocation(this, idle ?? Buffer.allocUnsafeSlow(classSize), size);
   }
 
-  /** Called only by `PoolAllocation`. */
+  /** Puts a released buffer back into the pool. Called only by `PoolAllocation`. */
   recycle(bytes: Buffer): void {
     this.#classes.get(bytes.length)!.idle.push(bytes);
     this.#idleBytes += bytes.length;

@@ -1,5 +1,6 @@
-// The read cache of both storage engines. A chunk is a run of verified batches in one buffer. `ChunkCache`
-// stores chunks, `sliceChunk` returns parts of them to readers, and `ReadAhead` prefetches the next ones.
+// The read cache of both storage engines. A chunk is a sequence of consecutive, verified batches in one
+// buffer. `ChunkCache` stores chunks, `sliceChunk` returns parts of a chunk to readers, and `ReadAhead`
+// prefetches the next chunks.
 //
 // Invariants: an engine verifies a chunk before it inserts the chunk into the cache.
 import { batchLastOffset } from '@moldau/protocol/records';
@@ -21,8 +22,8 @@ export interface BatchChunk {
 export const EMPTY_SLICE: LogSlice = { buffers: [], byteLength: 0 };
 
 /**
- * Returns the batches of the chunk from `offset` on, within the limits, and retains their buffer for the
- * reader. `complete` is true if the slice reaches the end of the chunk.
+ * Returns the chunk's batches that fit the limits, starting with the batch that contains `offset`. Retains
+ * their buffer for the reader. `complete` is true if the slice reaches the end of the chunk.
  */
 export function sliceChunk(
   chunk: BatchChunk,
@@ -60,18 +61,19 @@ export function sliceChunk(
 const NO_CHUNKS: readonly never[] = [];
 
 /**
- * An LRU cache of chunks, grouped by source (a log or a segment). The chunks total at most `maxBytes`, apart
- * from the one inserted last. The cache holds one buffer reference for each chunk.
+ * An LRU cache of chunks, grouped by source (a log or a segment). The total size is at most `maxBytes`,
+ * except that the most recently inserted chunk is kept even if it alone exceeds the limit. The cache holds
+ * one buffer reference for each chunk.
  */
 export class ChunkCache<Source, Chunk extends BatchChunk> {
   readonly #maxBytes: number;
   readonly #minChunkBytes: number;
-  /** Least recently used first. */
+  /** Maps each cached chunk to its source, least recently used first. */
   readonly #sources = new Map<Chunk, Source>();
   readonly #bySource = new Map<Source, Chunk[]>();
   #bytes = 0;
 
-  /** @param minChunkBytes the minimum size charged for a chunk */
+  /** @param minChunkBytes smaller chunks count as this size towards `maxBytes` */
   constructor(maxBytes: number, minChunkBytes = 0) {
     this.#maxBytes = maxBytes;
     this.#minChunkBytes = minChunkBytes;
@@ -127,22 +129,26 @@ export class ChunkCache<Source, Chunk extends BatchChunk> {
   }
 }
 
-// Read-ahead: prefetches at most one chunk per log or segment.
+// ReadAhead prefetches at most one chunk per log or segment.
 //
-// With many partitions, the next chunks of all of them may not fit in memory. Consumers read partitions
-// round-robin, so the oldest prefetched chunk is the next one needed. Always evicting it would cause every
-// chunk to be read twice. It is therefore evicted only occasionally, in case its consumer has stopped.
+// With many partitions, there may not be enough memory to prefetch a chunk for each. Consumers read
+// partitions round-robin, so the oldest prefetched chunk is the next one needed. Always evicting the oldest
+// chunk would cause every chunk to be read twice. The oldest chunk is therefore evicted only occasionally, in
+// case its consumer has stopped.
 //
 // Invariants:
 // - Prefetched chunks use at most half the size of the read cache.
 // - The buffer of a dropped chunk is released.
 
-/** When full, only every Nth prefetch evicts a chunk. This limits wasted reads to one in N. */
+/**
+ * When all prefetch slots are in use, only every Nth prefetch evicts a chunk, and the others are skipped.
+ * This limits wasted reads to one in N.
+ */
 const EVICT_OLDEST_EVERY = 32;
 
 export class ReadAhead<Source, Chunk extends BatchChunk> {
   readonly #max: number;
-  /** Oldest first. */
+  /** The prefetched chunk of each source, oldest first. */
   readonly #chunks = new Map<Source, { readonly at: number; readonly chunk: Promise<Chunk | undefined> }>();
   #skipped = 0;
 

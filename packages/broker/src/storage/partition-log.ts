@@ -31,8 +31,8 @@ export interface PartitionId {
 /** A record batch that is ready to be stored unchanged. */
 export interface AppendedBatch {
   /**
-   * The entire batch, including the header. The log does not copy it. It must not change while the log
-   * retains `memory`, and must never change if `memory` is undefined.
+   * The entire batch, including the header. The log does not copy these bytes. They must not change while the
+   * log retains `memory`, and must never change if `memory` is undefined.
    */
   readonly bytes: Uint8Array;
   /** The pooled buffer that backs `bytes`, if any. The log retains it while the batch is in memory. */
@@ -49,8 +49,8 @@ export interface LogSlice {
   readonly buffers: readonly Uint8Array[];
   readonly byteLength: number;
   /**
-   * References retained for the reader, which should release each after using the buffers. A missed release
-   * is harmless.
+   * The pooled buffers that back `buffers`, retained on behalf of the reader. The reader should release each
+   * one after use. A missed release is harmless.
    */
   readonly memory?: readonly PooledBuffer[] | undefined;
 }
@@ -80,9 +80,9 @@ export interface LogConfig {
   readonly segmentJitterMs: number;
   readonly segmentIndexBytes: number;
   readonly indexIntervalBytes: number;
-  /** -1 means unlimited. */
+  /** `retention.ms`, or -1 for unlimited. */
   readonly retentionMs: number;
-  /** -1 means unlimited. */
+  /** `retention.bytes`, or -1 for unlimited. */
   readonly retentionBytes: number;
   readonly fileDeleteDelayMs: number;
   /** True if `cleanup.policy` includes `delete`. */
@@ -115,7 +115,7 @@ export interface CompactionResult {
   readonly cleanedTo: number;
   readonly bytesBefore: number;
   readonly bytesAfter: number;
-  /** The number of times the key map was built. */
+  /** The number of compaction passes. Each pass builds a new map from keys to their latest offsets. */
   readonly passes: number;
 }
 
@@ -132,7 +132,7 @@ export interface LogObserver {
   startMoved(startOffset: number): void;
   /** Returns the last stable offset. Records at or above it are not compacted. */
   stableEndOffset(): number;
-  /** Returns undefined if the producer is not active. */
+  /** Returns the position of the producer's last batch, or undefined if the producer is not active. */
   lastRecordForProducer(producerId: number): ProducerLastRecord | undefined;
   /**
    * Returns the producer state to store in `<offset>.snapshot`. Called before a new segment starts at
@@ -211,8 +211,9 @@ export interface PartitionLog {
   /** The epoch of the last batch, or undefined for an empty log. */
   readonly latestEpoch: number | undefined;
   /**
-   * Records an aborted transaction whose marker was just appended or replayed. The entry is durable by the
-   * time the marker's segment is. Until then, recovery rebuilds it by replay.
+   * Records an aborted transaction whose marker was just appended or replayed. The entry becomes durable no
+   * later than the segment that holds the marker. Until then, recovery rebuilds the entry by replaying the
+   * marker.
    */
   recordAborted(transaction: AbortedTransaction): void;
   /**
@@ -245,7 +246,10 @@ export interface PartitionLog {
 
 /** All logs of one process. They share the group commit and the memory budget. */
 export interface LogStore {
-  /** True on a copy of a cluster's database (`--read-only`). Produce requests are rejected. */
+  /**
+   * True if the broker runs on a copy of a cluster's database (`--read-only`). Produce requests are then
+   * rejected.
+   */
   readonly readOnly?: boolean;
   /**
    * Opens and recovers a log. Calls `observer.restore` and `observer.replay` before it resolves. Creates no
@@ -288,7 +292,7 @@ export interface SharedLogStore extends LogStore {
 }
 
 export interface StorageProblem {
-  /** Names the database, the bucket or an object, without credentials. */
+  /** The database, bucket or object that has the problem. Contains no credentials. */
   readonly location: string;
   readonly message: string;
 }
@@ -299,7 +303,7 @@ export interface StorageProblem {
  */
 export interface FollowedLogs<Log extends PartitionLog = PartitionLog> {
   /**
-   * Resolves to undefined if the partition does not exist.
+   * Opens a read-only view of a log. Resolves to undefined if the partition does not exist.
    * @throws LogError `IO` or `CORRUPT`
    */
   open(id: PartitionId, observer: LogObserver): Promise<Log | undefined>;
@@ -343,12 +347,13 @@ export class LogError extends Error {
   }
 }
 
-// Distinguishes transient storage errors from permanent ones. Callers should retry during a database or
-// object storage outage.
-
 /** The retriable codes of DatabaseError and ObjectStoreError. */
 const TRANSIENT_CODES: ReadonlySet<unknown> = new Set(['UNAVAILABLE', 'UNKNOWN', 'CONFLICT']);
 
+/**
+ * Returns true if the error is caused by a database or object storage outage, so that the caller should
+ * retry.
+ */
 export function isOutage(error: unknown): boolean {
   if (!(error instanceof LogError)) return false;
   return (

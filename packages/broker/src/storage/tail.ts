@@ -6,7 +6,8 @@
 //           also in a       in the WAL, not   being           waiting for
 //           segment         yet in a segment  committed       the next commit
 //
-// Batches have consecutive indexes. Each cursor is such an index.
+// Batches have consecutive indexes. Each cursor is such an index. Batches below `taken` have been picked up
+// by a group commit.
 //
 // Invariants:
 // - evicted <= written <= durable <= taken <= end
@@ -72,7 +73,7 @@ export class Tail {
     return { held, unwritten };
   }
 
-  /** Returns the index after the written batches that end below `offset`. */
+  /** Returns the index that follows the last batch that is written to a segment and ends below `offset`. */
   writtenBelow(offset: number): number {
     let index = this.evicted;
     while (index < this.written && this.at(index).lastOffset < offset) index += 1;
@@ -80,8 +81,8 @@ export class Tail {
   }
 
   /**
-   * Evicts the batches below `index` and returns their total size. They must be completely written to a
-   * segment.
+   * Evicts the batches below `index` and returns their total size. These batches must already be completely
+   * written to a segment.
    */
   evictTo(index: number): number {
     return this.#dropTo(index, true);
@@ -163,7 +164,9 @@ export interface TailLimits {
    * cached for consumers.
    */
   readonly tailMaxBytes: number;
-  /** Backpressure starts when the unwritten bytes exceed this value and stops at half of it. */
+  /**
+   * Backpressure starts when the unwritten bytes exceed this value and stops when they fall to half of it.
+   */
   readonly pressureBytes: number;
   /**
    * Appends are rejected when the unwritten bytes exceed this value. Protects against callers that ignore

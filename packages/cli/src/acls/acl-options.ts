@@ -50,7 +50,10 @@ export interface AclResource {
   readonly resourceName: string;
 }
 
-/** Returns undefined if no resource is specified. @throws CommandFailure if more than one is */
+/**
+ * Returns the resource that the options select, or undefined if there is none.
+ * @throws CommandFailure if more than one resource is specified
+ */
 export function parseAclResource(options: AclResourceOptions): AclResource | undefined {
   const named: AclResource[] = [];
   const add = (resourceType: AclResourceType, resourceName: string | undefined): void => {
@@ -75,7 +78,7 @@ export function parseOperations(options: AclOptions): readonly AclOperation[] {
   return (options.operation ?? []).map(parseOperation);
 }
 
-/** Creates a table whose rows read as ACL sentences. */
+/** Creates a table in which each row reads as a sentence, such as "alice may read topic orders". */
 export function createAclTable(acls: readonly Required<Acl>[], empty: string): TableView {
   return {
     columns: [{ head: 'principal', shrinkTo: 12 }, 'may', { head: 'resource', shrinkTo: 20 }, 'from'],

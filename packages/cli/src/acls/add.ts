@@ -70,7 +70,10 @@ function aclsFromOptions(options: AclOptions): readonly Required<Acl>[] {
   }));
 }
 
-/** In options, as in Kafka, `orders-*` is a literal name. Such an ACL would match nothing. */
+/**
+ * Rejects a resource name such as `orders-*`. Unlike a sentence, an option treats it as a literal name, as
+ * Kafka does. Such an ACL would match nothing.
+ */
 function rejectTrailingWildcard(name: string, { prefixed }: AclOptions): void {
   if (name === '*' || !name.endsWith('*')) return;
   const prefix = name.slice(0, -1);

@@ -1,4 +1,5 @@
-// `moldau acls remove`: deletes the ACLs described by a sentence, or all ACLs that match the options.
+// `moldau acls remove`: deletes the ACLs described by a sentence such as "alice may read topic orders", or
+// all ACLs that match the options.
 
 import type { Command } from 'commander';
 import type { AclFilter } from '@moldau/client/admin';

@@ -9,7 +9,7 @@
 //   carol may alter cluster
 //
 // Invariant: the output of `formatAclSentence` parses back to the same ACL. The exception is a literal name
-// that ends in *, which only options can express.
+// that ends in *, which would be parsed as a prefix.
 
 import { type Acl, ACL_OPERATIONS, type AclOperation, type AclResourceType } from '@moldau/client/admin';
 import { usageFailure } from '../command/command-failure.ts';
@@ -32,7 +32,10 @@ const SYNTAX_HINT =
   'Syntax: PRINCIPAL may [not] OPERATIONS TYPE NAME [from HOST], such as: alice may read,write ' +
   'topic orders-*';
 
-/** Parses a sentence into one ACL per operation. @throws CommandFailure */
+/**
+ * Parses a sentence into one ACL per operation.
+ * @throws CommandFailure
+ */
 export function parseAclSentence(words: readonly string[]): readonly Required<Acl>[] {
   const [principal, may, ...rest] = words.join(' ').split(/\s+/);
   if (principal === undefined || principal === '' || may?.toLowerCase() !== 'may')

@@ -11,8 +11,8 @@ import type { View } from '../output/output.ts';
 
 export const DEFAULT_TOPIC = 'moldau-bench';
 /**
- * Maximum total size of the distinct payloads, in bytes. They differ so that compression ratios are
- * realistic.
+ * Maximum total size of the distinct payloads, in bytes. The payloads differ from each other so that
+ * compression ratios are realistic.
  */
 const PAYLOAD_BYTES = 64 * 1024 * 1024;
 const MAX_PAYLOADS = 64;
@@ -65,13 +65,14 @@ export function createPayloads(size: number): readonly Uint8Array[] {
   });
 }
 
-// Benchmark metrics: records, bytes, this process's CPU and memory, and a constant-size latency histogram
-// with three significant digits.
-
 /** Kafka's perf-test tools define MB as 2^20 bytes. */
 const MB = 1024 * 1024;
 const MAX_LATENCY_US = 3_600_000_000;
 
+/**
+ * Benchmark metrics: records, bytes, this process's CPU and memory, and a constant-size latency histogram
+ * with three significant digits.
+ */
 export class BenchMetrics {
   readonly #latencies: RecordableHistogram = createHistogram({
     lowest: 1,

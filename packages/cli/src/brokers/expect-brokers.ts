@@ -1,10 +1,10 @@
-// Validates broker ids up front. The client would otherwise wait for an unknown broker, because it might be
-// starting.
+// Validates broker ids up front. The client would otherwise wait for an unknown broker, because that broker
+// might be starting.
 
 import { notFound } from '../command/command-failure.ts';
 import type { CommandContext } from '../command/client-command.ts';
 
-/** @throws CommandFailure if the cluster has no broker with one of the ids */
+/** @throws CommandFailure if any of the ids does not belong to a broker of the cluster */
 export async function expectBrokers(context: CommandContext, ids: readonly number[]): Promise<void> {
   const admin = await context.admin();
   const { brokers } = await admin.cluster.describe(context.call);

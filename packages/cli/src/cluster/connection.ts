@@ -19,7 +19,10 @@ export function clusterOption(): Option {
   );
 }
 
-/** Runs `work` and closes the connection. @throws CommandFailure if the database holds no cluster */
+/**
+ * Connects to the cluster's database, runs `work` and disconnects.
+ * @throws CommandFailure if the database holds no cluster
+ */
 export async function withClusterDatabase<Result>(
   url: string | undefined,
   work: (deps: ClusterDatabase) => Promise<Result>,

@@ -1,7 +1,6 @@
 // The common options and the execution context of all commands.
 //
-//   arguments ──commander──> options ──> CommandContext { kafka (connected when first used), output, signal,
-//   confirm } ──> run
+//   arguments ──commander──> options ──> CommandContext { kafka, output, signal, confirm } ──> run
 //
 // Invariants:
 // - The client is loaded and connected on first use only, and closed before the process exits.
@@ -36,7 +35,10 @@ export interface CommandContext {
   readonly terminal: Terminal;
   /** Aborted by Ctrl-C. */
   readonly signal: AbortSignal;
-  /** The resolved connection config. Reading it does not connect. @throws CommandFailure */
+  /**
+   * The resolved connection config. Reading it does not connect.
+   * @throws CommandFailure
+   */
   readonly connection: ConnectionConfig;
   /** Returns the client, loading and connecting it on first use. */
   kafka(): Promise<Kafka>;
@@ -51,7 +53,8 @@ export interface CommandContext {
   /** Prints to stderr that one of several items failed. `subject` names the item. */
   reportError(error: unknown, subject?: string): void;
   /**
-   * Asks the user to confirm an irreversible action. If `prompt` is a function, --yes skips the call.
+   * Asks the user to confirm an irreversible action. With --yes, nothing is asked, and `promptText` is not
+   * called if it is a function.
    * @throws CommandFailure if the user declines, or if there is no terminal and --yes is missing
    */
   confirm(promptText: string | (() => Promise<string>)): Promise<void>;
@@ -233,7 +236,7 @@ class RunningCommand implements CommandContext {
 
   reportError(error: unknown, subject?: string): void {
     const explanation = explainError(error);
-    // The subject is already the prefix, so remove it from the end of the message.
+    // The subject becomes the prefix of the message, so remove its repetition in parentheses.
     const message =
       subject === undefined
         ? explanation.message

@@ -6,7 +6,8 @@
 
 import { EXIT, type ExitCode } from './exit-code.ts';
 
-// Translates the client library's hints to CLI flags. For example, `tls: { ca }` becomes `--tls-ca`.
+// REPLACEMENTS translates the client library's hints to CLI flags. For example, `tls: { ca }` becomes
+// `--tls-ca`.
 //
 // Invariant: every backquoted option in the library's connection and authentication hints has an entry here.
 // cli-hints.test.ts checks this against the library's source.
@@ -143,7 +144,7 @@ function aclHint(resource: string): string {
   return `An administrator can allow it: moldau acls add USER may OPERATION ${resource}.`;
 }
 
-/** Error codes caused by invalid input. No request was sent. */
+/** Error codes for invalid input, which the client detects before it sends a request. */
 const USAGE_CODES = new Set(['INVALID_ARGUMENT']);
 
 export interface ErrorExplanation {
@@ -216,8 +217,8 @@ function withoutHint({ message, hint }: KafkaErrorShape): string {
 const SYSTEM_CODE = /\((?:E[A-Z]{3,}|[A-Z0-9]+(?:_[A-Z0-9]+)+)(?:\/[A-Z_]+)?\)/;
 
 /**
- * Appends the innermost cause, which names the address and the reason, unless the message already contains
- * it.
+ * Returns the error's message followed by its innermost cause, which names the address and the reason. The
+ * cause is omitted if the message already contains it.
  */
 function withCause(error: KafkaErrorShape): string {
   const message = withoutHint(error);

@@ -10,10 +10,14 @@
 import { connectionChannel, type ConnectionMessage } from '@moldau/client/diagnostics';
 import { explainError, isRetriable } from './command-failure.ts';
 
-/** Grace period for brokers that start at the same time as the command, in ms. */
+/**
+ * Failures within this time after the start are not reported, because the brokers may be starting too. In ms.
+ */
 export const GRACE_PERIOD_MS = 1000;
 
-/** Further brokers are probably unreachable for the same reason. */
+/**
+ * The maximum number of addresses to report. Further brokers are probably unreachable for the same reason.
+ */
 const MAX_NOTES = 3;
 
 /** @returns a function that stops watching */

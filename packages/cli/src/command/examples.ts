@@ -1,5 +1,5 @@
-// Usage examples for commands that do not add their own help text. commands.test.ts requires one for every
-// command.
+// Usage examples for commands that do not add their own help text. commands.test.ts requires an example for
+// every command.
 
 /** Keyed by command path, such as "topics list". */
 const EXAMPLES: Readonly<Record<string, readonly string[]>> = {

@@ -27,7 +27,10 @@ export const collectList = (value: string, previous: readonly string[] = []): st
     .filter((part) => part !== ''),
 ];
 
-/** Parses a list with ranges, such as `0,3,5-8`. @throws InvalidArgumentError */
+/**
+ * Parses a list with ranges, such as `0,3,5-8`.
+ * @throws InvalidArgumentError
+ */
 export function parseNumberList(text: string): number[] {
   const numbers: number[] = [];
   for (const part of text.split(',')) {
@@ -42,7 +45,10 @@ export function parseNumberList(text: string): number[] {
   return [...new Set(numbers)];
 }
 
-/** Collects the `name=value` pairs of a repeatable option. @throws InvalidArgumentError */
+/**
+ * Collects the `name=value` pairs of a repeatable option.
+ * @throws InvalidArgumentError
+ */
 export function collectPairs(
   text: string,
   previous: Readonly<Record<string, string>> = {},
@@ -59,7 +65,10 @@ export function tryParseAddress(text: string): Address | undefined {
   return match === null || port > 65_535 ? undefined : { host: match[1] ?? match[2]!, port };
 }
 
-/** Like tryParseAddress, for options. @throws InvalidArgumentError */
+/**
+ * Like tryParseAddress, but throws if the text is invalid.
+ * @throws InvalidArgumentError
+ */
 export function parseAddress(text: string): Address {
   const address = tryParseAddress(text);
   if (address === undefined)
@@ -90,7 +99,10 @@ export function tryParseDuration(text: string): number | undefined {
   return Number.isSafeInteger(Math.round(sum)) ? Math.round(sum) : undefined;
 }
 
-/** Like tryParseDuration, for options. @throws InvalidArgumentError */
+/**
+ * Like tryParseDuration, but throws if the text is invalid.
+ * @throws InvalidArgumentError
+ */
 export function parseDuration(text: string): number {
   const duration = tryParseDuration(text);
   if (duration === undefined) {
@@ -147,7 +159,10 @@ export function tryParseSize(text: string): number | undefined {
   return Number.isSafeInteger(size) ? size : undefined;
 }
 
-/** Like tryParseSize, for options. @throws InvalidArgumentError */
+/**
+ * Like tryParseSize, but throws if the text is invalid.
+ * @throws InvalidArgumentError
+ */
 export function parseSize(text: string): number {
   const size = tryParseSize(text);
   if (size === undefined)

@@ -7,7 +7,8 @@ const OWNER_ONLY_MODE = 0o600;
 export function writePrivateFile(path: string, text: string, mode: number = OWNER_ONLY_MODE): void {
   const tempPath = `${path}.${process.pid}.new`;
   writeFileSync(tempPath, text, { mode });
-  // The mode of writeFileSync applies only to a new file and is reduced by the umask.
+  // Set the mode explicitly. The `mode` option of writeFileSync applies only to a new file and is reduced by
+  // the umask.
   chmodSync(tempPath, mode);
   renameSync(tempPath, path);
 }

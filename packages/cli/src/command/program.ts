@@ -197,7 +197,9 @@ function commandPath(command: Command): string {
   return command.parent === null ? command.name() : `${commandPath(command.parent)} ${command.name()}`;
 }
 
-/** commander strips the escape codes if there is no terminal or NO_COLOR is set. */
+/**
+ * Makes a help heading bold. commander strips the escape codes if there is no terminal or NO_COLOR is set.
+ */
 function styleTitle(text: string): string {
   return `\u001b[1m${text}\u001b[22m`;
 }

@@ -32,7 +32,7 @@ const COMMAND_RULES: readonly RewriteRule[] = [
   [/^(-.*|)-C(?= |$)/, 'consume $1'],
   [/^(-.*|)-P(?= |$)/, 'produce $1'],
   [/^(-.*|)-G (\S+)/, 'consume $1-g $2'],
-  // Kafka's scripts: the subcommand is an option, too.
+  // Kafka's scripts: the subcommand is given as an option, such as --list.
   [/^topics?(.*) --alter(?=.* --partitions )/, 'topics add-partitions$1'],
   [/^(topic|group|acl)s?(.*) --(list|create|describe|delete|alter|add|remove)(?= |$)/, '$1s $3$2'],
   [/^topics describe$/, 'topics list'],

@@ -47,7 +47,7 @@ function createConfigTable(entries: readonly ConfigEntry[], empty: string): Tabl
   };
 }
 
-/** Formats a config with its documentation as a paragraph, which would not fit in a table column. */
+/** Formats a config as a paragraph, because its documentation would not fit in a table column. */
 function formatWithDocumentation(entry: ConfigEntry, terminal: Terminal): string {
   const head = `${terminal.style('bold', entry.name)} = ${escapeControlChars(formatValue(entry) ?? '')}  (${formatSource(entry)})`;
   const documentation = escapeControlChars(

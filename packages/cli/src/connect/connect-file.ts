@@ -6,10 +6,11 @@
 //       topics: clicks
 //       directory: ./archive
 //
-// It also reads one connector in any form that Kafka Connect's tools use: `{ "name": ..., "config": { ... }
-// }`, a bare config object, or a .properties file.
+// It also reads a single connector in any form that Kafka Connect's tools use: a JSON object with `name` and
+// `config`, a bare config object, or a .properties file.
 //
-// Invariant: a scalar keeps its text. YAML would otherwise turn the password `007` into `7`.
+// Invariant: YAML scalars are read as strings, exactly as written. YAML would otherwise turn the password
+// `007` into `7`.
 
 import { readFileSync } from 'node:fs';
 import { parse as parsePath } from 'node:path';
@@ -18,7 +19,10 @@ import { parseProperties } from '@moldau/primitives/config';
 import { parse } from 'yaml';
 import { usageFailure } from '../command/command-failure.ts';
 
-/** Returns the configs by connector name. The file name `-` means standard input. @throws CommandFailure */
+/**
+ * Returns the configs by connector name. The file name `-` means standard input.
+ * @throws CommandFailure
+ */
 export function readConnectFile(file: string): Readonly<Record<string, RawConfig>> {
   let text: string;
   try {
@@ -66,7 +70,7 @@ function parsePropertiesFile(text: string, file: string): unknown {
 
 function parseYamlFile(text: string, file: string): unknown {
   try {
-    // JSON permits repeated keys, and Kafka Connect's users repeat "_comment". The last value applies.
+    // JSON permits repeated keys, and Kafka Connect configs often repeat "_comment". The last value applies.
     return parse(text, {
       schema: 'failsafe',
       customTags: ['null'],

@@ -34,7 +34,10 @@ export class WorkerClient {
     this.#signal = signal;
   }
 
-  /** Sends a request to /connectors/NAME followed by `path`. @throws CommandFailure */
+  /**
+   * Sends a request to /connectors/NAME followed by `path`.
+   * @throws CommandFailure
+   */
   callConnector(method: string, name: string, path = '', body?: unknown): Promise<unknown> {
     return this.call(method, `/connectors/${encodeURIComponent(name)}${path}`, body);
   }

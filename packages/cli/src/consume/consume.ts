@@ -36,7 +36,10 @@ type RecordPrinter = (record: RecordBytes) => Promise<void> | undefined;
 
 const LINE_END = Buffer.from('\n');
 const EMPTY = Buffer.alloc(0);
-/** Escaping can make a record six times as large, and a compressed batch can hold a record of 128 MiB. */
+/**
+ * The largest record that is formatted. The limit bounds memory use, because escaping can make a record six
+ * times as large and a compressed batch can hold a record of 128 MiB.
+ */
 const MAX_FORMATTED_BYTES = 32 * 1024 * 1024;
 
 /** @throws CommandFailure if the template is invalid */
@@ -90,8 +93,8 @@ function formatBytes(bytes: Uint8Array): string {
   return escapeControlChars(tryDecodeUtf8(bytes) ?? `0x${Buffer.from(bytes).toString('hex')}`);
 }
 
-// Reports a stalled consumer. The consumer silently retries an unreadable partition or an unavailable broker
-// forever. This prints the reason, and fails the command if it has a timeout.
+// `watchStalls` reports a stalled consumer. The consumer itself silently retries an unreadable partition or
+// an unavailable broker forever. The watch prints the reason, and fails the command if a timeout is set.
 //
 //   stalled ──(1 s)──> one note ──(`timeoutMs` without records)──> abort
 //
@@ -241,8 +244,8 @@ async function consume(
       if (lastProcessed !== undefined) consumer.processed(lastProcessed);
       if (printed === options.count) break;
       const firstPastEnd = batch.records.find(({ offset }) => offset >= end);
-      // Leave records produced since startup for the next run. Requesting another batch would mark them as
-      // processed.
+      // Leave records that were produced after startup for the next run. Without the seek, requesting another
+      // batch would mark them as processed.
       if (firstPastEnd !== undefined) {
         consumer.pause([batch]);
         consumer.seek(batch, firstPastEnd.offset);
@@ -338,7 +341,8 @@ function toRecordBytes(record: ConsumerRecord<string, Uint8Array | null, Uint8Ar
     timestamp,
     key,
     value,
-    // Decoded on use, so that a record with too many headers fails only the formats that print them.
+    // Headers are decoded on use, so that a record with too many headers fails only in the formats that print
+    // headers.
     get headers() {
       if (record.headers.size > MAX_RECORD_HEADERS)
         throw new CommandFailure(

@@ -1,8 +1,9 @@
 // Detects when `consume --exit` has read everything that existed at startup. It compares consumer positions,
 // because transaction markers and compacted offsets are never delivered as records.
 //
-// A group member may receive its assignment late or incrementally. If it has finished fewer partitions than
-// exist, it waits for ASSIGNMENT_WAIT_MS. Partitions that are not assigned by then belong to other members.
+// A group member may receive its assignment late or incrementally. If it has finished its assigned partitions
+// but was not assigned all partitions, it waits for ASSIGNMENT_WAIT_MS. Partitions that it has not received
+// by then are assumed to belong to other members.
 
 import type { Consumer } from '@moldau/client';
 
@@ -15,7 +16,7 @@ export class EndWatch {
   /** When the consumer reached the end of all its assigned partitions. */
   #caughtUpAt: number | undefined;
 
-  /** @param endOffsets keyed by `topic partition` */
+  /** @param endOffsets the end offset of each partition at startup, keyed by `topic partition` */
   constructor(
     consumer: Pick<Consumer, 'assignment' | 'status' | 'position'>,
     endOffsets: ReadonlyMap<string, number>,
@@ -26,7 +27,7 @@ export class EndWatch {
     this.#inGroup = inGroup;
   }
 
-  /** Call this periodically with the current time in ms. */
+  /** Returns true once everything has been read. Call this periodically with the current time in ms. */
   isFinished(now: number): boolean {
     const { assignment, status } = this.#consumer;
     const joined = !this.#inGroup || status.state === 'running';

@@ -9,12 +9,13 @@ export interface OffsetRange {
   readonly topic: string;
   readonly partition: number;
   readonly start: number;
-  /** Exclusive. */
+  /** The offset after the last one in the range. */
   readonly end: number;
 }
 
 /**
- * Returns the offsets of the last `count` records of each range (fewer if it has fewer), in ascending order.
+ * Returns, for each range, the offsets of its last `count` records in ascending order. A range with fewer
+ * records returns all of their offsets.
  */
 export type ReadOffsets = (
   ranges: readonly OffsetRange[],
@@ -49,7 +50,7 @@ export async function findLastRecordOffsets(
   }
 }
 
-/** The fetch.max.wait.ms for short runs. */
+/** The `fetch.max.wait.ms` for consumers that exit soon, so that an empty fetch does not delay them. */
 export const SHORT_WAIT_MS = 50;
 
 /** Creates a ReadOffsets function that consumes the ranges to see which offsets hold visible records. */

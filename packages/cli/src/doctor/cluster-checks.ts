@@ -2,8 +2,8 @@
 // and reads.
 //
 // A wrong advertised address is the most common setup mistake. A client connects to a bootstrap server,
-// learns the brokers' advertised addresses, and connects to those. They must therefore be valid on the
-// client's machine.
+// learns the brokers' advertised addresses, and connects to those. The advertised addresses must therefore be
+// valid on the client's machine.
 
 import type { TopicInfo } from '@moldau/client/cluster';
 import { ErrorCode, errorName } from '@moldau/protocol';
@@ -57,7 +57,7 @@ export function checkAdvertisedAddress(broker: BrokerAddress, bootstrap: readonl
   return ok(check, `advertises ${address}`);
 }
 
-/** Reports brokers that advertise the same address, so that requests for one reach the other. */
+/** Reports brokers that advertise the same address. Requests meant for one of them would reach another. */
 export function checkDuplicateAddresses(brokers: readonly BrokerAddress[]): readonly Finding[] {
   const byAddress = Map.groupBy(brokers, ({ host, port }) => `${host}:${port}`);
   return [...byAddress]
@@ -204,9 +204,11 @@ export function checkClockSkew(
 //
 // Invariants: nothing is written and no group is joined. Record contents are never shown.
 
-/** Larger clusters are sampled evenly. */
+/** The maximum number of partitions to read. Larger clusters are sampled evenly. */
 const MAX_PARTITIONS = 200;
-/** During an outage every fetch may run into its timeout, so the check stops early. */
+/**
+ * The check stops after this many failures, because during an outage every fetch may run into its timeout.
+ */
 const MAX_FAILURES = 3;
 const REQUEST_TIMEOUT_MS = 15_000;
 const DENIED = 'TOPIC_AUTHORIZATION_FAILED';

@@ -139,7 +139,7 @@ async function checkCluster(
     ...checkPartitions(topics),
     ...storage,
     reads,
-    // This check reads records too, so it would only wait for its timeout.
+    // The clock check reads records too. If reads fail, it would only wait for its timeout.
     reads.verdict === 'failure'
       ? skipped('clocks', 'records are not readable')
       : await checkClocks(context, topics),
@@ -148,7 +148,10 @@ async function checkCluster(
   return findings;
 }
 
-/** A Moldau cluster tests its write path when it receives DescribeLogDirs. */
+/**
+ * Checks the brokers' storage with DescribeLogDirs. A Moldau cluster tests its write path when it receives
+ * that request.
+ */
 async function checkLogDirs(context: CommandContext): Promise<readonly Finding[]> {
   const { logDirs } = await context.admin();
   const results = [...(await logDirs.describe('all', { ...context.call, partitions: [] }))];

@@ -13,7 +13,10 @@ import { failure, ok, warning, type Finding } from './finding.ts';
 const DAY_MS = 86_400_000;
 /** Warn about certificates that expire within this many days. */
 const EXPIRY_WARNING_DAYS = 30;
-/** A connection slower than this suggests that one of the host's IP addresses does not respond. */
+/**
+ * A connection that takes longer than this to open suggests that one of the host's IP addresses does not
+ * respond.
+ */
 const SLOW_CONNECT_MS = 1000;
 
 export interface ProbedAddress {

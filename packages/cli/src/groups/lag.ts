@@ -14,13 +14,15 @@ import { collectList, integerInRange, parseDuration } from '../command/option-va
 import { formatCount, formatNames } from '../output/format.ts';
 import { renderView, type View } from '../output/output.ts';
 
-// Computes the lag of share groups in the same shape as that of consumer groups. The share-partition start
-// offset takes the place of the committed offset.
-//
-// Records after the start offset may already be acknowledged individually. The lag therefore comes from the
-// broker (Kafka 4.2 and later) and can be less than the end offset minus the start offset.
-
-/** @param getEndOffset returns the partition's log end offset, or undefined if it is unknown */
+/**
+ * Computes the lag of a share group in the same shape as that of a consumer group. The share-partition start
+ * offset takes the place of the committed offset.
+ *
+ * Records after the start offset may already be acknowledged individually. The lag therefore comes from the
+ * broker (Kafka 4.2 and later) and can be less than the end offset minus the start offset.
+ *
+ * @param getEndOffset returns the partition's log end offset, or undefined if it is unknown
+ */
 export function toShareGroupLag(
   group: string,
   offsets: readonly ShareGroupOffset[],

@@ -60,7 +60,7 @@ export class Output {
     await this.flush();
   }
 
-  /** Buffers text or raw bytes. If it returns a promise, await it before writing more. */
+  /** Buffers text or raw bytes. If this method returns a promise, await it before writing more. */
   write(data: string | Uint8Array): Promise<void> | undefined {
     const maxBytes = typeof data === 'string' ? data.length * MAX_UTF8_BYTES_PER_UNIT : data.length;
     if (maxBytes > this.#chunk.length - this.#used) {

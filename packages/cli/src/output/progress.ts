@@ -13,7 +13,7 @@ const BAR_WIDTH = 20;
 export interface ProgressState {
   readonly label: string;
   readonly done: number;
-  /** Undefined if the total is unknown. */
+  /** The total number of items, or undefined if it is unknown. */
   readonly total: number | undefined;
   /** Elapsed time in ms. */
   readonly elapsed: number;
@@ -84,7 +84,10 @@ export class Progress extends StatusLine {
     this.#total = total;
   }
 
-  /** Cheap enough to call for every record, because `detail` is evaluated only on redraw. */
+  /**
+   * Redraws the line if a redraw is due. Cheap enough to call for every record, because `detail` is evaluated
+   * only on redraw.
+   */
   update(done: number, detail?: () => ProgressDetail): void {
     if (!this.due) return;
     const state = {

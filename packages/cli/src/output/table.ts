@@ -10,8 +10,8 @@
 import { createRequire } from 'node:module';
 import type stringWidth from 'string-width';
 
-// Display width in terminal columns. The string-width library takes 60 ms to load, half the run time of a
-// short command, so it is loaded only for non-ASCII text.
+// `displayWidth` measures text in terminal columns. The string-width library takes 60 ms to load, which is
+// half the run time of a short command, so it is loaded only for non-ASCII text.
 
 const require = createRequire(import.meta.url);
 let measureWidth: typeof stringWidth | undefined;

@@ -18,7 +18,7 @@ export class RateLimiter {
   }
 }
 
-// Bounds the number and total size of in-flight sends, and remembers the input line of each.
+// SendWindow bounds the number and total size of in-flight sends, and remembers the input line of each.
 //
 // Sends are grouped into slices of at most 1024. All sends of a slice share one pair of promise handlers, and
 // their promises are inspected individually only if one of them fails.
@@ -68,8 +68,8 @@ export class SendWindow<Sent> {
   }
 
   /**
-   * Tracks a send. If it returns a promise, await it before sending more. `lineNumber` identifies the send in
-   * failure().
+   * Tracks a send. If this method returns a promise, await it before sending more. `lineNumber` identifies
+   * the send in the result of failure().
    */
   add(send: Promise<Sent>, bytes: number, lineNumber: number): Promise<void> | undefined {
     let slice = this.#slice;
@@ -93,8 +93,8 @@ export class SendWindow<Sent> {
   }
 
   /**
-   * Returns the earliest failed send, or the failed send that caused it (its error's `cause`). Call it after
-   * idle().
+   * Returns the earliest failed send. If that send failed because of another one (its error's `cause`),
+   * returns the other one. Call this after idle().
    */
   async failure(): Promise<SendFailure | undefined> {
     const failures: SendFailure[] = [];

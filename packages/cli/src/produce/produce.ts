@@ -103,7 +103,7 @@ async function produce(
     maxBlock: context.connection.timeout,
     // An explicit --timeout also bounds delivery. The default leaves time for a broker to restart.
     ...(options.timeout === undefined ? {} : { deliveryTimeout: context.connection.timeout }),
-    // The topic's max.message.bytes limits the record size.
+    // Do not limit the record size in the client. The topic's max.message.bytes limits it.
     maxRequestSize: MAX_LINE_BYTES,
   });
   if (files.length === 0 && process.stdin.isTTY)
@@ -121,7 +121,10 @@ async function summarize(
   context: CommandContext,
   options: ProduceOptions,
   stored: number,
-  /** Undefined if some records failed, because sizes are not tracked per record. */
+  /**
+   * Total size of keys and values. Undefined if some records failed, because sizes are not tracked per
+   * record.
+   */
   bytes: number | undefined,
   ms: number,
 ): Promise<void> {

@@ -64,7 +64,7 @@ export class RecordSender {
   #sentBytes = 0;
   #readBytes = 0;
 
-  /** run() closes `producer`. */
+  /** Takes ownership of `producer`: run() closes it. */
   constructor(context: CommandContext, options: SendOptions, producer: Producer, files: readonly string[]) {
     this.#context = context;
     this.#options = options;
@@ -145,7 +145,7 @@ export class RecordSender {
     }
   }
 
-  /** If it returns a promise, await it before sending the next record. */
+  /** Sends one record. If this method returns a promise, await it before sending the next record. */
   #send(topic: string | undefined, record: RecordInput, lineNumber: number): Promise<void> | undefined {
     if (topic === undefined)
       throw usageFailure(

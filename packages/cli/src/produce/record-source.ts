@@ -86,8 +86,8 @@ export class RecordSource {
   }
 
   /**
-   * Yields batches of lines, or whole files. Line numbers start at 1 and continue across files. @throws
-   * CommandFailure
+   * Yields batches of lines, or whole files. Line numbers start at 1 and continue across files.
+   * @throws CommandFailure
    */
   async *readLines(): AsyncGenerator<readonly Buffer[], void, void> {
     for (const file of this.#files) {
@@ -107,7 +107,10 @@ export class RecordSource {
     }
   }
 
-  /** Returns undefined for a skipped line. @throws CommandFailure that names the invalid line */
+  /**
+   * Parses one line. Returns undefined if the line is skipped.
+   * @throws CommandFailure that names the invalid line
+   */
   parseRecord(line: Buffer, lineNumber: number): RecordInput | undefined {
     const { format, onBadLine } = this.#options;
     if (format === 'json' && isBlank(line)) return undefined;

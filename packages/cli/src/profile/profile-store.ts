@@ -1,11 +1,12 @@
-// Profiles: named connection configs, stored in one file per user.
+// Profiles: named connection configs, stored in one file per user. The file is JSON, so that connecting does
+// not load a YAML parser. `use` names the default profile.
 //
-//   use: prod                       the default profile
-//   profiles:
-//     prod:
-//       brokers: [a:9092, b:9092]
-//       tls: { ca: /etc/ssl/prod.pem }
-//       sasl: { mechanism: SCRAM-SHA-512, user: me, passwordEnv: PROD_PASSWORD }
+//   { "use": "prod",
+//     "profiles": {
+//       "prod": {
+//         "brokers": ["a:9092", "b:9092"],
+//         "tls": { "ca": "/etc/ssl/prod.pem" },
+//         "sasl": { "mechanism": "SCRAM-SHA-512", "user": "me", "passwordEnv": "PROD_PASSWORD" } } } }
 //
 // Invariants:
 // - Only the owner can read the file (mode 0600), and it is replaced atomically.
@@ -57,8 +58,6 @@ export function withoutSecrets(profile: Profile): Profile {
   return { ...profile, sasl: { ...profile.sasl, password: '********' } };
 }
 
-// The file is JSON so that connecting does not load a YAML parser.
-
 const DIRECTORY_MODE = 0o700;
 
 /**
@@ -79,7 +78,10 @@ export function profilesPath(
   return join(directory, 'moldau', 'profiles.json');
 }
 
-/** Returns no profiles if the file does not exist. @throws CommandFailure if it is unreadable or invalid */
+/**
+ * Reads the profiles. Returns no profiles if the file does not exist.
+ * @throws CommandFailure if the file is unreadable or invalid
+ */
 export function readProfiles(path: string = profilesPath()): ProfileFile {
   let text: string;
   try {

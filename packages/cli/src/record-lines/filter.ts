@@ -58,7 +58,8 @@ function createFieldGetter(subject: string): (record: RecordBytes) => Field {
     return (record) => {
       const value = fieldAt(tryParseJsonValue(record.value), path);
       const number = approximate(value);
-      // A larger number is compared by its digits, because neighbouring ids round to the same double.
+      // A number beyond the safe integer range is compared as text, because neighbouring ids round to the
+      // same double.
       if (typeof number === 'number' && Math.abs(number) <= Number.MAX_SAFE_INTEGER) return number;
       return value === undefined || typeof value === 'string' ? value : JSON.stringify(value);
     };

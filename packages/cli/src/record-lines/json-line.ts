@@ -21,11 +21,7 @@ import {
   tryDecodeUtf8,
 } from './record-bytes.ts';
 
-// Parses the JSON in records and input lines, and finds a field by its path, such as `a.b.0.c`.
-//
-// Invariants: JSON.stringify() of a parsed value has the same digits as the input.
-
-/** Node 24 has these, but TypeScript's library does not declare them yet. */
+/** Node 24 has these functions, but TypeScript's library does not declare them yet. */
 const { rawJSON, isRawJSON } = JSON as unknown as {
   rawJSON: (text: string) => object;
   isRawJSON: (value: unknown) => value is { readonly rawJSON: string };
@@ -36,6 +32,7 @@ const MAYBE_INEXACT = /\d{16}|\d[.eE]|-0/;
 
 /**
  * Like JSON.parse, but a number that would print differently, such as a 19-digit id, stays raw JSON text.
+ * JSON.stringify() of the result therefore has the same digits as the input.
  * @throws SyntaxError, or RangeError if the document has too many values or levels
  */
 function parseExactJson(text: string): unknown {
@@ -51,7 +48,10 @@ export function approximate(value: unknown): unknown {
   return isRawJSON(value) ? Number(value.rawJSON) : value;
 }
 
-/** Returns undefined if the bytes are not JSON, or exceed the limits. */
+/**
+ * Parses a record value as JSON. Returns undefined if the bytes are not JSON, or have too many values or
+ * nesting levels.
+ */
 export function tryParseJsonValue(value: Uint8Array | null): unknown {
   const text = value === null ? undefined : tryDecodeUtf8(value);
   if (text === undefined) return undefined;
@@ -62,7 +62,7 @@ export function tryParseJsonValue(value: Uint8Array | null): unknown {
   }
 }
 
-/** Returns undefined if the field does not exist. */
+/** Returns the field at `path`, such as `a.b.0.c`, or undefined if it does not exist. */
 export function fieldAt(json: unknown, path: string): unknown {
   let at = json;
   for (const name of path.split('.')) {

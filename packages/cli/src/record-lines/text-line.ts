@@ -35,15 +35,19 @@ export function createTextLineParser(options: TextLineOptions): (line: Buffer) =
   };
 }
 
-// Splits a byte stream into lines without decoding it. Memory use is bounded by the maximum line length.
-
-/** Far above a broker's default record size limit of 1 MiB. */
+/**
+ * The maximum line length, which bounds memory use. It is far above a broker's default record size limit of 1
+ * MiB.
+ */
 export const MAX_LINE_BYTES = 64 * 1024 * 1024;
 
 const LINE_FEED = 10;
 const CARRIAGE_RETURN = 13;
 
-/** Yields batches of lines without their terminators (`\n` or `\r\n`). The last line may be unterminated. */
+/**
+ * Splits a byte stream into lines without decoding it. Yields batches of lines without their terminators
+ * (`\n` or `\r\n`). The last line may be unterminated.
+ */
 export async function* splitLines(
   source: AsyncIterable<Buffer>,
   maxBytes: number = MAX_LINE_BYTES,

@@ -69,7 +69,10 @@ export function writeClientConfigs(directory: SecurityDirectory, broker: string)
   );
 }
 
-/** Preserves other profiles, because a user may point MOLDAU_CONFIG at this file and add more. */
+/**
+ * Adds the admin profile to the profiles file. Other profiles are preserved, because a user may point
+ * MOLDAU_CONFIG at this file and add more.
+ */
 function writeProfile(path: string, admin: Profile): void {
   let existing: ProfileFile = { profiles: {} };
   try {
@@ -81,8 +84,8 @@ function writeProfile(path: string, admin: Profile): void {
 }
 
 /**
- * Returns the instructions printed once, when the CA is created. They contain no password, because terminal
- * output is often kept.
+ * Returns the instructions that are printed once, when the CA is created. They contain no password, because
+ * terminal output is often saved.
  */
 export function formatConnectInstructions(directory: SecurityDirectory, broker: string): string {
   return `
@@ -113,8 +116,8 @@ export interface SecureMode {
   /** `key=value` defaults that the user's configs override. */
   readonly config: readonly string[];
   /**
-   * Creates the admin user and the client configs. Call it once the brokers run; no client can authenticate
-   * before then.
+   * Creates the admin user and the client configs. Call it once the brokers are running. No client can
+   * authenticate until it has completed.
    * @throws Error if the admin user already exists and its password is not in the security directory
    */
   onStarted(running: RunningBrokers): Promise<void>;

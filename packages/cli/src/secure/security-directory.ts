@@ -64,7 +64,10 @@ export class SecurityDirectory {
     return new X509Certificate(readFileSync(this.file('broker.pem')));
   }
 
-  /** Creates any missing files. @returns true if a new CA was created */
+  /**
+   * Creates any missing files.
+   * @returns true if a new CA was created
+   */
   prepare(hosts: readonly string[], nowMs: number): boolean {
     mkdirSync(this.path, { recursive: true, mode: PRIVATE_DIRECTORY_MODE });
     chmodSync(this.path, PRIVATE_DIRECTORY_MODE);
@@ -82,7 +85,8 @@ export class SecurityDirectory {
   }
 
   /**
-   * Removes the files that `prepare` created. @param includeCa also remove the CA and the broker certificate
+   * Removes the files that `prepare` created.
+   * @param includeCa also remove the CA and the broker certificate
    */
   rollBack(includeCa: boolean): void {
     const created = ['admin.password', ...(includeCa ? ['ca.pem', 'ca.key', 'broker.pem'] : [])];
@@ -90,8 +94,9 @@ export class SecurityDirectory {
   }
 
   /**
-   * Issues a new broker certificate if the current one is near expiry or lacks one of `hosts`. @returns true
-   * if it issued one
+   * Issues a new broker certificate if the current one is near expiry or lacks one of `hosts`, or if `force`
+   * is true.
+   * @returns true if a certificate was issued
    */
   renew(hosts: readonly string[], nowMs: number, force = false): boolean {
     const known = existsSync(this.file('broker.pem')) ? getCertificateHosts(this.certificate) : [];

@@ -119,7 +119,10 @@ function withoutHmac(token: DelegationToken): Omit<DelegationToken, 'hmac'> {
   return { tokenId, owner, requester, renewers, issuedAt, expiresAt, maxAt };
 }
 
-/** Looks up a token's HMAC, by which brokers identify it. @throws CommandFailure */
+/**
+ * Looks up a token's HMAC, which identifies the token in renew and expire requests.
+ * @throws CommandFailure if the token does not exist or the user may not see it
+ */
 async function findHmac(tokens: Admin['tokens'], { call }: CommandContext, id: string): Promise<Uint8Array> {
   const token = (await tokens.list(call)).find(({ tokenId }) => tokenId === id);
   if (token === undefined)

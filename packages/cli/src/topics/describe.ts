@@ -127,7 +127,10 @@ function toView(topics: readonly DescribedTopic[]): View {
   };
 }
 
-/** The count is an upper bound, because it includes compacted offsets and transaction markers. */
+/**
+ * Formats the topic's record count. The count is an upper bound, because it includes transaction markers and
+ * the offsets of records that compaction removed.
+ */
 function formatRecordCount({ offsets }: DescribedTopic): string {
   const known = offsets.flatMap(({ start, end }) => (start === null || end === null ? [] : [end - start]));
   const count = formatCount(known.reduce((sum, each) => sum + each, 0));

@@ -48,8 +48,8 @@ export async function resolveTopics(
 }
 
 /**
- * Returns the names that exist, so that a confirmation prompt lists only those. @throws CommandFailure if
- * none exists
+ * Returns the topics in `names` that exist, so that a confirmation prompt lists only those.
+ * @throws CommandFailure if none exists
  */
 export async function filterExistingTopics(
   admin: Admin,
@@ -70,8 +70,8 @@ export function parsePartition(text: string): TopicPartition | undefined {
 }
 
 /**
- * Expands the arguments to partitions. A topic name means all its partitions. @throws KafkaError if a topic
- * does not exist
+ * Expands the arguments to partitions. A topic name means all its partitions.
+ * @throws KafkaError if a topic does not exist
  */
 export async function resolvePartitions(
   admin: Admin,

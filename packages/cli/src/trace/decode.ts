@@ -24,7 +24,7 @@ export interface DecodedMessage {
   readonly version: number;
   readonly correlationId: number;
   readonly clientId: string | null;
-  /** Undefined if decoding failed. `problem` then has the reason. */
+  /** The decoded body, or undefined if decoding failed. `problem` then has the reason. */
   readonly message: Record<string, unknown> | undefined;
   readonly problem: string | undefined;
   /** Frame size in bytes, including the length prefix. */
@@ -42,8 +42,8 @@ export function loadCodecs(apiKey: number): Promise<ApiMessages | undefined> {
 }
 
 /**
- * Decodes a request frame without its length prefix. Returns undefined if it has no valid header, like the
- * raw tokens that follow SaslHandshake v0.
+ * Decodes a request frame, given without its length prefix. Returns undefined if the frame has no valid
+ * header, as is the case for the raw SASL tokens that follow SaslHandshake v0.
  */
 export async function decodeRequest(frame: Uint8Array): Promise<DecodedMessage | undefined> {
   if (frame.length < 8) return undefined;
@@ -94,7 +94,7 @@ const UNSUPPORTED_VERSION = 35;
 export async function decodeResponse(frame: Uint8Array, request: DecodedMessage): Promise<DecodedMessage> {
   const { apiKey, api, correlationId, clientId } = request;
   const codecs = await loadCodecs(apiKey);
-  // A broker that does not support the ApiVersions version responds with v0 (KIP-511).
+  // A broker that does not support the requested version of ApiVersions responds with v0 (KIP-511).
   const view = new DataView(frame.buffer, frame.byteOffset, frame.length);
   const unsupported =
     apiKey === ApiKey.ApiVersions && frame.length >= 6 && view.getInt16(4) === UNSUPPORTED_VERSION;

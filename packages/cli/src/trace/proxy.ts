@@ -1,5 +1,5 @@
-// The proxy behind `moldau trace`. It opens a listener for each broker when a response first names that
-// broker, so that all of a client's traffic passes through it.
+// The proxy that `moldau trace` runs. It opens a listener for each broker when a response first names that
+// broker, so that all of a client's traffic passes through the proxy.
 
 import { connect as connectPlain, createServer, type Server, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
@@ -82,14 +82,16 @@ function limitVersions(message: Record<string, unknown>): boolean {
 // - Backpressure applies in both directions.
 // - Frame size is limited.
 
-/** Kafka's default request size limit is 100 MiB. */
+/**
+ * The largest frame that the proxy accepts. It is well above Kafka's default request size limit of 100 MiB.
+ */
 const MAX_FRAME_BYTES = 256 * 1024 * 1024;
 
 interface ConnectionEvents {
   request(request: DecodedMessage): void;
-  /** `ms` is the time since the request was forwarded. */
+  /** Reports a response. `ms` is the time since its request was forwarded. */
   response(response: DecodedMessage, ms: number): void;
-  /** A frame that is not a Kafka message, such as a token after SaslHandshake v0. */
+  /** Reports a frame that is not a Kafka message, such as a SASL token after SaslHandshake v0. */
   opaque(bytes: number, direction: 'request' | 'response'): void;
   /** Rewrites a response before it is forwarded. Returns true if it changed. */
   rewrite(response: DecodedMessage): Promise<boolean>;
@@ -276,7 +278,8 @@ export class TraceProxy {
     for (const socket of [client, upstream]) {
       this.#sockets.add(socket);
       socket.on('close', () => this.#sockets.delete(socket));
-      // The read loops report errors. This handler also keeps an 'error' event from crashing the process.
+      // pump() reports socket errors. This handler closes the other socket, and keeps an 'error' event from
+      // crashing the process.
       socket.on('error', () => (socket === upstream ? client.destroy() : upstream.destroy()));
     }
     events.connected(connection, broker);

@@ -12,10 +12,10 @@ const MAX_FIELDS = 6;
 
 /** Topic names by topic id, learned from messages that contain both. */
 export type TopicNames = ReadonlyMap<string, string>;
-/** Beyond this many topics, ids are shown instead of names. */
+/** The maximum number of topic names to remember. Further topics are shown by id. */
 const MAX_TOPICS = 100_000;
 
-/** Records the topic id-to-name mappings in a message. */
+/** Adds the topic ids and names that a message contains to `names`. */
 export function learnTopicNames(message: Record<string, unknown>, names: Map<string, string>): void {
   for (const list of Object.values(message)) {
     if (!Array.isArray(list)) continue;

@@ -1,8 +1,8 @@
 // `moldau transactions abort`: aborts the open transaction of a transactional id, or a hanging transaction. A
 // hanging transaction is open in a partition but unknown to its coordinator.
 //
-// Invariant: a transaction that its coordinator knows is never aborted in a single partition, because the
-// other partitions might commit.
+// Invariant: if the coordinator knows a transaction, this command never aborts it in only one partition,
+// because it might still commit in the others.
 
 import type { Command } from 'commander';
 import type { Admin, TopicPartition } from '@moldau/client';
@@ -51,7 +51,7 @@ async function abortById(context: CommandContext, options: AbortOptions, id: str
       `Usage: moldau transactions abort ${id} PARTITION.`,
     );
   const { transactions } = await context.admin();
-  // Describe the id first, because fencing an unknown id would create it.
+  // Describe the transactional id first, because fencing an unknown id would create it.
   const { state, partitions } = await transactions.describe(id, context.call);
   if (state !== 'Ongoing')
     throw notFound(

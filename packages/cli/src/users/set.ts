@@ -16,7 +16,7 @@ interface SetOptions {
   readonly passwordFile?: string;
 }
 
-/** 144 bits, or 24 base64 characters. */
+/** The number of random bytes in a generated password: 144 bits, or 24 base64 characters. */
 const GENERATED_BYTES = 18;
 
 export function addUsersSet(parent: Command): void {

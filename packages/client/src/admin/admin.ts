@@ -1,5 +1,5 @@
-// The admin client, which groups Kafka's admin APIs by resource. Each group is loaded on first use. The only
-// state is a record of recently created topics.
+// The admin client. It organizes Kafka's admin APIs by resource, and loads the code for each resource on
+// first use. Its only state is the set of recently created topics.
 
 import type { Cluster } from '../cluster/cluster.ts';
 import type { TopicPartition } from '../record.ts';

@@ -1,7 +1,8 @@
 // Describes the cluster and manages its feature levels.
 //
-// DescribeCluster requires Kafka 2.8 (KIP-700), 3.7 for controllers (KIP-919) and 4.0 for fenced brokers
-// (KIP-1073). Older brokers are described through Metadata.
+// DescribeCluster requires Kafka 2.8 (KIP-700). Listing controllers with it requires 3.7 (KIP-919), and
+// listing fenced brokers requires 4.0 (KIP-1073). With brokers before 2.8, the client uses a Metadata request
+// instead.
 
 import {
   apiVersionsRequest,
@@ -115,7 +116,7 @@ export function describeCluster(
 export interface Feature {
   /** For example `metadata.version`, `group.version`, `transaction.version` or `share.version`. */
   readonly name: string;
-  /** The finalized level of the cluster. 0 means that the feature is disabled. */
+  /** The feature's finalized, cluster-wide level. 0 means that the feature is disabled. */
   readonly level: number;
   /** The levels that the queried broker supports. Undefined if it does not know the feature. */
   readonly supported: { readonly min: number; readonly max: number } | undefined;

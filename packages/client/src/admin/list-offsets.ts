@@ -70,6 +70,8 @@ const SPECIAL_TIMESTAMPS = {
 const listOffsetsApi = { request: listOffsetsRequest, response: listOffsetsResponse };
 
 /**
+ * Creates the `admin.offsets.list` method.
+ *
  * Per-partition errors: UNKNOWN_TOPIC_OR_PARTITION, LEADER_NOT_AVAILABLE, TOPIC_AUTHORIZATION_FAILED,
  * UNSUPPORTED_FOR_MESSAGE_FORMAT.
  */
@@ -92,7 +94,7 @@ export function listOffsets(
         items,
         route: routeToLeaders(context, (item) => item),
         send: async (target, batch, request) => {
-          // A call may name a partition twice, but a request may not.
+          // The caller may list a partition twice, but one ListOffsets request may contain it only once.
           const rounds = distinctRounds(batch);
           const responses = new Map<number, ListOffsetsResult | { errorCode: number; retry?: boolean }>();
           for (const round of rounds) {

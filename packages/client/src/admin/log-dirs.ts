@@ -32,8 +32,8 @@ interface LogDir {
     /** The size of the replica in bytes. */
     readonly size: number;
     /**
-     * The number of offsets by which the replica lags the partition. A future replica is compared with the
-     * current replica.
+     * The number of offsets by which the replica's log end offset lags the partition's high watermark. For a
+     * future replica, the lag is measured against the current replica instead.
      */
     readonly offsetLag: number;
     /** Whether this is a future replica, which is being moved here from another directory. */
@@ -57,8 +57,8 @@ export interface LogDirsAdmin {
   /**
    * Moves replicas between the log directories of a broker.
    *
-   * Per-replica errors: LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR, REPLICA_NOT_AVAILABLE. The last one means
-   * that the replica is not on the broker yet, and will be created in the given directory.
+   * Per-replica errors: LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR, REPLICA_NOT_AVAILABLE. REPLICA_NOT_AVAILABLE
+   * means that the replica is not on the broker yet, and will be created in the given directory.
    */
   readonly move: OneOrMany<ReplicaMove, void, CallOptions>;
 }

@@ -72,7 +72,7 @@ interface Voter {
 }
 
 interface VoterOptions extends CallOptions {
-  /** If set, the request fails with INCONSISTENT_CLUSTER_ID on any other cluster. */
+  /** The expected cluster ID. If set, any other cluster rejects the request with INCONSISTENT_CLUSTER_ID. */
   readonly clusterId?: string;
 }
 
@@ -84,7 +84,8 @@ export interface QuorumAdmin {
    */
   describe(options?: CallOptions): Promise<QuorumDescription>;
   /**
-   * Promotes an observer controller to a voter, and resolves once it is one (KIP-853). Requires Kafka 3.9.
+   * Promotes an observer controller to a voter, and resolves when the promotion is complete (KIP-853).
+   * Requires Kafka 3.9.
    *
    * @throws KafkaError DUPLICATE_VOTER, REQUEST_TIMED_OUT (the controller is unreachable or not caught up),
    *   UNSUPPORTED_VERSION (the quorum is static because `kraft.version` is 0), INVALID_REQUEST (a listener is

@@ -36,8 +36,9 @@ type QuotaValues = Readonly<Record<string, number>>;
 
 interface QuotaFilter {
   /**
-   * A name, null for the default entity, or `{ any: true }` for all. An omitted entity type matches anything,
-   * unless `strict` requires it to be absent.
+   * The user to match: a name, null for the default user, or `{ any: true }` for every user. `client-id` and
+   * `ip` work the same way. An omitted field matches anything. With `strict`, an omitted field matches only
+   * entities that do not have it.
    */
   readonly user?: string | null | { readonly any: true };
   readonly 'client-id'?: string | null | { readonly any: true };
@@ -161,7 +162,7 @@ function alterQuotas(context: AdminContext): QuotasAdmin['alter'] {
   });
 }
 
-/** Appends the valid quota names to Kafka's error about an unknown one. */
+/** If `message` is Kafka's error for an unknown quota name, appends the valid names. */
 function appendValidQuotas(
   message: string | null,
   entity: readonly { readonly entityType: string }[],

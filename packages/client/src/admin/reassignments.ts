@@ -50,6 +50,8 @@ const alterReassignmentsApi = {
 const REPLICATION_FACTOR_GUARD_MIN_VERSION = 1;
 
 /**
+ * Creates the `admin.reassignments.alter` method.
+ *
  * Per-partition errors: INVALID_REPLICA_ASSIGNMENT, NO_REASSIGNMENT_IN_PROGRESS, UNKNOWN_TOPIC_OR_PARTITION,
  * CLUSTER_AUTHORIZATION_FAILED.
  */

@@ -57,9 +57,12 @@ export interface FencedProducer {
 }
 
 const initProducerIdApi = { request: initProducerIdRequest, response: initProducerIdResponse };
-/** The transaction timeout to register until the next producer sets its own. Matches the Java default. */
+/**
+ * The transaction timeout that fencing registers for the ID. It applies until the next producer sets a
+ * timeout, and matches the Java client's default.
+ */
 const TRANSACTION_TIMEOUT_MS = 60_000;
-/** The last stable version of the API. */
+/** The highest stable version of InitProducerId. */
 const INIT_PRODUCER_ID_MAX_VERSION = 5;
 
 /**
@@ -111,7 +114,10 @@ export interface ActiveProducer {
   readonly lastSequence: number;
   /** The timestamp of the last record, in ms since the Unix epoch. */
   readonly lastTimestamp: number;
-  /** -1 if the producer is not transactional. */
+  /**
+   * The epoch of the coordinator that wrote the producer's last transaction marker, or -1 if no marker was
+   * written.
+   */
   readonly coordinatorEpoch: number;
   /** The first offset of the open transaction, or undefined if none is open. */
   readonly transactionStart: number | undefined;
@@ -120,7 +126,7 @@ export interface ActiveProducer {
 const describeProducersApi = { request: describeProducersRequest, response: describeProducersResponse };
 
 export interface DescribeProducersOptions extends CallOptions {
-  /** The ID of the broker whose replica to query. Defaults to the leader. */
+  /** The ID of the broker to query. Defaults to the partition leader. */
   readonly broker?: number;
 }
 
@@ -197,8 +203,8 @@ function routeToBroker(broker: number): (items: readonly TopicPartition[]) => Pr
   return (items) => Promise.resolve(items.map(() => ({ target })));
 }
 
-// Aborts a hanging transaction with WriteTxnMarkers (KIP-664). This is a last resort. If the coordinator
-// still knows the transaction, it aborts it on timeout or when a new producer uses the transactional ID.
+// Aborts a hanging transaction with WriteTxnMarkers (KIP-664). This is a last resort. A coordinator that
+// still knows a transaction aborts it anyway, on timeout or when a new producer uses the transactional ID.
 
 /** Identifies a transaction by its start offset, or by the producer that `describeProducers` returned. */
 export type TransactionToAbort = TopicPartition &
@@ -226,7 +232,8 @@ export async function abortTransaction(
   const marker = newWritableTxnMarker({
     producerId: producer.producerId,
     producerEpoch: producer.producerEpoch,
-    // The epoch is -1 if the producer has never had a marker. Kafka's tool also sends 0 in that case.
+    // The coordinator epoch is -1 if no marker was ever written for the producer. We send 0 in that case, as
+    // kafka-transactions.sh does.
     coordinatorEpoch: Math.max(producer.coordinatorEpoch, 0),
     transactionResult: false,
     topics: [{ name: topic, partitionIndexes: [partition] }],
@@ -415,8 +422,9 @@ export async function listTransactions(
     .sort((a, b) => (a.transactionalId < b.transactionalId ? -1 : 1));
 }
 
-// Finds hanging transactions (KIP-664). They are open in a partition for longer than the maximum transaction
-// timeout, and no coordinator tracks them for that partition. They block all read_committed consumers.
+// Finds hanging transactions (KIP-664). A hanging transaction has been open in a partition for longer than
+// the maximum transaction timeout, and no coordinator tracks it for that partition. It blocks the partition's
+// read_committed consumers.
 
 export interface HangingTransaction extends TopicPartition {
   readonly producerId: number;
@@ -431,8 +439,8 @@ export interface FindHangingOptions extends CallOptions {
   /** The topics to check. Defaults to all. */
   readonly topics?: readonly string[];
   /**
-   * Checks only transactions without a record for this many milliseconds. Defaults to 20 minutes: the maximum
-   * transaction timeout of 15 minutes plus a margin.
+   * The minimum time since a transaction's last record, in milliseconds. More recent transactions are not
+   * checked. Defaults to 20 minutes: the maximum transaction timeout of 15 minutes plus a margin.
    */
   readonly olderThan?: number;
 }

@@ -1,5 +1,8 @@
 // Manages the connections to the bootstrap addresses and to the brokers listed in metadata.
 //
+// The client can have several connections to one broker. A request's connection key selects one of them, and
+// `main` is the default. A link (`BrokerLink`) manages the connection for one broker and key.
+//
 //   request for broker 3   ──> the link for its connection key ──> connection
 //   request for any broker ──> the least loaded open connection, or else the first to connect
 //                              (known brokers are tried in turn, then bootstrap addresses)
@@ -38,7 +41,7 @@ export interface LinkOptions {
   connect(): Promise<KafkaConnection>;
   /** Called when the connection is ready. */
   onReady(link: BrokerLink): void;
-  /** Called when connecting fails. The callee takes over the queued requests in `waiting`. */
+  /** Called when connecting fails. The callback becomes responsible for the queued requests in `waiting`. */
   onFailed(link: BrokerLink, error: KafkaError, waiting: PendingRequest[]): void;
   /** Called when the connection closes. */
   onDisconnected(link: BrokerLink, connection: KafkaConnection): void;
@@ -174,7 +177,10 @@ export interface BrokerPoolOptions {
   readonly random: Random;
   readonly bootstrap: readonly { readonly host: string; readonly port: number }[];
   readonly reconnectBackoff: { readonly initial: number; readonly max: number };
-  /** Time in ms after which requests to an advertised address that has never worked fail permanently. */
+  /**
+   * How long connecting to an advertised address that has never worked may keep failing, in ms. After that,
+   * requests to it fail with a non-retriable error.
+   */
   readonly advertisedTimeout: number;
   /** Opens a connection. Rejects with a KafkaError. */
   connect(broker: number, host: string, port: number): Promise<KafkaConnection>;
@@ -188,7 +194,9 @@ export interface BrokerPoolOptions {
 }
 
 export class KnownBroker {
-  /** The id is -1 for a bootstrap address that is not yet matched to a broker. */
+  /**
+   * The broker's id and address. The id is -1 for a bootstrap address that is not yet matched to a broker.
+   */
   info: BrokerInfo;
   /** Whether a connection to this address has ever succeeded. */
   reached = false;
@@ -209,7 +217,10 @@ export class KnownBroker {
     return [...this.#links.values()];
   }
 
-  /** Drops an idle link. Otherwise one link would remain for every group member that ever existed. */
+  /**
+   * Drops the link for this key if it is idle. Group members have their own connection keys, so a link would
+   * otherwise remain for every member that ever existed.
+   */
   removeIdleLink(connectionKey: ConnectionKey): void {
     if (connectionKey !== 'main' && this.#links.get(connectionKey)?.state === 'idle')
       this.#links.delete(connectionKey);
@@ -372,10 +383,13 @@ export class BrokerPool {
     return broker;
   }
 
-  /** Adjusts a connection error based on the history of the address. */
+  /**
+   * Makes a connection error retriable or adds a hint to it, depending on whether the address has worked
+   * before.
+   */
   #refineError(broker: KnownBroker, error: KafkaError): KafkaError {
-    // A non-Kafka response from a former broker address is transient, unlike a wrong port. For example, a
-    // load balancer may respond while the broker restarts.
+    // If Kafka has responded at this address before, the port is correct and a non-Kafka response is
+    // transient. For example, a load balancer may respond while the broker restarts.
     if (error.code === 'PROTOCOL_ERROR' && this.#wasKafka(broker))
       return withDetails(error, { retriable: true });
     const { id, host, port } = broker.info;
@@ -389,7 +403,10 @@ export class BrokerPool {
     });
   }
 
-  /** Whether a Kafka broker has responded at this address before. */
+  /**
+   * Whether a Kafka broker has responded at this address before. For a bootstrap address, reaching any broker
+   * counts.
+   */
   #wasKafka({ reached, info }: KnownBroker): boolean {
     return reached || (info.id < 0 && this.#everReached);
   }
@@ -497,7 +514,7 @@ export class BrokerPool {
     )
       return;
     const next = this.#pickIdle(known) ?? this.#pickIdle(this.#bootstrap);
-    // If all brokers are backing off, the first one to finish calls this method again.
+    // If all links are backing off, this method is called again when the first backoff ends.
     next?.main.start();
     this.#parallelConnectTimer?.cancel();
     this.#parallelConnectTimer = this.#options.clock.setTimer(PARALLEL_CONNECT_DELAY_MS, () => {

@@ -1,9 +1,10 @@
-// The time limit for shutdown. Container platforms send SIGKILL ten seconds after SIGTERM, so closing must
+// The time limit for shutdown. Docker sends SIGKILL ten seconds after SIGTERM by default, so closing must
 // finish before then.
 //
-//   kafka.close()    consumers ──7/8 of the timeout──> producers ──the remainder──> connections
+// kafka.close() first closes the consumers, which may use up to 7/8 of the timeout. The producers get the
+// remaining time. The connections are closed last.
 //
-// Invariants: closing takes at most `timeout` ms, even if something hangs.
+// Invariant: closing takes at most `timeout` ms, even if a step hangs.
 
 import type { Clock } from '@moldau/runtime';
 

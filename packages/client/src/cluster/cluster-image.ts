@@ -31,7 +31,7 @@ export interface MergedMetadata {
 
 /**
  * Maximum number of partitions that a response may omit from a topic. A broker that has just learned of the
- * topic can omit some. They get no leader.
+ * topic can omit some partitions. The image lists them as having no leader.
  */
 const MAX_OMITTED_PARTITIONS = 10_000;
 
@@ -103,7 +103,8 @@ export function mergeTopic(previous: TopicInfo | undefined, topic: MetadataRespo
   }
   return {
     name: topic.name ?? '',
-    // Copy the id. A view, which `Buffer.slice()` returns, would keep the whole response in memory.
+    // Copy the id, because a view into the response would keep the whole response in memory. `Buffer.slice()`
+    // returns a view.
     id: new Uint8Array(topic.topicId),
     internal: topic.isInternal,
     partitions,
@@ -145,7 +146,10 @@ export function sameEndpoint(first: BrokerInfo | undefined, other: BrokerInfo): 
   return first !== undefined && first.host === other.host && first.port === other.port;
 }
 
-/** Topics without ids (before Kafka 2.8) are compared by name only. */
+/**
+ * Whether two topics of the same name are the same topic. If either id is zero (before Kafka 2.8), they are
+ * assumed to be.
+ */
 function sameTopic(first: Uint8Array, other: Uint8Array): boolean {
   return isZeroUuid(first) || isZeroUuid(other) || uuidEquals(first, other);
 }

@@ -27,9 +27,9 @@ export interface ClusterOptions {
   /** Timeout in ms for opening a connection, including TLS and authentication. Default: 10,000. */
   readonly connectTimeout?: number;
   /**
-   * Time in ms after which requests fail permanently if a broker's advertised address has never been
-   * reachable. Default: no limit, because the DNS name of a new broker may appear late. Each request then
-   * waits for its own timeout.
+   * How long a broker's advertised address that has never worked may stay unreachable, in ms. After that,
+   * requests to that broker fail with a non-retriable error. Default: no limit, because the DNS name of a new
+   * broker may take a while to resolve. Without a limit, each request waits for its own timeout.
    */
   readonly advertisedTimeout?: number;
   /** Exponential backoff between retries, in ms. Default: 100 initially, 1,000 at most. */
@@ -57,8 +57,9 @@ export interface ClusterOptions {
    */
   readonly clusterCheck?: boolean;
   /**
-   * Maximum duration of `close()` in ms, including running handlers, final commits and unacknowledged
-   * records. Default: 8,000, because container platforms kill a process ten seconds after SIGTERM.
+   * Maximum duration of `close()` in ms. It includes waiting for running handlers, final commits and
+   * unacknowledged records. Default: 8,000, because Docker kills a process ten seconds after SIGTERM by
+   * default.
    */
   readonly closeTimeout?: number;
   /**

@@ -55,8 +55,9 @@ export interface RequestOptions {
    * Selects one of several connections to the broker, so that a long poll does not block other requests.
    * Default: `main`.
    *
-   * Group requests use `group`. Each consumer has a dedicated connection for Fetch. Each member has one for
-   * JoinGroup and SyncGroup, which wait for other members that may belong to the same client.
+   * Group requests use `group`. Each consumer has a dedicated connection for Fetch. Each group member has a
+   * dedicated connection for JoinGroup and SyncGroup, because these requests wait for other members, which
+   * may belong to the same client.
    */
   readonly connectionKey?: 'main' | 'group' | DedicatedConnectionKey;
   /**
@@ -90,7 +91,7 @@ export interface TopicInfo {
   /** The topic id. All zeros before Kafka 2.8. */
   readonly id: Uint8Array;
   readonly internal: boolean;
-  /** Indexed by partition number, without gaps. */
+  /** The partitions, indexed by partition number, without gaps. */
   readonly partitions: readonly PartitionInfo[];
 }
 
@@ -133,9 +134,9 @@ export interface Cluster {
    * Sends one request and waits for the response. `message` may be a function of the negotiated version. The
    * caller must check the error codes in the response.
    *
-   * An unwritten request is rerouted until it times out. The exception is a request for an unreachable broker
-   * id. It fails with CONNECTION_FAILED after the next metadata update, so that the caller can choose another
-   * broker.
+   * A request that has not been written to a socket is rerouted until it times out. The exception is a
+   * request whose target is the id of an unreachable broker. That request fails with CONNECTION_FAILED after
+   * the next metadata update, so that the caller can choose another broker.
    *
    * @throws KafkaError CONNECTION_FAILED (retriable), TIMED_OUT (retriable), ABORTED, CLOSED,
    *   UNSUPPORTED_BY_BROKER, PROTOCOL_ERROR or a SASL error
@@ -187,7 +188,7 @@ export interface Cluster {
   refreshMetadata(): Promise<ClusterImage>;
   /**
    * Applies a leader hint from a Produce or Fetch response (KIP-951). The image changes immediately.
-   * Listeners are notified at the end of the tick.
+   * Listeners are notified in a microtask.
    */
   updateLeader(
     topic: string,

@@ -1,9 +1,10 @@
-// Allocates dedicated connection keys to the consumers and group members of one client. Fetch and JoinGroup
-// are long polls, so they would block each other on a shared connection.
+// Allocates connection keys to the consumers and group members of one client. Requests with different keys
+// use different connections to a broker. Fetch and JoinGroup are long polls, so they would block each other
+// on a shared connection.
 //
 // Invariants:
 // - A key has at most one holder at a time.
-// - Released numbers are reused, so the number of keys never exceeds the peak number of holders.
+// - Released keys are reused, so the number of keys never exceeds the peak number of holders.
 
 import type { Cluster, DedicatedConnectionKey } from './cluster.ts';
 

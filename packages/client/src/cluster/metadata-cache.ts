@@ -6,13 +6,13 @@
 //                           v
 //                        exponential backoff ──> in flight
 //
-// `metadataMaxAge` is measured from the last full refresh or permanent failure. Requests for individual
-// topics do not reset it.
+// `metadataMaxAge` is measured from the last full refresh (a request for all tracked topics) or the last
+// permanent failure. Requests for individual topics do not reset it.
 //
 // Invariants:
 // - At most one refresh is in flight.
-// - A caller gets an image that was requested after its call. The request already in flight may predate the
-//   change that the caller saw.
+// - refresh() resolves with the result of a request that was sent after the call. A request that is already
+//   in flight may predate the change that the caller saw.
 // - A refresh is retried until the client closes, unless the error is permanent (such as failed
 //   authentication).
 
@@ -42,7 +42,10 @@ export interface MetadataCacheOptions {
   readonly rebootstrapAfter: number;
   /** Called with each new image. */
   onImage(image: ClusterImage): void;
-  /** Called immediately for a leader hint. `onImage` follows at the end of the tick. */
+  /**
+   * Called immediately when a Produce or Fetch response names a new leader (a leader hint, KIP-951).
+   * `onImage` follows in a microtask.
+   */
   onLeaderMoved(image: ClusterImage): void;
   /** Called when the client should drop the known brokers and use the bootstrap addresses. */
   rebootstrap(): void;
@@ -68,14 +71,17 @@ export class MetadataCache {
   readonly #tracked = new Map<string, TrackedTopic>();
   #image: ClusterImage;
   #waiters: RefreshWaiter[] = [];
-  /** Topics for the next request. `#fullRefresh` adds all tracked topics. */
+  /**
+   * The topics to request next, without auto-creation. If `#fullRefresh` is set, all tracked topics are
+   * added.
+   */
   #names = new Set<string>();
   #fullRefresh = false;
   #create = new Set<string>();
   /** Whether the last request allowed auto-creation. */
   #lastWasAutoCreate = false;
   #refreshing = false;
-  /** Whether leader hints from this tick still have to be published. */
+  /** Whether the image contains leader hints that `onImage` has not reported yet. */
   #publishPending = false;
   /** Whether the next request is waiting for its backoff timer. */
   #backingOff = false;
@@ -189,7 +195,7 @@ export class MetadataCache {
   }
 
   #start(): void {
-    // Callers are blocked on unknown topics, so those skip the backoff.
+    // A refresh of specific topics skips the backoff, because its callers are blocked until it completes.
     const urgent = this.#names.size > 0 || this.#create.size > 0;
     if (this.#closed || (this.#refreshing && !(this.#backingOff && urgent))) return;
     this.#refreshing = true;
@@ -209,8 +215,8 @@ export class MetadataCache {
     if (this.#closed) return;
     this.#backingOff = false;
     const { clock, random, retryBackoff } = this.#options.cluster;
-    // Topics with auto-creation get a separate request, so that other topics are not created by accident. The
-    // two kinds alternate, so neither starves.
+    // Topics that may be auto-created get a separate request, so that other topics are not created by
+    // accident. Requests with and without auto-creation alternate, so that neither kind starves.
     const create =
       this.#create.size > 0 && !(this.#lastWasAutoCreate && (this.#names.size > 0 || this.#fullRefresh));
     this.#lastWasAutoCreate = create;
@@ -249,7 +255,7 @@ export class MetadataCache {
           () => void this.#runRefresh(),
         );
       } else if (!this.#closed) {
-        // No caller is waiting and an immediate retry would fail too. Keep the periodic refresh going.
+        // No caller is waiting, and an immediate retry would fail too. Schedule the next periodic refresh.
         this.#lastFullRefreshAt = clock.monotonic();
         this.#schedule();
       }
@@ -313,7 +319,8 @@ export class MetadataCache {
     this.#timer?.cancel();
     this.#timer = cluster.clock.setTimer(Math.max(0, due), () => {
       this.refresh().catch(() => {
-        // The next caller that needs metadata gets its own error.
+        // Ignore the error. The next caller that needs metadata triggers another refresh and sees that one's
+        // error.
       });
     });
   }

@@ -5,7 +5,8 @@
 //                            |──'controller'──────────> MetadataCache
 //                            `──coordinator───────────> CoordinatorCache
 //
-// Invariants: a written request is never written again. An unwritten request is rerouted until it times out.
+// Invariants: a request that was written to a socket is never sent again. Until it is written, a request is
+// rerouted as needed until it times out.
 
 import type { Clock, Dialer, Random } from '@moldau/runtime';
 import { NodeClientRandom, NodeClock, NodeNetwork, NodeTlsNetwork } from '@moldau/runtime/node';

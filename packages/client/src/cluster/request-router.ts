@@ -1,13 +1,13 @@
 // Resolves a request's target to a broker, and reroutes the request if that broker is unreachable.
 //
 // - Broker id: if the broker is unreachable, metadata is refreshed and the request fails with
-//   CONNECTION_FAILED, so the caller can choose another broker. While no broker responds, the request waits
-//   until its timeout.
+//   CONNECTION_FAILED, so the caller can choose another broker. If no broker responds to the refresh, the
+//   request waits until its timeout.
 // - `any`: BrokerPool chooses the broker.
-// - `controller`: read from the metadata image, again after each failure.
-// - Coordinator: read from the cache, and looked up again after a failure.
+// - `controller`: the controller's id is read from the metadata image, and read again after each failure.
+// - Coordinator: the coordinator's id is read from the cache, and looked up again after a failure.
 //
-// Invariants: only unwritten requests are rerouted.
+// Invariant: a request is rerouted only if it has not been written to a socket.
 
 import { backoff } from '@moldau/primitives';
 import { isRetriable } from '@moldau/protocol';
@@ -34,7 +34,7 @@ import type { BrokerInfo, Cluster, CoordinatorType, Target } from './cluster.ts'
 const KEY_TYPES: Readonly<Record<CoordinatorType, number>> = { group: 0, transaction: 1, share: 2 };
 /** The first FindCoordinator version that supports each key type. */
 const FIRST_VERSIONS: Readonly<Record<CoordinatorType, number>> = { group: 0, transaction: 1, share: 6 };
-/** The first version that accepts multiple keys. */
+/** The first FindCoordinator version that accepts multiple keys. */
 const FIRST_BATCHED_VERSION = 4;
 
 const API = { request: findCoordinatorRequest, response: findCoordinatorResponse };

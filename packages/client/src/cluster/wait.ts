@@ -9,7 +9,7 @@ import { abortedError, clientError, type KafkaError } from '../errors/kafka-erro
 
 export interface WaitOptions {
   readonly clock: Clock;
-  /** Monotonic time, in ms. */
+  /** The monotonic time at which the wait times out, in ms. */
   readonly deadline: number;
   /** Creates the error to throw at the deadline. */
   readonly timeoutError: () => KafkaError;
@@ -67,7 +67,7 @@ export function unreachableError(ms: number, lastError: KafkaError | undefined, 
 /**
  * Resolves after `delay` ms.
  *
- * @throws KafkaError ABORTED if `signal` is aborted, or CLOSED if `context.closed` is
+ * @throws KafkaError ABORTED if `signal` is aborted, or CLOSED if the client closes
  */
 export async function cancellableSleep(
   context: { readonly clock: Clock; readonly closed?: AbortSignal },

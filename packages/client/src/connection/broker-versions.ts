@@ -40,7 +40,10 @@ const API_RELEASES: Readonly<Record<string, string>> = {
   UnregisterController: '4.4',
 };
 
-/** The first Kafka release that supports each API version that some call requires. */
+/**
+ * The first Kafka release that supports a given API version. Only versions that some client method requires
+ * as its minimum are listed.
+ */
 const API_VERSION_RELEASES: Readonly<Record<string, string>> = {
   'JoinGroup 5': '2.3',
   'LeaveGroup 3': '2.4',
@@ -80,7 +83,10 @@ export class BrokerVersions {
   readonly #ranges: (VersionRange | undefined)[] = [];
   /** Finalized feature levels of the cluster, by name. */
   readonly features: ReadonlyMap<string, number>;
-  /** A higher epoch means newer feature levels. -1 if the broker predates KIP-584. */
+  /**
+   * The epoch of `features`. A higher epoch means newer feature levels. It is -1 if the broker predates
+   * KIP-584.
+   */
   readonly featuresEpoch: number;
 
   constructor(response: ApiVersionsResponse) {

@@ -80,7 +80,10 @@ const PERMANENT_ERRORS: Readonly<Record<string, Omit<FailureReason, 'retriable'>
   },
 };
 
-/** TLS alerts from the broker, keyed by suffix because the prefix depends on the OpenSSL version. */
+/**
+ * TLS alerts from the broker, keyed by the suffix of the error code. The prefix depends on the OpenSSL
+ * version.
+ */
 const TLS_ALERTS: Readonly<Record<string, Omit<FailureReason, 'retriable'>>> = {
   CERTIFICATE_REQUIRED: {
     description: 'the broker requires a client certificate',
@@ -164,14 +167,17 @@ function describeFailure(cause: unknown): FailureReason {
   };
 }
 
-/** Returns the system error code. If several addresses were tried, returns the last one's. */
+/** Returns the system error code. If several addresses were tried, returns the code of the last attempt. */
 function systemErrorCode(cause: unknown): string | undefined {
   if (cause instanceof AggregateError) return systemErrorCode(cause.errors.at(-1));
   const code = cause instanceof Error ? (cause as NodeJS.ErrnoException).code : undefined;
   return typeof code === 'string' ? code : undefined;
 }
 
-/** Creates the error for a request that cannot be encoded, either in the broker's version or at all. */
+/**
+ * Creates the error for a request that cannot be encoded. Either it has a field that the broker's API version
+ * lacks, or it has an invalid value.
+ */
 export function encodeFailure(cause: EncodeError, api: string, broker: string): KafkaError {
   const tooOld = cause.reason.includes('this version');
   return clientError(

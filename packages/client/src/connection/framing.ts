@@ -1,11 +1,14 @@
-// Reads and writes Kafka frames, each prefixed with a 4-byte length.
+// Reads and writes Kafka frames, each prefixed with a 4-byte length. The socket delivers chunks of bytes that
+// do not align with frames:
+//
 //   chunk:  [ ..frame n ][ length ][ frame n+1 ][ length ][ frame n+2, first part.. ]
 //
 // A received frame is allocated once at its full size and filled as chunks arrive, so a response is copied
-// only once. Records are later exposed as views of that buffer, so only small frames share memory with
-// others.
+// only once. Records are later exposed as views of the frame, which keep its memory alive. For that reason,
+// only small frames come from Node's shared Buffer pool.
 //
-// Invariants: reading is linear in the number of bytes. An invalid length is rejected before any allocation.
+// Invariants: reading takes time linear in the number of bytes. An invalid length is rejected before any
+// allocation.
 
 import { type Codec, requestHeaderVersion, Writer } from '@moldau/protocol';
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
@@ -13,7 +16,7 @@ import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 const LENGTH_SIZE = 4;
 /** Every response contains at least a correlation id. */
 const MIN_FRAME_BYTES = 4;
-/** Smaller frames are allocated from Node's shared Buffer pool, which is cheaper. */
+/** Frames below this size, in bytes, are allocated from Node's shared Buffer pool, which is cheaper. */
 const POOLED_FRAME_LIMIT = 2048;
 
 export class FrameReader {
@@ -121,7 +124,7 @@ function invalidFrameError(length: number, maxBytes: number): KafkaError {
 
 const LENGTH_PREFIX_BYTES = 4;
 
-/** An encoded frame. `bytes` includes the length prefix. */
+/** An encoded frame. `bytes` is its size, including the length prefix. */
 export interface RequestFrame {
   readonly chunks: Uint8Array[];
   readonly bytes: number;

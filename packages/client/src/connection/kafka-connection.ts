@@ -6,8 +6,8 @@
 //                 | or reauthentication                      [ in flight ] <── responses
 //
 // The connection closes if the oldest in-flight request gets no response within `requestTimeout`, or within
-// its own timeout if that is longer. The time counts from when the request reached the head of the queue. A
-// caller with a shorter timeout is rejected earlier, and its late response is discarded.
+// that request's own timeout if it is longer. The time counts from when the request became the oldest in
+// flight. A request with a shorter timeout is rejected earlier, and its late response is discarded.
 //
 // Invariants:
 // - Every submitted request completes.
@@ -61,7 +61,7 @@ export class PendingRequest {
   /** The error of the last connection attempt. */
   failure: KafkaError | undefined;
 
-  // Set while the request is in flight.
+  // The remaining public fields are set by the connection that sends the request.
   connection: KafkaConnection | undefined;
   correlationId = 0;
   version = 0;
@@ -228,7 +228,7 @@ export interface KafkaConnectionOptions {
   readonly maxInFlight: number;
   /** Whether the connection authenticates with SASL. */
   readonly usesSasl: boolean;
-  /** Idle time in ms after which the connection closes. Infinity disables it. */
+  /** Idle time in ms after which the connection closes. Infinity disables the idle timeout. */
   readonly idleTimeout: number;
 }
 
@@ -434,8 +434,8 @@ export class KafkaConnection implements ConnectionHandler {
         queueMicrotask(this.#flush);
       }
     }
-    // The idle timer may fire too late for this request. A timer for an earlier request fires in time and
-    // rearms itself.
+    // The watchdog may be set for the idle timeout, which can be later than this request's timeout. If an
+    // earlier request is in flight, the watchdog fires in time for that request and then rearms itself.
     if (this.#inFlight.length <= 1) {
       const stalledAt = now + request.responseTimeout;
       if (stalledAt < this.#watchdogAt) this.#armWatchdog(stalledAt);
@@ -507,7 +507,7 @@ export class KafkaConnection implements ConnectionHandler {
     });
   }
 
-  /** Arms the single timer that detects both a stalled request and an idle connection. */
+  /** Arms the watchdog, a single timer that detects both a stalled request and an idle connection. */
   #armWatchdog(at: number): void {
     const { clock } = this.options;
     this.#watchdog?.cancel();
@@ -523,7 +523,8 @@ export class KafkaConnection implements ConnectionHandler {
     const { idleTimeout } = this.options;
     const oldest = this.#inFlight.first();
     if (oldest !== undefined) {
-      // The timeout starts when the previous response arrived.
+      // The timeout counts from when the request was sent or the previous response arrived, whichever is
+      // later.
       const stalledAt = Math.max(oldest.sentAt, this.#lastResponseAt) + oldest.responseTimeout;
       if (stalledAt > now) {
         this.#armWatchdog(stalledAt);

@@ -5,7 +5,7 @@
 //                    `── closed without a response: reconnect and use an older ApiVersions version
 //
 // Reauthentication (KIP-368) uses the same connection. In-flight requests complete first, and new requests
-// wait until it ends.
+// wait until reauthentication ends.
 //
 // Invariants: a failed attempt leaves no open connection. A connection is returned only when it is ready.
 
@@ -34,7 +34,7 @@ export const CLIENT_SOFTWARE_VERSION = '0.1.0';
 //
 //   ApiVersions v5 ──response──> done
 //       |  UNSUPPORTED_VERSION with a v0 body ──> retry with the highest version that it lists
-//       |  the broker closes the connection ──> reconnect with v3, then v0 (open-connection.ts)
+//       |  the broker closes the connection ──> reconnect with v3, then v0 (ConnectionAttempt)
 //
 // Invariants: no other request is sent before the response arrives.
 
@@ -49,15 +49,16 @@ const apiVersionsResponseCodec: Codec<ApiVersionsResponse> = {
   },
 };
 
-/** The broker that the client's metadata locates at an address (KIP-1242). */
+/** The broker that should be listening at an address, according to the client's metadata (KIP-1242). */
 interface ExpectedBroker {
   readonly clusterId: string;
   readonly nodeId: number;
 }
 
 /**
- * Requests the broker's API versions, first in `version`.
- * @param expected Kafka 4.4 and later reject the handshake if they are not this broker
+ * Sends ApiVersions and returns the API versions that the broker supports.
+ * @param version the version of the ApiVersions request to try first
+ * @param expected the broker that we expect to reach. From Kafka 4.4, any other broker rejects the request.
  * @throws KafkaError REBOOTSTRAP_REQUIRED (retriable) if another broker listens at the address
  */
 async function negotiate(
@@ -90,14 +91,20 @@ async function negotiate(
   return new BrokerVersions(response);
 }
 
-/** ApiVersions versions to try, in order, if the broker closes the connection. */
+/**
+ * The versions of the ApiVersions request to try, in order. The next one is tried if the broker closes the
+ * connection.
+ */
 const API_VERSIONS: readonly number[] = [5, 3, 0];
 
 export interface ConnectOptions extends Omit<KafkaConnectionOptions, 'usesSasl'> {
   readonly network: Dialer;
   readonly random: Random;
   readonly authenticator: Authenticator | undefined;
-  /** Undefined for a bootstrap address, where any broker may respond. */
+  /**
+   * The broker that we expect at this address. Undefined for a bootstrap address, where any broker may
+   * respond.
+   */
   readonly expectedBroker?: ExpectedBroker | undefined;
   /** Timeout in ms for TCP, TLS and authentication. */
   readonly connectTimeout: number;
@@ -219,8 +226,8 @@ class ConnectionAttempt {
   }
 
   /**
-   * Schedules reauthentication at a random 85% to 95% of the session lifetime. This leaves time for a slow
-   * exchange and spreads the load.
+   * Schedules reauthentication at a random point between 85% and 95% of the session lifetime. This leaves
+   * time for a slow exchange and spreads the load.
    */
   #scheduleReauthentication(
     connection: KafkaConnection,

@@ -1,5 +1,6 @@
 // The state of one assigned partition: its fetch position, buffer, processed offset and committed offset. It
 // corresponds to `TopicPartitionState` in the Java client.
+//
 //   finding ──committed offset──> validating ──> ready ──offset out of range──> resetting
 //      └─────no committed offset──> resetting ──> ready
 //
@@ -17,13 +18,13 @@ import type { ByteBudget } from './fetch/byte-budget.ts';
 import { PartitionBuffer, type ReadRecords, type RecordSerdes } from './fetch/partition-buffer.ts';
 import type { OwnedPartition } from './record-source.ts';
 
-// A handle to an assigned partition that is valid until the next seek, reset or revocation.
+// A handle to an assigned partition. The handle is valid until the next seek, reset or revocation.
 //
 //   assigned ──> OwnedPosition ──seek, rewind, truncation, topic recreated──> new OwnedPosition ──> revoked
 //
-// Processors hold this handle instead of the partition, and calls with an invalidated handle are ignored.
-// Otherwise a slow handler from before a seek could commit offsets and skip the replay that the seek
-// requested.
+// Code that processes records holds this handle instead of the partition. Calls with an invalidated handle
+// are ignored. Otherwise a slow handler from before a seek could commit offsets and skip the replay that the
+// seek requested.
 
 export class OwnedPosition implements OwnedPartition {
   readonly topic: string;
@@ -89,7 +90,10 @@ export interface AssignedPartitionOptions {
   readonly checkCrcs: boolean;
   readonly maxDecompressedSize: number;
   readonly onReadable: (partition: AssignedPartition) => void;
-  /** Called before a seek or reset, so that loops can return their undelivered records to the buffer. */
+  /**
+   * Called before a seek or reset, so that the application's `for await` loops can return their undelivered
+   * records to the buffer.
+   */
   readonly beforeSeek?: (partition: AssignedPartition) => void;
 }
 
@@ -118,8 +122,8 @@ export class AssignedPartition {
   lastStableOffset = -1;
   logStartOffset = -1;
   /**
-   * Monotonic time since which the same open transaction has blocked records. Undefined if none does, or with
-   * `read_uncommitted`.
+   * Monotonic time since which one open transaction has been holding back the last stable offset. Undefined
+   * if no transaction is, or with `read_uncommitted`.
    */
   blockedByTransactionSince: number | undefined;
   /** Incremented on every seek, reset or truncation. */
@@ -133,7 +137,10 @@ export class AssignedPartition {
   oversizedBatchBytes = 0;
   preferredReplica = -1;
   preferredUntil = 0;
-  /** Set if the buffer did not drain while a fetch waited for it. Later fetches do not wait. */
+  /**
+   * Whether the application reads this partition slowly. Set if a fetch was delayed for the buffer to drain,
+   * and it did not drain. Later fetches are not delayed for this partition.
+   */
   slow = false;
   readonly #controller = new AbortController();
   readonly #beforeSeek: (partition: AssignedPartition) => void;
@@ -141,7 +148,10 @@ export class AssignedPartition {
   #done = -1;
   #delivered = -1;
   #committed = -1;
-  /** Start offsets of the leader epochs, for commits. */
+  /**
+   * The offset at which each leader epoch starts among the delivered records. Commits include the leader
+   * epoch.
+   */
   #epochs: { readonly from: number; readonly epoch: number }[] = [];
 
   constructor(options: AssignedPartitionOptions) {
@@ -202,8 +212,8 @@ export class AssignedPartition {
   }
 
   /**
-   * Moves the position to `offset` and discards buffered and delivered records. `committed` says that this is
-   * the group's committed offset.
+   * Moves the position to `offset` and discards buffered and delivered records.
+   * @param committed whether `offset` is the group's committed offset
    */
   startAt(offset: number, offsetEpoch: number, committed: boolean): void {
     this.#invalidatePosition();
@@ -237,7 +247,8 @@ export class AssignedPartition {
     this.#epochs = this.#epochs.filter(({ from }) => from < position);
     this.offsetEpoch = this.#epochs.at(-1)?.epoch ?? this.offsetEpochAtStart;
     this.buffer.discardUnread();
-    // Release processed batches now. No later call would, and their bytes would block fetching forever.
+    // Release the processed batches now. No later call would release them, and they would count against the
+    // buffer limit and block fetching forever.
     this.buffer.done(this.#done);
     this.clearError();
     this.retryAt = 0;
@@ -296,7 +307,7 @@ export class AssignedPartition {
           this.#owned.hasDelivered = true;
           return read;
         }
-        // The range held only transaction markers, so there is nothing to process.
+        // The read skipped only transaction markers or aborted batches, so there is nothing to process.
         if (allProcessed) {
           this.#delivered = position;
           this.done(position);
@@ -311,13 +322,13 @@ export class AssignedPartition {
     }
   }
 
-  /** Returns records to the buffer that were polled but not delivered to the application. */
+  /** Returns polled records to the buffer if they were not delivered to the application. */
   putBack(read: ReadRecords): void {
     this.buffer.putBack(read);
     this.#delivered = Math.max(this.#done, this.buffer.position);
   }
 
-  /** Skips the record that caused a DESERIALIZATION_FAILED. It counts as delivered. */
+  /** Skips the record that caused a DESERIALIZATION_FAILED error. The record counts as delivered. */
   skip(error: KafkaError): number | undefined {
     const next = this.buffer.skip(error);
     if (next === undefined) return undefined;
@@ -328,7 +339,8 @@ export class AssignedPartition {
 
   done(nextOffset: number): void {
     if (this.closed || nextOffset <= this.#done) return;
-    // Once all delivered records are processed, the markers that follow them count as processed too.
+    // Once all delivered records are processed, the transaction markers that follow them count as processed
+    // too.
     const offset =
       nextOffset >= this.#delivered ? Math.max(this.#delivered, this.buffer.position) : nextOffset;
     this.#delivered = Math.max(this.#delivered, offset);

@@ -3,8 +3,9 @@
 // Invariants:
 // - Commits are serialized, so an older offset never overwrites a newer one.
 // - Only processed offsets of assigned partitions are committed.
-// - Failed offsets are included in the next commit.
-// - An auto-commit failure appears in `status`. An explicit commit rejects its promise.
+// - Offsets whose commit failed are included in the next commit.
+// - If an auto-commit fails, the error appears in the consumer's `status`. If an explicit commit fails, its
+//   promise rejects.
 
 import { Mutex } from '@moldau/primitives';
 import { uuidEquals } from '@moldau/protocol';
@@ -22,7 +23,9 @@ export interface CommitterOptions {
   /** Auto-commit interval in ms, or undefined if it is disabled. */
   readonly interval: number | undefined;
   readonly partitions: ReadonlyMap<string, AssignedPartition>;
-  /** Makes loops report their progress before a commit. */
+  /**
+   * Called before a commit, so that the application's `for await` loops report how far they have processed.
+   */
   readonly reportProgress: () => void;
 }
 
@@ -128,7 +131,8 @@ export class Committer {
   }
 
   /**
-   * Never commit for a deleted topic. The offset could apply to a recreated topic and skip its first records.
+   * Returns false if the partition's topic was deleted. Its offset must not be committed then, because it
+   * could apply to a recreated topic and skip that topic's first records.
    */
   #topicStillExists({ topic, topicId }: AssignedPartition): boolean {
     if (topicId === undefined) return true;

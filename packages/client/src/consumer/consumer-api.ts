@@ -43,7 +43,7 @@ export interface PartitionLag extends TopicPartition {
 
 /**
  * The records of one partition. Each stream has its own backpressure, so an unread stream does not block
- * other partitions. For several topics it is a union discriminated by `topic`.
+ * other partitions. If the consumer reads several topics, this type is a union discriminated by `topic`.
  */
 export type PartitionStream<R extends ConsumerRecord = ConsumerRecord> = R extends ConsumerRecord
   ? TopicPartitionStream<R>
@@ -64,12 +64,12 @@ interface TopicPartitionStream<R extends ConsumerRecord> extends TopicPartition,
  *
  *     for await (const record of consumer) await handle(record);
  *
- * A record counts as processed when the loop requests the next record or batch. Only processed records are
- * committed. If the loop exits with `break` or `throw`, its last record is redelivered to the next loop or
- * the partition's next owner. Call `processed(record)` to prevent that.
+ * A record counts as processed when the `for await` loop requests the next record or batch. Only processed
+ * records are committed. If the loop exits with `break` or `throw`, its last record is redelivered to the
+ * next loop or the partition's next owner. Call `processed(record)` to prevent that.
  *
- * Only one loop, `run()` call or set of partition streams can be active at a time. Starting a new one ends
- * leftover partition streams, and their current records are redelivered.
+ * Only one reader can be active at a time: a loop, a `run()` call or a set of partition streams. Starting a
+ * new reader ends any partition streams that are still open, and their current records are redelivered.
  */
 export interface Consumer<R extends ConsumerRecord = ConsumerRecord>
   extends AsyncIterable<R, undefined>, AsyncDisposable {
@@ -88,8 +88,8 @@ export interface Consumer<R extends ConsumerRecord = ConsumerRecord>
     readonly signal?: AbortSignal;
   }): AsyncIterableIterator<PartitionStream<R>, undefined>;
   /**
-   * Calls a handler for each record, with optional concurrency, retries and dead letters. Resolves after it
-   * has been stopped.
+   * Calls a handler for each record, with optional concurrency, retries and dead letters. Resolves once
+   * processing has stopped.
    */
   run(options: RunOptions<R>): Promise<void>;
   /** The low-level interface that `run()` uses, for custom processing loops. */
@@ -104,8 +104,8 @@ export interface Consumer<R extends ConsumerRecord = ConsumerRecord>
    */
   commit(offsets?: readonly CommitOffset[], options?: CallOptions): Promise<void>;
   /**
-   * Fetches the committed offsets of the given partitions (default: all assigned). Partitions without one are
-   * omitted.
+   * Fetches the committed offsets of the given partitions (default: all assigned). Partitions without a
+   * committed offset are omitted.
    *
    * @throws KafkaError INVALID_STATE if the consumer has no group, or the coordinator's error
    */
@@ -165,8 +165,9 @@ export interface Consumer<R extends ConsumerRecord = ConsumerRecord>
    * Ends all loops, commits processed offsets (with `autoCommit`) and leaves the group. Safe to call more
    * than once.
    *
-   * It takes at most `timeout` ms. Running handlers get two thirds of that, and the rest is for the final
-   * commit and for leaving. Uncommitted records are redelivered to the partition's next owner.
+   * Closing takes at most `timeout` ms. Running handlers get two thirds of that time, and the rest is for the
+   * final commit and for leaving the group. Uncommitted records are redelivered to the partition's next
+   * owner.
    *
    * With `leave: false` the coordinator is not notified. It keeps the member's partitions until the session
    * times out.

@@ -1,4 +1,5 @@
-// Wires together the components of a consumer and manages their lifecycle.
+// Wires together the components of a consumer and manages their lifecycle. In this file, a loop is a `for
+// await` loop of the application over the consumer or a partition stream.
 //
 //   Membership ──> SubscriptionState ──> OffsetFetcher ──> Fetcher ──> BufferedSource ──> loops, run()
 //       ^                                                                    │
@@ -33,8 +34,8 @@ export interface ConsumerDeps {
   readonly manual: boolean;
   readonly createMembership: MembershipFactory;
   /**
-   * Called if the client closes before the consumer. As a listener on the client, it also keeps a started
-   * consumer from being garbage collected.
+   * Called if the client closes before the consumer. The client holds this callback as a listener, which also
+   * keeps a started consumer from being garbage collected.
    */
   readonly onClientClosed: () => void;
 }
@@ -54,7 +55,7 @@ export class ConsumerCore {
   readonly committer: Committer;
   readonly membership: Membership | undefined;
   readonly offsets: OffsetStore | undefined;
-  /** The active loops. */
+  /** One `Delivery` per active loop. It hands records to that loop and tracks the loop's progress. */
   readonly deliveries = new Set<Delivery>();
   /** Internal listeners for assignment changes, failure and close. */
   readonly watchers = new Set<() => void>();
@@ -159,7 +160,7 @@ export class ConsumerCore {
   }
 
   /**
-   * Creates the delivery for a loop over all partitions, or over `only`.
+   * Creates the `Delivery` for a loop over all partitions, or over the partition `only`.
    *
    * @throws KafkaError INVALID_STATE if another reader is active
    */
@@ -170,8 +171,8 @@ export class ConsumerCore {
   }
 
   /**
-   * Ends stream loops that outlived `partitionStreams()`. Their current records are redelivered to the next
-   * reader.
+   * Ends the loops over partition streams that are still open after `partitionStreams()` has ended. Their
+   * current records are redelivered to the next reader.
    */
   endDeliveries(): void {
     for (const delivery of this.deliveries) delivery.end();
@@ -301,8 +302,8 @@ export class ConsumerCore {
       onTopicRecreated: (partition) => {
         const { fetchOffset } = partition;
         partition.onTopicRecreated();
-        // Whatever is in the new log has come since: all of it is to be read, unless the application wants to
-        // decide.
+        // Every record in the recreated topic is new, so read from the start. With `from: 'error'`, the
+        // application decides instead.
         if (this.config.from === 'error') partition.resetTo(undefined, fetchOffset);
         else partition.resetTo('earliest');
       },

@@ -91,8 +91,8 @@ export interface CommonConsumerOptions {
     readonly maxBytesPerPartition?: number;
   };
   /**
-   * Memory limit for all fetched but unprocessed records, compressed and decompressed. A partition with a
-   * waiting reader may exceed it by one batch. Default: 32 MiB.
+   * Memory limit for all fetched but unprocessed records, compressed and decompressed. If the application is
+   * waiting for a partition's records, that partition may exceed the limit by one batch. Default: 32 MiB.
    */
   readonly bufferBytes?: number;
   /** Maximum decompressed size of one batch. A larger batch is an error. Default: 128 MiB. */
@@ -105,8 +105,8 @@ export interface CommonConsumerOptions {
    */
   readonly rack?: string;
   /**
-   * Decides what happens when a record cannot be deserialized. `skip` skips it. `stop`, the default, makes
-   * the loop throw the error, and the next loop starts at the same record.
+   * Decides what happens when a record cannot be deserialized. Return `skip` to skip the record. With `stop`,
+   * the default, the `for await` loop throws the error, and the next loop starts at the same record.
    */
   readonly onDeserializationError?: (error: DeserializationError) => 'skip' | 'stop';
   readonly onRebalance?: RebalanceListener;
@@ -151,7 +151,7 @@ export type ConsumerOptions<T extends Subscribable = Subscribable> = CommonConsu
 export interface ConsumerConfig {
   readonly from: StartPoint | 'error';
   readonly isolation: 'read_committed' | 'read_uncommitted';
-  /** Undefined if auto-commit is disabled. */
+  /** The auto-commit interval in ms, or undefined if auto-commit is disabled. */
   readonly commitInterval: number | undefined;
   readonly minBytes: number;
   readonly maxWait: number;
@@ -232,7 +232,10 @@ function checkInteger(name: string, value: number, min: number, max = Number.MAX
   throw clientError('INVALID_ARGUMENT', `${name} must be an integer of ${min} ${upTo}, got ${value}`);
 }
 
-/** Validates an optional string now, so that the error does not surface in the first request. */
+/**
+ * Throws unless the value is undefined or a non-empty string. Checking early keeps the error from surfacing
+ * only in the first request.
+ */
 function checkString(name: string, value: string | undefined): void {
   if (value === undefined || (typeof value === 'string' && value !== '')) return;
   throw clientError('INVALID_ARGUMENT', `${name} must be a non-empty string, got ${JSON.stringify(value)}`);

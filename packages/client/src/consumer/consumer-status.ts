@@ -34,18 +34,23 @@ export interface StatusInputs {
   readonly handler: string | undefined;
   /** Describes a stuck rebalance listener. */
   readonly listener: string | undefined;
+  /** The error of the last auto-commit, if it failed. */
   readonly commits: KafkaError | undefined;
+  /** The error of the last topic lookup, if it failed. */
   readonly topics: KafkaError | undefined;
   readonly partitions: Iterable<AssignedPartition>;
   /** Monotonic time, in ms. */
   readonly now: number;
 }
 
-/** Consecutive failures after which a partition counts as stalled. A timeout counts immediately. */
+/**
+ * The number of consecutive failures after which a partition counts as stalled. A single timeout is also
+ * enough.
+ */
 const STALL_THRESHOLD = 3;
 /**
- * Time after which an open transaction is reported. It equals the Java producer's default transaction
- * timeout.
+ * How long an open transaction may block a partition before the status is `stalled`. It equals the Java
+ * producer's default transaction timeout.
  */
 const LONG_TRANSACTION_MS = 60_000;
 

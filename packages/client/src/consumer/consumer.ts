@@ -72,7 +72,7 @@ class ClusterConsumer implements Consumer {
   #running: Promise<void> | undefined;
   /** True once a `close()` caller has received the close result. */
   #closeReported = false;
-  /** Stall reports of the active `run()`. */
+  /** Tracks the stuck handlers of the active `run()`, for `status`. */
   #stalledWork: StallTracker | undefined;
 
   constructor(cluster: Cluster, options: ConsumerOptions, context: ConsumerContext) {
@@ -325,7 +325,8 @@ class ClusterConsumer implements Consumer {
   ): Promise<readonly FoundOffset[]> {
     const queries = times.map((at) => {
       const time = typeof at.time === 'number' ? at.time : at.time.getTime();
-      // Negative timestamps mean earliest and latest in ListOffsets.
+      // Reject negative timestamps, because ListOffsets gives them special meanings such as earliest and
+      // latest.
       if (Number.isSafeInteger(time) && time >= 0) return { ...toTopicPartition(at), at: { time } };
       throw clientError('INVALID_ARGUMENT', `invalid timestamp ${String(at.time)}`, toTopicPartition(at));
     });
@@ -371,8 +372,9 @@ class ClusterConsumer implements Consumer {
       this.#closeReported = true;
       return closed;
     }
-    // Awaiting the close inside a handler would deadlock. It completes after the handler returns, and an
-    // outside caller gets any error.
+    // Awaiting the close inside a `run()` handler would deadlock, because closing waits for that handler. The
+    // close completes after the handler returns. A later close() call from outside a handler receives any
+    // error.
     closed.catch(() => {});
     await this.#core.finalCommit().catch(() => {});
   }

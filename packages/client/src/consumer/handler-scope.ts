@@ -17,7 +17,10 @@ interface HandlerScope {
 
 const handlerScope = new AsyncLocalStorage<HandlerScope | undefined>();
 
-/** Runs a handler in a scope that belongs to `owners` (the consumer's source and the client's cluster). */
+/**
+ * Runs a handler in a scope that belongs to `owners` (the consumer's `RecordSource` and the client's
+ * `Cluster`).
+ */
 export async function runInHandlerScope<T>(owners: readonly object[], handler: () => Promise<T>): Promise<T> {
   const scope: HandlerScope = { owners, outer: handlerScope.getStore(), finished: false };
   try {

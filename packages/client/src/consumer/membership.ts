@@ -21,9 +21,9 @@ export type { GroupMetadata, OffsetToCommit } from '../record.ts';
 export interface CommittedOffsetsResult {
   /** The committed offsets. Partitions in neither `found` nor `pending` have none. */
   readonly found: readonly OffsetToCommit[];
-  /** Partitions to retry. */
+  /** Partitions whose committed offsets are not known yet. The caller must request them again. */
   readonly pending: readonly TopicPartition[];
-  /** The error of the pending partitions, or undefined if there are none. */
+  /** The error that the `pending` partitions failed with. Undefined if `pending` is empty. */
   readonly error?: KafkaError;
 }
 
@@ -85,7 +85,8 @@ export interface Membership {
    * Leaves the group and stops calling the handler. A static member stays in the group until its session
    * times out.
    *
-   * @param notify if false, the coordinator is not notified and keeps the member until its session times out
+   * @param notify whether to notify the coordinator. If false, the coordinator keeps the member until its
+   *   session times out.
    */
   leave(notify?: boolean): Promise<void>;
 }
@@ -96,13 +97,13 @@ export interface GroupOptions {
   /** Enables static membership (KIP-345). */
   readonly groupInstanceId?: string | undefined;
   /**
-   * `auto` uses KIP-848 if the brokers support it and the group has no classic member. Otherwise it uses the
-   * classic protocol.
+   * The group protocol. `auto` uses KIP-848 if the brokers support it and the group has no classic member.
+   * Otherwise it uses the classic protocol.
    */
   readonly protocol: 'auto' | 'classic' | 'consumer';
   /**
    * Assignors for the classic protocol, in order of preference. As in the Java client, rebalancing is
-   * cooperative (KIP-429) only if all of them are.
+   * cooperative (KIP-429) only if every listed assignor is cooperative.
    * - `['cooperative-sticky']` is cooperative and compatible with Java's default (`range,
    *   cooperative-sticky`).
    * - A list with `range` is eager, and compatible with librdkafka's default (`range, roundrobin`).

@@ -6,7 +6,8 @@
 // Invariants:
 // - A partition's records are delivered in order, to one reader at a time.
 // - A delivered record is never committed before it is marked done.
-// - A held partition keeps its buffer and is fetched only up to its portion of the memory budget.
+// - A partition paused with `hold()` keeps its buffer and is fetched only up to its portion of the memory
+//   budget.
 // - A slow partition never blocks another.
 
 import { KafkaError } from '../errors/kafka-error.ts';
@@ -100,8 +101,8 @@ export interface RecordSource<R = ConsumerRecord> {
   commit(signal?: AbortSignal): Promise<void>;
   /**
    * Disables auto-commit (periodic, on revocation and on close) so that transactions can commit offsets
-   * instead. Resolves, with a function that re-enables it, once no commit is in flight. A late commit could
-   * otherwise overwrite a transaction's offsets.
+   * instead. Resolves once no commit is in flight, because a late commit could overwrite a transaction's
+   * offsets. The result is a function that re-enables auto-commit.
    */
   suspendAutoCommit(): Promise<() => void>;
   /** Records that a transaction has committed `nextOffset`. All earlier records count as processed. */

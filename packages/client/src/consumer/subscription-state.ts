@@ -29,7 +29,10 @@ import type { RecordSerdes } from './fetch/partition-buffer.ts';
 // - Nothing is committed if a `revoked` listener fails or times out, because it may have been storing
 //   processed results.
 
-/** The fraction of the remaining time that is reserved for committing and rejoining, and its cap in ms. */
+/**
+ * The fraction of the remaining rebalance time that is reserved for committing and rejoining.
+ * `MAX_RESERVED_MS` caps the reserved time.
+ */
 const RESERVED_FRACTION = 0.1;
 const MAX_RESERVED_MS = 5_000;
 
@@ -93,7 +96,7 @@ export class RebalanceListeners {
     return allSucceeded;
   }
 
-  /** Describes a timed-out listener for the consumer's status, or is undefined if there is none. */
+  /** A description of a timed-out listener, for the consumer's status. Undefined if there is none. */
   get stalled(): string | undefined {
     for (const reason of this.#overdue.values()) return reason;
     return undefined;
@@ -130,7 +133,10 @@ export interface SubscriptionStateHooks {
   onChanged(): void;
   /** Called when the partition's topic was deleted and recreated, which invalidates its position. */
   onTopicRecreated(partition: AssignedPartition): void;
-  /** Makes loops return their undelivered records of this partition. */
+  /**
+   * Makes the application's read loops (`for await`) give back this partition's records that they have polled
+   * but not yet delivered.
+   */
   interrupt(partition: AssignedPartition): void;
   /** Resolves when no record of these partitions is being processed. */
   waitForProcessing(partitions: readonly AssignedPartition[], deadline: AbortSignal): Promise<void>;

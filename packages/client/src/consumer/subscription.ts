@@ -67,7 +67,7 @@ export function missingTopicError(topic: string): KafkaError {
   });
 }
 
-/** The error for a subscription that has only patterns. */
+/** Creates the error for a subscription whose patterns match no topic. */
 export function noMatchingTopicError(): KafkaError {
   return brokerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, {
     message: 'no topic matches the patterns',

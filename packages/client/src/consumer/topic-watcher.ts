@@ -1,10 +1,10 @@
 // Periodically refreshes the metadata of the subscribed topics and resolves patterns to topic names.
 //
-// After a topic is deleted, it polls after 250 ms, 500 ms, 1 s and so on up to the normal interval, because
-// the topic may be recreated immediately.
+// After a topic is deleted, the watcher polls after 250 ms, 500 ms, 1 s and so on up to the normal interval,
+// because the topic may be recreated immediately.
 //
-// Invariants: a recreated topic is recognized as such for the consumer's lifetime, regardless of which member
-// owned its partitions.
+// Invariants: for its whole lifetime, the consumer detects that a topic was recreated, regardless of which
+// member owned the topic's partitions.
 
 import { isZeroUuid, uuidEquals } from '@moldau/protocol';
 import type { Timer } from '@moldau/runtime';
@@ -31,7 +31,7 @@ export interface TopicWatcherOptions {
 export class TopicWatcher {
   readonly #options: TopicWatcherOptions;
   readonly #closing = new AbortController();
-  /** Undefined while a poll is in progress. */
+  /** The timer for the next poll. Undefined while a poll is in progress. */
   #timer: Timer | undefined;
   #topics: readonly string[] | undefined;
   #pollCount = 0;
@@ -49,7 +49,8 @@ export class TopicWatcher {
   }
 
   /**
-   * Reports listed topics synchronously. A member that joined without them would cause a second rebalance.
+   * Starts polling. If the subscription has no patterns, its topics are reported synchronously, because a
+   * member that joined without them would cause a second rebalance.
    */
   start(): void {
     const { cluster, subscription } = this.#options;
@@ -135,7 +136,7 @@ export class TopicWatcher {
   #publish(topics: readonly string[]): void {
     if (sameTopics(topics, this.#topics)) return;
     this.#topics = topics;
-    // The topics may already be cached for another consumer, in which case no new image is published.
+    // The topics may already be cached for another consumer, in which case no metadata update will follow.
     this.#detectDeletions(this.#options.cluster.image);
     this.#evict(topics);
     this.#options.onResolved(topics);

@@ -40,8 +40,8 @@ export interface SendContext {
 }
 
 /**
- * Traces the processing of one record. It ends when the handler returns, the record is acknowledged or the
- * loop requests the next record.
+ * Traces the processing of one record. The trace ends when the `run()` handler returns, a share consumer
+ * acknowledges the record, or the application's `for await` loop requests the next record.
  */
 export interface ProcessContext {
   readonly clientId: string;
@@ -76,7 +76,7 @@ export interface FetchedMessage {
   readonly partition: number;
   readonly records: number;
   readonly bytes: number;
-  /** Undefined for share consumers. */
+  /** The partition's high watermark. Undefined for share consumers. */
   readonly highWatermark: number | undefined;
 }
 

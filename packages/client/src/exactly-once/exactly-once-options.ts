@@ -9,8 +9,8 @@ import type { RetryOptions } from '../consumer/run/retry-policy.ts';
 import type { Transaction, TransactionOptions } from '../producer/transaction/transactional-producer.ts';
 
 /**
- * The part of a group consumer that `exactlyOnce()` uses. No loop or `run()` may read from it at the same
- * time.
+ * The part of a group consumer that `exactlyOnce()` uses. No `for await` loop or `run()` may read from the
+ * consumer at the same time.
  */
 export interface ExactlyOnceConsumer<R> {
   readonly source: RecordSource<R>;
@@ -29,8 +29,8 @@ export interface ExactlyOnceOptions {
   /** Maximum time in ms to collect records for a transaction, from its first record. Default: 100. */
   readonly maxWait?: number;
   /**
-   * If the handler throws, the transaction is aborted and its records are redelivered. Default: 3 attempts,
-   * after which `onFailure` applies.
+   * How a failed transaction is retried. If the handler throws, the transaction is aborted and its records
+   * are redelivered. Default: 3 attempts, after which `onFailure` applies.
    */
   readonly retry?: RetryOptions;
   /**

@@ -4,15 +4,16 @@
 //   poll ──> transaction( handler(records, tx), tx.sendOffsets(offsets) ) ── committed ──> poll
 //                 │
 //                 ├ aborted ──> rewind all partitions ──> back off and retry
-//                 └ attempts exhausted ──> one transaction per record ── fails ──> transaction( dead letter,
-//                 offset )
+//                 └ attempts exhausted ──> one transaction per record
+//                                            └ fails ──> transaction( dead letter, offset )
 //
-// A revocation waits until the transaction with that partition's records has committed, or aborts it at the
-// deadline. The coordinator rejects the offsets of a fenced member (KIP-447), so its transaction aborts.
+// A revocation waits until the transaction that holds the partition's records has committed. At the
+// revocation deadline, the transaction is aborted. The coordinator rejects the offsets of a fenced member
+// (KIP-447), so that member's transaction aborts too.
 //
 // Invariants:
-// - Record offsets are committed only by transactions. Auto-commit is suspended. While idle, the loop commits
-//   past markers and aborted records so that the lag reaches 0.
+// - Record offsets are committed only by transactions. Auto-commit is suspended. While idle, the loop moves
+//   the committed offset past transaction markers and aborted records, so that the lag reaches 0.
 // - After an abort, every record of that transaction is redelivered.
 // - No record is in two committed transactions.
 // - A dead letter is in the same transaction as its record's offset.
@@ -278,7 +279,7 @@ export async function exactlyOnce<R extends ConsumerRecord>(
 
 const DEFAULT_MAX_RECORDS = 1_000;
 const DEFAULT_MAX_WAIT_MS = 100;
-/** Idle time after which skipped markers and aborted records are committed. */
+/** Idle time after which the committed offset is moved past transaction markers and aborted records. */
 const IDLE_COMMIT_MS = 1_000;
 /** Transient cluster errors are retried indefinitely. */
 const TRANSIENT_RETRY: RetryOptions = {
@@ -301,7 +302,7 @@ const REBALANCE_ERRORS: ReadonlySet<string> = new Set([
 /** Describes why a transaction did not commit. */
 interface Failure {
   readonly error: unknown;
-  /** Whether the handler caused it, rather than the group, cluster or producer. */
+  /** Whether the handler caused the failure, rather than the group, cluster or producer. */
   readonly causedByHandler: boolean;
 }
 
@@ -515,8 +516,8 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
       }
     };
     try {
-      // Disable the producer's own retries, because the partitions may be gone. The batch is collected again
-      // instead.
+      // Disable the producer's own retries, because this member may no longer own the partitions. The batch
+      // is collected again instead.
       await producer.transaction(body, { signal: this.#transactionAbort.signal, retries: 0 });
     } catch (error) {
       const final = error instanceof KafkaError && (error.fatal || error.code === 'CLOSED');

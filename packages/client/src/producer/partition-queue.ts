@@ -4,13 +4,17 @@
 //           (no sequence)                    │  ^
 //                                      retry └──┘  one at a time, oldest first
 //
+// The queue is in one of four modes:
 // - normal: a new batch gets the next sequence unless an earlier batch awaits a retry.
-// - probing: after a crash, a broker may reject the sequence of a batch that it has stored. Later batches are
-//   sent first to find out.
-// - unresolved: a batch failed and may or may not be stored. No new batch is sequenced until a later one is
-//   acknowledged (it was stored) or rejected as out of order (it was not).
+// - probing: after a crash, a broker may reject the sequence of a batch that it has already stored. Later
+//   batches are sent first, to find out whether the rejected batch was stored.
+// - unresolved: a batch failed, but the broker may have stored it. No new batch gets a sequence until a later
+//   batch gets a response. An acknowledgement means that the failed batch was stored. An out-of-order error
+//   means that it was not.
 // - restarting: the sequence is broken from some batch onward. Earlier batches finish under their old
 //   sequences. Once nothing is in flight, the rest restart from 0 under a new epoch.
+//
+// A batch's ordinal is its position in send order. Unlike its sequence, the ordinal never changes.
 //
 // Invariants:
 // - Sequences follow record order without gaps.
@@ -84,7 +88,10 @@ export class PartitionQueue {
   #restartAt = NONE;
   /** Ordinal of the last batch acknowledged since the sequence started, or NONE. */
   #lastAcknowledged = NONE;
-  /** Ordinal of the last batch whose sequence was rejected although it may be stored, or NONE. */
+  /**
+   * Ordinal of the last batch whose sequence was rejected although the broker may have stored the batch, or
+   * NONE.
+   */
   #probeAfter = NONE;
 
   constructor(topic: string, partition: number) {
@@ -104,8 +111,8 @@ export class PartitionQueue {
   }
 
   /**
-   * Whether the queue has sequence state. It must then be kept, because a new queue would restart at 0 and
-   * look like duplicates.
+   * Whether the queue has sequence state. Such a queue must be kept, because a new queue would restart at
+   * sequence 0 and the broker would treat its batches as duplicates.
    */
   get hasSequenceState(): boolean {
     return this.#producer !== undefined && this.#producer.producerId !== NO_PRODUCER_ID;
@@ -242,8 +249,8 @@ export class PartitionQueue {
   }
 
   /**
-   * Whether a pending later batch depends on the sequence of `batch`. Their requests may still be buffered in
-   * a dead connection, so resequencing now could store a batch twice.
+   * Whether a pending later batch depends on the sequence of `batch`. The later batch's request may still be
+   * buffered in a dead connection, so resequencing now could store a batch twice.
    */
   hasDependents(batch: ProducerBatch): boolean {
     if (batch.sequence === NO_SEQUENCE || this.#restartAt !== NONE) return false;
@@ -271,7 +278,8 @@ export class PartitionQueue {
     const last = this.unacked[this.unacked.length - 1] === batch;
     this.#remove(batch);
     if (batch.sequence === NO_SEQUENCE) return 'continues';
-    // The responses for later batches reveal whether it was stored. A restart is pending anyway.
+    // A restart is already pending. If the batch may have been stored, the responses to later batches show
+    // whether it was.
     if (this.#restartAt !== NONE) return mayBeStored || this.#willRestart(batch) ? 'continues' : 'broken';
     const unresolved = this.#unresolvedAt !== NONE;
     if ((mayBeStored || unresolved) && this.unacked.length > 0) {

@@ -80,8 +80,8 @@ export class StickyPartitioner {
   }
 
   /**
-   * Accounts for an appended record. Switches after `batchSize` bytes if the batch is full, and after twice
-   * that regardless.
+   * Accounts for an appended record. Switches partition after `batchSize` bytes if the batch is full, and
+   * after `2 * batchSize` bytes in any case.
    */
   appended(bytes: number, batchSize: number, batchFull: boolean): void {
     this.#bytes += bytes;

@@ -30,7 +30,7 @@ export interface ProducerStatus {
 }
 
 export interface SendOptions {
-  /** Rejects the call with ABORTED. A record that is already in a batch is still sent. */
+  /** A signal that makes the call reject with ABORTED. A record that is already in a batch is still sent. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -83,13 +83,13 @@ export interface Producer extends AsyncDisposable {
   close(options?: CloseOptions): Promise<void>;
 }
 
-// The error that `close()` throws for undelivered records, so that callers that ignore `send()` promises
-// still find out.
+// The error that `close()` throws for undelivered records. It also reaches callers that ignore the promises
+// of `send()`.
 
 export interface UnacknowledgedTopic {
   readonly topic: string;
   readonly records: number;
-  /** How many of these records were sent without a response, and may therefore be stored. */
+  /** How many of these records were sent without a response, and may therefore have been stored. */
   readonly possiblyStored: number;
 }
 

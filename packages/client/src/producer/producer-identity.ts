@@ -1,5 +1,5 @@
-// Provides the producer id and epoch for batches, and decides when a partition may be sent to. There are
-// three kinds:
+// Provides the producer id and epoch for batches, and decides when batches may be sent to a partition. There
+// are three kinds of identity:
 //
 //   none            idempotence is disabled, so batches carry no id
 //   idempotent      an id from InitProducerId; a permanently failed batch bumps the epoch (KIP-360)
@@ -62,9 +62,9 @@ export interface ProducerIdentity {
    */
   failed(topic: string, partition: number, error: KafkaError, mayBeStored: boolean): void;
   /**
-   * Called when a partition's sequence is broken. Returns true if a new epoch (or with `newProducerId` a new
-   * id) will be provided, so that unacknowledged batches can be resequenced from 0. Returns false if they
-   * must fail, as in a transaction.
+   * Called when a partition's sequence is broken. Returns true if the identity will provide a new epoch, or a
+   * new producer id if `newProducerId` is set. Unacknowledged batches can then be resequenced from 0. Returns
+   * false if those batches must fail, as in a transaction.
    */
   renew(newProducerId: boolean): boolean;
   /** Returns the error with which `send()` must reject new records, or undefined if they are accepted. */
@@ -87,7 +87,10 @@ export interface ProducerIdentity {
 //   fail only the waiting batches.
 
 const MAX_EPOCH = 32_767;
-/** Ignored without a transactional id, but some brokers require a positive value. */
+/**
+ * The transaction timeout for InitProducerId. It is ignored without a transactional id, but some brokers
+ * require a positive value.
+ */
 const TRANSACTION_TIMEOUT_MS = 60_000;
 const API = { request: initProducerIdRequest, response: initProducerIdResponse };
 

@@ -2,8 +2,8 @@
 //
 // Invariants:
 // - Metadata is requested repeatedly while records wait for a topic or a leader.
-// - An unused topic is evicted unless it has sequence state. Restarting at 0 under the same producer id would
-//   look like duplicates.
+// - An unused topic is evicted unless it has sequence state. If its sequences restarted at 0 under the same
+//   producer id, the broker would treat the new batches as duplicates.
 
 import type { Timer } from '@moldau/runtime';
 import type { Cluster, ClusterImage, TopicInfo } from '../cluster/cluster.ts';

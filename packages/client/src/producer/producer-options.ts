@@ -100,7 +100,7 @@ export interface ProducerConfig {
   readonly retryBackoff: { readonly initial: number; readonly max: number };
   readonly partitioner: Partitioner;
   readonly autoCreateTopics: boolean;
-  /** Undefined means the client's `closeTimeout`. */
+  /** The timeout of `close()` in ms, or undefined to use the client's `closeTimeout`. */
   readonly closeTimeout: number | undefined;
 }
 

@@ -52,7 +52,7 @@ import { type RecordSink, recordStream, sendAll, withAbort, withConnectionError 
 import { ClusterTransport } from './sender/cluster-transport.ts';
 import { Sender } from './sender/sender.ts';
 
-// Implements the wait of `flush()` and `close()`.
+// Waits for pending records on behalf of `flush()` and `close()`.
 //
 // Invariants: records sent after the call are not waited for. While a flush is pending, batches are sent even
 // if they are not full.
@@ -182,7 +182,8 @@ export class CachedClock {
 export type { Producer, Sendable, SendOptions } from './producer-api.ts';
 
 /**
- * Creates a producer. `identity` overrides the one that the options imply, for a transactional producer.
+ * Creates a producer. A transactional producer passes its own `identity`. Otherwise the identity follows from
+ * the `idempotent` option.
  *
  * @throws KafkaError INVALID_ARGUMENT if an option is invalid
  */
@@ -455,7 +456,8 @@ export class BatchingProducer implements Producer, RecordSink {
       (stored) => group.stored(stored.partition, stored.offset, 1),
       (error: KafkaError) => group.failed(error, 1),
     );
-    // With tracing enabled, backpressure waits for all outstanding records of the group.
+    // With tracing enabled, backpressure waits for all outstanding records of this `sendMany()` call or
+    // stream.
     return this.#waitQueue.length === 0 && topic.waiting.length === 0 ? undefined : group.settled();
   }
 

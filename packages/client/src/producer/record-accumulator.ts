@@ -31,7 +31,7 @@ import type { Sender } from './sender/sender.ts';
 export interface WaitingRecord {
   readonly topic: ProducerTopic;
   readonly record: SerializedRecord;
-  /** Monotonic time at which it fails with BUFFER_FULL. */
+  /** Monotonic time at which the record fails with BUFFER_FULL. */
   readonly deadline: number;
   /** Called with the batch to which the record was just appended. */
   onAppended(batch: ProducerBatch): void;
@@ -100,7 +100,9 @@ export class WaitQueue {
     for (const entry of remaining) rejectRecord(entry, error);
   }
 
-  /** Deadlines increase along the queue, so one timer for the head is enough. */
+  /**
+   * Sets the timeout timer. Deadlines increase along the queue, so one timer for the first record is enough.
+   */
   #arm(): void {
     const first = this.#entries.first();
     if (this.#timer !== undefined || first === undefined) return;

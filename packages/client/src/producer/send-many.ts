@@ -2,8 +2,8 @@
 //
 // Invariants:
 // - Unacknowledged records never exceed the producer's buffer memory.
-// - It yields to the event loop at least every YIELD_AFTER_BYTES, so that responses and other work are
-//   processed.
+// - `sendMany()` yields to the event loop at least every YIELD_AFTER_BYTES, so that responses and other work
+//   are processed.
 
 import type { Clock } from '@moldau/runtime';
 import { withoutHint } from '../connection/connection-errors.ts';
@@ -50,9 +50,9 @@ export function withConnectionError(error: unknown, unreachable: KafkaError | un
   return clientError('ABORTED', message, { cause: error.cause, hint: unreachable.hint });
 }
 
-/** Counts key and value bytes. */
+/** Number of key and value bytes after which `sendMany()` yields to the event loop. */
 const YIELD_AFTER_BYTES = 1024 * 1024;
-/** A second limit, because small records also take time. */
+/** Number of records after which `sendMany()` yields, because small records also take time. */
 const YIELD_AFTER_RECORDS = 4096;
 
 /** Accepts records one by one. `offer()` returns a promise if the record has to wait. */

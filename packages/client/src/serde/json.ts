@@ -91,9 +91,9 @@ export interface JsonOptions {
  *
  * With a schema, the value type is the schema's output. The schema must be synchronous. It may transform
  * values, such as text to a Date, if it also accepts the JSON form of its output.
+ *
  * Reading fails for a document with more than 1,000,000 values or 1,000 levels of nesting, because a small
- * compressed
- * batch could otherwise exhaust the heap. Use a custom serde for such documents.
+ * compressed batch could otherwise exhaust the heap. Use a custom serde for such documents.
  */
 export function json<T = unknown>(): Serde<T>;
 export function json<S extends StandardSchema>(schema: S, options?: JsonOptions): Serde<SchemaOutput<S>>;

@@ -37,8 +37,8 @@ const bytesSerde: Serde<Uint8Array> = {
 };
 
 /**
- * A serde for raw bytes. A consumed value is a view that keeps its whole fetch response in memory. Copy it
- * with `new Uint8Array(value)` to keep it for long.
+ * A serde for raw bytes. A consumed value is a view that keeps its entire fetch response in memory. To retain
+ * a value, copy it with `new Uint8Array(value)`.
  */
 export function bytes(): Serde<Uint8Array> {
   return bytesSerde;

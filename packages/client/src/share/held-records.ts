@@ -34,7 +34,10 @@ export interface RawAcquiredRecord {
   readonly deliveryCount: number;
 }
 
-/** A sanity limit. A broker locks at most a few thousand records per partition. */
+/**
+ * Maximum plausible number of acquired records in one partition's response. A broker locks at most a few
+ * thousand records per partition.
+ */
 const MAX_ACQUIRED = 1_000_000;
 
 /**
@@ -109,7 +112,10 @@ export interface HeldRecord {
   lockedUntil: number;
 }
 
-/** Fraction of the lock duration kept as a safety margin, because the lock started earlier on the broker. */
+/**
+ * Fraction of the lock duration kept as a safety margin, because the broker started the lock before the
+ * client received the record.
+ */
 const LOCK_MARGIN = 0.05;
 
 export class HeldRecords {

@@ -53,7 +53,10 @@ interface Pending {
   readonly acknowledgements: Acknowledgements;
 }
 
-/** A share session is bound to its connection, so all requests use the consumer's dedicated connection. */
+/**
+ * The consumer's config and its dedicated connection. A share session is bound to its connection, so all
+ * requests must use that connection.
+ */
 export interface ShareBrokerConfig extends ShareConsumerConfig {
   readonly connectionKey: DedicatedConnectionKey;
 }
@@ -161,8 +164,8 @@ export class ShareBrokerSession {
   }
 
   /**
-   * Sends the pending acknowledgements without a fetch. Partition errors go to the callback. Only a failed
-   * request throws.
+   * Sends the pending acknowledgements without a fetch. Partition errors go to `onAcknowledged`. The method
+   * throws only if the request itself fails.
    */
   async acknowledge(close = false): Promise<void> {
     this.#failWithoutSession();

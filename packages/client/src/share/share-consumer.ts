@@ -10,7 +10,7 @@
 //
 // Invariants:
 // - Heartbeats do not depend on the application.
-// - Fetching stops while `maxRecords` records are held.
+// - Fetching stops while the consumer holds `maxRecords` records that are acquired but not acknowledged.
 // - Every acknowledgement is sent within its linger time or with the next fetch, and its result is reported.
 
 import { uuidToString } from '@moldau/protocol';
@@ -173,7 +173,7 @@ export interface ShareConsumer<T extends AnyTopic | string = AnyTopic | string>
   readonly assignment: readonly TopicPartition[];
   /**
    * Iterates over arrays of up to `maxRecords` records, waiting while none are available. With implicit
-   * acknowledgement, an array is accepted when the next one is requested.
+   * acknowledgement, the records of an array are accepted when the next array is requested.
    */
   batches(): AsyncIterableIterator<readonly ShareRecordsOf<T>[], undefined>;
   /**

@@ -3,7 +3,8 @@
 // Invariants:
 // - Each broker has at most one request in flight, which preserves the session's order.
 // - A failing broker or partition backs off without delaying the others.
-// - At most `maxRecords` records are held, except that a broker may round up to whole batches.
+// - At most `maxRecords` records are held (acquired but not acknowledged), except that a broker may round up
+//   to whole batches.
 
 import { backoff } from '@moldau/primitives';
 import { ErrorCode, uuidToString } from '@moldau/protocol';
@@ -61,7 +62,7 @@ export class BackoffTracker<Key> {
     return state !== undefined && now < state.until;
   }
 
-  /** The error of a key that keeps failing, or undefined if there is none. */
+  /** The error of a broker or partition that keeps failing, or undefined if there is none. */
   get stallError(): KafkaError | undefined {
     return this.#states.values().find(({ count }) => count >= STALL_THRESHOLD)?.error;
   }
@@ -79,7 +80,7 @@ export interface NamedPartition {
   readonly partition: SharePartition;
 }
 
-/** How often a full consumer checks for expired locks. */
+/** How often to check for expired locks while the consumer holds `maxRecords` records. */
 const LOCK_CHECK_MS = 500;
 /** Maximum time that closing waits for in-flight requests. */
 const CLOSE_TIMEOUT_MS = 5_000;
@@ -112,7 +113,7 @@ export class ShareFetcher {
   readonly #topics = new Map<string, string>();
   #assigned: readonly NamedPartition[] = [];
   readonly #brokerBackoff: BackoffTracker<number>;
-  /** Keyed by `sharePartitionKey`. */
+  /** The backoff of each failing partition, keyed by `sharePartitionKey`. */
   readonly #partitionBackoff: BackoffTracker<string>;
   #timers = new Set<Timer>();
   #rechecking = false;
@@ -238,7 +239,7 @@ export class ShareFetcher {
     this.#wakeIdle();
   }
 
-  /** If all brokers are busy, the next response triggers `sendRequests()`. */
+  /** Whether every broker has a request in flight. The next response then triggers `sendRequests()`. */
   #allBusy(): boolean {
     return this.#brokers.size > 0 && this.#brokers.values().every(({ busy }) => busy);
   }

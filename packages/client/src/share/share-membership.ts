@@ -30,13 +30,13 @@ const JOIN = 0;
 const LEAVE = -1;
 const DEFAULT_INTERVAL = 5_000;
 const STALL_THRESHOLD = 3;
-/** A short timeout, because the session expires anyway. */
+/** Timeout of the leave heartbeat. It is short, because the session expires anyway. */
 const LEAVE_TIMEOUT_MS = 2_000;
 const api = { request: shareGroupHeartbeatRequest, response: shareGroupHeartbeatResponse };
 const REQUIREMENTS_HINT = 'Share groups require Kafka 4.1 or later with the feature share.version=1.';
 
 export class ShareMembership {
-  /** The broker requires Kafka's base64 UUID format. */
+  /** The client-generated member id. The broker requires Kafka's base64 UUID format. */
   readonly memberId: string;
   readonly #cluster: Cluster;
   readonly #group: string;
@@ -154,7 +154,10 @@ export class ShareMembership {
     return 0;
   }
 
-  /** Brokers have the API since Kafka 4.1, but share groups must be enabled as a cluster feature. */
+  /**
+   * Creates the error for brokers that have the API (since Kafka 4.1) but have not enabled share groups as a
+   * cluster feature.
+   */
   #disabledError(cause: KafkaError): KafkaError {
     return clientError('UNSUPPORTED_BY_BROKER', 'share groups are disabled on the brokers', {
       group: this.#group,

@@ -16,8 +16,8 @@ export type ShareRecordsOf<T extends AnyTopic | string> = T extends string
 export interface AcknowledgeResult extends TopicPartition {
   readonly offsets: readonly number[];
   /**
-   * Undefined on success. INVALID_RECORD_STATE means that the lock had expired and the records will be
-   * redelivered. After any other error the outcome is unknown, so expect redelivery too.
+   * The error, or undefined on success. INVALID_RECORD_STATE means that the lock had expired and the records
+   * will be redelivered. After any other error the outcome is unknown, so expect redelivery too.
    */
   readonly error: KafkaError | undefined;
 }

@@ -1,5 +1,6 @@
-// The configs that the files, S3 and HDFS sinks share. The names are those of Confluent's S3 and HDFS sinks.
-// A connector that is configured with one of Confluent's class names also gets that connector's defaults.
+// The configs that the archive sinks (files, S3 and HDFS) share. The names are those of Confluent's S3 and
+// HDFS sinks. A connector that is configured with one of Confluent's class names also gets that connector's
+// defaults.
 //
 // Invariants: a config is applied, rejected, or reported as having no effect.
 

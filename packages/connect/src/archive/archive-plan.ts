@@ -33,10 +33,16 @@ import {
 
 export type Compatibility = 'NONE' | 'BACKWARD' | 'FORWARD' | 'FULL';
 
-/** Limits the caches, because every record can have a new schema. Counts characters of the schemas' JSON. */
+/**
+ * Size limit of the schema caches, in characters of schema JSON. The caches need a limit because every record
+ * can have a new schema.
+ */
 const MAX_CACHED = 1_000_000;
 
-/** Returns a function that returns the same format for equal schemas. That function throws DataError. */
+/**
+ * Returns a function that chooses a record's file format. Records with equal schemas get the same format
+ * object. The returned function throws DataError for a null or schemaless value.
+ */
 export function formatBySchema(
   createFormat: (table: Table) => FileFormat,
   compatibility: Compatibility = 'NONE',
@@ -78,7 +84,10 @@ export function formatBySchema(
   };
 }
 
-/** False if a value would be reinterpreted, for example microseconds as milliseconds. */
+/**
+ * Whether both schemas interpret values the same way. False if, for example, microseconds would be read as
+ * milliseconds.
+ */
 function sameMeaning(a: DataSchema | undefined, b: DataSchema | undefined): boolean {
   if (a === undefined || b === undefined) return true;
   return (
@@ -113,7 +122,7 @@ const DEFAULT_ROTATE_MS = 60_000;
 /**
  * Builds the writer options.
  *
- * @param gzipLevel applies if `gzip` is set. -1 is zlib's default.
+ * @param gzipLevel the compression level, used if `gzip` is set. -1 is zlib's default.
  */
 export async function createArchivePlan(
   config: ArchiveConfig,
@@ -131,7 +140,10 @@ export async function createArchivePlan(
   };
 }
 
-/** The Parquet library is loaded only when it is needed. */
+/**
+ * Returns the function that chooses a record's file format. The Parquet and Avro modules are loaded only when
+ * needed.
+ */
 async function selectFormat(
   config: ArchiveConfig,
   random: Random,
@@ -197,7 +209,10 @@ function createPartitioner(config: ArchiveConfig, zone: TimeZone, extract: Times
   }
 }
 
-/** Confluent's S3 sink names a file by its first offset. Its HDFS sink adds the last offset, and so do we. */
+/**
+ * Returns the function that names files. A name has the file's first and last offset, except with the
+ * conventions of Confluent's S3 sink, which uses only the first.
+ */
 function createFileName(config: ArchiveConfig): ArchivePlan['fileName'] {
   const pad = (offset: number): string =>
     String(offset).padStart(config['filename.offset.zero.pad.width'], '0');

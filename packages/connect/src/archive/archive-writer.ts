@@ -1,11 +1,14 @@
-// Writes the records of one partition to an archive.
+// Writes the records of one partition to an archive: the files that a sink keeps in a directory, a bucket or
+// HDFS.
 //
-//     put ──> one staged file per directory and schema ──due──> sealed: complete, synced, verified
-//     flush ──> uploaded as drafts ──> ArchiveChain.add ──> renamed: visible to readers
+//     put ──> one staged (local) file per directory and schema ──due──> sealed: complete, synced, verified
+//     flush ──> uploaded as hidden drafts ──> ArchiveChain.add ──> renamed: visible to readers
+//
 // Invariants:
 // - All files of a partition are sealed together, so the archive has every offset up to a point and none
 //   after it.
-// - Only sealed files are published. They never change, so a failed upload or rename is retried in place.
+// - Only sealed files are published. They never change, so a failed upload or rename is retried with the same
+//   files.
 // - After any other failure the writer is unusable, and the records must be read again.
 
 import { crc32 } from 'node:zlib';
@@ -58,7 +61,7 @@ interface Link {
 
 const RETAINED_LINKS = 20;
 const LINK = /^(\d{20})\.json$/;
-/** A `..` path segment. */
+/** Matches a `..` path segment. */
 const PARENT = /(?:^|[/\\])\.\.(?:[/\\]|$)/;
 
 export class ArchiveChain {
@@ -90,7 +93,7 @@ export class ArchiveChain {
     await this.#clean(names, newest);
   }
 
-  /** Returns the path at which a file is uploaded. */
+  /** Returns the draft path to which a file is uploaded. */
   draft(id: string, number: number): string {
     return `${this.#directory}/${offsetName(this.#position)}-${id}-${number}`;
   }
@@ -139,8 +142,8 @@ export class ArchiveChain {
   }
 
   /**
-   * Completes the renames of a link. A file without a draft has already been published, and its readers may
-   * have moved or deleted it since.
+   * Completes the renames of a link. A file whose draft is missing has already been published, and its
+   * readers may have moved or deleted it since.
    */
   async #rename(link: Link, names: readonly string[]): Promise<void> {
     for (const file of link.files)
@@ -178,7 +181,7 @@ function offsetName(offset: number): string {
 // Invariants:
 // - `end` resolves only if the file on disk has exactly the encoded bytes, and those hold every added record.
 // - After a failed write the encoded bytes are lost, so the file must be discarded. Disk errors are therefore
-//   thrown as RewindError, and are never retried in place.
+//   thrown as RewindError, and the write is never retried.
 
 const VERIFY_BYTES = 1_048_576;
 
@@ -260,7 +263,10 @@ export class StagedFile {
     throw new RewindError(message, { cause: new RetriableError(message) });
   }
 
-  /** Opens the file for each write, because a partition can have hundreds of files. */
+  /**
+   * Opens the file, calls `use` and closes the file. Files are not kept open, because a partition can have
+   * hundreds of them.
+   */
   async #withFile(use: (file: DiskFile) => Promise<void>): Promise<void> {
     try {
       const file = await this.#disk.open(this.path, { mode: this.bytes === 0 ? 'create' : 'write' });
@@ -315,7 +321,7 @@ export interface ArchiveOptions {
 /** Complete files that are published together. */
 interface SealedFiles {
   readonly id: string;
-  /** The offset after their last record. */
+  /** The offset after the last record in these files. */
   readonly next: number;
   readonly files: readonly StagedFile[];
   /** The files that have been uploaded so far. */
@@ -323,7 +329,10 @@ interface SealedFiles {
 }
 
 const MAX_OPEN_FILES = 200;
-/** An S3 key has at most 1,024 bytes, and `topics.dir` needs some of them. */
+/**
+ * Maximum length of a path within the archive. An S3 key has at most 1,024 bytes, and `topics.dir` needs some
+ * of them.
+ */
 const MAX_PATH_BYTES = 900;
 /** The widest offset that a file name can have. */
 const MAX_OFFSET = Number.MAX_SAFE_INTEGER;
@@ -448,7 +457,10 @@ export class ArchiveWriter implements PartitionWriter {
     this.#scheduledAt = rotation.schedule?.(clock.now()) ?? Infinity;
   }
 
-  /** A transform can change the topic to any text. */
+  /**
+   * Returns the directory for a topic. The topic is validated and escaped, because a transform can change it
+   * to any text.
+   */
   #directory(topic: string, subdirectory: string): string {
     if (topic === '' || topic === '_moldau')
       throw new DataError(`The topic ${describeValue(topic)} cannot be a directory of the archive.`);
@@ -503,13 +515,16 @@ export class ArchiveWriter implements PartitionWriter {
     await this.#chain.add(id, next, drafts);
   }
 
-  /** A file that cannot be removed now is removed with the staging directory. */
+  /** Removes staged files. A file that cannot be removed now is removed later with the staging directory. */
   async #removeStaged(files: readonly StagedFile[]): Promise<void> {
     for (const { path } of files) await this.#options.disk.remove(path).catch(() => {});
   }
 }
 
-/** The store would reject a long path only at the rename, when the record can no longer be rejected. */
+/**
+ * Throws DataError if the path is too long. The FileStore would detect that only at the rename, when the
+ * record can no longer be rejected.
+ */
 function checkPath(path: string): void {
   const long = path.split('/').find((segment) => Buffer.byteLength(segment) > MAX_SEGMENT_BYTES);
   if (long !== undefined)

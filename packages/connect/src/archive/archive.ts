@@ -78,7 +78,10 @@ async function removeIfAbandoned(disk: Disk, path: string): Promise<void> {
 }
 
 export interface ArchiveSinkOptions extends Omit<ArchiveOptions, 'store' | 'staging' | 'memoryLimit'> {
-  /** Called for each partition, because the store may be unavailable when the connector starts. */
+  /**
+   * Returns the storage of the archive. Called for each partition, because the storage may be unavailable
+   * when the connector starts.
+   */
   readonly store: () => FileStore | Promise<FileStore>;
   /** The local directory under which files are staged. */
   readonly stagingParent: string;

@@ -33,13 +33,16 @@ export interface AvroOptions {
   readonly randomBytes: (count: number) => Uint8Array;
 }
 
-/** Confluent's converter also uses 64 digits when a schema has no precision. */
+/**
+ * Limits of decimal precision, in digits. Confluent's converter also uses 64 digits when a schema has no
+ * precision.
+ */
 const LIMITS = { defaultPrecision: 64, maxPrecision: 1000 };
-/** Smaller blocks compress badly. */
+/** Target size of a block before compression. Smaller blocks compress badly. */
 const BLOCK_BYTES = 65_536;
 const SYNC_BYTES = 16;
 const MAGIC = Buffer.from('Obj\u0001', 'latin1');
-/** Type names that a record must not have. */
+/** Names that an Avro record type must not have. */
 const RESERVED = 'null boolean int long float double bytes string record enum array map fixed error union';
 
 /**
@@ -79,19 +82,28 @@ class Names {
   }
 }
 
-/** Avro maps have string keys. Other maps become arrays of entries, as in Confluent's converter. */
+/**
+ * Whether a map is written as an Avro map, which needs string keys. Other maps become arrays of entries, as
+ * in Confluent's converter.
+ */
 function isAvroMap({ keys }: { readonly keys: StorageType }): boolean {
   return keys.kind === 'string' || keys.kind === 'uuid';
 }
 
-/** Returns the field's default if Connect's JSON encoding of it is also Avro's. */
+/**
+ * Returns the field's default value if Connect and Avro encode it the same way in JSON. Otherwise returns
+ * undefined.
+ */
 function avroDefault({ kind, schema }: StorageType): unknown {
   const plain = schema.name === undefined && hasDefault(schema);
   const type = kind === 'string' || kind === 'boolean' ? kind : 'number';
   return plain && kind !== 'json' && typeof schema.default === type ? schema.default : undefined;
 }
 
-/** The first branch of a union must have the type of the default value. */
+/**
+ * Returns the index of `null` in an optional type's union. The first branch of a union must have the type of
+ * the default value.
+ */
 function nullBranch(type: StorageType): 0 | 1 {
   return type.schema.default === undefined || avroDefault(type) === undefined ? 0 : 1;
 }

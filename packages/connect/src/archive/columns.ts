@@ -103,15 +103,18 @@ function cast({ schema, value }: Data, column: DataSchema): unknown {
   }
   if (getLogicalType(schema)?.kind === 'decimal') return conform(column, decimalValue(schema!, value));
   const temporal = getTemporalType(column);
-  // Convert through text, which preserves the unit. A bare count of microseconds would be read as
-  // milliseconds.
+  // Convert temporal values through text, which preserves the unit. A plain number of microseconds would be
+  // read as milliseconds.
   const source = temporal !== undefined && getTemporalType(schema) ? temporalText(schema!, value) : value;
   if (typeof source !== 'string') return conform(column, source);
   if (column.type === 'bytes' && column.name === undefined) return fromBase64(source);
   return conform(column, temporal?.kind === 'timestamp' ? isoTimestamp(source) : source);
 }
 
-/** Completes a date to midnight, and accepts a space in place of the T, as RFC 3339 does. */
+/**
+ * Normalizes a timestamp to ISO 8601. A date without a time becomes midnight, and a space in place of the T
+ * is accepted, as in RFC 3339.
+ */
 export function isoTimestamp(text: string): string {
   return ISO_DATE.test(text) ? `${text}T00:00` : text.replace(' ', 'T');
 }
@@ -137,7 +140,10 @@ export function selectField(record: SinkRecord, path: string): Data {
   return { schema, value };
 }
 
-/** Returns the table with a struct as its row. Any other value gets a single column, `value`. */
+/**
+ * Returns a table whose rows are structs. If the table's schema is not a struct, it is wrapped in a single
+ * column named `value`.
+ */
 export function asStruct(table: Table): Table {
   const { schema, row } = table;
   if (schema.type !== 'struct' || getLogicalType(schema) !== undefined)

@@ -1,4 +1,4 @@
-// The interface between the archive and its file formats.
+// The interface between the file sinks and their file formats.
 //
 // Invariants: only `add` may fail because of a record. An encoder is discarded after `drain` has failed.
 

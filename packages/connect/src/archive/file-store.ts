@@ -1,5 +1,6 @@
-// The storage of an archive: a directory, HDFS or a bucket. Paths are relative to the archive and use `/`.
-// `_moldau/` holds our metadata. Hive and Spark skip names that start with an underscore.
+// The storage of an archive (the files that a sink writes): a directory, HDFS or a bucket. Paths are relative
+// to the archive and use `/`. `_moldau/` holds our metadata. Hive and Spark skip names that start with an
+// underscore.
 //
 // Invariants: every operation can be repeated after an error, even if the failed call took effect.
 
@@ -18,8 +19,8 @@ export interface FileStore {
    */
   claim(path: string, content: Uint8Array): Promise<boolean>;
   /**
-   * Makes an earlier move or claim of `path` durable. Needed only if the store can expose it before it is
-   * durable.
+   * Makes an earlier `move()` or `claim()` of `path` durable. Needed only if the result of those calls can
+   * become visible before it is durable.
    */
   sync?(path: string): Promise<void>;
   read(path: string): Promise<Uint8Array>;
@@ -141,7 +142,7 @@ export class DirectoryStore implements FileStore {
 
   async #rename(from: string, to: string): Promise<void> {
     const directory = await this.#makeParent(to);
-    // An earlier attempt, or the partition's next owner, may have renamed it.
+    // An earlier attempt, or the partition's next owner, may already have renamed the file.
     if ((await this.#disk.exists(from)) || !(await this.#disk.exists(to))) await this.#disk.rename(from, to);
     await this.#disk.syncDirectory(directory);
   }

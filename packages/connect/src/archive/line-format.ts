@@ -17,7 +17,7 @@ export interface LineOptions {
   readonly gzipLevel?: number | undefined;
 }
 
-/** Smaller gzip members compress badly. */
+/** Target uncompressed size of a gzip member. Smaller members compress badly. */
 const MEMBER_BYTES = 262_144;
 
 export function jsonLines(options: LineOptions, style: PayloadStyle = READABLE, table?: Table): FileFormat {
@@ -29,7 +29,7 @@ export function jsonLines(options: LineOptions, style: PayloadStyle = READABLE, 
 }
 
 /**
- * Returns a line with a string value unchanged, or with any other value as JSON.
+ * Returns a record's line. A string value is written unchanged, and any other value as JSON.
  *
  * @throws DataError if the value cannot be encoded exactly
  */
@@ -50,7 +50,10 @@ export function byteLines(options: LineOptions, separator: string): FileFormat {
   });
 }
 
-/** RFC 4180 with a header. As in PostgreSQL's COPY, null is an empty field and the empty string is `""`. */
+/**
+ * Returns the CSV format: RFC 4180 with a header line. As in PostgreSQL's COPY, null is an empty field and
+ * the empty string is `""`.
+ */
 export function csv(table: Table, options: LineOptions): FileFormat {
   const { schema, row } = asStruct(table);
   const names = schema.fields!.map(({ field }) => field);
@@ -84,7 +87,10 @@ class LineEncoder implements FileEncoder {
   encoded = 0;
   readonly #line: (record: SinkRecord) => string | Uint8Array;
   readonly #gzipLevel: number | undefined;
-  /** A format produces either text or bytes, so one of these two is always empty. */
+  /**
+   * The buffered lines. A format produces either text or bytes, so one of `#text` and `#chunks` is always
+   * empty.
+   */
   #text: string;
   #chunks: Uint8Array[] = [];
   #count = 0;

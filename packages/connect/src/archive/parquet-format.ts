@@ -30,10 +30,10 @@ export interface ParquetOptions {
   readonly codecInName?: boolean;
 }
 
-/** Spark, Hive and Trino read up to 38 digits. Arrow reads up to 76. */
+/** Limits of decimal precision. Spark, Hive and Trino read up to 38 digits. Arrow reads up to 76. */
 const LIMITS = { defaultPrecision: 38, maxPrecision: 76 };
 const ROWS_PER_GROUP = 10_000;
-/** The metadata of each column chunk stays in memory until the footer is written. */
+/** Estimated size of one column chunk's metadata, which stays in memory until the footer is written. */
 const BYTES_PER_CHUNK = 1000;
 const MAX_STATISTIC_LENGTH = 256;
 const UNITS = { millis: 'MILLIS', micros: 'MICROS', nanos: 'NANOS' } as const;
@@ -122,7 +122,8 @@ function primitive(type: StorageType): Omit<SchemaElement, 'name'> {
         ...(type.zoned && type.unit !== 'nanos' ? { converted_type: `TIMESTAMP_${UNITS[type.unit]}` } : {}),
       };
     default:
-      // Spark rejects the UUID annotation, and the library would encode text with the JSON annotation again.
+      // UUIDs and JSON are written as plain strings. Spark rejects the UUID annotation, and with the JSON
+      // annotation the Parquet library would encode the text a second time.
       return { type: 'BYTE_ARRAY', converted_type: 'UTF8' };
   }
 }
@@ -194,7 +195,8 @@ class ParquetEncoder implements FileEncoder {
       ...(hasFloat(type) ? { encoding: 'PLAIN' as const } : {}),
     }));
     void this.#writer.write({ columnData, rowGroupSize: rows.length });
-    // The library retains entire values for the statistics until it writes the footer.
+    // Drop long statistics, because the Parquet library retains the entire min and max values until it writes
+    // the footer.
     for (const { meta_data: chunk } of this.#writer.row_groups.at(-1)!.columns) {
       const { min_value: min, max_value: max } = chunk!.statistics ?? {};
       if (isLong(min) || isLong(max)) delete chunk!.statistics;

@@ -25,9 +25,12 @@ export type TimestampExtractor = (record: SinkRecord) => number;
 export const HOURLY = "'year'=YYYY/'month'=MM/'day'=dd/'hour'=HH";
 export const DAILY = "'year'=YYYY/'month'=MM/'day'=dd";
 
-/** The limit of Linux file systems and of HDFS. */
+/** Maximum length of a path segment in Linux file systems and in HDFS. */
 export const MAX_SEGMENT_BYTES = 255;
-/** Hive's FileUtils.escapePathName escapes these too, except `;`, which WebHDFS misreads. */
+/**
+ * Matches what must be escaped in a path segment. Hive's FileUtils.escapePathName escapes these characters
+ * too, except `;`, which WebHDFS misreads.
+ */
 const UNSAFE = /[\p{Cc}"#%'*/:=?\\{[\]^;\uFFFE\uFFFF]|^\.(?=\.?$)/gu;
 const MINUTE_MS = 60_000;
 const MIN_TIME = Date.parse('0001-01-02T00:00Z');
@@ -100,7 +103,8 @@ export function byTime(
   extract: TimestampExtractor,
 ): Partitioner {
   const format = new JavaDateFormat(javaPattern(pattern));
-  // Rounding to the pattern's own resolution changes no path, and lets consecutive records share the result.
+  // A pattern without seconds gives the same path for a full minute. Rounding to the minute then lets
+  // consecutive records share the cached path.
   const fine = /[sS]/.test(pattern.replaceAll(/'[^']*'/g, ''));
   const step = durationMs === 1 && !fine ? MINUTE_MS : durationMs;
   let cachedStart = Number.NaN;

@@ -1,4 +1,5 @@
-// Maps the data model to the types that Parquet and Avro have in common, and values to their physical form.
+// Maps a record's `DataSchema` to the types that Parquet and Avro have in common, and its values to their
+// physical form.
 //
 //     storage type                     physical value
 //     -------------------------------  --------------------------------------
@@ -59,10 +60,16 @@ export interface FormatLimits {
 
 type Compiled = readonly [shape: Shape, leaves: number, convert: StorageType['convert']];
 
-/** Readers limit the nesting of a schema, so deeper values are stored as JSON text. */
+/**
+ * Maximum nesting depth of a schema. Parquet and Avro readers limit the nesting, so deeper values are stored
+ * as JSON text.
+ */
 const MAX_NESTING = 30;
 const MAX_LEAVES = 5000;
-/** A columnar writer needs a value and two levels for each column, even where the value is null. */
+/**
+ * Estimated memory per column of a row. A columnar writer needs a value, a definition level and a repetition
+ * level for each column, even where the value is null.
+ */
 const BYTES_PER_CELL = 32;
 const MAX_RECORD_COST = 32 * 1024 * 1024;
 const UUID = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i;
@@ -161,7 +168,8 @@ function decimal(
 ): Compiled {
   if (declaredScale === undefined || declaredScale > maxPrecision)
     return text('string', (value) => decimalValue(schema, value).digits);
-  // Neither format has a negative scale, so those values get their trailing zeros.
+  // Neither format supports a negative scale, so such values are stored with scale 0 and explicit trailing
+  // zeros.
   const scale = Math.max(0, declaredScale);
   const fallback = scale < defaultPrecision ? defaultPrecision : maxPrecision;
   const wanted = declaredPrecision === undefined ? fallback : declaredPrecision + scale - declaredScale;

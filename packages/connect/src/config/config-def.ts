@@ -20,7 +20,7 @@ export interface ConfigKey<T = unknown> {
   readonly kind: string;
   /** The description for users, without a final full stop. */
   readonly doc: string;
-  /** If undefined, the config is required unless it is `optional`. */
+  /** The default value. If it is undefined, the config is required unless it is `optional`. */
   readonly default: T | undefined;
   readonly optional: boolean;
   /** True for a password or a key. Its value is masked in the REST API and in messages. */
@@ -168,7 +168,10 @@ export function readablePath<T>(
   return { ...key, localPaths: { writes: false, extract: paths } };
 }
 
-/** Like `readablePath`, for a file or directory that the connector writes. It must not contain a plugin. */
+/**
+ * Like `readablePath`, for a file or directory that the connector writes. The path must not be or contain a
+ * plugin file.
+ */
 export function writablePath(key: ConfigKey<string>): ConfigKey<string> {
   return { ...key, localPaths: { writes: true, extract: asPaths } };
 }

@@ -64,7 +64,8 @@ export interface ValidationOptions {
   /** Configs that are accepted but have no effect, each with the reason. */
   readonly ignoredConfigs?: Readonly<Record<string, string>>;
   /**
-   * If set, an unknown config is reported here and ignored, as in Kafka Connect. Otherwise it is an error.
+   * Receives a warning for each unknown config, which is then ignored, as in Kafka Connect. Without this
+   * callback, an unknown config is an error.
    */
   readonly warnUnknown?: ((message: string) => void) | undefined;
   /** Receives warnings about valid configs. */
@@ -175,12 +176,13 @@ export function maskSecrets(configDef: ConfigDef, raw: RawConfig): Record<string
   );
 }
 
-// Validates the configs of one converter, transform or predicate, such as `transforms.route.*`.
+// Validates a config section: the configs of one converter, transform or predicate, such as
+// `transforms.route.*`.
 //
 // Invariants:
 // - An unknown config is rejected even if the connector tolerates unknown connector configs, because ignoring
-//   it could change what is stored. The exception is a config that Kafka is known to ignore too, unless it
-//   looks like a typo.
+//   it could change what is stored. The exception is a config that Kafka Connect is known to ignore too and
+//   that does not look like a typo.
 // - Messages use the full config names.
 
 export interface ConfigSection<S extends ConfigDef = ConfigDef> {
@@ -189,7 +191,10 @@ export interface ConfigSection<S extends ConfigDef = ConfigDef> {
   readonly aliases?: Readonly<Record<string, string>>;
   /** Configs that cannot change the result, with the reason. A name that ends in a dot is a prefix. */
   readonly ignoredConfigs?: Readonly<Record<string, string>>;
-  /** True if `configDef` has every config of the Java class, which means that Kafka ignores any other. */
+  /**
+   * True if `configDef` has every config of the equivalent Java class. Kafka Connect then ignores any config
+   * that `configDef` lacks.
+   */
   readonly complete?: boolean;
   /** Validates combinations of configs. Runs only if each config is valid by itself. */
   check?(config: ParsedConfig<S>): readonly string[];
@@ -257,7 +262,10 @@ export function parseConfigSection<S extends ConfigDef>(
   return result;
 }
 
-/** Also detects swapped letters, which are too many edits for closestName() in a short name. */
+/**
+ * Whether `name` looks like a typo of a known name. It also detects swapped letters, which closestName()
+ * misses in a short name.
+ */
 function resemblesAny(name: string, known: readonly string[]): boolean {
   const letters = (text: string): string => text.split('').toSorted().join('');
   return closestName(name, known) !== undefined || known.map(letters).includes(letters(name));

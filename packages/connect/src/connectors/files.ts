@@ -1,4 +1,4 @@
-// Sink `files`: writes an archive to a local or mounted directory.
+// Sink `files`: writes records to files in a local or mounted directory.
 
 import { NodeDisk } from '@moldau/runtime/node/files';
 import { resolve } from 'node:path';

@@ -1,4 +1,4 @@
-// Sink `hdfs`: writes an archive to HDFS.
+// Sink `hdfs`: writes records to files in HDFS. The directory tree of these files is called the archive.
 
 import { randomUUID } from 'node:crypto';
 import { openAsBlob } from 'node:fs';
@@ -104,7 +104,7 @@ export class WebHdfsStore implements FileStore {
     if (await this.#rename(from, to)) return;
     if ((await this.#length(to)) === undefined)
       throw new RetriableError(`HDFS did not rename ${from} to ${to}`);
-    // An earlier attempt, or the partition's next owner, may have renamed it.
+    // An earlier attempt, or the partition's next owner, may already have renamed the file.
     if ((await this.#length(from)) === undefined) return;
     throw new ConnectorFailure(
       `HDFS already has ${this.#absolute(to)}, which this connector did not write. Remove it, or change "topics.dir".`,
@@ -138,7 +138,7 @@ export class WebHdfsStore implements FileStore {
     for (const path of paths) await this.#json({ method: 'DELETE', path, op: 'DELETE' });
   }
 
-  /** Returns undefined if the file is missing. */
+  /** Returns the file's length in bytes, or undefined if the file is missing. */
   async #length(path: string): Promise<number | undefined> {
     const status = await this.#json<{ FileStatus: { length: number } }>({
       method: 'GET',
@@ -170,7 +170,7 @@ export class WebHdfsStore implements FileStore {
     return `${this.#options.directory.replace(/\/$/, '')}/${path}`;
   }
 
-  /** Returns undefined for status 404. */
+  /** Sends a request and parses the JSON response. Returns undefined for status 404. */
   async #json<T>(operation: Operation): Promise<T | undefined> {
     const reply = await this.#send(operation);
     if (reply.status === 404) return undefined;
@@ -216,7 +216,10 @@ const WEBHDFS_URL = url(
 );
 const RPC_URL = /^hdfs:\/\/([\w.-]+)(?::\d+)?\/?$/;
 
-/** An hdfs:// address names the RPC port, which we cannot use. Hadoop 3 serves WebHDFS on port 9870. */
+/**
+ * Converts an hdfs:// address to a WebHDFS URL. An hdfs:// address names the RPC port, which we cannot use.
+ * Hadoop 3 serves WebHDFS on port 9870.
+ */
 const webHdfsUrl = (address: string): string => address.replace(RPC_URL, 'http://$1:9870');
 
 export const hdfs = defineSink({

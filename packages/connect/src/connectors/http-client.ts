@@ -18,12 +18,14 @@ import {
 import { ConnectorFailure, RetriableError } from '../connector.ts';
 import { errorMessage } from '../sink/retry.ts';
 
-// Sends HTTP requests with a truststore, a client certificate or a proxy of one connector. The global fetch()
-// has no public option for these, so this uses `node:http` and `node:https`.
+// Sends HTTP requests with a connector's own truststore, client certificate or proxy. The global fetch() has
+// no public option for these, so this uses `node:http` and `node:https`.
 //
-// Invariants: a truststore replaces the system's CAs, as in Java. Host names are always verified. Redirects
-// are not followed. Stores are read on the first request, so a config can be checked on a machine without
-// them.
+// Invariants:
+// - A truststore replaces the system's CAs, as in Java.
+// - Host names are always verified, and redirects are not followed.
+// - The keystore and truststore are read on the first request, so a config can be checked on a machine that
+//   lacks them.
 
 const storeType = optional(
   oneOf('the format of the store. As in Java, the actual format is detected from the content', [
@@ -95,13 +97,13 @@ export function validateTransportConfig(
   if ((host ?? port ?? user ?? password) === undefined) return [];
   if (host === undefined || port === undefined) return [`A proxy needs "${proxy}host" and "${proxy}port".`];
   if (password !== undefined && user === undefined) return [`"${proxy}password" needs "${proxy}user".`];
-  // Older versions ignore the `proxyEnv` option, and would connect directly.
+  // Node before 24.5 ignores the `proxyEnv` option, and would connect directly.
   return /^24\.[0-4]\./.test(process.versions.node) ? [`"${proxy}host" needs Node 24.5 or later.`] : [];
 }
 
 /**
- * Returns undefined if no config needs a custom transport. A request throws ConnectorFailure if a store
- * cannot be loaded.
+ * Creates a transport for the TLS and proxy configs. Returns undefined if none of them needs a custom
+ * transport. A request throws ConnectorFailure if the keystore or truststore cannot be loaded.
  */
 export function createTransport(
   prefixes: TransportPrefixes,
@@ -228,7 +230,8 @@ export interface HttpResponse {
 }
 
 /**
- * Sends a request and reads the response body, so that a connection that breaks in the body is retried too.
+ * Sends a request and reads the response body. A connection that breaks while the body is being read also
+ * causes a RetriableError.
  *
  * @param maxBytes the body is truncated to this size. Default: 256 MiB.
  * @throws RetriableError if there is no complete response in time
@@ -293,7 +296,10 @@ export function basicAuthHeader(
   return { authorization: `Basic ${Buffer.from(`${user}:${password ?? ''}`).toString('base64')}` };
 }
 
-/** fetch() reports only "fetch failed". The actual reason is in the error's cause. */
+/**
+ * Returns the reason of a failed request. fetch() reports only "fetch failed", and puts the actual reason in
+ * the error's cause.
+ */
 function systemReason(error: unknown): string {
   return errorMessage(error instanceof Error && error.cause instanceof Error ? error.cause : error);
 }

@@ -12,12 +12,13 @@ import { getField, isPlainObject } from '../data/schema.ts';
 import { errorMessage } from '../sink/retry.ts';
 import { classifyRecordError } from '../source/source-record.ts';
 
-// The HTTP server of the `http` source. It turns the JSON body of a POST into records:
-//     navigator.sendBeacon('/collect', JSON.stringify({ page: '/books' }))      one record, or an array of
-//     records
+// The HTTP server of the `http` source. It turns the JSON body of a POST into records. The body is one JSON
+// object, or an array of objects. The clients are anonymous.
+//
+//     navigator.sendBeacon('/collect', JSON.stringify({ page: '/books' }))
+//
 //     204 stored                          400 not JSON, or not a valid record       413 too large
 //     429 this address sent too much      503 not stored, retry
-// The clients are anonymous.
 //
 // Invariants:
 // - The status is 204 only if every record of the request is stored.
@@ -40,7 +41,10 @@ interface CollectorOptions {
   readonly store: (values: readonly Readonly<Record<string, unknown>>[]) => Promise<void>;
 }
 
-/** The limit per request. A record takes far more memory than the three bytes that it may have as JSON. */
+/**
+ * Maximum number of records per request. A record can be as small as three bytes of JSON, but takes far more
+ * memory.
+ */
 const MAX_RECORDS = 1000;
 /** Timeout for receiving a complete request. */
 const REQUEST_TIMEOUT_MS = 10_000;
@@ -95,7 +99,7 @@ function createCollector(options: CollectorOptions): Server {
 
 const FAULT_STATUS = { invalid: 400, 'too-large': 413, ours: 503 } as const;
 
-/** Returns the status for a request that is not a POST to the collector's path. */
+/** Returns the status for a request that is not a POST to `path`. Returns undefined for a POST to `path`. */
 function route({ method, url = '' }: IncomingMessage, path: string): number | undefined {
   if (url.split('?')[0] !== path) return 404;
   if (method === 'OPTIONS') return 204;

@@ -33,7 +33,7 @@ export const lines = defineSink({
   },
 });
 
-/** System errors that can clear without a config change. */
+/** System errors that can go away without a config change. */
 const TEMPORARY: ReadonlySet<unknown> = new Set([
   'ENOSPC',
   'EDQUOT',

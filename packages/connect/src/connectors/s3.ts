@@ -1,4 +1,5 @@
-// Sink `s3`: writes an archive to Amazon S3 or a compatible object store.
+// The `s3` sink. It writes records to an archive (a directory tree of data files) in Amazon S3 or a
+// compatible object store.
 
 import { randomUUID } from 'node:crypto';
 import { tmpdir } from 'node:os';
@@ -22,11 +23,12 @@ import {
 import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
 import { asSentence, probeDestination } from '../sink/retry.ts';
 
-// Stores an archive in a bucket. Objects cannot be renamed, so a move copies the object and deletes the
-// original.
+// Stores the archive's files as objects in a bucket. Objects cannot be renamed, so move() copies the object
+// and deletes the original.
 //
-// Invariants: a conditional write lets only one worker claim a name. A key is never written with different
-// bytes.
+// Invariants:
+// - claim() uses a conditional write, so only one worker can claim a path.
+// - An object is never overwritten with different bytes.
 
 export class BucketStore implements FileStore {
   readonly #disk: Disk;
@@ -45,7 +47,7 @@ export class BucketStore implements FileStore {
       for (let length = 1; length > 0 && size < content.length; size += length)
         length = await file.read(content.subarray(size), size);
       checkSize(staged, size, bytes);
-      // The store verifies the upload's checksum.
+      // The object store verifies the upload's checksum.
       await this.#bucket.put(to, [content]);
     } finally {
       await file.close();
@@ -57,7 +59,7 @@ export class BucketStore implements FileStore {
     try {
       content = await this.#bucket.get(from);
     } catch (error) {
-      // An earlier attempt, or the partition's next owner, may have moved it.
+      // An earlier attempt, or the partition's next owner, may already have moved the object.
       const isMissing = error instanceof ObjectStoreError && error.code === 'NOT_FOUND';
       if (isMissing && (await this.#bucket.list(to)).some(({ key }) => key === to)) return;
       throw error;
@@ -139,7 +141,7 @@ export const s3 = defineSink({
       min: -1,
       max: 9,
     }),
-    // An object is uploaded from memory.
+    // Overrides the default in ARCHIVE_CONFIG_DEF, because an object must fit in memory for its upload.
     'flush.bytes': integer('object size at which the objects are published, in bytes', {
       default: 33_554_432,
       min: 1,

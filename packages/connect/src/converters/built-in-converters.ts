@@ -1,4 +1,7 @@
-// The built-in converters.
+// The built-in converters. This file defines the converters for a string, for bytes, and for a number in the
+// format of Kafka's serializers. It imports the other converters.
+//
+// Invariant: text that the encoding cannot represent, and numbers outside the type's range, are rejected.
 
 import { oneOf } from '../config/config-def.ts';
 import { conform } from '../data/conform.ts';
@@ -15,10 +18,6 @@ import {
 import { jsonConverter } from './json-converter.ts';
 import { REGISTRY_CONVERTERS } from './registry/registry-converters.ts';
 
-// Converters for a single value: a string, bytes, or a number in the format of Kafka's serializers.
-//
-// Invariants: text that the encoding cannot represent, and numbers outside the type's range, are rejected.
-
 const STRING: DataSchema = { type: 'string', optional: true };
 const BYTES: DataSchema = { type: 'bytes', optional: true };
 const ignoredConfigs = { ...NO_REGISTRY_CONFIGS, ...NO_ENVELOPE_CONFIGS };
@@ -28,7 +27,9 @@ interface Charset {
   encode(text: string): Uint8Array;
 }
 
-/** A charset whose bytes are the first `size` code points. */
+/**
+ * Returns a charset that encodes each of the first `size` Unicode code points as one byte of the same value.
+ */
 function singleByte(name: string, size: number): Charset {
   const checked = (text: string): string => {
     for (let index = 0; index < text.length; index++)

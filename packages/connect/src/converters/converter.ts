@@ -1,10 +1,12 @@
-// A converter translates between the bytes of a key or a value and the data model. Its class names and
-// configs are Kafka Connect's:
+// A converter translates between the bytes of a key or value and `Data` (a value with an optional schema).
+// Converter class names and configs are those of Kafka Connect:
 //
 //     value.converter: org.apache.kafka.connect.json.JsonConverter        or json
 //     value.converter.schemas.enable: false
 //
-// Invariants: a tombstone stays a tombstone. A DataError rejects one record, never its batch.
+// Invariants:
+// - A tombstone stays a tombstone.
+// - A DataError rejects one record, never its batch.
 
 import type { Clock } from '@moldau/runtime';
 import type { ConfigDef, ParsedConfig } from '../config/config-def.ts';
@@ -13,9 +15,11 @@ import { RetriableError } from '../connector.ts';
 import type { Data, DataSchema } from '../data/schema.ts';
 
 /**
- * Both methods return a promise only if they must call a schema registry. They throw DataError if the record
- * is invalid, RegistryUnavailableError if the registry is unavailable, and ConnectorFailure if it is
- * misconfigured.
+ * Deserializes and serializes keys or values. Both methods return a promise only if they must call a schema
+ * registry. They throw:
+ * - DataError if the record is invalid;
+ * - RegistryUnavailableError if the registry is unavailable;
+ * - ConnectorFailure if the registry is misconfigured.
  */
 export interface Converter {
   read(bytes: Uint8Array, topic: string): Data | Promise<Data>;
@@ -54,9 +58,10 @@ export class RegistryUnavailableError extends RetriableError {
   override readonly name = 'RegistryUnavailableError';
 }
 
-// Interns schemas that arrive with each record. Equal schemas become one object, so that memoizeBySchema()
-// can cache results for them.
-// Invariants: the cache is bounded by the number of schemas and by the total length of their texts.
+// SchemaCache interns the schemas that arrive with each record. Equal schemas become one object, so that
+// memoizeBySchema() can cache results for them.
+//
+// Invariant: the cache is bounded by the number of schemas and by the total length of their texts.
 
 const MAX_TOTAL_LENGTH = 4 * 1024 * 1024;
 

@@ -1,11 +1,11 @@
-// Kafka Connect's JsonConverter: JSON with or without an envelope.
+// Kafka Connect's JsonConverter: JSON with or without an envelope that carries the schema.
 //
-//     { "schema": { "type": "struct", "fields": [...] }, "payload": { "page": "/books" } }
-//     schemas.enable=true
-//     { "page": "/books" }
-//     schemas.enable=false
+//     schemas.enable=true    { "schema": { "type": "struct", ... }, "payload": { "page": "/books" } }
+//     schemas.enable=false   { "page": "/books" }
 //
-// Invariants: a payload that does not match its schema is rejected. Kafka would coerce it or drop fields.
+// Invariants:
+// - A payload that does not match its schema is rejected. Kafka Connect would coerce it or drop fields.
+// - The schema in an envelope is untrusted record data, so it is validated before any other code sees it.
 
 import { boolean, integer, nonEmptyString, oneOf, optional } from '../config/config-def.ts';
 import { fromPayload, getDefault, hasDefault } from '../data/conform.ts';
@@ -23,10 +23,6 @@ import {
   SCHEMA_TYPES,
 } from '../data/schema.ts';
 import { defineConverter, NO_REGISTRY_CONFIGS, SchemaCache } from './converter.ts';
-
-// Reads and writes the schema in the envelope of Kafka Connect's JsonConverter.
-//
-// Invariants: the schema in an envelope is record data, so it is validated before any other code sees it.
 
 const ENVELOPE_TYPES = SCHEMA_TYPES.filter((type) => type !== 'json');
 
@@ -50,7 +46,8 @@ function readEnvelopeSchema(json: unknown): DataSchema {
     ...(isPlainObject(parameters) ? { parameters: readParameters(parameters) } : {}),
     ...(fallback === undefined || fallback === null ? {} : { default: fallback }),
   };
-  // These throw for a decimal without a valid scale, and for an invalid default.
+  // These calls validate the schema. They throw for a decimal without a valid scale, and for an invalid
+  // default.
   getLogicalType(schema);
   getDefault(schema);
   return schema;

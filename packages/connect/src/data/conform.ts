@@ -1,9 +1,9 @@
 // Checks a value against a schema and returns it in the representation that schema.ts documents. The input
 // can come from a source connector, from schemaless JSON, or from the payload of Connect's JSON envelope.
 //
-// Invariants: the result has the same value as the input, or a DataError names the field. Nothing is
-// truncated, wrapped around or dropped. The one exception is a number in a float or double field of a
-// payload, where the writer's schema says that the text denotes the nearest float.
+// Invariant: the result has the same value as the input, or a DataError names the field. Nothing is
+// truncated, wrapped around or dropped. The one exception is a float or double field in an envelope's
+// payload. Its text denotes the nearest floating-point value, so it is rounded to that value.
 
 import { atField, DataError, describeValue, mismatch } from './data-error.ts';
 import {
@@ -36,11 +36,11 @@ import {
 } from './schema.ts';
 
 interface Mode {
-  /** Whether bytes and decimals are base64 strings. */
+  /** Whether the input is the payload of a JSON envelope, in which bytes and decimals are base64 strings. */
   readonly payload: boolean;
-  /** Whether an explicit null becomes the default. An absent field always does. */
+  /** Whether an explicit null is replaced by the schema's default. An absent field is always replaced. */
   readonly replaceNull: boolean;
-  /** Absent fields and defaults make the result larger than the input. */
+  /** Limits the size of the result, which absent fields and defaults can make larger than the input. */
   readonly budget: ValueBudget;
 }
 
@@ -49,8 +49,11 @@ const NON_FINITE = new Set<unknown>(['NaN', 'Infinity', '-Infinity']);
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
 /**
- * Returns `value` in the schema's representation. It accepts any exact equivalent: a bigint for an integer, a
- * number for a decimal, and a Date, a count or ISO 8601 text for a temporal type.
+ * Returns `value` in the representation that the schema's type uses. Other exact representations are accepted
+ * as input:
+ * - a bigint for an integer;
+ * - a number for a decimal;
+ * - a Date, ISO 8601 text, or a number in the type's unit for a temporal type.
  *
  * @throws DataError if the schema cannot hold the value exactly
  */
@@ -93,7 +96,11 @@ const decodedDefault = memoizeBySchema((schema): { readonly value: unknown; read
   return { value, size: budget.used };
 });
 
-/** Returns an integer in the model's representation. @throws DataError if it is outside the type's range */
+/**
+ * Returns an integer as a `number` if it is safe, else as an ExactNumber.
+ *
+ * @throws DataError if the integer is outside the type's range
+ */
 export function conformInteger(type: keyof typeof INTEGER_BITS, value: unknown): unknown {
   const bits = INTEGER_BITS[type];
   if (Number.isSafeInteger(value) && Math.abs(value as number) < 2 ** (bits - 1))
@@ -110,7 +117,10 @@ export function fromBase64(text: unknown): Uint8Array {
   return new Uint8Array(Buffer.from(text, 'base64'));
 }
 
-/** Maps the elements of an array, and adds the index to a DataError. */
+/**
+ * Maps the elements of an array. If `map` throws a DataError, the element's index is added to the error's
+ * path.
+ */
 export function mapItems<T>(value: unknown, map: (item: unknown) => T): T[] {
   if (!Array.isArray(value)) throw mismatch('an array', value);
   const result: T[] = [];
@@ -122,7 +132,9 @@ export function mapItems<T>(value: unknown, map: (item: unknown) => T): T[] {
   return result;
 }
 
-/** Maps the values of an object, and adds the name to a DataError. */
+/**
+ * Maps the values of an object. If `map` throws a DataError, the property name is added to the error's path.
+ */
 export function mapValues(object: object, map: (value: unknown) => unknown): Record<string, unknown> {
   const result: Record<string, unknown> = {};
   for (const [name, value] of Object.entries(object))
@@ -185,7 +197,8 @@ function convert(schema: DataSchema, value: unknown, mode: Mode): unknown {
       mode.budget.reserveText(decimal.digits.length);
       return decimal;
     }
-    // Text is kept as it is, because Debezium also sends "infinity" and offsets.
+    // A temporal value in a string field is not parsed, because Debezium also sends "infinity" and UTC
+    // offsets.
     if (getTemporalType(schema) !== undefined && !(schema.type === 'string' && typeof value === 'string'))
       return conformTemporal(schema, value);
   }

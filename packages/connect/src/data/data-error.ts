@@ -1,7 +1,9 @@
 // The error for a value that cannot be decoded, converted or stored exactly.
 //
-// Invariants: a DataError is always caused by the record, so it follows `errors.tolerance` and is never
-// retried. Its message has a bounded length, regardless of the record's content.
+// Invariants:
+// - A DataError is always caused by the record, so `errors.tolerance` applies and the record is never
+//   retried.
+// - The error message has a bounded length, regardless of the record's content.
 
 const MAX_QUOTED_LENGTH = 100;
 const MAX_PATH_STEPS = 12;
@@ -43,7 +45,8 @@ export function describeValue(value: unknown): string {
   if (value instanceof Uint8Array) return `${value.length} bytes`;
   if (value instanceof Date) return `the date ${value.toJSON() ?? '(invalid)'}`;
   if (value instanceof Map) return 'a map';
-  // exact-number.ts imports this module, so the class is recognized by its tag.
+  // Importing ExactNumber would create an import cycle, so the class is recognized by its
+  // `Symbol.toStringTag`.
   const exact = Object.prototype.toString.call(value) === '[object ExactNumber]';
   return exact ? shorten((value as { readonly digits: string }).digits) : 'an object';
 }

@@ -1,7 +1,9 @@
-// Numbers that a JavaScript `number` would alter, and exact conversions between numeric representations.
+// Represents numbers that a JavaScript `number` would alter, and converts exactly between numeric
+// representations.
 //
-// Invariants: a conversion returns the same numeric value or throws a DataError; it never rounds. Digits and
-// exponents are bounded by MAX_DIGITS, so no conversion allocates much.
+// Invariants:
+// - A conversion returns the same numeric value or throws a DataError. It never rounds.
+// - Digits and exponents are bounded by MAX_DIGITS, which bounds the memory that a conversion allocates.
 
 import { DataError, describeValue, mismatch } from './data-error.ts';
 import { MAX_DIGITS } from './limits.ts';
@@ -53,13 +55,16 @@ export class ExactNumber {
     return Number(this.digits);
   }
 
-  /** Distinguishes it from an object with fields. */
+  /** Lets `Object.prototype.toString` distinguish an ExactNumber from a plain object. */
   get [Symbol.toStringTag](): string {
     return 'ExactNumber';
   }
 }
 
-/** Converters produce `number` and ExactNumber. Sources may also send `bigint`. */
+/**
+ * Any representation of a number. Converters produce `number` and ExactNumber. Sources may also send
+ * `bigint`.
+ */
 export type Numeric = number | bigint | ExactNumber;
 
 export function isNumeric(value: unknown): value is Numeric {
@@ -73,13 +78,13 @@ export function toDigits(value: unknown): string {
   throw mismatch('a finite number', value);
 }
 
-/** Returns whether a number is written without a fraction or an exponent. `10.0` is not. */
+/** Returns whether a number is written without a fraction or an exponent. Returns false for `10.0`. */
 export function isIntegerLiteral(value: Numeric): boolean {
   if (typeof value === 'number') return Number.isSafeInteger(value);
   return typeof value === 'bigint' || !/[.eE]/.test(value.digits);
 }
 
-/** Returns the model's representation of an integer: a `number` if it is safe, else an ExactNumber. */
+/** Returns an integer as a `number` if it is safe, else as an ExactNumber. */
 export function fromBigInt(value: bigint): number | ExactNumber {
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : new ExactNumber(String(value));
@@ -176,7 +181,7 @@ export function checkScale(scale: number): number {
 
 /** Decodes big-endian two's complement, as Java's BigInteger and Avro use. @throws DataError */
 export function bigIntFromBytes(bytes: Uint8Array): bigint {
-  // One byte holds more than two digits.
+  // One byte holds more than two decimal digits, so a longer input would exceed MAX_DIGITS.
   if (bytes.length === 0 || bytes.length > MAX_DIGITS / 2)
     throw new DataError(`A decimal must have 1 to ${MAX_DIGITS / 2} bytes, but has ${bytes.length}.`);
   return BigInt.asIntN(bytes.length * 8, BigInt(`0x${Buffer.from(bytes).toString('hex')}`));

@@ -1,14 +1,16 @@
 // Infers a schema for schemaless values, for destinations that need types.
 //
 //     integer within int64                       int64
-//     other number that a double holds, 10.0     double
+//     other number that fits a double exactly    double
 //     any other number                           Decimal with the scale of its text, at least 0
 //     object                                     struct
 //     null, or the elements of []                unknown: see isUnknown()
 //     values of different types                  json
 //
-// Invariants: every inferred schema is optional. Merging int64 or Decimal with double can give a type that
-// does not hold every value, so callers pass values through conform(), which rejects those.
+// Invariant: every inferred schema is optional.
+//
+// Merging int64 or Decimal with double can give a type that cannot hold every value. Callers therefore pass
+// values through conform(), which rejects the values that do not fit.
 
 import { mismatch } from './data-error.ts';
 import {
@@ -33,10 +35,13 @@ const STRING = optional({ type: 'string' });
 const BOOLEAN = optional({ type: 'boolean' });
 const BYTES = optional({ type: 'bytes' });
 const INSTANT = optional({ type: 'int64', name: TIMESTAMP, version: 1 });
-/** The scale that holds every double from 0.001 upwards. */
+/** The decimal scale that can represent every double of magnitude 0.001 or more. */
 const DOUBLE_SCALE = 19;
 
-/** Returns whether only nulls were seen. The schema has type `json`, and merges with any other. */
+/**
+ * Returns whether a schema was inferred from nulls only. Such a schema has type `json`, and merging replaces
+ * it with the other schema.
+ */
 export function isUnknown(schema: DataSchema): boolean {
   return schema.name === UNKNOWN.name;
 }

@@ -1,7 +1,8 @@
-// ISO 8601 text for dates and times with nanosecond precision, in the proleptic Gregorian calendar.
+// Formats and parses ISO 8601 dates and times with nanosecond precision, in the proleptic Gregorian calendar.
 //
-// Invariants: every 64-bit count can be formatted, including those outside the range of Date. Parsing rejects
-// dates that do not exist instead of normalizing them.
+// Invariants:
+// - Every 64-bit time value can be formatted, even outside the range of Date.
+// - Parsing rejects dates that do not exist instead of normalizing them.
 
 import { mismatch } from './data-error.ts';
 
@@ -9,7 +10,10 @@ export const NANOS_PER_SECOND = 1_000_000_000n;
 export const NANOS_PER_DAY = 86_400n * NANOS_PER_SECOND;
 export const MILLIS_PER_DAY = 86_400_000;
 
-/** The calendar repeats every 400 years, which lets Date do the work for any year. */
+/**
+ * The number of days in 400 years, after which the calendar repeats. Shifting by whole eras brings any year
+ * into the range of Date.
+ */
 const DAYS_PER_ERA = 146_097n;
 
 const DATE = String.raw`([+-]\d{4,12}|\d{4})-(\d\d)-(\d\d)`;
@@ -32,7 +36,10 @@ export function formatDate(days: bigint): string {
   return `${sign}${String(Math.abs(year)).padStart(sign === '' ? 4 : 6, '0')}${text.slice(4, 10)}`;
 }
 
-/** Formats nanoseconds since midnight with 3, 6 or 9 fraction digits. MySQL allows -838 to 838 hours. */
+/**
+ * Formats nanoseconds since midnight with 3, 6 or 9 fraction digits. The value may be negative or exceed 24
+ * hours, because MySQL's TIME ranges from -838 to 838 hours.
+ */
 export function formatTime(nanos: bigint): string {
   if (nanos < 0n) return `-${formatTime(-nanos)}`;
   const seconds = nanos / NANOS_PER_SECOND;

@@ -9,8 +9,8 @@ interface PatternField {
   /** Formats the field. `count` is the number of times that the letter is repeated in the pattern. */
   readonly write: (time: Date, count: number) => string;
   /**
-   * Stores the parsed field in `into`. `pattern` gives the field's regular expression, which defaults to
-   * digits.
+   * Stores the parsed field in `into`. `text` is what the regular expression from `pattern` matched, or
+   * digits if there is no `pattern`.
    */
   readonly read?: (text: string, into: DateFields) => void;
   readonly pattern?: (count: number) => string;
@@ -29,9 +29,14 @@ interface DateFields {
   pmHours: number;
   /** The offset from UTC, in minutes. */
   offsetMinutes: number;
-  /** From H or k. It takes precedence over `hour` and `half`. */
+  /**
+   * The hour on the 24-hour clock, from pattern letter H or k. It takes precedence over `hour` and `pmHours`.
+   */
   hourOfDay?: number;
-  /** From D, unless d follows it. It takes precedence over `month` and `day`. */
+  /**
+   * The day of the year, from pattern letter D. It takes precedence over `month` and `day`, but a later
+   * letter d clears it.
+   */
   dayOfYear?: number | undefined;
   /** Set if the pattern has a week year or a week. */
   weekBased?: boolean;
@@ -91,7 +96,10 @@ const month: PatternField = {
   },
 };
 
-/** In the US locale, a week ends on Saturday and belongs to that day's year. */
+/**
+ * Returns the Saturday that ends the week of `time`. In the US locale, a week belongs to the year of its
+ * Saturday.
+ */
 function endOfWeek(time: Date): Date {
   return new Date(time.getTime() + (6 - time.getUTCDay()) * DAY_MS);
 }
@@ -210,7 +218,11 @@ export class JavaDateFormat {
       .join('');
   }
 
-  /** Like Java, ignores text after the match. @throws DataError */
+  /**
+   * Parses a time. Like Java, it ignores any text after the match.
+   *
+   * @throws DataError
+   */
   parse(text: string): Date {
     const found = this.#regex.exec(text);
     if (found === null) throw mismatch(`a time in the format ${this.#pattern}`, text);
@@ -227,7 +239,8 @@ export class JavaDateFormat {
     };
     const letters = this.#tokens.filter((token) => typeof token !== 'string');
     for (const [index, { letter }] of letters.entries()) letter.read?.(found[index + 1]!, parts);
-    // Java ignores the month and the day in `YYYY-MM-dd`, and returns the start of the year's first week.
+    // Reject week-based patterns. Java would ignore the month and the day in `YYYY-MM-dd`, and return the
+    // start of the year's first week.
     if (parts.weekBased === true)
       throw new DataError(
         `The format ${this.#pattern} has a week year (Y) or a week (w), which cannot be parsed. Use yyyy for the year.`,

@@ -1,7 +1,10 @@
-// Parses JSON without altering numbers. One scan checks the limits and finds out whether JSON.parse is exact
-// for the text. It usually is, and it is several times faster than the lossless parser.
+// Parses JSON without altering numbers. One scan checks the size limits and determines whether JSON.parse
+// would preserve every number in the text. If so, JSON.parse is used, because it is several times faster than
+// the lossless parser.
 //
-// Invariants: both parsers give the same result, apart from numbers. The last of duplicate keys wins.
+// Invariants:
+// - Both parsers give the same result, apart from numbers.
+// - If a key is duplicated, its last value wins.
 
 import { parse } from 'lossless-json';
 import { DataError } from './data-error.ts';
@@ -58,7 +61,11 @@ export function parseJsonBytes(bytes: Uint8Array): unknown {
   return parseJson(text);
 }
 
-/** Returns the schemaless value of a JSON number. @throws DataError */
+/**
+ * Converts the text of a JSON number to a `number`, or to an ExactNumber if a `number` would alter it.
+ *
+ * @throws DataError
+ */
 export function parseJsonNumber(text: string): number | ExactNumber {
   return isPlainNumber(text) ? Number(text) : new ExactNumber(text);
 }

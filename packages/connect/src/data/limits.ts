@@ -1,7 +1,7 @@
 // Limits on the decoded size of one key or value. A few encoded bytes can declare billions of elements or
 // digits, so the broker's limit on encoded size does not protect the worker.
 //
-// Invariants: a limit is checked before the memory is allocated. Exceeding a limit is a DataError.
+// Invariant: a limit is checked before the memory is allocated. Exceeding a limit causes a DataError.
 
 import { DataError } from './data-error.ts';
 
@@ -12,7 +12,10 @@ export const MAX_VALUES = 1_000_000;
 /** Maximum number of digits of a number, and maximum magnitude of its scale or exponent. */
 export const MAX_DIGITS = 1000;
 
-/** Allows for values that take no bytes, such as Avro nulls and absent Protobuf fields. */
+/**
+ * The number of values that any record may decode to, regardless of its size. Some values take no bytes, such
+ * as Avro nulls and absent Protobuf fields.
+ */
 const BASE_VALUES = 4096;
 const VALUES_PER_BYTE = 32;
 const CHARACTERS_PER_VALUE = 32;

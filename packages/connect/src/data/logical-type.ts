@@ -1,8 +1,10 @@
-// Normalizes the logical types of Kafka Connect, Avro, Protobuf and Debezium, so that a sink handles each
-// kind of value once. A sink calls getLogicalType() before it inspects `schema.type`, and reads the value
-// with temporalCount(), temporalText() or decimalValue().
-// Invariants: the meaning comes from the schema alone, never from the magnitude of a value. A name on the
-// wrong physical type is not a logical type.
+// Normalizes the logical types of Kafka Connect, Avro, Protobuf and Debezium, so that a sink needs only one
+// code path for each kind of value. A sink calls getLogicalType() before it inspects `schema.type`, and reads
+// the value with temporalCount(), temporalText() or decimalValue().
+//
+// Invariants:
+// - The meaning of a value comes from its schema alone, never from its magnitude.
+// - A logical type's name is ignored if the schema has the wrong physical type.
 
 import { DataError, mismatch } from './data-error.ts';
 import {
@@ -42,13 +44,13 @@ export type TemporalType =
   | { readonly kind: 'date' }
   /** A time of day without a zone. Debezium's MySQL connector also sends values outside 0 to 24 hours. */
   | { readonly kind: 'time'; readonly unit: TimeUnit }
-  /** `zoned`: an instant. Otherwise a wall-clock time, counted as if it were UTC. */
+  /** An instant if `zoned` is true. Otherwise a wall-clock time, stored as if it were in UTC. */
   | { readonly kind: 'timestamp'; readonly unit: TimeUnit; readonly zoned: boolean }
   | { readonly kind: 'duration'; readonly unit: TimeUnit };
 
 export type LogicalType =
   | TemporalType
-  /** `scale` is undefined if each value has its own scale. It can be negative. */
+  /** A decimal. `scale` can be negative, and is undefined if each value has its own scale. */
   | { readonly kind: 'decimal'; readonly scale: number | undefined; readonly precision: number | undefined }
   /** A string: an ISO 8601 time of day with an offset. */
   | { readonly kind: 'zonedTime' }
@@ -57,9 +59,12 @@ export type LogicalType =
   /** A string that holds a JSON document. */
   | { readonly kind: 'jsonText' };
 
-/** Schema names of the Avro logical types that Kafka Connect lacks are this prefix and Avro's name. */
+/** The schema name prefix for Avro logical types that Kafka Connect lacks, as in `avro.time-micros`. */
 export const AVRO_PREFIX = 'avro.';
-/** A string in RFC 3339 format, because its range in nanoseconds exceeds int64. */
+/**
+ * The schema name of a Protobuf Timestamp. Values are RFC 3339 strings, because the type's range in
+ * nanoseconds exceeds int64.
+ */
 export const PROTOBUF_TIMESTAMP = 'google.protobuf.Timestamp';
 export const JSON_TEXT = 'io.debezium.data.Json';
 export const VARIABLE_SCALE_DECIMAL = 'io.debezium.data.VariableScaleDecimal';
@@ -154,11 +159,11 @@ export function decimalValue(schema: DataSchema, value: unknown): ExactNumber {
 }
 
 /**
- * Returns a non-null temporal value as a count: since the Unix epoch for dates and timestamps, and since
- * midnight for times. The result can exceed int64.
+ * Returns a non-null temporal value as a number of time units. Dates and timestamps are counted from the Unix
+ * epoch, and times from midnight. The result can exceed int64.
  *
  * @param unit the unit of the result. Default: days for a date, else the unit of the logical type.
- * @throws DataError if the value is malformed or has digits below that unit
+ * @throws DataError if the value is malformed or is not a whole number of that unit
  */
 export function temporalCount(schema: DataSchema, value: unknown, unit?: TimeUnit): bigint {
   const type = requireTemporal(schema);
@@ -188,7 +193,10 @@ export function temporalText(schema: DataSchema, value: unknown): string {
   }
 }
 
-/** The inverse of temporalCount() with the default unit: returns the model's value for a count. */
+/**
+ * Converts a number of time units to a value of `schema`. This is the inverse of temporalCount() with the
+ * default unit.
+ */
 export function temporalValue(schema: DataSchema, count: bigint): unknown {
   if (schema.type === 'string') return temporalText(schema, count);
   if (!isTime(schema)) return fromBigInt(count);

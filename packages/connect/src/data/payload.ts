@@ -1,5 +1,5 @@
-// Encodes values as JSON. The default style is that of Kafka Connect's JsonConverter. READABLE is for
-// destinations that do not see the schema.
+// Encodes values as JSON. The default style is that of Kafka Connect's JsonConverter. The READABLE style is
+// for destinations that do not see the schema.
 //
 //     type               JsonConverter                       READABLE
 //     dates and times    the physical value                  ISO 8601
@@ -8,8 +8,9 @@
 //     float, double      a number with a fraction or an exponent, or "NaN", "Infinity", "-Infinity"
 //     map                an object, or an array of [key, value] pairs if the keys are not strings
 //
-// Invariants: JSON.stringify writes the result without losing anything. A value that does not match its
-// schema is a DataError.
+// Invariants:
+// - JSON.stringify writes the result without losing anything.
+// - A value that does not match its schema causes a DataError.
 
 import { conform, getDefault, hasDefault, mapFields, mapItems, mapValues } from './conform.ts';
 import { DataError, mismatch } from './data-error.ts';
@@ -31,8 +32,8 @@ export interface PayloadStyle {
   /** Writes decimals as numbers. Default: false. */
   readonly plainDecimals?: boolean;
   /**
-   * With plainDecimals, writes a negative scale as an exponent (`12E+2`). Kafka takes the scale from the
-   * text, and cannot write a decimal whose scale differs from its schema's. Default: false.
+   * With plainDecimals, writes a negative scale as an exponent (`12E+2`). Kafka Connect derives the scale
+   * from the text, and cannot write a decimal whose scale differs from the schema's scale. Default: false.
    */
   readonly javaScale?: boolean;
   /** Writes dates and times in ISO 8601. Default: false. */
@@ -92,7 +93,10 @@ export function toBase64(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64');
 }
 
-/** Returns undefined if the value is written as its physical type. */
+/**
+ * Encodes a value of a logical type. Returns undefined if the value should be encoded as its physical type
+ * instead.
+ */
 function logicalPayload(schema: DataSchema, value: unknown, style: PayloadStyle): unknown {
   if (style.plainDecimals === true && isDecimal(schema)) {
     const [decimal, scale] = [decimalValue(schema, value), getScale(schema)];
@@ -120,7 +124,10 @@ function schemalessPayload(value: unknown): unknown {
   return isJson(value, 0) ? value : (copyAsJson(value, 0) ?? null);
 }
 
-/** Parsed JSON passes this test, and is written without a copy. */
+/**
+ * Returns whether a value consists only of JSON data, as parsed JSON does. Such a value is written without
+ * being copied.
+ */
 function isJson(value: unknown, depth: number): boolean {
   if (typeof value === 'string' || typeof value === 'boolean' || value === null) return true;
   if (typeof value === 'number') return Number.isFinite(value) && !Object.is(value, -0);

@@ -1,11 +1,10 @@
-// The data model between converters, transforms and connectors. It is Kafka Connect's, and a schema has the
-// shape of Connect's JSON envelope:
+// The data model that converters, transforms and connectors share. It follows Kafka Connect's model, and a
+// schema has the same shape as in Connect's JSON envelope:
 //
-//     { type: 'struct', fields: [{ field: 'page', type: 'string' }, { field: 'at', type: 'int64', name:
-//     TIMESTAMP }] }
+//     { type: 'struct', fields: [{ field: 'at', type: 'int64', name: TIMESTAMP }] }
 //
 //     schema                            JavaScript value
-//     --------------------------------  ----------------------------------------------------------------------
+//     --------------------------------  ---------------------------------------------------------------
 //     int8, int16, int32                number
 //     int64                             number if it is a safe integer, else ExactNumber
 //     float                             number: the shortest decimal that identifies the float (0.1)
@@ -13,20 +12,19 @@
 //     boolean, string                   boolean, string
 //     bytes                             Uint8Array
 //     array                             array
-//     struct, map with string keys      plain object. Use getField() and setField() for names that are data
+//     struct, map with string keys      plain object. Use getField() and setField() for untrusted names
 //     map with other keys               Map
-//     json, or no schema                null, boolean, string, array, plain object, or a number. A number is
-//                                       a
-//                                       `number` if that prints as the same text, else an ExactNumber (10.0)
+//     json, or no schema                null, boolean, string, array, plain object, or number. A number
+//                                       is an ExactNumber if a `number` would print differently (10.0)
 //     Decimal                           ExactNumber with exactly `scale` fraction digits
-//     Connect's Date, Time, Timestamp   Date in UTC; the integer itself if it is outside the range of Date
+//     Connect's Date, Time, Timestamp   Date in UTC, or the integer if it is outside the range of Date
 //     other logical types               the value of the physical type. Read it with logical-type.ts
 //     any optional schema               also null
 //
 // `json` is not a Kafka Connect type. It marks a schemaless part of a typed value, such as the point at which
 // an Avro or Protobuf type refers to itself.
 //
-// Invariants: a schema is a finite tree and is never modified. Records with equal schemas usually share one
+// Invariant: a schema is a finite tree and is never modified. Records with equal schemas usually share one
 // schema object, so work that depends only on the schema can be cached with memoizeBySchema().
 
 export const SCHEMA_TYPES = [
@@ -100,7 +98,10 @@ export function decimalSchema(scale: number, precision?: number): DataSchema {
   return { type: 'bytes', name: DECIMAL, version: 1, parameters };
 }
 
-/** Returns whether values of a map schema are plain objects. Otherwise they are Maps. */
+/**
+ * Returns whether a map schema has string keys. Such a map is represented as a plain object, and any other
+ * map as a Map.
+ */
 export function hasStringKeys({ keys }: DataSchema): boolean {
   return keys?.type === 'string';
 }
@@ -112,7 +113,10 @@ export function isPlainObject(value: unknown): value is Readonly<Record<string, 
   return prototype === Object.prototype || prototype === null;
 }
 
-/** Returns a field, or undefined if it is absent. Inherited properties such as `constructor` are absent. */
+/**
+ * Returns the value of a field, or undefined if it is absent. Inherited properties such as `constructor`
+ * count as absent.
+ */
 export function getField(object: object, name: string): unknown {
   return Object.hasOwn(object, name) ? (object as Record<string, unknown>)[name] : undefined;
 }

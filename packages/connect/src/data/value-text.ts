@@ -1,9 +1,9 @@
-// Formats a value as text for the string converter, headers and Cast. Scalars follow Kafka Connect's `Values`
-// class: floats as Java prints them, and bytes in base64. Arrays, maps and structs are JSON,
-// except in headers.
+// Formats a value as text for the string converter, for headers and for the Cast transform. Scalars follow
+// Kafka Connect's `Values` class: floats are printed as in Java, and bytes in base64. Arrays, maps and
+// structs are written as JSON, except in headers.
 //
-// Invariants: the text identifies the value. Kafka prints only the time of day for a timestamp before
-// 1970-01-02; this module does not.
+// Invariant: formatting loses no information. For example, Kafka Connect prints only the time of day for a
+// timestamp before 1970-01-02, but this module prints the full timestamp.
 
 import { getDefault, isFieldHolder } from './conform.ts';
 import { DataError, describeValue } from './data-error.ts';
@@ -73,7 +73,10 @@ function timeText(value: unknown, schema: DataSchema): string {
   return schema.name === TIME ? `${text}Z` : text.replace('T00:00:00.000Z', '');
 }
 
-/** Like Double.toString: always a fraction, and an exponent below 0.001 and from 10,000,000. */
+/**
+ * Formats a number like Java's Double.toString(). The text always has a fraction, and has an exponent if the
+ * magnitude is below 0.001 or at least 10,000,000.
+ */
 function javaFloat(value: number): string {
   if (!Number.isFinite(value)) return String(value);
   if (value === 0) return Object.is(value, -0) ? '-0.0' : '0.0';
@@ -83,11 +86,16 @@ function javaFloat(value: number): string {
   return `${digits.includes('.') ? digits : `${digits}.0`}${exponent === undefined ? '' : `E${Number(exponent)}`}`;
 }
 
-// Strict UTF-8. TextDecoder and TextEncoder would silently replace invalid input with U+FFFD.
+// Strict UTF-8 conversion. By default, TextDecoder and TextEncoder silently replace invalid input with
+// U+FFFD.
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** Keeps a leading byte order mark. @throws DataError if the bytes are not valid UTF-8 */
+/**
+ * Decodes UTF-8, and keeps a leading byte order mark.
+ *
+ * @throws DataError if the bytes are not valid UTF-8
+ */
 export function decodeUtf8(bytes: Uint8Array): string {
   try {
     return decoder.decode(bytes);

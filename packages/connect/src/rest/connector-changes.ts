@@ -1,9 +1,9 @@
-// Creates, updates, deletes, pauses and restarts connectors. Only the leader applies changes, one at a time.
-// A change is complete when the leader has read it back from the config topic.
+// Creates, updates, deletes, pauses and restarts connectors. Only the leader of the worker group applies
+// changes, one at a time. A change is complete when the leader has read it back from the config topic.
 //
 // Invariants:
 // - An invalid config is rejected, and nothing is stored.
-// - `********` in place of a secret means the stored value.
+// - If a request has `********` in place of a secret, the stored secret is kept.
 
 import { type RawConfig, SECRET_MASK, toConfigString } from '../config/parse-config.ts';
 import { toDisplayText } from '../data/json.ts';

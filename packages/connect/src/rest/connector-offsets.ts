@@ -101,8 +101,8 @@ export class ConnectorOffsets {
   }
 
   /**
-   * Deletes the offsets that the destination stores for these partitions, or for all. This is the last step,
-   * so if it fails, the caller can repeat the entire request.
+   * Deletes the offsets that a sink stores in its destination, for `partitions` or else for all partitions.
+   * This is the last step of a request, so the client can repeat the entire request if this step fails.
    */
   async #resetDestinationOffsets(
     connector: StoredConnector,

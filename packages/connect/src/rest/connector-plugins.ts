@@ -14,8 +14,8 @@ import type { ConnectWorker } from '../worker/worker.ts';
 import { KAFKA_VERSION } from './connector-views.ts';
 import { RestError } from './rest-error.ts';
 
-// The converters, transforms and predicates that `/connector-plugins` lists in addition to connectors, by
-// Java class name.
+// OtherPlugin describes a converter, transform or predicate. `/connector-plugins` lists these by Java class
+// name, in addition to the connectors.
 
 interface OtherPlugin {
   readonly class: string;

@@ -9,8 +9,8 @@ import type { ConnectWorker } from '../worker/worker.ts';
 import { RestError } from './rest-error.ts';
 
 /**
- * The Kafka Connect version whose REST API this implements. Plugins report it too. Tools use it to detect
- * features.
+ * The Kafka Connect version whose REST API this worker implements. Tools use it to detect features. It is
+ * also reported as the version of every plugin.
  */
 export const KAFKA_VERSION = '4.3.1';
 
@@ -53,8 +53,8 @@ export class ConnectorViews {
   }
 
   /**
-   * Returns the status of a connector and its tasks. Instances that `restart` selects are reported as
-   * RESTARTING.
+   * Returns the status of a connector and its tasks. If `restart` is passed, the connector and tasks that it
+   * would restart are reported as RESTARTING.
    *
    * @throws RestError 404 if there is no status
    */

@@ -6,13 +6,14 @@ export type Level = (typeof LEVELS)[number];
 
 export interface LoggerLevel {
   readonly level: Level;
-  /** Milliseconds since the Unix epoch, or null if the level was never changed. */
+  /** When the level was last changed, in milliseconds since the Unix epoch. Null if it was never changed. */
   readonly last_modified: number | null;
 }
 
 const ROOT = 'root';
 /**
- * The maximum number of explicit levels. Beyond it, the least recently set logger reverts to the root level.
+ * The maximum number of loggers with an explicit level. Beyond that, the logger that was set least recently
+ * reverts to the root level.
  */
 export const MAX_LOGGERS = 1000;
 

@@ -1,5 +1,6 @@
-// An error response with Kafka Connect's status and message: { "error_code": 404, "message": "Connector shop
-// not found" }.
+// An error response of the REST API, with the same status and message as in Kafka Connect:
+//
+//     { "error_code": 404, "message": "Connector shop not found" }
 
 export class RestError extends Error {
   override readonly name = 'RestError';

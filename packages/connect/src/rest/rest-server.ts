@@ -18,16 +18,15 @@ import type { ConnectWorker } from '../worker/worker.ts';
 import { RestError } from './rest-error.ts';
 import type { RestResponse, Route } from './routes.ts';
 
-// Rejects REST requests that a hostile web page makes through the browser of someone who can reach the
-// worker.
+// checkBrowserRequest() rejects requests that a hostile web page makes through the browser of a user who can
+// reach the worker. It stops two attacks:
 //
-//     cross-site request forgery   a POST that needs no CORS preflight, because it does not declare a JSON
-//                                  body
-//     DNS rebinding                the page's own host name resolves to the worker, so the browser allows
-//                                  everything
+// - Cross-site request forgery: a POST that needs no CORS preflight, because it does not declare a JSON body.
+// - DNS rebinding: the page's own host name resolves to the worker, so the browser treats requests as
+//   same-origin.
 //
-// Invariants: the Host header is checked on every listener. A client that sends no Origin header is not a
-// browser, and needs only a valid Host.
+// The Host header is always checked. A client that sends no Origin header is not a browser, and needs only a
+// valid Host.
 
 /** Returns the lower-case host of `host:port`, without IPv6 brackets or a trailing dot. */
 function hostName(address: string): string {
@@ -40,8 +39,9 @@ function hostName(address: string): string {
 
 /**
  * Returns the reason to reject the request, or undefined to accept it.
- * @param allowedHosts the worker's names. IP addresses and `localhost` are always accepted, because they
- *   cannot be rebound.
+ *
+ * @param allowedHosts the worker's host names. IP addresses and `localhost` are always accepted, because DNS
+ *   rebinding cannot affect them.
  */
 export function checkBrowserRequest(
   method: string,

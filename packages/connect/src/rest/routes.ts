@@ -1,6 +1,7 @@
 // The route table of Kafka Connect's REST API.
 //
-// Only the leader handles a route marked `leader`. Other workers forward such requests to it.
+// A route with `leader: true` is handled only by the leader of the worker group. Other workers forward such
+// requests to the leader.
 
 import type { RawConfig } from '../config/parse-config.ts';
 import { isObject, toDisplayText } from '../data/json.ts';
@@ -275,7 +276,10 @@ function loggerRoutes(worker: ConnectWorker, loggers: Loggers): readonly Route[]
   ];
 }
 
-/** Limits the cost of validation, which searches for a similar known name for each unknown config. */
+/**
+ * The maximum number of entries in a connector config. It limits the cost of validation, which searches for a
+ * similar known name for each unknown config.
+ */
 const MAX_CONFIGS = 500;
 
 /**

@@ -1,12 +1,13 @@
-// Bisects a batch to find the records that a destination rejects, when its response does not identify them.
+// Bisects a batch to find the records that a destination rejects, for destinations whose response does not
+// identify those records.
 //
 //     1 2 3 4 rejected ──> 1 2 stored, 3 4 rejected ──> 3 rejected, 4 stored
 
 import { RecordError } from '../connector.ts';
 
 /**
- * Calls `attempt` with all records. If it throws a RecordError, repeats with each half, in order. A record
- * that fails alone is passed to `reject`.
+ * Calls `attempt` with all records. If `attempt` throws a RecordError, repeats with each half, in order. A
+ * record that fails on its own is passed to `reject`.
  */
 export async function bisectBatch<T>(
   records: readonly T[],

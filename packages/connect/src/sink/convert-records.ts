@@ -1,7 +1,7 @@
 // Converts consumed records to sink records by applying the converters and then the transforms.
 //
-// Invariants: a record that cannot be converted is rejected individually, together with the stage that
-// rejected it.
+// Invariant: a record that cannot be converted is rejected individually. The rejection names the stage that
+// failed.
 
 import type { ConsumerRecord, Headers, HeaderValue } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/internal';
@@ -13,8 +13,8 @@ import type { Transform } from '../transforms/transform.ts';
 import type { RejectedRecord } from './dead-letters.ts';
 import type { ConvertedBatch } from './partition-pipeline.ts';
 
-// Presents headers that a transform has changed through the same interface as the headers of a consumed
-// record.
+// HeaderList wraps the headers that a transform has changed, so that they have the same interface as the
+// headers of a consumed record.
 
 type Pair = readonly [name: string, value: Uint8Array | null];
 
@@ -62,8 +62,8 @@ export type RawConsumerRecord = ConsumerRecord<string, Uint8Array | null, Uint8A
 const NULL_DATA: Data = { schema: undefined, value: null };
 
 /**
- * Converts the records from offset `from` on. As in Kafka Connect, any other error of a converter or
- * transform rejects the record.
+ * Converts the records at or after offset `from`. As in Kafka Connect, an error from a converter or transform
+ * rejects only that record, except for the two errors below.
  *
  * @throws RetriableError or ConnectorFailure, for example from a schema registry
  */

@@ -2,10 +2,11 @@
 // dead-letter queue.
 //
 // A dead letter has the key, value and headers of the original record, byte for byte, plus Kafka Connect's
-// `__connect.errors.*` headers (KIP-298). If the dead-letter topic rejects it for its content, it is reduced
-// until the topic accepts it, and the header `__connect.errors.truncated` lists the changes.
+// `__connect.errors.*` headers (KIP-298). If the dead-letter topic rejects a dead letter because of its
+// content, the dead letter is altered and resent: it is truncated, loses its timestamp, or gets a key. The
+// header `__connect.errors.truncated` lists the changes.
 //
-// Invariants: a rejected record counts as handled only after its dead letter has been acknowledged.
+// Invariant: a rejected record is considered handled only after its dead letter has been acknowledged.
 
 import { type Kafka, KafkaError, type Producer } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/internal';
@@ -34,7 +35,7 @@ export interface DeadLettersOptions {
 
 type Header = readonly [string, Uint8Array | string | null];
 
-/** How a dead letter differs from its record, because the topic rejected an earlier attempt. */
+/** The changes that are made to a dead letter after the dead-letter topic has rejected an earlier attempt. */
 interface Reduction {
   /** Limit for each of key, value, original headers, error message and stack trace, in bytes. */
   readonly maxBytes: number;
@@ -48,10 +49,16 @@ const TOO_LARGE: ReadonlySet<string> = new Set([
   'MESSAGE_TOO_LARGE',
   'RECORD_LIST_TOO_LARGE',
 ]);
-/** Error messages often quote the record, which can be as large as the topic allows. */
+/**
+ * The maximum length of an error message. Messages often quote the record, which can be as large as the topic
+ * allows.
+ */
 const MAX_MESSAGE_LENGTH = 2000;
 const MAX_STACK_LENGTH = 4000;
-/** The client and the broker allow 65,536 headers, and the context headers need some of those. */
+/**
+ * The maximum number of original headers. The client and the broker allow 65,536 headers, and the
+ * `__connect.errors.*` headers need some of those.
+ */
 const MAX_HEADERS = 65_500;
 
 export class DeadLetters {
@@ -124,7 +131,8 @@ export class DeadLetters {
   }
 
   /**
-   * Creates the topic with one partition, as Kafka Connect does, so that it works without automatic creation.
+   * Creates the dead-letter topic with one partition, as Kafka Connect does, so that it does not depend on
+   * automatic topic creation.
    */
   async #createTopic(topic: string): Promise<void> {
     const { kafka, config } = this.#options;
@@ -231,7 +239,7 @@ function sendFailure(topic: string, { record, reason }: RejectedRecord, error: u
     `The record of ${location(record)} cannot be written to the dead-letter topic ${topic} ` +
     `("errors.deadletterqueue.topic.name"): ${asSentence(errorMessage(error))} The record was ` +
     `originally rejected with: ${asSentence(errorMessage(reason).slice(0, MAX_MESSAGE_LENGTH))}`;
-  // The producer has already waited for a missing topic to appear.
+  // A missing topic is not retried, because the producer has already waited for it to appear.
   const missing = error instanceof KafkaError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION';
   return isRetriableKafkaError(error) && !missing
     ? new RetriableError(message, { cause: error })

@@ -1,11 +1,13 @@
-// Delivers one partition to the destination, one operation at a time and in offset order.
+// Delivers the records of one partition to the sink's destination, one operation at a time and in offset
+// order.
 //
-//     write ──> writer.put ──> dead letters ──> writer.flush, with retries ──> durable ──> committed
-//                                                    ^
-//           every second ────────────────────────────┘
+//     write() ──> writer.put ──> dead letters ──> writer.flush, with retries ──> durable ──> committed
+//                                                      ^
+//     tick(), every second ────────────────────────────┘
 //
 // Invariants:
-// - `durable` advances past a record only when the destination has it, or when its dead letter is stored.
+// - The `durable` offset advances past a record only when the destination has stored the record, or when the
+//   record's dead letter is stored.
 // - After an operation has failed permanently, the writer is never used again. Its buffers may be partly
 //   consumed, so flushing it could publish incomplete data.
 
@@ -37,7 +39,7 @@ export interface ConvertedBatch {
 
 export class PartitionPipeline {
   readonly partition: OwnedPartition;
-  /** Offsets before this one may be committed. */
+  /** The offset up to which records are durably stored or skipped (exclusive). It is safe to commit. */
   durable: number;
   committed: number;
   readonly #options: PartitionPipelineOptions;
@@ -81,7 +83,7 @@ export class PartitionPipeline {
    * Delivers one batch. The first call opens the writer.
    *
    * @param next the offset after the batch
-   * @param convert converts the batch from the given offset on
+   * @param convert converts the records at or after the offset that it is passed
    * @param raw returns the original bytes of a record, for its dead letter
    */
   async write(
@@ -92,8 +94,8 @@ export class PartitionPipeline {
     const fatal = await this.#withWriter(async () => {
       const writer = (this.#writer ??= await this.#retry(() => this.#options.open(this.#signal)));
       const { records, rejected } = await this.#retry(() => convert(writer.position));
-      // The records before a fatal one are still delivered and committed, so that an operator can skip
-      // exactly one.
+      // If a rejected record fails the task, the records before it are still delivered and committed. An
+      // operator can then skip exactly that record.
       const first = this.#options.deadLetters.canSkip ? undefined : rejected[0];
       const end = first?.record.offset ?? next;
       if (first === undefined) this.#rejected = this.#rejected.concat(rejected);
@@ -116,8 +118,8 @@ export class PartitionPipeline {
   }
 
   /**
-   * Flushes the records that are due. Does nothing while another operation runs, because that operation
-   * flushes too.
+   * Flushes the buffered records that the writer considers due. Does nothing while another operation runs,
+   * because that operation flushes too.
    */
   async tick(): Promise<void> {
     const writer = this.#writer;

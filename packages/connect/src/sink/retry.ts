@@ -1,6 +1,6 @@
 // Retries an operation with exponential backoff while the destination is unavailable.
 //
-// Invariants: only a RetriableError is retried. Any other error could be a bug, and retrying it would stall
+// Invariant: only a RetriableError is retried. Any other error could be a bug, and retrying it would stall
 // the task while its status looks healthy.
 
 import { KafkaError } from '@moldau/client';
@@ -61,10 +61,10 @@ export class Backoff {
 }
 
 /**
- * Calls `attempt` until it succeeds.
+ * Calls `attempt` until it succeeds. Any error other than a RetriableError is rethrown immediately.
  *
- * @throws any error other than a RetriableError immediately; ConnectorFailure when errors.retry.timeout has
- *   expired; the signal's reason when it is aborted
+ * @throws ConnectorFailure when errors.retry.timeout has expired, or after `maxRetries` retries
+ * @throws the signal's reason when the signal is aborted
  */
 export async function retry<T>(
   options: RetryOptions,
@@ -93,9 +93,13 @@ export function isRetriableKafkaError(error: unknown): boolean {
   return error instanceof KafkaError && (error.retriable || UNAVAILABLE.has(error.code));
 }
 
-/** Returns the error's message, followed by that of its root cause unless it already contains it. */
+/**
+ * Returns the error's message. The message of the root cause is appended, unless the error's message already
+ * contains it.
+ */
 export function errorMessage(error: unknown): string {
-  // Node reports a failed connection to a host with several addresses this way.
+  // If a host has several addresses, Node reports a failed connection as an AggregateError with an empty
+  // message.
   if (error instanceof AggregateError && error.message === '' && error.errors.length > 0)
     return errorMessage(error.errors[0]);
   if (!(error instanceof Error)) return String(error);

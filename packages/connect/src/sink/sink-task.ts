@@ -1,16 +1,17 @@
 // One member of a sink's consumer group. It consumes records, converts them, delivers them and commits
 // offsets.
 //
-//     fetch ──> pause partition ──convert──> PartitionPipeline ──> resume: the next batch may follow
-//                                                  │ durable
-//     every offset.flush.interval.ms, and before a revocation: commit
+//     fetch ──> pause partition ──> convert ──> PartitionPipeline ──> resume partition
+//                                                      │ durable offset
+//                                                      v
+//                          commit, every offset.flush.interval.ms and before a revocation
 //
 // Invariants:
-// - A committed offset is durable in the destination (at-least-once delivery).
+// - All records before a committed offset are durable in the destination (at-least-once delivery).
 // - A partition is paused while its batch is in flight, so memory is bounded by buffer.memory plus the
 //   writers' buffers.
 // - A slow partition does not block the others.
-// - A failure is retried with a visible status, or fails the task. It is never retried silently.
+// - A failure either is retried and shown in the status, or fails the task. It is never retried silently.
 
 import type { Consumer, Kafka, OwnedPartition, FetchedRecords, TopicPartition } from '@moldau/client';
 import type { Timer } from '@moldau/runtime';
@@ -43,7 +44,10 @@ export interface SinkTaskOptions {
   readonly batchSize: number;
   readonly retryPolicy?: RetryPolicy | undefined;
   readonly writer: BufferingSinkWriter;
-  /** Time after which the partitions of a killed process are reassigned, in ms. Default: 10,000. */
+  /**
+   * The consumer's session timeout, in ms. The partitions of a killed process are reassigned after this time.
+   * Default: 10,000.
+   */
   readonly sessionTimeout?: number | undefined;
   readonly logger: ConnectorLogger;
 }
@@ -70,9 +74,12 @@ export class SinkTask {
   #failure: unknown;
   /** The last error of each partition that is being retried. */
   readonly #errors = new Map<string, string>();
-  /** Partitions that were rewound and have made no progress since. */
+  /**
+   * Partitions that are being read again from their durable offset after a RewindError, and have made no
+   * progress since.
+   */
   readonly #rewinds = new Map<string, Rewind>();
-  /** Wakes the read loop when it waits for max.in.flight.requests. */
+  /** Wakes the consume loop while it is blocked by the max.in.flight.requests limit. */
   #wake: (() => void) | undefined;
   /** Why the consumer is stalled, for example a missing topic. */
   #stalled: string | undefined;
@@ -97,7 +104,7 @@ export class SinkTask {
       bufferBytes: config['buffer.memory'],
       sessionTimeout,
       heartbeatInterval: sessionTimeout / 4,
-      // With KIP-848 only the broker can set the session timeout.
+      // Use the classic protocol, because with KIP-848 only the broker can set the session timeout.
       protocol: 'classic',
     });
     this.#deadLetters = new DeadLetters({
@@ -286,7 +293,7 @@ export class SinkTask {
     const [end] = await this.#consumer.endOffsets([partition], { signal }).catch((error: unknown) => {
       throw isRetriableKafkaError(error) ? new RetriableError(errorMessage(error), { cause: error }) : error;
     });
-    // New records would be skipped as duplicates.
+    // If the destination is ahead of the partition's end offset, new records would be skipped as duplicates.
     if (end !== undefined && end.offset < writer.position)
       throw new ConnectorFailure(
         `The destination has ${partition.topic}-${partition.partition} up to offset ${writer.position}, ` +
@@ -357,7 +364,8 @@ export class SinkTask {
       const now = this.#options.kafka.cluster.clock.monotonic();
       if (now - this.#committedAt >= this.#options.config['offset.flush.interval.ms']) {
         this.#committedAt = now;
-        // The coordinator may have moved. The next interval commits again.
+        // A failed commit is ignored, because the next interval commits again. The coordinator may simply
+        // have moved.
         void this.#commit([...this.#pipelines.values()]).catch(() => {});
       }
       if (!this.#abortController.signal.aborted) this.#scheduleTick();
@@ -387,7 +395,7 @@ export class SinkTask {
   }
 
   async #commit(pipelines: readonly PartitionPipeline[], signal?: AbortSignal): Promise<void> {
-    // One revoked partition would fail the entire commit.
+    // Exclude revoked partitions, because one of them would fail the entire commit.
     const advanced = pipelines.filter(
       ({ partition, durable, committed }) => !partition.signal.aborted && durable > committed,
     );

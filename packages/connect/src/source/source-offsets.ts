@@ -1,7 +1,10 @@
 // Stores source offsets in a compacted topic, so that a source resumes where it stopped on any worker. Keys
 // and values have Kafka Connect's format:
-//     ["access log",{"filename":"access.log"}]    { "position": 1024 }
-// Invariants: a source partition has one key, regardless of the order of its fields.
+//
+//     key     ["access log",{"filename":"access.log"}]    connector name and source partition
+//     value   {"position":1024}                           source offset
+//
+// Invariant: a source partition always maps to the same key, regardless of the order of its fields.
 
 import { isObject } from '../data/json.ts';
 import type { TopicEntry } from '../worker/compacted-topic.ts';

@@ -1,8 +1,9 @@
 // Turns a source's record into a Kafka record by applying the transforms and then the converters. Without a
-// converter, text is UTF-8, bytes are unchanged, and everything else is JSON.
+// converter, text is encoded as UTF-8, bytes are unchanged, and everything else is JSON.
 //
-// Invariants: transforms and converters see values in the data model's representation, even if the source
-// sent an equivalent one. An invalid record causes a DataError.
+// Invariants:
+// - Values are normalized to their schema with conform() before transforms and converters see them.
+// - An invalid record causes a DataError.
 
 import { type HeadersToSend, type HeaderValue, KafkaError } from '@moldau/client';
 import type { SourceRecord } from '../connector.ts';
@@ -24,7 +25,10 @@ export interface SerializedRecord {
   };
 }
 
-/** Returns undefined if a transform drops the record. A transform can also change `topic`. */
+/**
+ * Transforms and serializes a record. Returns undefined if a transform drops the record. A transform can also
+ * change the topic.
+ */
 export async function serializeRecord(
   record: SourceRecord,
   topic: string,
@@ -58,7 +62,10 @@ export async function serializeRecord(
   };
 }
 
-/** A null is a tombstone even if the schema is not optional. */
+/**
+ * Pairs a key or value with its schema, and normalizes it. Null is accepted as a tombstone even if the schema
+ * is not optional.
+ */
 function toData(schema: DataSchema | undefined, value: unknown): Data {
   if (value !== null && value !== undefined)
     return { schema: schema?.type === 'json' ? undefined : schema, value: conform(schema, value) };
@@ -85,7 +92,7 @@ function toHeaderPairs(headers: HeadersToSend): readonly (readonly [string, Head
   );
 }
 
-// Classifies a failed send. If the record itself caused the failure, sending it again cannot succeed.
+// Error codes which mean that the record itself caused a send to fail, so sending it again cannot succeed.
 
 const TOO_LARGE = new Set(['RECORD_TOO_LARGE', 'MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE']);
 const INVALID = new Set([
@@ -95,7 +102,7 @@ const INVALID = new Set([
   'INVALID_ARGUMENT',
 ]);
 
-/** Returns undefined if the record did not cause the failure. */
+/** Classifies the error of a failed send. Returns undefined if the record did not cause the failure. */
 export function classifyRecordError(error: unknown): 'too-large' | 'invalid' | undefined {
   if (error instanceof DataError) return 'invalid';
   if (!(error instanceof KafkaError)) return undefined;

@@ -1,4 +1,8 @@
-// Cast: changes the type of fields, or of a whole key or value. cast.ts has the rules.
+// The Cast transform changes the type of fields, or of a whole key or value. Scalars are cast by Java's
+// rules: a cast to an integer drops the fraction, and a cast to a float rounds.
+//
+// Invariant: a number outside the range of the target type is rejected. Java would keep its low bits, clamp
+// it, or make it infinite.
 
 import { list } from '../config/config-def.ts';
 import { conformInteger, getDefault, hasDefault } from '../data/conform.ts';
@@ -9,11 +13,6 @@ import { toPayload } from '../data/payload.ts';
 import { type DataSchema, getField, memoizeBySchema, type SchemaType, setField } from '../data/schema.ts';
 import { valueText } from '../data/value-text.ts';
 import { copyFields, definePartTransform, fieldSchema, NULL_TO_DEFAULT, withFields } from './transform.ts';
-
-// Casts a scalar to another type by Java's rules: an integer drops the fraction, and a float is rounded.
-//
-// Invariants: a number outside the range of the target type is rejected. Java would keep its low bits, clamp
-// it, or make it infinite.
 
 export type CastType = Exclude<SchemaType, 'bytes' | 'array' | 'map' | 'struct' | 'json'>;
 
@@ -28,7 +27,7 @@ const FLOAT = /^[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?[fFdD]?|NaN|Infi
 export function castValue(value: unknown, schema: DataSchema | undefined, to: CastType): unknown {
   if (value === null || value === undefined) return null;
   const result = castScalar(value, schema, to);
-  // Without a schema, only the text `10.0` shows that an integral value is a float.
+  // Without a schema, an integral float must be written as `10.0` to be recognizable as a float.
   const schemaless = schema === undefined && (to === 'float' || to === 'double') && Number.isFinite(result);
   return schemaless ? toPayload({ type: to }, result) : result;
 }
@@ -141,7 +140,7 @@ export const cast = definePartTransform({
   },
 });
 
-/** The result has no logical type. */
+/** Returns the schema of a value after a cast to `type`. The new schema has no logical type. */
 function castSchema(schema: DataSchema, type: CastType | undefined): DataSchema {
   if (type === undefined) return schema;
   const bare: DataSchema = { type, ...(schema.optional === true ? { optional: true } : {}) };

@@ -2,8 +2,9 @@
 //
 //     { op: 'u', before: { id: 1, … }, after: { id: 1, … }, source: { table: … } }  ->  { id: 1, … }
 //
-// Debezium sends two records for a deleted row: an event without `after`, and a tombstone. The defaults are
-// those of Debezium 2.x, which drops both. Unlike Debezium, this also accepts events without a schema.
+// Debezium sends two records for a deleted row: an event without `after`, and a tombstone. By default both
+// are dropped, as in Debezium 2.x. Unlike Debezium's transform, this transform also accepts events without a
+// schema.
 
 import type { HeaderValue } from '@moldau/client';
 import {
@@ -204,7 +205,8 @@ function rowExtractor(
 //
 //     { op: 'u', after: '{"_id": {"$numberLong": "7"}, "name": "Al"}' }  ->  { _id: 7, name: 'Al' }
 //
-// Invariants: an event without the full document, or with a BSON type that is not listed here, is rejected.
+// Invariant: an event is rejected if it lacks the full document, or has a BSON type that convertScalar() does
+// not support.
 
 const NULL: Data = { schema: undefined, value: null };
 
@@ -246,7 +248,8 @@ function typed(value: unknown): Data {
 }
 
 /**
- * Converts Extended JSON to the data model. parseJson() has already limited the depth.
+ * Converts MongoDB Extended JSON to plain values. The recursion is bounded, because parseJson() limits the
+ * depth.
  *
  * @throws DataError for an unsupported BSON type
  */

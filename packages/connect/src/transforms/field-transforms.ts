@@ -1,5 +1,4 @@
-// The transforms that change the fields of a key or value. ExtractField replaces a struct with one of its
-// fields.
+// The transforms that change the fields of a key or value.
 
 import { integer, list, nonEmptyString, oneOf, optional, string } from '../config/config-def.ts';
 import { conform, hasDefault, isFieldHolder } from '../data/conform.ts';
@@ -32,8 +31,9 @@ import {
   withFields,
 } from './transform.ts';
 
-// Parses field paths. With syntax V1 a path is one field name. With V2 (KIP-821), dots select nested fields
-// and backticks quote names that contain dots:
+// With syntax V1, a field path is one field name. With V2 (KIP-821), dots select nested fields and backticks
+// quote names that contain dots:
+//
 //     buyer.address.city        `shop.name`.city
 
 /** A quoted name ends at the first unescaped backtick that is followed by a dot or the end of the text. */
@@ -188,8 +188,8 @@ export const replaceField = definePartTransform({
     renames: list('new names, as old:new', { default: [] }),
     ...NULL_TO_DEFAULT,
   },
-  // Kafka 4.0 removed these aliases and ignores them, which lets through the fields that they were meant to
-  // hide.
+  // Kafka 4.0 ignores these old names, so fields that a config was meant to hide are no longer removed. They
+  // are still supported here.
   aliases: { blacklist: 'exclude', whitelist: 'include' },
   check({ renames }) {
     const invalid = renames.find((item) => !/^[^:]+:[^:]+$/.test(item));
@@ -279,7 +279,7 @@ function maskedNumber(value: Numeric, schema: DataSchema | undefined, replacemen
   if (schema !== undefined && isDecimal(schema)) return conform(schema, new ExactNumber(replacement));
   const type = (schema?.type ?? (isIntegerLiteral(value) ? 'int64' : 'double')) as CastType;
   const exact = /^[+-]?\d+$/.test(replacement);
-  // Like Kafka, accepts `1.5` for an integer field and drops the fraction.
+  // As in Kafka, a replacement such as `1.5` is accepted for an integer field, and its fraction is dropped.
   return castValue(
     exact ? replacement : castValue(replacement, undefined, 'double'),
     schema && { type: 'string' },
@@ -287,10 +287,13 @@ function maskedNumber(value: Numeric, schema: DataSchema | undefined, replacemen
   );
 }
 
-// Flatten: moves the fields of nested structs to the top level, as `buyer.city`. Arrays are unchanged.
+// Flatten: moves the fields of nested structs to the top level, with names such as `buyer.city`. Arrays are
+// unchanged.
 //
-// Invariants: two fields that would get the same name reject the record. The total length of the new names is
-// bounded, because each repeats the names of its parents.
+// Invariants:
+// - A record is rejected if two of its fields would get the same name.
+// - The total length of the new names is limited. Each name repeats the names of its parents, so the total
+//   could otherwise far exceed the record's size.
 
 export const flatten = definePartTransform({
   name: 'Flatten',
@@ -329,7 +332,7 @@ function flatValue(
       budget.reserveText(flatName.length);
       const value = struct === null ? null : orDefault(getField(struct, name), field, true);
       if (field === undefined ? isFieldHolder(value) : field.type === 'struct')
-        // Like Kafka, adds no delimiter after an empty name at the top level.
+        // As in Kafka, no delimiter follows an empty name at the top level.
         visit(value as object | null, field, flatName && flatName + delimiter, depth + 1);
       else if (Object.hasOwn(flat, flatName)) throw duplicateField(flatName);
       else setField(flat, flatName, value);
@@ -339,7 +342,10 @@ function flatValue(
   return flat;
 }
 
-/** A field of an optional struct becomes optional, and inherits its part of the struct's default. */
+/**
+ * Returns the fields of the flattened schema. A field of an optional struct becomes optional. A field without
+ * a default inherits its value in the struct's default.
+ */
 function flatFields(root: DataSchema, delimiter: string): readonly FieldSchema[] {
   const budget = new ValueBudget();
   const visit = (schema: DataSchema, prefix: string, optional: boolean, defaults: unknown): FieldSchema[] =>

@@ -1,4 +1,5 @@
-// The transforms that drop records. Filter drops every record that its predicate selects.
+// The transforms that drop records: Filter and TombstoneHandler. Filter drops every record that matches its
+// predicate.
 
 import { oneOf } from '../config/config-def.ts';
 import { DataError } from '../data/data-error.ts';

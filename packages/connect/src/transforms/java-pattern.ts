@@ -4,10 +4,14 @@
 /** Java escapes that JavaScript would read as plain letters without the `u` flag. */
 const JAVA_ONLY_ESCAPES = /\\[pPQEAzZGhHRX]/;
 
-/** Returns undefined if the pattern is invalid or uses Java-only syntax, such as possessive quantifiers. */
+/**
+ * Compiles a Java pattern. Returns undefined if it is invalid or uses Java-only syntax, such as possessive
+ * quantifiers.
+ */
 export function javaPattern(pattern: string): RegExp | undefined {
   const [, flags = '', rest = ''] = /^(?:\(\?([ims]+)\))?([^]*)$/.exec(pattern)!;
-  // Java supports character class intersections, such as [a-z&&[^b]].
+  // Reject Java's character class intersections, such as [a-z&&[^b]], which JavaScript would read
+  // differently.
   if (rest.includes('&&')) return undefined;
   try {
     return new RegExp(rest, `${flags}u`);
@@ -27,7 +31,7 @@ export function anchored(pattern: RegExp): RegExp {
   return new RegExp(`^(?:${pattern.source})$`, pattern.flags.replace('m', ''));
 }
 
-/** Equivalent to Java's Matcher.replaceFirst. */
+/** Equivalent to Java's Matcher.replaceFirst, or to Matcher.replaceAll if the pattern has the `g` flag. */
 export function replaceFirst(text: string, pattern: RegExp, replacement: string): string {
   return text.replace(pattern, (...found: readonly unknown[]) => {
     const last = found.at(-1);

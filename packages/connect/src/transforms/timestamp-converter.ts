@@ -4,7 +4,8 @@
 //     an integer in `unix.precision` ──┼──>  a Date  ────┼──>  Date: midnight of that day
 //     a temporal logical type        ──┘                 └──>  Time: that time of day on 1970-01-01
 //
-// Invariants: a logical type defines its own unit. Kafka would read Debezium's microseconds as milliseconds.
+// A value with a logical type is read in that type's unit, regardless of `unix.precision`. Kafka Connect
+// would read Debezium's microseconds as milliseconds.
 
 import { conformInteger } from '../data/conform.ts';
 import { atField, DataError, describeValue, mismatch } from '../data/data-error.ts';

@@ -1,10 +1,9 @@
 // Validates a connector's transforms and predicates, and composes them into one function:
 //
-//     transforms: mask, drop                      applied in this order
-//     transforms.mask.type: MaskField$Value       followed by the transform's configs
+//     transforms: mask, drop                   applied in this order
+//     transforms.mask.type: MaskField$Value    followed by the transform's configs
 //     transforms.drop.type: Filter
-//     transforms.drop.predicate: tests            applied only if the predicate is true (false with `negate:
-//                                                 true`)
+//     transforms.drop.predicate: tests         applied only if the predicate is true (false if negated)
 //     predicates: tests
 //     predicates.tests.type: TopicNameMatches
 
@@ -66,7 +65,7 @@ export const TRANSFORMS: readonly TransformDefinition[] = [
   valueToKey,
 ];
 
-// The built-in predicates, which select the records that a transform applies to (KIP-585).
+// A predicate selects the records that a transform applies to (KIP-585).
 
 type Predicate = (record: DataRecord) => boolean;
 
@@ -144,7 +143,10 @@ export interface TransformAliases {
   readonly predicates: readonly string[];
 }
 
-/** Returns undefined if no transforms are configured. Appends validation errors to `errors`. */
+/**
+ * Composes the configured transforms into one, or returns undefined if there are none. Appends validation
+ * errors to `errors`.
+ */
 export function planTransforms(
   { transforms, predicates }: TransformAliases,
   raw: RawConfig,
@@ -223,7 +225,8 @@ function planStep(
     return (record) => record;
   }
   const initialErrorCount = errors.length;
-  // kafka-transforms.test.ts compares the configs of Kafka's own transforms with their ConfigDefs.
+  // For Kafka's own transforms, the ConfigDef is known to list every config. kafka-transforms.test.ts
+  // verifies this.
   const complete = found.className === undefined;
   const all = { ...found, complete, configDef: { ...found.configDef, ...COMMON_TRANSFORM_CONFIG_DEF } };
   const config = parseConfigSection(prefix, all, raw, options, errors);

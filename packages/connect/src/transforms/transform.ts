@@ -5,9 +5,11 @@
 //     transforms.route.type: org.apache.kafka.connect.transforms.RegexRouter        or RegexRouter
 //     transforms.route.regex: ...
 //
-// Most come in two variants, such as `Cast$Key` and `Cast$Value`.
+// Most transforms come in two variants, such as `Cast$Key` and `Cast$Value`.
 //
-// Invariants: a transform never modifies its input. Equal input schemas give the same output schema object.
+// Invariants:
+// - A transform never modifies its input.
+// - The same input schema always gives the same output schema object.
 
 import type { HeaderValue } from '@moldau/client';
 import { getDefault, isFieldHolder } from '../data/conform.ts';
@@ -27,7 +29,9 @@ import { boolean, type ConfigDef, type ParsedConfig } from '../config/config-def
 /** A record between the converters and the connector. */
 export interface DataRecord {
   readonly topic: string;
-  /** The partition and the offset are undefined for a source's record. */
+  /**
+   * The record's partition. Both `partition` and `offset` are undefined for a record from a source connector.
+   */
   readonly partition: number | undefined;
   readonly offset: number | undefined;
   /** Milliseconds since the Unix epoch. */
@@ -37,14 +41,14 @@ export interface DataRecord {
   readonly headers: readonly (readonly [name: string, value: HeaderValue])[];
 }
 
-/** Returns undefined to drop the record. @throws DataError to reject it */
+/** Transforms a record. Returns undefined to drop the record, and throws a DataError to reject it. */
 export type Transform = (record: DataRecord) => DataRecord | undefined;
 
 export type Part = 'key' | 'value';
 
 export interface TransformDefinition<S extends ConfigDef = ConfigDef> extends ConfigSection<S> {
   readonly name: string;
-  /** The Java class, if it is not one of Kafka Connect's. */
+  /** The Java class name. It is set only for transforms that do not ship with Kafka Connect. */
   readonly className?: string;
   readonly doc: string;
   /** Whether it has `$Key` and `$Value` variants. */
@@ -108,7 +112,7 @@ export function requireStruct({ schema, value }: Data): object {
 /**
  * Returns a modifiable copy of a struct's fields.
  *
- * @param defaults whether null fields are replaced by their defaults
+ * @param replaceNull whether null fields are replaced by their defaults
  * @throws DataError if the data is not a struct
  */
 export function copyFields(data: Data, defaults: boolean): Record<string, unknown> {
@@ -135,7 +139,11 @@ export function requireField(schema: DataSchema | undefined, name: string): Data
   return field;
 }
 
-/** Returns a struct schema with other fields, and without its default. @throws DataError if a name repeats */
+/**
+ * Returns a copy of a struct schema with `fields` as its fields, and without a default.
+ *
+ * @throws DataError if two fields have the same name
+ */
 export function withFields(schema: DataSchema, fields: readonly FieldSchema[]): DataSchema {
   const names = new Set<string>();
   for (const { field } of fields) {
@@ -150,7 +158,10 @@ export function duplicateField(name: string): DataError {
   return new DataError('The transform would give two fields this name.', { path: [name] });
 }
 
-/** Returns the value, or the schema's default if the value is null and `useDefault` is set, or null. */
+/**
+ * Returns `value` unless it is null or undefined. In that case, returns the schema's default if `useDefault`
+ * is set and there is one, and null otherwise.
+ */
 export function orDefault(value: unknown, schema: DataSchema | undefined, useDefault: boolean): unknown {
   return value ?? (useDefault && schema !== undefined ? getDefault(schema) : undefined) ?? null;
 }

@@ -106,7 +106,7 @@ export class CompactedTopic {
   }
 
   /**
-   * Resolves when all records that the topic has now have been applied.
+   * Resolves when all records up to the topic's current end offsets have been applied.
    *
    * @throws KafkaError
    */

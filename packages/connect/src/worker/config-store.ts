@@ -1,14 +1,17 @@
 // The state in the config topic: the connectors, their configs and target states, and the leader. Keys and
-// values have Kafka Connect's format, so a Moldau worker can resume what Kafka Connect's workers stored:
+// values have Kafka Connect's format, so a Moldau worker can resume from the state that Kafka Connect's
+// workers stored:
 //
 //     connector-NAME           { properties: { … } }         null deletes the connector
 //     target-state-NAME        { state, "state.v2" }         STARTED if absent
-//     commit-NAME              { tasks: 2, slots: [0, 3] }   the tasks. `slots` (Moldau only) assigns them
-//     restart-connector-NAME   a request to all running workers, ignored on replay
-//     logger-cluster-NAME      likewise
-//     leader                   { worker_id }                 Moldau only: the leader, as host:port
+//     commit-NAME              { tasks: 2, slots: [0, 3] }   task count, and each task's slot (Moldau only)
+//     restart-connector-NAME   a restart request to all running workers, ignored on replay
+//     logger-cluster-NAME      a log level for all running workers, ignored on replay
+//     leader                   { worker_id }                 the leader, as host:port (Moldau only)
 //
-// Invariants: there is no I/O. The same records in the same order give the same state on every worker.
+// A slot is a partition of the offsets topic. The worker that owns the partition runs the slot's tasks.
+//
+// Invariant: the same records in the same order give the same state on every worker. This module does no I/O.
 
 import { isObject } from '../data/json.ts';
 import type { TopicEntry } from './compacted-topic.ts';
@@ -20,7 +23,7 @@ export interface StoredConnector {
   readonly name: string;
   readonly config: ConnectorConfig;
   readonly targetState: TargetState;
-  /** The slot of each task. */
+  /** The slot of each task, indexed by task id. */
   readonly slots: readonly number[];
 }
 
@@ -28,7 +31,7 @@ export interface RestartRequest {
   readonly connector: string;
   readonly includeTasks: boolean;
   readonly onlyFailed: boolean;
-  /** Restarts only this task. */
+  /** The id of the only task to restart, if any. */
   readonly task?: number;
 }
 
@@ -37,7 +40,10 @@ export const configRecord = (name: string, config: ConnectorConfig | null): Topi
   config === null ? null : { properties: config },
 ];
 
-/** Workers before Kafka 3.5 do not know STOPPED, so `state` says PAUSED for them. */
+/**
+ * Returns the record for a target state. Workers before Kafka 3.5 do not know STOPPED and read only `state`,
+ * so that field has PAUSED instead.
+ */
 export const targetRecord = (name: string, target: TargetState | null): TopicEntry => [
   `target-state-${name}`,
   target === null ? null : { state: target === 'STOPPED' ? 'PAUSED' : target, 'state.v2': target },
@@ -65,7 +71,7 @@ export interface WorkerRequests {
   logLevel(logger: string, level: string): void;
 }
 
-/** Each of these is set and deleted by a separate record. */
+/** The stored parts of one connector. Each part is set and deleted by a separate record. */
 interface ConnectorRecords {
   readonly config?: ConnectorConfig | undefined;
   readonly target?: TargetState | undefined;

@@ -1,5 +1,6 @@
-// The state in the status topic: the status of connectors and tasks, and their active topics. Keys and values
-// have Kafka Connect's format:
+// The state in the status topic: the status of connectors and tasks, and the topics that each connector has
+// used (its active topics). Keys and values have Kafka Connect's format:
+//
 //     status-connector-NAME, status-task-NAME-0    { state, trace, worker_id, generation }
 //     status-topic-TOPIC:connector-NAME            { topic: { name, connector, task, discoverTimestamp } }
 
@@ -14,7 +15,7 @@ export interface StoredState {
   readonly trace: string | null;
   /** The worker's address, as host:port. */
   readonly worker_id: string;
-  /** Unused, but Kafka Connect's workers require a number. */
+  /** The group generation. Moldau does not use it, but Kafka Connect's workers require a number. */
   readonly generation: number;
 }
 

@@ -1,11 +1,12 @@
 // Assigns tasks to workers. Each task has a slot, and each slot is a partition of the offsets topic. The
-// workers form a consumer group on that topic, and the owner of a partition runs the tasks in its slot. A
+// workers form a consumer group on that topic, and the owner of a partition runs the tasks in that slot. A
 // worker that dies therefore loses its tasks as a consumer loses its partitions, and a task never has two
 // valid owners.
 //
 // Invariants:
 // - Every slot has exactly one worker.
-// - Tasks stay on their previous worker, unless it would have at least two tasks more than another.
+// - Tasks stay on their previous worker, unless that worker would have at least two more tasks than another
+//   worker.
 
 import type { TopicEntry } from './compacted-topic.ts';
 import { leaderRecord, type StoredConnector, type StoredConnectors, tasksRecord } from './config-store.ts';
@@ -85,10 +86,11 @@ export function slotForTask(assignment: SlotAssignment, tasks: ReadonlyMap<numbe
   return slots.reduce((a, b) => (taskCount(b) < taskCount(a) ? b : a));
 }
 
-// Computes the records that the leader must write: its own address, the slots of tasks, the status of each
-// connector, and tombstones for the statuses of deleted connectors and tasks.
+// The functions below compute the records that the leader must write: its own address, the slots of tasks,
+// the status of each connector, and tombstones for the statuses of deleted connectors and tasks.
 //
-// Invariants: the functions are pure. Once all returned records are stored, they return no more.
+// Invariant: these functions are pure. Once the records that they return are stored, the next call returns no
+// records.
 
 export interface Leader {
   /** The leader's address, which is also its worker id. */

@@ -2,12 +2,13 @@
 //
 //     joining ──> running (`slots` and `isLeader` are valid) ──rebalance──> sources are stopped ──> joining
 //
-// Members subscribe to the config and offsets topics, but do not consume them through the group. Each
-// partition of the offsets topic is a slot. The single partition of the config topic stands for leadership.
-// The group leader assigns that partition to itself, because it knows the full assignment.
+// Members subscribe to the config and offsets topics only to have partitions assigned, and do not consume
+// them through the group. Each partition of the offsets topic is a slot, whose owner runs the tasks that are
+// placed in it. The owner of the config topic's single partition is the leader. The member that computes the
+// assignment gives that partition to itself, because only that member knows the full assignment.
 //
-// Invariants: a source is stopped before another worker can own its slot. Sinks keep running during a
-// rebalance, because their own consumer groups guarantee one owner per partition.
+// Invariant: a source task is stopped before another worker can own its slot. Sink tasks keep running during
+// a rebalance, because their own consumer groups guarantee one owner per partition.
 
 import type { CustomAssignor, Kafka, SubscribedMember } from '@moldau/client';
 import { createMembership, type Membership } from '@moldau/client/internal';

@@ -1,9 +1,9 @@
-// Starts, stops and restarts this worker's tasks so that they match the assigned ones.
+// Starts, stops and restarts tasks, so that this worker runs exactly the tasks that are assigned to it.
 //
 //     opening (UNASSIGNED) ──> RUNNING ──> closed
 //            └────────────────────┴──> FAILED, until it is restarted or reconfigured
 //
-// Invariants: a task starts only after the previous instance of that task has stopped.
+// Invariant: a task starts only after the previous instance of that task has stopped.
 
 import type { RunningConnector } from '../running-connector.ts';
 import { errorMessage } from '../sink/retry.ts';

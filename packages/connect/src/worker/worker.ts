@@ -1,12 +1,15 @@
 // One worker of a Connect cluster, as in Kafka Connect's distributed mode. Workers share state through three
-// compacted topics. Their only direct traffic is forwarded REST requests.
+// compacted topics. They contact each other directly only to forward REST requests.
 //
 //     REST ──> leader ──write──> connect-configs ──> every worker starts and stops the tasks in its slots
 //                                                                     │
 //     REST <── any worker <── connect-status <──── task status ───────┘
 //
-// Invariants: `#reconcile` repeatedly compares the topics with what is running, and acts only on the
-// difference. No behaviour depends on receiving one particular message.
+// Each task has a slot, which is a partition of the offsets topic. A worker runs the tasks whose partitions
+// the worker group assigns to it (see task-assignment.ts).
+//
+// Invariant: no behaviour depends on receiving one particular message. `#reconcile` repeatedly compares the
+// topics with the running tasks, and acts only on the difference.
 
 import type { Kafka, Producer } from '@moldau/client';
 import { sleep } from '@moldau/primitives';
@@ -41,8 +44,8 @@ export interface WorkerOptions {
   readonly sessionTimeout: number;
   readonly plugins: readonly ConnectorDefinition[];
   /**
-   * Default converters for connectors that configure none: `key.converter`, `value.converter` and their
-   * sub-keys.
+   * The worker's converter configs: `key.converter`, `value.converter` and their sub-keys. They apply to
+   * connectors that do not configure their own converters.
    */
   readonly converters: RawConfig;
   readonly access: ConnectorAccess;
@@ -50,7 +53,7 @@ export interface WorkerOptions {
   readonly logLevel: (logger: string, level: string) => void;
 }
 
-/** Kafka Connect's default. */
+/** The partition count of the status topic. This is Kafka Connect's default. */
 const STATE_PARTITIONS = 5;
 const RECONCILE_INTERVAL_MS = 1000;
 /** How long a request waits for a rebalance to complete. */
@@ -276,7 +279,10 @@ export class ConnectWorker {
     if (!this.states.has(record)) void this.#write(this.#topics.states, record);
   }
 
-  /** Allows one write per key at a time. After a write, `#reconcile` checks whether another is needed. */
+  /**
+   * Writes a record, unless a write for the same key is in flight. After each write, `#reconcile` checks
+   * whether another write is needed.
+   */
   async #write(topic: CompactedTopic, record: TopicEntry): Promise<void> {
     const name = `${topic.topic} ${record[0]}`;
     if (this.#writing.has(name)) return;

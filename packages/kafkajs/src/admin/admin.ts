@@ -42,7 +42,10 @@ export function createAdmin(config: KafkaConfig, options: AdminConfig, logger: L
   const link = new ClientConnection({ config, ...options, logger, ownerName: 'admin client' });
   const instrumentation = new Instrumentation(EVENTS, 'admin', logger);
   const network = new NetworkEvents(instrumentation, EVENTS, config.clientId ?? 'kafkajs');
-  /** Connects if necessary, because KafkaJS admin methods work without a prior `connect`. */
+  /**
+   * Runs `call` with the client. Connects first if necessary, because KafkaJS admin methods work without a
+   * prior `connect`.
+   */
   const withClient = async <T>(call: (client: ClientConnection['client']) => Promise<T>): Promise<T> => {
     try {
       await link.connect();

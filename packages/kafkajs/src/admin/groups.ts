@@ -70,7 +70,10 @@ export async function fetchOffsets(
   return Promise.all(result.map((topicOffsets) => resolveAndCommit(client, groupId, topicOffsets)));
 }
 
-/** Resolves missing and symbolic offsets to the partition's actual offsets, and commits them. */
+/**
+ * Replaces the placeholder offsets -1 (latest, or no committed offset) and -2 (earliest) with the partition's
+ * actual offsets, and commits them.
+ */
 async function resolveAndCommit(
   client: Client,
   groupId: string,
@@ -86,7 +89,11 @@ async function resolveAndCommit(
   return { topic, partitions: found };
 }
 
-/** Offset -1 means latest and -2 means earliest. @throws KafkaJSNonRetriableError if the group has members */
+/**
+ * Commits offsets for a group. Offset -1 means latest and -2 means earliest.
+ *
+ * @throws KafkaJSNonRetriableError if the group has members
+ */
 export async function setOffsets(
   client: Client,
   { groupId, topic, partitions }: Parameters<Admin['setOffsets']>[0],

@@ -88,13 +88,13 @@ function toNewTopic({
   };
 }
 
-/** In KafkaJS, -1 selects the broker's default. */
+/** Whether an option has an explicit value. In KafkaJS, -1 selects the broker's default. */
 const isSpecified = (value: number | undefined): boolean =>
   value !== undefined && value !== null && value !== -1;
 
 /**
- * Waits until each topic has at least the given number of partitions, all with a leader. Returns silently
- * after `timeout`.
+ * Waits until each topic has at least the number of partitions in `counts`, and every partition has a leader.
+ * Returns without an error after `timeout`.
  */
 async function awaitLeaders(
   client: Client,
@@ -161,7 +161,7 @@ export async function fetchTopicMetadata(
   return { topics: results.orThrow().map(toTopicMetadata) };
 }
 
-/** Includes internal topics, as KafkaJS does. */
+/** Lists the topic names. Internal topics are included, as in KafkaJS. */
 export async function listTopics(client: Client): Promise<string[]> {
   return (await client.admin.topics.list({ internal: true })).map(({ name }) => name);
 }

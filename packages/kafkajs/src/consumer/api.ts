@@ -1,4 +1,4 @@
-// The public types of the KafkaJS consumer.
+// The public types of the KafkaJS consumer, including the names and payloads of its events.
 
 import type { GroupDescription } from '../group-description.ts';
 import type {
@@ -23,8 +23,6 @@ import type { ConnectEvent, DisconnectEvent } from '../producer/api.ts';
 import type { RetryOptions } from '../retry.ts';
 import type { PartitionAssigner } from './assigners.ts';
 import type { Batch } from './batch.ts';
-
-// The names and payloads of the KafkaJS consumer events.
 
 export type ConsumerEvents = {
   HEARTBEAT: 'consumer.heartbeat';
@@ -121,10 +119,10 @@ export type ConsumerReceivedUnsubcribedTopicsEvent = InstrumentationEvent<{
   topicsNotSubscribed: string[];
 }>;
 
-/** Times are in ms and sizes in bytes. */
+/** The consumer's options. Times are in ms and sizes in bytes. */
 export interface ConsumerConfig {
   groupId: string;
-  /** In order of preference. Default: `[PartitionAssigners.roundRobin]`. */
+  /** The partition assigners, in order of preference. Default: `[PartitionAssigners.roundRobin]`. */
   partitionAssigners?: PartitionAssigner[];
   /** Default: 300,000 ms. */
   metadataMaxAge?: number;
@@ -157,8 +155,9 @@ export interface EachMessagePayload {
   partition: number;
   message: KafkaMessage;
   /**
-   * Not required, because heartbeats are sent in the background. @throws KafkaJSProtocolError
-   * REBALANCE_IN_PROGRESS if the partition is being revoked
+   * Calling this is optional, because heartbeats are sent in the background.
+   *
+   * @throws KafkaJSProtocolError with type REBALANCE_IN_PROGRESS if the partition is being revoked
    */
   heartbeat: () => Promise<void>;
   /** Pauses this partition and returns a function that resumes it. */

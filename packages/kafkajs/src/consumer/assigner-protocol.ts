@@ -7,7 +7,7 @@
 
 import { Reader, Writer } from '@moldau/protocol';
 
-/** `userData` is optional when encoding. */
+/** The argument of `encode()`: like `T`, but `userData` is optional. */
 type Writable<T> = T extends { userData: Buffer } ? Omit<T, 'userData'> & { userData?: Buffer } : T;
 
 export interface ISerializer<T> {

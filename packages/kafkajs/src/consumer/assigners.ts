@@ -28,8 +28,8 @@ export type Assigner = {
 };
 
 /**
- * KafkaJS passes its internal cluster object to assigners. This one provides only
- * `findTopicPartitionMetadata(topic)`, which is what assigners need.
+ * The cluster object that is passed to assigners. KafkaJS passes its entire internal cluster object. This
+ * package provides only `findTopicPartitionMetadata(topic)`, which is what assigners need.
  */
 // oxlint-disable-next-line typescript/no-explicit-any -- must accept KafkaJS's much larger Cluster type.
 export type Cluster = any;
@@ -43,7 +43,8 @@ const { MemberMetadata, MemberAssignment } = AssignerProtocol;
 const NO_USER_DATA = Buffer.alloc(0);
 
 /**
- * Exists for custom assigners that delegate to it. A consumer uses the client's built-in assignor instead.
+ * The round-robin assigner. This implementation runs only if a custom assigner delegates to it. A consumer
+ * that is configured with it uses the client's built-in assignor instead.
  */
 const roundRobin: PartitionAssigner = ({ cluster }) => ({
   name: ROUND_ROBIN,
@@ -78,7 +79,7 @@ type FindPartitions = (topic: string) => PartitionMetadata[];
 export interface AssignerDeps {
   readonly groupId: string;
   readonly logger: Logger;
-  /** Returns the consumer's client. Valid only while it is connected. */
+  /** Returns the consumer's client. Valid only while the consumer is connected. */
   readonly client: () => Client;
   /** Returns the subscribed topics. */
   readonly topics: () => string[];

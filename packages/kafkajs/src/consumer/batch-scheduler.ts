@@ -13,7 +13,7 @@
 import type { BatchTask } from './batch-task.ts';
 
 export interface SchedulerHooks {
-  /** Never rejects. */
+  /** Processes a batch. The returned promise must never reject. */
   readonly process: (work: BatchTask) => Promise<void>;
   readonly isPaused: (work: BatchTask) => boolean;
   /** Called for a waiting batch that will not be processed. */

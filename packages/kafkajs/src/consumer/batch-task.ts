@@ -19,7 +19,7 @@ import { parseOffset, type OffsetsByTopicPartition, type Offsets } from '../offs
 
 const REBALANCE_IN_PROGRESS = 27;
 
-/** The parts of the consumer run that a batch needs. */
+/** The operations and state of the enclosing `consumer.run()` that a batch needs. */
 export interface BatchTaskHost {
   readonly running: boolean;
   readonly clientId: string;
@@ -56,7 +56,8 @@ export class BatchTask {
   }
 
   /**
-   * Returns the unprocessed remainder, or undefined if the application resolved an offset outside the batch.
+   * Returns a task for the unprocessed records, or undefined if the application resolved an offset outside
+   * the batch.
    */
   rest(): BatchTask | undefined {
     const records = this.fetched.records.filter(({ offset }) => offset >= this.next);
@@ -112,7 +113,10 @@ export class BatchTask {
     return processChannel.tracePromise(async () => await call(), context);
   }
 
-  /** Returns true if the error only reports the rebalance that has already revoked this batch's partition. */
+  /**
+   * Returns true if the error is only a REBALANCE_IN_PROGRESS for a batch that is already stale or being
+   * revoked.
+   */
   isRebalance(error: unknown): boolean {
     return (
       (this.revoking || this.stale) &&
@@ -131,8 +135,10 @@ export class BatchTask {
   }
 
   /**
-   * The client sends heartbeats in the background. This only reports a revocation, as KafkaJS applications
-   * expect. @throws REBALANCE_IN_PROGRESS
+   * Implements the `heartbeat()` that handlers receive. The client sends heartbeats in the background, so
+   * this only reports a revocation, as KafkaJS applications expect.
+   *
+   * @throws KafkaJSProtocolError with type REBALANCE_IN_PROGRESS if the partition is being revoked
    */
   async #heartbeat(): Promise<void> {
     if (this.revoking || this.stale) {

@@ -20,7 +20,10 @@ export type Batch = {
 
 export type FetchedBytes = FetchedRecords<Parameters<typeof toKafkaMessage>[0]>;
 
-/** The batch is never empty, because batches without records are not delivered. */
+/**
+ * Converts fetched records to a KafkaJS batch. The batch is never empty, because fetches without records are
+ * not delivered.
+ */
 export function toBatch(fetched: FetchedBytes): Batch {
   const { topic, partition } = fetched.partition;
   const { highWatermark, nextOffset } = fetched;

@@ -1,5 +1,5 @@
-// The KafkaJS consumer: its methods and its lifecycle across runs and crashes. Each run has its own client
-// consumer.
+// The KafkaJS consumer: its methods and its lifecycle. A run lasts from `run()`, or from a restart, until the
+// consumer stops or crashes. Each run creates its own Moldau consumer.
 //
 //   idle ──run──> joining ──> running ──stop──> idle
 //    ^                           │ crash
@@ -41,14 +41,14 @@ import { assignmentByTopic, toAssignors } from './assigners.ts';
 import { checkSelections, PausedPartitions, type TopicSelection } from './paused-partitions.ts';
 import { type BytesConsumer, ConsumerRun } from './run.ts';
 
-// Converts the KafkaJS consumer config to the client's options, with KafkaJS's defaults.
+// The defaults of the consumer config. They match KafkaJS, except for DEFAULT_MAX_WAIT.
 
 const MIB = 1024 * 1024;
 const DEFAULT_SESSION_TIMEOUT = 30_000;
 const DEFAULT_HEARTBEAT_INTERVAL = 3_000;
 /**
- * KafkaJS uses 5,000. A lower value makes seeks faster, because the new position is fetched only after the
- * pending fetch returns.
+ * The default of `maxWaitTimeInMs`. KafkaJS uses 5,000. A lower value makes seeks faster, because the new
+ * position is fetched only after the pending fetch returns.
  */
 const DEFAULT_MAX_WAIT = 500;
 
@@ -65,8 +65,9 @@ function checkConsumerConfig(config: ConsumerConfig): void {
 }
 
 /**
- * The run commits offsets, so the client's auto-commit is off. The classic group protocol lets KafkaJS
- * members join the same group.
+ * Converts the KafkaJS consumer config to the Moldau client's options. ConsumerRun commits offsets itself, so
+ * the client's auto-commit is off. The classic group protocol lets real KafkaJS consumers join the same
+ * group.
  */
 function toConsumerOptions(config: ConsumerConfig): Omit<CommonConsumerOptions, 'assignors'> {
   return {
@@ -101,7 +102,9 @@ function toConsumerOptions(config: ConsumerConfig): Omit<CommonConsumerOptions, 
 /** A handler that is still running after this long is assumed to be awaiting the shutdown. */
 const HANDLER_GRACE_MS = 1_000;
 
-/** Starts `stop` for the consumer `owner`, without deadlocking if one of its handlers is the caller. */
+/**
+ * Calls `stop` for the consumer `owner`. Does not deadlock if the caller is one of that consumer's handlers.
+ */
 function stopWithoutDeadlock(owner: object, stop: () => Promise<void>): Promise<void> {
   const stopping = runOutsideHandlers(stop);
   return isInHandler(owner)
@@ -141,7 +144,7 @@ class Subscriptions {
     return this.#subscribed.map(({ topic }) => topic);
   }
 
-  /** Undefined if the subscriptions differ in `fromBeginning`. */
+  /** The `fromBeginning` value that all subscriptions share, or undefined if they differ. */
   get fromBeginning(): boolean | undefined {
     const first = this.#subscribed[0]?.fromBeginning ?? false;
     return this.#subscribed.every(({ fromBeginning }) => fromBeginning === first) ? first : undefined;
@@ -161,8 +164,8 @@ class Subscriptions {
 const JOIN_POLL_INTERVAL_MS = 20;
 
 /**
- * Timeout for leaving the group. Together with the final commit, it fits within a container's usual shutdown
- * grace period.
+ * Timeout for leaving the group. It is short enough that the final commit and the leave fit within a
+ * container's usual shutdown grace period.
  */
 const LEAVE_TIMEOUT_MS = 3_000;
 
@@ -190,7 +193,7 @@ export function createConsumer(config: KafkaConfig, options: ConsumerConfig, log
   };
 }
 
-/** A run and its client consumer. */
+/** A run and the Moldau consumer that it uses. */
 interface ActiveRun {
   readonly consumer: BytesConsumer;
   readonly run: ConsumerRun;

@@ -31,7 +31,8 @@ export class OffsetTracker {
   }
 
   /**
-   * Marks all offsets before `offset` as resolved. `messages` is added to the count for the commit threshold.
+   * Marks all offsets before `offset` as resolved.
+   * @param messageCount how many messages this call counts towards the commit threshold
    */
   resolve(at: TopicPartition, offset: number, messages = 1): void {
     const entry = this.#entries.get(partitionKey(at));
@@ -46,7 +47,7 @@ export class OffsetTracker {
     return this.#entries.has(partitionKey(at));
   }
 
-  /** Returns the uncommitted offsets of the given partitions, or of all. */
+  /** Returns the uncommitted offsets of the given partitions, or of all partitions if none are given. */
   uncommitted(partitions?: readonly TopicPartition[]): ResolvedOffset[] {
     const entries =
       partitions === undefined
@@ -57,6 +58,7 @@ export class OffsetTracker {
       .map(({ topic, partition, offset }) => ({ topic, partition, offset }));
   }
 
+  /** Records a successful commit of these offsets. */
   committed(offsets: readonly ResolvedOffset[], now: number): void {
     for (const at of offsets) {
       const entry = this.#entries.get(partitionKey(at));
@@ -67,8 +69,8 @@ export class OffsetTracker {
   }
 
   /**
-   * Returns true if the interval has elapsed or the threshold is reached since the last commit. A null limit
-   * is ignored.
+   * Returns true if, since the last commit, `interval` ms have elapsed or `threshold` messages have been
+   * resolved. A null limit is ignored.
    */
   isCommitDue(interval: number | null, threshold: number | null, now: number): boolean {
     if (interval !== null && now - this.#lastCommit >= interval) return true;

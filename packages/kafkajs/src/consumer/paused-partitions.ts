@@ -8,12 +8,12 @@ import { KafkaJSNonRetriableError } from '../errors.ts';
 
 export interface TopicSelection {
   readonly topic: string;
-  /** Default: all partitions. */
+  /** The selected partitions. Default: all partitions of the topic. */
   readonly partitions?: readonly number[] | undefined;
 }
 
 interface PausedTopic {
-  /** The state of the partitions that are not in `except`. */
+  /** Whether the topic's partitions are paused. The partitions in `except` have the opposite state. */
   paused: boolean;
   except: Set<number>;
 }

@@ -1,10 +1,12 @@
-// One run of a consumer, from `run` until `stop` or a crash. It takes batches from the client's consumer,
-// passes them to the application's handler, and retries failed messages.
+// One run of a consumer, from `run` until `stop` or a crash. It polls batches from the @moldau/client
+// consumer, passes them to the application's handler, and retries failed messages. As in KafkaJS, an offset
+// is "resolved" once the application has processed its message.
 //
-//   take ──> hold the partition ──> eachMessage / eachBatch ──> done ──> release
+//   poll ──> hold the partition ──> eachMessage / eachBatch ──> done ──> release
 //                                        └ threw ──> back off, retry from the failed message
 //                                                            └ retries exhausted ──> crash
 //
+// While a partition is held, no further batch is polled from it.
 // Invariants:
 // - At most one batch per partition is processed at a time, and at most `partitionsConsumedConcurrently`
 //   overall.
@@ -98,14 +100,14 @@ export interface ConsumerRunDeps {
   readonly paused: PausedPartitions;
   pause(selections: readonly TopicSelection[]): void;
   resume(selections: readonly TopicSelection[]): void;
-  /** Called when the run has failed. The consumer must stop it, and may start a new one. */
+  /** Called when the run has failed. The consumer must stop this run, and may start a new one. */
   onCrash(error: Error): void;
 }
 
-// Commits the start offsets of partitions that have no committed offset, before any record is processed.
-// Otherwise the next member would start at the latest offset, and skip records that failed or arrived while
-// no member was running.
-//
+// Commits the start offsets of partitions that have no committed offset, before any record is processed. A
+// start offset is the position at which this member begins to read. Without this commit, the partition's next
+// owner would start at the latest offset, and skip records that failed or that arrived while no member was
+// running.
 // Invariant: a start offset is recorded only for a partition that has no resolved offset.
 
 const POSITION_POLL_INTERVAL_MS = 50;
@@ -130,14 +132,15 @@ export class StartOffsetCommitter {
     if (!this.#firstOffsets.has(key)) this.#firstOffsets.set(key, offset);
   }
 
-  /** Called after a revocation or a seek. */
+  /** Discards the first fetched offsets of these partitions. Called after a revocation or a seek. */
   remove(partitions: readonly TopicPartition[]): void {
     for (const at of partitions) this.#firstOffsets.delete(partitionKey(at));
   }
 
   /**
-   * Commits the start offset of each partition that has none, as soon as its position is known. @throws
-   * KafkaError if the committed offsets cannot be fetched
+   * Commits the start offset of each partition that has no committed offset, as soon as its position is
+   * known.
+   * @throws KafkaError if the committed offsets cannot be fetched
    */
   async commitStartOffsets(partitions: readonly TopicPartition[], signal: AbortSignal): Promise<void> {
     const committed = await this.#consumer.committed(partitions, { signal });
@@ -152,8 +155,8 @@ export class StartOffsetCommitter {
   }
 
   /**
-   * Records the partition's start offset if it is known. Returns true if it did, or if none is needed any
-   * more.
+   * Records the partition's start offset in the tracker. Returns false if a start offset is needed but not
+   * known yet.
    */
   #tryResolve(at: TopicPartition): boolean {
     const key = partitionKey(at);
@@ -172,7 +175,8 @@ export class StartOffsetCommitter {
 const MAX_BATCH_RECORDS = 5_000;
 
 /**
- * Timeout of the final commit. Offsets that it fails to commit are reprocessed by the partition's next owner.
+ * Timeout of the final commit. If that commit fails, each partition's next owner reprocesses the uncommitted
+ * records.
  */
 const FINAL_COMMIT_TIMEOUT_MS = 5_000;
 
@@ -188,7 +192,10 @@ export class ConsumerRun implements BatchTaskHost {
   readonly #committer: AutoCommitter;
   readonly #startOffsets: StartOffsetCommitter;
   readonly #stopping = new AbortController();
-  /** Aborted after the final commit. Start offsets are still being resolved while the run stops. */
+  /**
+   * Aborted after the final commit. Start offset commits use this signal, so that they continue while the run
+   * is stopping.
+   */
   readonly #stopped = new AbortController();
   readonly #startCommits = new Set<Promise<void>>();
   readonly #scheduler: BatchScheduler;
@@ -274,8 +281,8 @@ export class ConsumerRun implements BatchTaskHost {
   }
 
   /**
-   * Called after a seek. Marks the partition's running batch as stale. `offset` is undefined for a seek to
-   * earliest or latest.
+   * Called after a seek. Marks the partition's running batch as stale, so that its progress is ignored.
+   * @param offset the new position, or undefined for a seek to earliest or latest
    */
   onSeek(at: TopicPartition, offset: number | undefined): void {
     this.#makeStale([at]);

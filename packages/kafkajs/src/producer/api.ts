@@ -16,20 +16,20 @@ import type { RetryOptions } from '../retry.ts';
 import type { ICustomPartitioner } from './partitioners.ts';
 
 export interface ProducerConfig {
-  /** Default: `Partitioners.DefaultPartitioner`. */
+  /** Creates the partitioner. Default: `Partitioners.DefaultPartitioner`. */
   createPartitioner?: ICustomPartitioner;
   retry?: RetryOptions;
-  /** In ms. Default: 300,000. */
+  /** How long cached metadata is used before it is refreshed, in ms. Default: 300,000. */
   metadataMaxAge?: number;
-  /** Default: true. */
+  /** Whether the broker may create a topic that does not exist yet. Default: true. */
   allowAutoTopicCreation?: boolean;
   /**
-   * If true, sends with acks other than -1 are rejected. Sends with acks -1 are idempotent unless this is
-   * explicitly false.
+   * If true, sends with acks other than -1 are rejected. Sends with acks -1 are idempotent unless this option
+   * is explicitly false.
    */
   idempotent?: boolean;
   transactionalId?: string;
-  /** In ms. Default: 60,000. */
+  /** How long a transaction may stay open before the coordinator aborts it, in ms. Default: 60,000. */
   transactionTimeout?: number;
   maxInFlightRequests?: number;
 }
@@ -37,7 +37,10 @@ export interface ProducerConfig {
 export interface ProducerRecord {
   topic: string;
   messages: Message[];
-  /** -1 (the default), 1 or 0. */
+  /**
+   * The required acknowledgements: -1 for all in-sync replicas (the default), 1 for the leader only, 0 for
+   * none.
+   */
   acks?: number;
   /** Ignored. `requestTimeout` applies instead. */
   timeout?: number;

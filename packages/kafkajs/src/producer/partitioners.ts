@@ -1,15 +1,15 @@
 // KafkaJS partitioners. A partitioner is a factory for a function that is called for every message.
 //
-// - DefaultPartitioner uses the message's explicit partition, else Java's key hash, else round-robin over the
-//   partitions that have a leader.
-// - LegacyPartitioner does the same with the hash of KafkaJS 1, for topics that were written with it.
+// - DefaultPartitioner uses the message's explicit partition if it has one. Otherwise it hashes the key as
+//   the Java client does. Messages without a key go round-robin to the partitions that have a leader.
+// - LegacyPartitioner does the same with the key hash of KafkaJS 1, for topics that were written with that
+//   version.
 
 import { murmur2 } from '@moldau/client';
 import type { Message } from '../message.ts';
 
-// The key hash of KafkaJS 1, a faulty MurmurHash2. Existing topics were partitioned with it, so both of its
-// differences from Java's must be preserved:
-//
+// The key hash of KafkaJS 1, a faulty MurmurHash2. Existing topics were partitioned with it, so both
+// differences from the Java client's hash must be preserved:
 // - Products are computed as doubles, so they lose their low bits above 2^53.
 // - A final word of fewer than four bytes is mixed in twice: zero-padded, and again as the tail.
 

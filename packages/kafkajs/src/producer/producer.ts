@@ -1,6 +1,6 @@
-// Implements the KafkaJS producer. A client producer has fixed acks and compression, but KafkaJS sets both
-// per send. This therefore keeps one client producer per combination, all sharing the same connections.
-//
+// Implements the KafkaJS producer on top of @moldau/client ("the client"). A producer of the client has fixed
+// acks and compression, but KafkaJS sets both per send. This adapter therefore keeps one client producer per
+// combination. All of them share the same connections.
 // Invariants:
 // - Sends with the same acks and compression are stored in call order.
 // - `disconnect` waits for pending sends.
@@ -38,18 +38,17 @@ import {
   validateMessages,
 } from './send-messages.ts';
 
-// Implements a KafkaJS transaction, which stays open between calls. The client's transaction lasts for one
-// callback, so that callback waits for `commit` or `abort`.
-//
+// Implements a KafkaJS transaction, which stays open between calls. A transaction of the client lasts for one
+// callback, so the adapter passes a callback that waits until the application calls `commit` or `abort`.
 //   transaction() ──> callback runs ──> open ──commit──> callback returns ──> committed
 //                                         └────abort───> callback throws ──> aborted
 //
 // A client producer has fixed compression, but KafkaJS sets it per send. The first send's compression applies
-// to the whole transaction. If it differs from the producer's, the still-empty transaction is ended and
-// restarted on a new producer with the same transactional id.
+// to the whole transaction. If that compression differs from the producer's, the still-empty transaction is
+// ended and restarted on a new producer with the same transactional id.
 //
 // Invariants:
-// - `commit` and `abort` resolve only after the transaction has ended that way.
+// - `commit` resolves only after the transaction is committed, and `abort` only after it is aborted.
 // - An ended transaction rejects all further calls.
 
 /** Thrown in the client's callback to abort the transaction. */
@@ -72,8 +71,8 @@ interface OpenTransaction {
 }
 
 /**
- * Begins a transaction that uses `codec`, unless its first send specifies another. @throws KafkaError if it
- * cannot begin
+ * Begins a transaction that compresses with `codec`, unless its first send specifies another codec.
+ * @throws KafkaError if the transaction cannot begin
  */
 async function beginTransaction(codec: CodecName, hooks: TransactionHooks): Promise<Transaction> {
   try {
@@ -179,7 +178,10 @@ const EVENTS: ProducerEvents = {
   REQUEST_QUEUE_SIZE: 'producer.network.request_queue_size',
 };
 
-/** In bytes. KafkaJS has no client-side size limit and leaves the check to the broker. */
+/**
+ * The producer's size limits, in bytes. They are high because KafkaJS has no client-side size limit and
+ * leaves the check to the broker.
+ */
 const MAX_REQUEST_SIZE = 32 * 1024 * 1024;
 const BUFFER_MEMORY = 64 * 1024 * 1024;
 const MAX_IN_FLIGHT_IDEMPOTENT = 5;
@@ -303,7 +305,7 @@ class KafkaJSProducer {
         });
       } catch (error) {
         // A producer that never reached its coordinator has failed permanently. The next transaction creates
-        // a new one.
+        // a new producer.
         if (error instanceof KafkaError && error.code === 'CONNECTION_FAILED')
           this.#transactional = undefined;
         throw error;
@@ -312,7 +314,8 @@ class KafkaJSProducer {
   }
 
   /**
-   * Keeps one transactional producer at a time, because a new one with the same id fences the previous one.
+   * Returns a transactional producer with this compression. Only one exists at a time, because a new producer
+   * with the same transactional id fences the previous one.
    */
   async #getTransactionalProducer(codec: CodecName, transactionalId: string): Promise<TransactionalProducer> {
     const existing = this.#transactional;

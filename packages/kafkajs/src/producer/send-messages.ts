@@ -1,6 +1,5 @@
-// Validates KafkaJS messages and passes them to the client's producer by topic. The application's partitioner
-// chooses each message's partition.
-//
+// Validates KafkaJS messages and passes them to the client's producer, with one call per topic. The
+// application's partitioner chooses each message's partition.
 // Invariants:
 // - Messages of one call that go to the same partition are stored in order.
 // - The partitioner is called once per message, in order.
@@ -14,7 +13,7 @@ import { CompressionTypes } from '../constants.ts';
 import type { PartitionerArgs, PartitionMetadata } from './partitioners.ts';
 import type { ProducerBatch, RecordMetadata, TopicMessages } from './api.ts';
 
-/** Implemented by both the client's producers and its transactions. */
+/** Sends records to one topic. Both the client's producers and its transactions implement this interface. */
 export interface BatchSender {
   sendMany(topic: string, records: Iterable<OutgoingRecord>): Promise<unknown>;
 }
@@ -108,7 +107,9 @@ async function fetchTopicInfo(client: Client, topic: string, options: SendOption
 
 const metadataCache = new WeakMap<TopicInfo, PartitionMetadata[]>();
 
-/** The result is cached until the topic's metadata changes. */
+/**
+ * Converts a topic's partitions to KafkaJS's format. The result is cached until the topic's metadata changes.
+ */
 export function toPartitionMetadata(info: TopicInfo): PartitionMetadata[] {
   const existing = metadataCache.get(info);
   if (existing !== undefined) return existing;

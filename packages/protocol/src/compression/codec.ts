@@ -26,6 +26,7 @@ export type CompressingCodec = Exclude<CodecName, 'none'>;
 
 export interface Codec {
   /**
+   * Compresses the bytes.
    * @param level 1 to 9 for gzip and -131072 to 22 for zstd, as in Kafka's `compression.*.level`. Other
    *   codecs ignore it.
    */
@@ -41,8 +42,7 @@ export interface Codec {
   decompressAsync(bytes: Uint8Array, maxSize: number): Promise<Uint8Array>;
   /**
    * Decompresses in chunks, without holding the full output in memory. A chunk is valid only until the next
-   * one is requested. Each chunk is produced off the event loop or in about a millisecond.
-   *
+   * one is requested. Producing a chunk blocks the event loop for about a millisecond at most.
    * @throws CompressionError
    */
   decompressChunks(bytes: Uint8Array, maxSize: number): AsyncIterable<Uint8Array> | Iterable<Uint8Array>;

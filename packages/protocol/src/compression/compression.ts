@@ -76,9 +76,8 @@ export async function decompressAsync(
 }
 
 /**
- * Decompresses in chunks for a single pass over the data. Only a few chunks are in memory, regardless of the
- * output size. A chunk is valid only until the next one is requested.
- *
+ * Decompresses in chunks, for callers that read the data only once. Only a few chunks are in memory,
+ * regardless of the output size. A chunk is valid only until the next one is requested.
  * @throws CompressionError
  */
 export async function* decompressChunks(

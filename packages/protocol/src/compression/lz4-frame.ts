@@ -1,5 +1,4 @@
 // Decodes the LZ4 frame format, which Kafka uses for LZ4 data. Integers are little-endian.
-//
 //   magic        04 22 4d 18
 //   FLG          bits 7-6 version (01), 5 independent blocks, 4 block checksums, 3 content size,
 //                2 content checksum, 1 reserved, 0 dictionary
@@ -11,7 +10,8 @@
 //   [checksum]   uint32 xxh32 of the content
 //
 // Invariants:
-// - Allocation is bounded by `maxSize` and by what the blocks can hold at the maximum ratio of 255.
+// - Allocation is bounded by `maxSize`, and by the size that the blocks could reach at LZ4's maximum
+//   compression ratio of 255.
 // - All checksums are verified.
 // - The input must be exactly one frame, which is what Kafka writes.
 
@@ -36,7 +36,7 @@ const SHORT_COPY = 24;
 /** The reason why a block cannot be decoded. */
 type Lz4BlockFailure = 'corrupt' | 'output-full';
 
-/** The input position at which decoding of a block resumes. */
+/** Receives the input position when decodeLz4Block() returns early, so that the caller can resume there. */
 interface Lz4Pause {
   /** The start of the next sequence, or the end of the block when decoding is complete. */
   at: number;
@@ -132,7 +132,10 @@ const CONTENT_SIZE_SIZE = 8;
 /** The maximum compression ratio of an LZ4 block. */
 const MAX_RATIO = 255;
 
-/** Small outputs are decoded here and then copied, which is cheaper than allocating the worst-case size. */
+/**
+ * A shared buffer. Small outputs are decoded into it and then copied, which is cheaper than allocating the
+ * worst-case size.
+ */
 const scratch = new Uint8Array(128 * 1024);
 
 const VERSION_MASK = 0xc0;
@@ -250,10 +253,8 @@ export function decodeLz4Frame(bytes: Uint8Array, maxSize: number): Uint8Array {
   return output === scratch || capacity - out > out / 4 ? output.slice(0, out) : output.subarray(0, out);
 }
 
-// Chunked decoding, for a single pass over content that need not be in memory all at the same time.
-//
+// Chunked decoding, for callers that read the content once and do not need all of it in memory.
 //   [ 64 KiB of history ][ the decoded part of the current block ... ]
-//
 // Invariants:
 // - Memory use is one block (at most 4 MiB) plus the history window.
 // - Decoding one chunk takes about a millisecond.

@@ -1,9 +1,8 @@
 // The LZ4 codec, in frame format.
 //
-// Compression uses a native library, which writes independent blocks and the correct header checksum that
-// Java requires. The library supports neither Kafka's levels nor its block size. Without the library, we use
-// a slower JavaScript encoder.
-//
+// Compression uses a native library. It writes independent blocks and a correct header checksum, both of
+// which the Java client requires. The library supports neither Kafka's compression levels nor Kafka's block
+// size. Without the library, we use a slower JavaScript encoder.
 // Decompression always uses our own decoder, because the library has no output limit and does not detect a
 // missing end mark.
 
@@ -69,7 +68,8 @@ function writeUint32(output: Uint8Array, at: number, value: number): void {
 /** Compresses `bytes` into one frame. */
 export function encodeLz4Frame(bytes: Uint8Array): Uint8Array {
   const blocks = Math.ceil(bytes.length / BLOCK_SIZE);
-  // An incompressible block temporarily grows by one byte per 255 before it is stored uncompressed.
+  // Leave spare capacity. Compressing an incompressible block adds one byte per 255 input bytes, before the
+  // block is overwritten with its uncompressed form.
   const output = new Uint8Array(HEADER.length + 1 + blocks * 4 + 4 + bytes.length + BLOCK_SIZE / 255 + 16);
   output.set(HEADER);
   output[HEADER.length] = xxh32(output, 4, HEADER.length) >>> 8;

@@ -11,8 +11,9 @@ const MIN_MATCH = 4;
 const SKIP_SHIFT = 5;
 
 /**
- * The last position of each hash, relative to the block start, plus 1. 0 means not seen. The table can be
- * shared because calls are synchronous.
+ * The hash table. For each hash, it holds the position (relative to the block start) at which the hash was
+ * last seen, plus 1. An entry of 0 means never seen. All calls can share the table because they are
+ * synchronous.
  */
 const lastSeen = new Uint32Array(1 << HASH_BITS);
 

@@ -1,11 +1,10 @@
 // The Snappy codec. It reads both framings that Kafka clients use, and detects them by the first bytes.
-//
 //   raw      one Snappy block (librdkafka, Go and Python clients)
 //   xerial   magic 82 53 4e 41 50 50 59 00, int32 version, int32 minimum compatible version, then blocks of
 //            int32 size and raw data. The 16-byte header may repeat between blocks (Java clients and Kafka)
 //
-// Like Kafka, we write xerial. Every client can read it, and a reader needs only one block in memory at a
-// time.
+// Like Kafka, we write the xerial framing. Every client can read it, and a reader needs only one block in
+// memory at a time.
 
 import { setImmediate } from 'node:timers/promises';
 import { type Codec, corrupt, tooLarge } from './codec.ts';
@@ -17,11 +16,10 @@ import { snappyLibrary } from './native-library.ts';
 //
 //   size       varint: the decompressed size
 //   elements   the low 2 bits of the first byte give the type
-//     0  literals   upper 6 bits: length - 1. Values 60 to 63 mean that it is in the next 1 to 4 bytes
+//     0  literals   upper 6 bits: length - 1. If they are 60 to 63, the next 1 to 4 bytes hold length - 1
 //     1  copy       bits 2-4: length - 4. Bits 5-7 and the next byte: distance
 //     2  copy       upper 6 bits: length - 1. Next 2 bytes: distance
 //     3  copy       upper 6 bits: length - 1. Next 4 bytes: distance
-//
 // Invariants: the decoder never reads or writes outside the declared size, for any input.
 
 const MAX_COPY = 64;
@@ -40,7 +38,7 @@ function writeLiterals(output: Uint8Array, out: number, literals: Uint8Array): n
   return out + literals.length;
 }
 
-/** @param bytes at most 64 KiB */
+/** Compresses at most 64 KiB into one raw block. */
 export function compressSnappyBlock(bytes: Uint8Array): Uint8Array {
   const output = new Uint8Array(32 + bytes.length + Math.ceil(bytes.length / 6));
   let out = 0;
@@ -112,7 +110,7 @@ const XERIAL_VERSION = 1;
 const XERIAL_BLOCK_SIZE = 64 * 1024;
 /** The maximum compression ratio: a 3-byte element can copy 64 bytes. */
 const MAX_RATIO = 64 / 3;
-/** Copying the output is cheaper than transferring native memory to V8. */
+/** Makes the native library copy its output, which is cheaper than transferring native memory to V8. */
 const COPY_OUTPUT = { copyOutputData: true };
 
 /** Compresses and decompresses raw blocks. */
@@ -124,8 +122,8 @@ interface BlockCodec {
 }
 
 /**
- * The fallback without the native library. Its async functions run on the event loop and yield between
- * blocks.
+ * The block codec that is used when the native library is unavailable. Its async functions run on the event
+ * loop and yield between blocks.
  */
 const fallbackBlockCodec: BlockCodec = {
   compressSync: compressSnappyBlock,

@@ -15,8 +15,8 @@ function zlib(): typeof Zlib {
   return (loaded ??= process.getBuiltinModule('node:zlib'));
 }
 
-// The output chunk size for node:zlib. Larger chunks need fewer calls. But a result that fits into one chunk
-// retains the entire chunk, so a small input must get a small one.
+// Bounds on the size of the output buffers (`chunkSize`) that node:zlib allocates. Larger buffers need fewer
+// native calls. But a result keeps its entire buffer alive, so a small input must get a small buffer.
 
 const MIN_OUTPUT_CHUNK_SIZE = 4 * 1024;
 const MAX_OUTPUT_CHUNK_SIZE = 256 * 1024;
@@ -29,13 +29,14 @@ function outputChunkSize(compressedSize: number): number {
 
 // Chunked decompression. Each chunk is produced in the thread pool after the previous one has been consumed.
 
-/** The chunk size in bytes. It is large enough to amortize the thread handoff. */
+/**
+ * The size of a decompressed chunk, in bytes. It is large enough to amortize the handoff to the thread pool.
+ */
 const ZLIB_CHUNK_SIZE = 256 * 1024;
 
 /**
- * Yields the output of `stream` for `bytes`, which must not change until iteration ends. Stopping early
- * destroys the stream.
- *
+ * Writes `bytes` to a decompression stream and yields the output. `bytes` must not change until iteration
+ * ends. Stopping early destroys the stream.
  * @param toError converts a stream error
  * @param tooLarge creates the error for an output above `maxSize` bytes
  */
@@ -67,7 +68,7 @@ async function* zlibChunks(
   }
 }
 
-/** Levels match Kafka's `compression.gzip.level`: 1 to 9, or -1 for the zlib default (6). */
+/** Selects zlib's default level (6). The other levels are 1 to 9, as in Kafka's `compression.gzip.level`. */
 const GZIP_DEFAULT_LEVEL = -1;
 
 function gunzipOptions(bytes: Uint8Array, maxSize: number): ZlibOptions {

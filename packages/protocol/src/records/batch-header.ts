@@ -72,7 +72,7 @@ function int32(bytes: Uint8Array, at: number): number {
   return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!;
 }
 
-/** Exact for safe integers, otherwise rounded. */
+/** Reads an int64. The result is exact for safe integers, and rounded otherwise. */
 function int64(bytes: Uint8Array, at: number): number {
   return int32(bytes, at) * TWO_TO_32 + (int32(bytes, at + 4) >>> 0);
 }
@@ -107,7 +107,7 @@ export function batchSizeInBytes(bytes: Uint8Array, at: number): number {
   return LOG_OVERHEAD + int32(bytes, at + BATCH_LENGTH_AT);
 }
 
-/** Returns -1 if the leader epoch is not set, as in a batch from a producer. */
+/** Returns the partition leader epoch, or -1 if it is not set, as in a batch from a producer. */
 export function batchLeaderEpoch(bytes: Uint8Array, at: number): number {
   return int32(bytes, at + BATCH_LEADER_EPOCH_AT);
 }
@@ -154,8 +154,8 @@ export function batchHasDeleteHorizon(bytes: Uint8Array, at: number): boolean {
 }
 
 /**
- * Returns the time in ms after which compaction may drop the tombstones and markers of this batch, or
- * undefined if it is not set.
+ * Returns the delete horizon, or undefined if the batch has none. The delete horizon is the time in ms after
+ * which compaction may drop the tombstones and transaction markers of this batch.
  */
 export function batchDeleteHorizon(bytes: Uint8Array, at: number): number | undefined {
   return batchHasDeleteHorizon(bytes, at) ? batchBaseTimestamp(bytes, at) : undefined;

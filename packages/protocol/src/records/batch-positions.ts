@@ -1,8 +1,8 @@
 // Finds batch boundaries from the length fields alone. Used for produce and fetch payloads and for scanning
 // segments.
 //
-//   bytes:  [ batch ][ batch ][ batch ][ par        a fetch or a torn segment may end in a partial batch
-//           ^at                        ^            the scan stops here
+//   bytes:  [ batch ][ batch ][ batch ][ partial    a fetch or a torn segment may end in a partial batch
+//           ^at                        ^ the scan stops here
 
 import { BATCH_MAGIC_AT, RECORD_BATCH_OVERHEAD, batchSizeInBytes } from './batch-header.ts';
 
@@ -11,7 +11,8 @@ import { BATCH_MAGIC_AT, RECORD_BATCH_OVERHEAD, batchSizeInBytes } from './batch
  * Use `checkBatch` to validate the content.
  */
 export function batchEnd(bytes: Uint8Array, at: number, end: number = bytes.length): number {
-  // Formats 0 and 1 have the same layout up to the magic byte, but a shorter header.
+  // Require only the bytes up to the magic byte. Message formats 0 and 1 share that prefix, but their header
+  // is shorter than a v2 header.
   if (end - at <= BATCH_MAGIC_AT) return -1;
   const size = batchSizeInBytes(bytes, at);
   return size <= BATCH_MAGIC_AT || size > end - at ? -1 : at + size;

@@ -85,7 +85,7 @@ export const BATCH_FAILURE_ERRORS: Readonly<
     'CORRUPT_MESSAGE' | 'INVALID_RECORD' | 'INVALID_TIMESTAMP' | 'UNSUPPORTED_COMPRESSION_TYPE'
   >
 > = {
-  // Kafka reports this when it finds no complete batch.
+  // Kafka also returns INVALID_RECORD when it finds no complete batch.
   'too-short': 'INVALID_RECORD',
   'length-out-of-bounds': 'CORRUPT_MESSAGE',
   'old-magic': 'INVALID_RECORD',
@@ -106,8 +106,9 @@ export const BATCH_FAILURE_ERRORS: Readonly<
 };
 
 /**
- * - `producer`: from a produce request. The base offset is unassigned, and the offsets have no gaps.
- * - `log`: from storage. Compaction may have removed records, and control batches are allowed.
+ * Where a batch comes from.
+ * - `producer`: a produce request. The base offset is unassigned, and the offsets have no gaps.
+ * - `log`: storage. Compaction may have removed records, and control batches are allowed.
  */
 export type BatchOrigin = 'producer' | 'log';
 

@@ -22,7 +22,7 @@ export interface EndTransactionOptions extends Pick<BatchOptions, 'baseOffset' |
   readonly coordinatorEpoch: number;
   readonly producerId: number;
   readonly producerEpoch: number;
-  /** Milliseconds since the Unix epoch. */
+  /** The marker's timestamp, in milliseconds since the Unix epoch. */
   readonly timestamp: number;
 }
 

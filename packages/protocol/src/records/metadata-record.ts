@@ -45,8 +45,9 @@ type KnownRecord = {
 
 /** A record of a type that this module does not decode. */
 interface OtherRecord {
-  /** Kafka's name for the type, or `kind N` if it is unknown. */
+  /** Kafka's name for the record type, or `kind N` if type number N is unknown. */
   readonly name: string & {};
+  /** The number of the record type. */
   readonly kind: number;
   readonly version: number;
   readonly message: undefined;

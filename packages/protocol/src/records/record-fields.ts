@@ -1,8 +1,8 @@
 // Writes the length-prefixed fields of a record: key, value and headers. All record writers share these
 // functions. See record-writer.ts for the layout.
 //
-// Invariants: each `write…` function writes exactly the number of bytes that its `…Size` function returns,
-// and returns the end position.
+// Invariants: each `write…` function writes exactly the number of bytes that the matching `…Size` function
+// computes. Each `write…` function returns the end position.
 
 import { varintSize, writeVarint } from './varint.ts';
 

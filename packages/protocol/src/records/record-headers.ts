@@ -5,9 +5,9 @@ import { RecordError } from './record-error.ts';
 import type { RecordHeader } from './record-writer.ts';
 
 /**
- * Maximum number of headers in one record. The format has no limit, but a header takes 2 bytes before
- * compression and more than 100 after decoding, so a batch of a few kilobytes could exhaust the heap of every
- * consumer.
+ * Maximum number of headers in one record. The format itself has no limit. But an empty header takes 2 bytes
+ * before compression and more than 100 bytes of heap once decoded. Without a limit, a compressed batch of a
+ * few kilobytes could exhaust the heap of every consumer.
  */
 export const MAX_RECORD_HEADERS = 65_536;
 

@@ -1,9 +1,8 @@
 // Reads the records of one batch without copying. Keys, values and header values are views of the batch or of
 // its decompressed content. See record-writer.ts for the layout.
 //
-// A cursor allocates only when a field is accessed, so compaction can read only keys, and a timestamp search
-// needs no allocation. `readRecords` returns plain objects instead.
-//
+// A `RecordCursor` allocates only for the fields that the caller accesses. Compaction, for example, pays only
+// for the keys, and a timestamp search allocates nothing. `readRecords` returns plain objects instead.
 // Invariants, for any batch that has passed `checkBatch`:
 // - Either the records are well-formed and fill the batch exactly, or RecordError or CompressionError is
 //   thrown.
@@ -25,10 +24,16 @@ import { RecordError } from './record-error.ts';
 import { readRecordHeaders } from './record-headers.ts';
 import type { RecordHeader } from './record-writer.ts';
 
-/** A decoded record. Its byte fields are views, so they retain the batch buffer and reflect changes to it. */
+/**
+ * A decoded record. Its byte fields are views, so they keep the batch buffer alive and reflect changes to
+ * that buffer.
+ */
 export interface RecordView {
   readonly offset: number;
-  /** Milliseconds since the Unix epoch, or -1 if not set. With LogAppendTime, this is the batch timestamp. */
+  /**
+   * The record's timestamp in milliseconds since the Unix epoch, or -1 if not set. With LogAppendTime, this
+   * is the batch timestamp.
+   */
   readonly timestamp: number;
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
@@ -36,7 +41,7 @@ export interface RecordView {
 }
 
 export interface ReadOptions {
-  /** The limit in bytes. Defaults to MAX_DECOMPRESSED_SIZE. */
+  /** The maximum decompressed size of the records, in bytes. Defaults to MAX_DECOMPRESSED_SIZE. */
   readonly maxDecompressedSize?: number;
 }
 
@@ -119,7 +124,10 @@ export class RecordCursor {
     return true;
   }
 
-  /** Reads the next record through its offset delta. Returns false after the last record. */
+  /**
+   * Reads the fields of the next record up to and including its offset delta. Returns false after the last
+   * record.
+   */
   #begin(): boolean {
     if (this.#recordsRead === this.#count) {
       if (this.#at !== this.#end)
@@ -190,7 +198,10 @@ export class RecordCursor {
     return this.headerCount === 0 ? NO_HEADERS : readRecordHeaders(this.headerBytes, this.headerCount);
   }
 
-  /** Returns a plain Uint8Array even for a Buffer. This is a third faster than `subarray`. */
+  /**
+   * Returns a view of the record bytes. The view is a plain Uint8Array even if the input is a Buffer, which
+   * is a third faster than `subarray`.
+   */
   #view(at: number, size: number): Uint8Array {
     return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + at, size);
   }

@@ -15,19 +15,22 @@ import { NO_TIMESTAMP, batchBaseTimestamp, batchRecordCount } from './batch-head
 import { RecordError } from './record-error.ts';
 import { MAX_RECORD_HEADERS } from './record-headers.ts';
 
-/** The reason why a well-formed record violates the rules. */
+/** The rule in `RecordRules` that a well-formed record violates. */
 export type RecordViolation = 'no-key' | 'too-old' | 'too-new';
 
 /** The rules that each record must meet. */
 export interface RecordRules {
   readonly requiresKey: boolean;
   /**
-   * The allowed timestamp range, in ms. A missing timestamp (-1) is always allowed, and an unsafe integer
-   * never is.
+   * The allowed timestamp range, in ms. A missing timestamp (-1) is always allowed. A timestamp that is not a
+   * safe integer is always rejected.
    */
   readonly minAllowedTimestamp: number;
   readonly maxAllowedTimestamp: number;
-  /** `max.decompressed.message.bytes`. A larger record body throws RecordError. Unlimited by default. */
+  /**
+   * The maximum size of a record body in bytes (`max.decompressed.message.bytes`). A larger record causes a
+   * RecordError. Unlimited by default.
+   */
   readonly maxRecordBytes?: number;
   /** Called for each record that violates a rule. `index` starts at 0. */
   onViolation(index: number, violation: RecordViolation, timestamp: number): void;
@@ -37,7 +40,8 @@ export interface RecordRules {
 const MIN_RECORD_SIZE = 7;
 
 /**
- * The parser states, each named after the next expected field. HEADER_VALUE may be followed by HEADER_KEY.
+ * The states of the slow path, each named after the next expected field. HEADER_KEY and HEADER_VALUE repeat
+ * for each header.
  */
 const SIZE = 0;
 const ATTRIBUTES = 1;
@@ -54,7 +58,10 @@ const RECORD_END = 9;
  * A record with fewer headers than this does not count towards MAX_BATCH_HEADERS, and may take the fast path.
  */
 const MANY_HEADERS = 64;
-/** Maximum total number of headers in the records of one batch that have MANY_HEADERS or more. */
+/**
+ * Maximum total number of headers in one batch. Only records with at least MANY_HEADERS headers count towards
+ * it.
+ */
 const MAX_BATCH_HEADERS = 1_048_576;
 
 const MIN_INT32 = -(2 ** 31);
@@ -62,12 +69,13 @@ const MIN_INT32 = -(2 ** 31);
 const MAX_VARINT_SIZE = 5;
 const MAX_VARLONG_SIZE = 10;
 /**
- * Skips the headers at `at` and returns their end position. `zigzag` is their one-byte encoded count. Handles
- * only short keys and values. For anything else, returns a position other than `end`.
+ * Skips the headers at `at` and returns their end position. Handles only counts that fit into one byte, and
+ * only short keys and values. For any other input, returns a position other than `end`.
+ * @param zigzagCount the first byte of the zigzag-encoded header count
  */
 function skipHeaders(bytes: Uint8Array, at: number, end: number, zigzag: number): number {
   if (zigzag >= 0x80 || (zigzag & 1) === 1) return -1;
-  // The zigzag count is twice the header count, which equals the number of keys plus values.
+  // `zigzagCount` is twice the header count, so it equals the number of keys plus values.
   for (let fields = zigzag; fields > 0; fields--) {
     if (at >= end) return -1;
     let size = bytes[at++]!;
@@ -95,7 +103,7 @@ export class RecordValidator {
   #next = SIZE;
   /** The remaining bytes of the current key or value. */
   #skip = 0;
-  /** The remaining bytes of the current record, including `#skip`. */
+  /** The remaining bytes of the current record, including `#bytesToSkip`. */
   #left = 0;
   #headers = 0;
   #timestamp = NO_TIMESTAMP;
@@ -148,8 +156,7 @@ export class RecordValidator {
 
   /**
    * Skips records that are complete within the chunk and clearly valid. Returns the position of the first
-   * other record.
-   *
+   * record that it does not skip.
    * Varints of up to 4 bytes are decoded inline, because a function call doubles the run time. The
    * continuation bit of each byte stays in the accumulated value, so a size comparison shows whether another
    * byte follows.
@@ -160,7 +167,7 @@ export class RecordValidator {
     const lowest = this.#oldest - this.#baseTimestamp;
     const highest = this.#newest - this.#baseTimestamp;
     const { requiresKey } = this.#rules;
-    // Zigzag-encoded, like the size that it is compared with.
+    // The size limit is zigzag-encoded, because it is compared with the undecoded record size.
     const maxSize = Math.min(this.#maxRecordBytes, 0x7ff_ffff) * 2;
     let read = this.#read;
     let newest = MIN_INT32;
@@ -276,8 +283,8 @@ export class RecordValidator {
         this.#next = ATTRIBUTES;
         return;
       case TIMESTAMP:
-        // A delta beyond 2^53 is inexact and must be rejected, so do not let the sum bring it back into
-        // range.
+        // A delta beyond 2^53 is inexact and must be rejected. Do not add the base timestamp to such a delta,
+        // because the sum could be a safe integer again.
         this.#timestamp = Number.isSafeInteger(value) ? this.#baseTimestamp + value : value;
         this.#next = OFFSET;
         return;

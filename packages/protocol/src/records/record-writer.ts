@@ -33,23 +33,28 @@ export type { RecordHeader } from './record-fields.ts';
 
 /** A record to write. */
 export interface NewRecord {
-  /** Milliseconds since the Unix epoch. Defaults to -1, which means no timestamp. */
+  /**
+   * The record's timestamp in milliseconds since the Unix epoch. Defaults to -1, which means no timestamp.
+   */
   readonly timestamp?: number;
   readonly key?: Uint8Array | null;
   readonly value?: Uint8Array | null;
   readonly headers?: readonly RecordHeader[];
-  /** Defaults to the previous offset plus 1. Compaction sets it to leave gaps. */
+  /** The record's offset. Defaults to the previous offset plus 1. Compaction sets it to leave gaps. */
   readonly offset?: number;
 }
 
 export interface BatchOptions {
-  /** Defaults to 0, which is what producers send. */
+  /** The base offset of the batch. Defaults to 0, which is what producers send. */
   readonly baseOffset?: number;
-  /** Defaults to the offset of the last record. Compaction keeps the value of the original batch. */
+  /**
+   * The last offset of the batch. Defaults to the offset of the last record. Compaction passes the last
+   * offset of the original batch.
+   */
   readonly lastOffset?: number;
-  /** Defaults to -1. */
+  /** The partition leader epoch. Defaults to -1. */
   readonly leaderEpoch?: number;
-  /** Defaults to `none`. */
+  /** The compression codec. Defaults to `none`. */
   readonly codec?: CodecName;
   /** The compression level. Each codec has its own default. */
   readonly level?: number;
@@ -57,12 +62,15 @@ export interface BatchOptions {
   readonly producerId?: number;
   readonly producerEpoch?: number;
   readonly baseSequence?: number;
-  /** Defaults to false. */
+  /** Whether the batch belongs to a transaction. Defaults to false. */
   readonly transactional?: boolean;
   readonly control?: boolean;
   /** If set, the batch uses LogAppendTime with this timestamp. Otherwise it uses CreateTime. */
   readonly logAppendTime?: number;
-  /** Defaults to the highest record timestamp. Compaction sets it to preserve the value in an empty batch. */
+  /**
+   * The max timestamp of the batch. Defaults to the highest record timestamp. Compaction sets it, so that a
+   * batch with no records left keeps its max timestamp.
+   */
   readonly maxTimestamp?: number;
   /** The time after which compaction may drop tombstones and markers (KIP-534). Not set by default. */
   readonly deleteHorizon?: number;

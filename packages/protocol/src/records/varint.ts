@@ -3,7 +3,7 @@
 //
 // A varint is an int32 of up to 5 bytes. A varlong is an int64 of up to 10 bytes, limited here to safe
 // integers. Above 32 bits, we compute with doubles and handle the sign separately, because the zigzag form of
-// a safe integer may not be safe.
+// a safe integer can exceed the safe integer range.
 
 const MIN_FAST_VARLONG = -(2 ** 30);
 const MAX_FAST_VARLONG = 2 ** 30 - 1;

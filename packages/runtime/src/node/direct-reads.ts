@@ -1,12 +1,10 @@
-// A minimal HTTP client that reads ranged GET responses directly into the buffer of the caller. node:http
-// allocates a buffer for each chunk, and garbage-collecting those was the largest cost of consuming old
-// records.
-//
+// A minimal HTTP client that reads ranged GET responses directly into the caller's buffer. node:http
+// allocates a buffer for each chunk. Garbage-collecting those buffers was the largest cost of reading old
+// records from object storage.
 //   idle --GET--> headers (network buffer) --> body (caller's buffer) --> idle
 //                  \--no response, or not a 206 of known length--> close and return undefined
 //
-// On undefined, the caller repeats the request with node:http, which supports all of HTTP.
-//
+// If `get` returns undefined, the caller repeats the request with node:http, which supports all of HTTP.
 // Invariants: the buffer of the caller is never written to after the request has completed or been aborted.
 import type { Address, Connection, ConnectionHandler, Dialer } from '../network.ts';
 

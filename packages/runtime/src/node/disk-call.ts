@@ -12,7 +12,10 @@ type Call<T> = (done: (error: NodeJS.ErrnoException | null, result: T) => void) 
 /** The retry interval after EMFILE or ENFILE. */
 const TOO_MANY_FILES_RETRY_MS = 20;
 
-/** Runs one node:fs call. `action` completes the error message "Cannot ...". */
+/**
+ * Runs one node:fs call.
+ * @param action the verb for the error message, which reads "Cannot <action> <path>"
+ */
 export function diskCall<T>(path: string, action: string, call: Call<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const attempt = (): void => {

@@ -1,10 +1,9 @@
-// Reads the keystores and truststores that Kafka's configs name: PEM, PKCS12 or JKS.
-//
+// Reads keystores and truststores in the formats that Kafka supports: PEM, PKCS12 and JKS.
 // Invariants: errors contain no keys or passwords. A truststore without certificates is an error.
 import crypto, { X509Certificate, type KeyObject } from 'node:crypto';
 import type { SecureContextOptions } from 'node:tls';
 
-/** A keystore or truststore cannot be used. */
+/** Thrown if a keystore or truststore cannot be used. */
 export class CertificateError extends Error {
   override readonly name = 'CertificateError';
 }
@@ -22,7 +21,7 @@ export interface Keystore extends StoreConfig {
 }
 
 export interface Truststore extends StoreConfig {
-  /** PEM text, if there is no file. */
+  /** The trusted certificates as PEM text, if there is no file. */
   readonly certificates?: string | undefined;
 }
 
@@ -76,8 +75,8 @@ export async function loadKeystore(
 }
 
 /**
- * Returns the trusted certificates as PEM. Returns undefined if there is no truststore, so the system's CAs
- * apply.
+ * Returns the trusted certificates as PEM. Returns undefined if no truststore is configured, in which case
+ * the system's CAs apply.
  */
 export async function loadTruststore(
   store: Truststore,
@@ -88,13 +87,16 @@ export async function loadTruststore(
   const ca = normalizePem(
     file === undefined ? (store.certificates ?? '') : await readTrustedCertificates(store, file, loadJks),
   );
-  // Node would fall back to the system's CAs.
+  // Reject an empty truststore, because Node would silently fall back to the system's CAs.
   if (!ca.includes(PEM_CERTIFICATE))
     throw new CertificateError(`${describe(store)} contains no trusted certificate.`);
   return ca;
 }
 
-/** Java trusts a store's certificate entries and the first certificate of each key entry. */
+/**
+ * Returns the certificates to trust, as PEM. As in Java, these are the store's certificate entries and the
+ * first certificate of each key entry.
+ */
 async function readTrustedCertificates(
   store: StoreConfig,
   file: Uint8Array,
@@ -107,7 +109,8 @@ async function readTrustedCertificates(
       const { chain, others } = readPkcs12(store, file);
       return [...chain.slice(0, 1), ...others].join('');
     } catch {
-      // jks-js can also read the RC2 encryption that Java 8 uses. It reports any other error again.
+      // Fall back to jks-js, which can also read the RC2 encryption that Java 8 uses. If the failure had
+      // another cause, jks-js fails too and reports it.
     }
   }
   const entries = await readJavaStore(store, file, loadJks);
@@ -116,14 +119,17 @@ async function readTrustedCertificates(
     .join('\n');
 }
 
-/** Java also detects the format from the content, whatever `ssl.keystore.type` says. */
+/** Detects the store format from the file's content. Like Java, this ignores `ssl.keystore.type`. */
 function detectFormat(file: Uint8Array): 'PEM' | 'PKCS12' | 'JKS' {
   if (file.length < 4) return 'PEM';
   if (Buffer.from(file).readUInt32BE() === JKS_MAGIC) return 'JKS';
   return file[0] === 0x30 ? 'PKCS12' : 'PEM';
 }
 
-/** Restores the line breaks that .properties continuations remove. Kafka ignores all whitespace in PEM. */
+/**
+ * Restores the line breaks in PEM text. They are lost when the text is a multi-line value in a .properties
+ * file. Kafka accepts such text because it ignores all whitespace in PEM.
+ */
 function normalizePem(text: string): string {
   return text.replaceAll(
     /-----BEGIN ([A-Z\d ]+)-----([\sA-Za-z\d+/=]*)-----END \1-----/g,
@@ -140,7 +146,7 @@ interface Pkcs12 {
   readonly additionalCertificates: readonly X509Certificate[];
 }
 
-/** Missing in Node 24 and in @types/node. */
+/** Node's PKCS12 parser. It is undefined in Node 24, and @types/node does not declare it. */
 const { parsePKCS12 } = crypto as {
   parsePKCS12?: (file: Uint8Array, options: { passphrase: string | undefined }) => Pkcs12;
 };

@@ -2,8 +2,8 @@
 //
 // Invariants:
 // - Timers are unref'd unless `keepAlive` is set, so pending timers do not prevent the process from exiting.
-// - `defer` runs after the current poll phase, so all readable sockets are read before a group of appends is
-//   closed.
+// - `defer` runs its callback after the event loop's current poll phase. Group commit relies on this to
+//   include the appends from all readable sockets.
 
 import type { Clock, Timer } from '../clock.ts';
 

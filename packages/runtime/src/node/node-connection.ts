@@ -16,7 +16,7 @@ import type { Address, Connection, ConnectionHandler, TlsPeer } from '../network
 // - Bytes are sent in order.
 // - Each `onSent` callback is called exactly once, even if the connection fails.
 
-/** The amount that Node passes to the operating system at a time. */
+/** The maximum number of bytes to pass to the TLS socket at a time. */
 const CHUNK_BYTES = 128 * 1024;
 
 interface QueuedWrite {
@@ -70,8 +70,8 @@ export class ChunkedWriter {
       if (this.#ending) socket.destroySoon();
       return;
     }
-    // Corked writes are encrypted together. Node calls back both when they are sent and when the connection
-    // fails.
+    // Corked writes are encrypted together. Node invokes a write's callback either when the write has been
+    // sent or when the connection fails.
     socket.cork();
     for (const { bytes, onSent } of chunk) socket.write(bytes, onSent);
     socket.write(last.bytes, () => {
@@ -100,12 +100,18 @@ export class ChunkedWriter {
 
 interface SocketInternals {
   readonly encrypted?: boolean;
-  /** The bytes passed to the handle, and how many of those the kernel has not accepted yet. */
+  /**
+   * The socket's native handle. `bytesWritten` counts the bytes passed to the handle. `writeQueueSize` is how
+   * many of those the kernel has not accepted yet.
+   */
   readonly _handle?: { readonly bytesWritten?: number; readonly writeQueueSize?: number } | null;
 }
 
 export class NodeConnection implements Connection {
-  /** Undefined until the connection is open and `accept` or `open` has returned. */
+  /**
+   * Receives the connection's events. Undefined until the `accept` callback of `listen`, or the `open`
+   * callback of `connect`, has returned it.
+   */
   handler: ConnectionHandler | undefined;
   tlsPeer: TlsPeer | undefined;
   #socket!: net.Socket;
@@ -114,7 +120,7 @@ export class NodeConnection implements Connection {
   #error: Error | undefined;
   #ended = false;
   #written = 0;
-  /** Set only for TLS sockets. */
+  /** Splits large writes into chunks. Set only for TLS sockets. */
   #chunkedWriter: ChunkedWriter | undefined;
 
   attach(socket: net.Socket): void {
@@ -133,7 +139,10 @@ export class NodeConnection implements Connection {
     socket.on('close', () => this.handler?.closed(this.#error));
   }
 
-  /** @param shared the read buffer to use unless the handler supplies one */
+  /**
+   * Returns the socket's `onread` option, which makes Node read into a buffer that we supply.
+   * @param defaultBuffer the read buffer to use unless the handler supplies one
+   */
   onread(shared: Uint8Array): net.OnReadOpts {
     return {
       // Node calls this before the first read and after each read.
@@ -148,9 +157,9 @@ export class NodeConnection implements Connection {
   }
 
   /**
-   * Whether received data must be queued. TLS decrypts everything it has read, even if the socket is paused
-   * in the meantime. That data goes into the read queue of the socket, which emits it as `data` events before
-   * `end`.
+   * Whether received data must be queued instead of delivered. A TLS socket decrypts everything it has read,
+   * even if it is paused in the meantime. We push that data into the socket's read queue, and the socket
+   * later emits it as `data` events, before `end`.
    */
   get #mustQueue(): boolean {
     return this.#chunkedWriter !== undefined && (this.#socket.isPaused() || this.#socket.readableLength > 0);
@@ -175,7 +184,8 @@ export class NodeConnection implements Connection {
     const { writableLength } = this.#socket;
     if (writableLength === 0) return 0;
     // Node counts a write as unsent until all of it has been sent. The handle of a plain socket knows how
-    // much the kernel has accepted, but it is undocumented and slow to query.
+    // much the kernel has accepted. That handle is undocumented and slow to query, so we use it only while a
+    // write is pending.
     const { _handle: handle } = this.#socket as unknown as SocketInternals;
     const submitted = handle?.bytesWritten;
     const queued = handle?.writeQueueSize;
@@ -191,7 +201,7 @@ export class NodeConnection implements Connection {
       return socket.writable;
     }
     if (this.#chunkedWriter !== undefined) return this.#chunkedWriter.write(buffers, sent);
-    // Node invokes the callback both when the buffer has been sent and when the connection fails.
+    // Node invokes the write callback either when the buffer has been sent or when the connection fails.
     for (const buffer of buffers) this.#written += buffer.length;
     const last = buffers.length - 1;
     if (last === 0) {

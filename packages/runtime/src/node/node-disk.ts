@@ -19,19 +19,17 @@ import { diskCall, diskError, getErrno } from './disk-call.ts';
 import { NodeFile } from './node-file.ts';
 
 // An inter-process file lock that is released when the process exits for any reason.
-//
 // Node has no flock. Marker files and PID files are unreliable after a crash, because PIDs are reused and two
 // processes may both consider the file stale. Node does include SQLite, which uses operating system locks
 // (fcntl on Linux and macOS, LockFileEx on Windows). So we open the lock file as an SQLite database and begin
 // an exclusive transaction that never writes.
 //
-//   PATH         the lock. Always empty. Never removed, or two processes could lock different files of one
-//                name
+//   PATH         the lock file. Always empty. Never removed, because two processes could then lock two
+//                different files with the same name
 //   PATH.owner   describes the holder. Used only in error messages
 //
-// Kafka also locks the entire `.lock` file in its log directory with fcntl, so Kafka and Moldau exclude each
-// other on the same path.
-//
+// Kafka also uses fcntl to lock the entire `.lock` file in its log directory. Kafka and Moldau therefore
+// cannot both hold a lock on the same path.
 // Invariants: nothing else in this process opens PATH. Closing any descriptor of a file releases the fcntl
 // locks of the process on that file.
 
@@ -59,8 +57,8 @@ export async function acquireNodeLock(path: string, timeoutMs = LOCK_TIMEOUT_MS)
   let database: DatabaseSync | undefined;
   try {
     database = new DatabaseSync(path);
-    // Keep the journal in memory. SQLite would otherwise create a journal file for page 1 of the empty
-    // database.
+    // Keep SQLite's rollback journal in memory. SQLite would otherwise create a journal file, even for an
+    // empty database.
     database.exec(`PRAGMA busy_timeout = ${timeoutMs}; PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE`);
   } catch (error) {
     database?.close();
@@ -167,8 +165,8 @@ export class NodeDisk implements Disk {
     const flags = OPEN_FLAGS[options.mode];
     const mode = options.ownerOnly === true ? OWNER_ONLY : DEFAULT_MODE;
     const fd = await diskCall<number>(path, 'open', (done) => fs.open(path, flags, mode, done));
-    // An existing file keeps its mode on open. A failure is ignored because some volumes (SMB, FAT) have no
-    // modes, and a file of another owner cannot be changed.
+    // `open` does not change the mode of an existing file, so set it explicitly. A failure is ignored,
+    // because some volumes (SMB, FAT) have no modes and only a file's owner can change its mode.
     if (options.ownerOnly === true) await new Promise((resolve) => fs.fchmod(fd, mode, resolve));
     return new NodeFile(path, fd, options.mode === 'read' ? 'read' : 'write');
   }

@@ -28,7 +28,10 @@ const MAX_BYTES_PER_WRITE = 1 << 30;
 
 /** The minimum size of one part of a durable write. Writes are split only at buffer boundaries. */
 export const MIN_PART_BYTES = 1 << 20;
-/** The libuv thread pool has four threads, and we leave one for reads. */
+/**
+ * The maximum number of concurrent parts of one durable write. The libuv thread pool has four threads, and we
+ * leave one for reads.
+ */
 const MAX_PARTS = 3;
 
 /** The size of each write that `allocate` makes. */
@@ -132,9 +135,8 @@ export class NodeFile implements DiskFile {
 
   /**
    * Extends the file to `size` by writing and syncing zeros, so it costs as much as a normal write. Node has
-   * no fallocate. Written blocks are also better than reserved blocks, because overwriting them changes no
-   * metadata.
-   *
+   * no fallocate. Zero-filled blocks are also faster to overwrite than blocks that fallocate has only
+   * reserved, because the overwrite changes no file system metadata.
    * Must not run concurrently with a write past the current end of the file. On a copy-on-write file system
    * (btrfs, ZFS), an overwrite still allocates new blocks and can run out of space. If the disk fills up, the
    * original file size is restored.
@@ -216,8 +218,9 @@ export class NodeFile implements DiskFile {
   }
 
   /**
-   * Reopens the file through /proc, which finds the file of `#fd` even after a rename. Without /proc,
-   * `writeDurably` falls back to writev and fdatasync.
+   * Opens a second descriptor with O_DSYNC. The path goes through /proc, so it refers to the same file as
+   * `#fd` even after a rename. Returns undefined if that is not possible, and `writeDurably` then falls back
+   * to writev and fdatasync.
    */
   async #openDurable(): Promise<number | undefined> {
     if (process.platform !== 'linux' || this.#access === 'read') {
@@ -323,7 +326,7 @@ function writeBatch(buffers: readonly Uint8Array[], index: number, offset: numbe
   return { parts, byteLength, index, offset };
 }
 
-/** Returns the next batch after `written` bytes of `batch` have been written. */
+/** Returns the arguments of the next writev call, given that the `previous` call wrote `written` bytes. */
 function nextBatch(buffers: readonly Uint8Array[], batch: WriteBatch, written: number): WriteBatch {
   let { index, offset } = batch;
   let remaining = written;

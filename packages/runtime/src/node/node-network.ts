@@ -133,8 +133,8 @@ class NodeListener implements Listener {
   }
 
   close(): Promise<void> {
-    // The callback of server.close() would also wait for open connections. The port is free in the next event
-    // loop iteration.
+    // Do not wait for the callback of server.close(), which runs only after all open connections have closed.
+    // The port is free by the next event loop iteration.
     this.#closed ??= new Promise((resolve) => {
       this.#server.close();
       setImmediate(resolve);

@@ -1,9 +1,9 @@
 // Implements Random with the cryptographic generator of the operating system. A weaker generator is not
 // enough, because topic IDs, member IDs and producer epochs must not repeat across processes.
 //
-// A client uses integers only to pick a partition, a broker or a backoff, so they may be predictable.
-// `NodeClientRandom` takes them from Math.random(). Most clients then never load node:crypto, which uses 3 MB
-// of memory.
+// A client uses random integers only to pick a partition, a broker or a backoff, so those integers do not
+// need to be secure. `NodeClientRandom` takes them from Math.random(). Most clients then never load
+// node:crypto, which uses 3 MB of memory.
 
 import assert from 'node:assert/strict';
 import type * as Crypto from 'node:crypto';

@@ -22,7 +22,10 @@ const KEEP_ALIVE_MS = 60_000;
 export class NodeTlsNetwork implements Dialer {
   readonly #tls = process.getBuiltinModule('node:tls');
   readonly #options: NodeTlsOptions;
-  /** Created once, because parsing certificates costs more than opening a connection. */
+  /**
+   * The TLS context. All connections share it, because parsing certificates costs more than opening a
+   * connection.
+   */
   readonly #context: tls.SecureContext;
 
   /** @throws Error if a certificate or key cannot be read */

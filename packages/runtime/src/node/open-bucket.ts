@@ -1,13 +1,11 @@
 // Opens `s3://bucket/prefix` as an ObjectStore. Discovers the region and creates the bucket if it is missing.
-//
 //   list one object --success---------> use the bucket
 //                   --other region----> retry in that region
 //                   --no such bucket--> create it (unless `mustExist` is set)
 //                   --other error-----> fail with an actionable message
 //
-// We probe with a list request because a HEAD error has no body that explains it, and we need list permission
-// anyway.
-//
+// We probe with a list request instead of HEAD, because the error response to HEAD has no body to explain the
+// failure. The broker needs the list permission anyway.
 // Import this module lazily (`await import`). The AWS libraries take 100 ms and 15 MB to load.
 
 import { buffer } from 'node:stream/consumers';
@@ -17,7 +15,8 @@ import { S3Error } from './s3-error.ts';
 import { type S3Location, S3ObjectStore } from './s3-object-store.ts';
 
 /**
- * The region to try when none is configured. Amazon S3 responds there with the actual region of the bucket.
+ * The region to try when none is configured. If the bucket is elsewhere, the response from Amazon S3 names
+ * the bucket's region.
  */
 const DEFAULT_REGION = 'us-east-1';
 
@@ -32,9 +31,15 @@ export interface BucketOptions extends S3Options {
    * `AWS_ENDPOINT_URL`, the AWS profile or Amazon S3, in that order.
    */
   readonly endpoint?: string | undefined;
-  /** Defaults to `AWS_REGION`, the AWS profile or the region that the bucket reports, in that order. */
+  /**
+   * The region of the bucket. Defaults to `AWS_REGION`, the AWS profile or the region that the bucket
+   * reports, in that order.
+   */
   readonly region?: string | undefined;
-  /** Fails instead of creating a missing bucket. Set it when the bucket is expected to contain data. */
+  /**
+   * If true, `openBucket` fails instead of creating a missing bucket. Set it when the bucket is expected to
+   * contain data.
+   */
   readonly mustExist?: boolean;
 }
 
@@ -81,7 +86,7 @@ function parseBucket(url: string, endpoint: string | undefined): S3Location & { 
   return { name, bucket, prefix: keyPrefix === '' ? '' : `${keyPrefix}/` };
 }
 
-/** Hides credentials, which some other tools accept before the bucket name. */
+/** Hides credentials in a URL such as `s3://key:secret@bucket`, a form that some other tools accept. */
 const redactCredentials = (url: string): string => url.replace(/^(\w+:\/\/)?.*@/s, '$1...@');
 
 /**
@@ -94,7 +99,10 @@ function bucketUrl(bucket: string, endpoint: string | undefined, region: string)
   return new URL(bucket.includes('.') ? `https://${host}/${bucket}` : `https://${bucket}.${host}`);
 }
 
-/** Resolves to undefined once the bucket exists, or to its region if that differs from `region`. */
+/**
+ * Checks that the bucket exists, and creates it if necessary. If the bucket is in a region other than
+ * `region`, resolves to that region instead of undefined.
+ */
 async function ensureBucket(
   requests: S3Client,
   { name, prefix }: S3Location,

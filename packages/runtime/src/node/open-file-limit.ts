@@ -1,7 +1,7 @@
 // Reads the file descriptor limit of this process. Node raises the soft limit to the hard limit at startup.
 import fs from 'node:fs';
 
-/** Returns undefined if the limit is unlimited or unknown. */
+/** Returns the maximum number of open files, or undefined if there is no limit or it is unknown. */
 export function openFileLimit(): number | undefined {
   const limit = process.platform === 'linux' ? fromProc() : fromReport();
   return Number.isSafeInteger(limit) && limit > 0 ? limit : undefined;

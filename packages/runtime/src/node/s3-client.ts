@@ -1,8 +1,8 @@
 // Sends signed requests to one bucket, with timeouts, retries and connection reuse.
 //
-// Bodies carry a checksum instead of a signature, because signing them would cost more than the rest of the
-// request. We do not send `Expect: 100-continue`, which would add a round trip.
-//
+// The signature does not cover the request body, because hashing the body for it would cost more than the
+// rest of the request. Bodies carry a checksum instead. We do not send `Expect: 100-continue`, which would
+// add a round trip.
 // Invariants:
 // - The buffers of a request body are not read after the request has settled.
 // - Errors contain no credentials.
@@ -35,7 +35,7 @@ const BACKOFF = { initial: 50, jitter: 1 };
 export interface RetryOptions {
   readonly clock: Clock;
   readonly random: Random;
-  /** The prefix of the error message, for example `Cannot read a`. */
+  /** The prefix of the error message, for example `Cannot read some/key from s3://bucket`. */
   readonly action: string;
   /** The maximum number of attempts. Use 1 for a request that must not be repeated. */
   readonly maxAttempts: number;
@@ -46,7 +46,8 @@ export interface RetryOptions {
 /**
  * Runs `work` until it succeeds, fails with a permanent error or runs out of attempts.
  *
- * @param work performs one attempt. It should stop soon after the signal is aborted, but is not awaited then.
+ * @param work performs one attempt. The signal is aborted when the attempt times out. The attempt should then
+ *   stop soon, but this function does not wait for it.
  * @throws ObjectStoreError from the last attempt
  */
 export async function withRetries<T>(
@@ -122,8 +123,8 @@ export class S3Signer {
   /**
    * Returns the signed request headers.
    *
-   * @throws ObjectStoreError with code `REFUSED` if credentials were never found, or `UNAVAILABLE` if they
-   *   were found before, which suggests that the provider is unreachable
+   * @throws ObjectStoreError if no credentials are found. The code is `UNAVAILABLE` if an earlier call found
+   *   some, which suggests that the credential provider is unreachable. Otherwise it is `REFUSED`.
    */
   async sign(request: RequestToSign, nowMs: number): Promise<Record<string, string>> {
     try {
@@ -178,7 +179,10 @@ async function loadConfigValue(variables: readonly string[], entry: string): Pro
   return value === '' ? undefined : value;
 }
 
-/** Further requests wait for a free connection. The wait counts toward their timeout. */
+/**
+ * The size of the node:http connection pool. Further requests wait for a free connection, and the wait counts
+ * toward their timeout.
+ */
 const MAX_CONNECTIONS = 64;
 
 const MAX_ATTEMPTS = 3;
@@ -198,17 +202,17 @@ const CREDENTIAL_ERRORS: ReadonlySet<string> = new Set([
 export interface S3Options {
   readonly clock: Clock;
   readonly random: Random;
-  /** Defaults to the standard AWS credential chain. */
+  /** Static credentials. By default, credentials come from the standard AWS credential chain. */
   readonly credentials?: S3Credentials | undefined;
-  /** The timeout of each attempt, plus 1 second per MB transferred. Defaults to 5,000 ms. */
+  /** The base timeout of each attempt. One second is added per MB transferred. Defaults to 5,000 ms. */
   readonly timeoutMs?: number | undefined;
 }
 
 export interface S3Request {
-  /** Describes the request in error messages, for example `read a from s3://bucket`. */
+  /** Describes the request in error messages, for example `read some/key from s3://bucket`. */
   readonly action: string;
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
-  /** Undefined for a request on the bucket itself. */
+  /** The object key. Undefined for a request on the bucket itself. */
   readonly key?: string;
   readonly query?: Record<string, string>;
   readonly headers?: Record<string, string>;
@@ -369,16 +373,18 @@ function bareHostname({ hostname }: URL): string {
   return hostname.replace(/^\[(.*)\]$/, '$1');
 }
 
-/** Describes a network error. */
 function describeNetworkError({ code, message }: NodeJS.ErrnoException): string {
-  // The OpenSSL message for this case only refers to OpenSSL source files.
+  // Replace OpenSSL's message, which for this error only refers to OpenSSL source files.
   if (code === 'EPROTO')
     return 'the endpoint does not support TLS. Check whether it should be http:// instead of https://.';
-  // The error has no message if several addresses were tried.
+  // If Node tried several addresses of the host, the error has a code but no message.
   return message === '' ? String(code) : message;
 }
 
-/** Signature Version 4 percent-encodes everything except unreserved characters (RFC 3986) and slashes. */
+/**
+ * Encodes a key as AWS Signature Version 4 requires. Everything except unreserved characters (RFC 3986) and
+ * slashes is percent-encoded.
+ */
 function encodeKey(key: string): string {
   return encodeURIComponent(key)
     .replaceAll('%2F', '/')

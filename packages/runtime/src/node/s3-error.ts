@@ -31,14 +31,15 @@ export function escapeXml(text: string): string {
 /** Errors that are mapped by their S3 error code. All others are mapped by HTTP status. */
 const CODE_BY_S3_CODE: Readonly<Record<string, ObjectStoreErrorCode>> = {
   NoSuchBucket: 'REFUSED',
-  // Two conditional writes conflicted. In these two cases, the winner is unknown.
+  // The next two errors mean that two conditional writes conflicted. The response does not say which write
+  // won.
   ConditionalRequestConflict: 'UNAVAILABLE',
   OperationAborted: 'UNAVAILABLE',
   // The server timed out while reading the request.
   RequestTimeout: 'UNAVAILABLE',
-  // The next request reloads the credentials.
+  // This is retriable, because S3Client reloads the credentials before the next attempt.
   ExpiredToken: 'UNAVAILABLE',
-  // The next request is signed with the time of the server.
+  // This is retriable, because S3Client signs the next attempt with the server's time.
   RequestTimeTooSkewed: 'UNAVAILABLE',
 };
 

@@ -52,7 +52,8 @@ export class S3ObjectStore implements ObjectStore {
       ...(ifAbsent ? { 'if-none-match': '*' } : {}),
     };
     const action = `write ${key} to ${this.name}`;
-    // Do not retry a conditional write, because the first attempt could make the retry fail with EXISTS.
+    // Do not retry a conditional write. If the first attempt succeeded but its response was lost, the retry
+    // would fail with EXISTS.
     const request = {
       action,
       method: 'PUT',
@@ -137,7 +138,9 @@ async function drain(response: IncomingMessage): Promise<void> {
   await buffer(response);
 }
 
-/** Reads the response body. If given, `into` must be large enough for it. */
+/**
+ * Reads the response body, into `into` if that buffer is given. The buffer must be large enough for the body.
+ */
 async function readBody(response: IncomingMessage, into?: Uint8Array): Promise<Uint8Array> {
   const contentLength = response.headers['content-length'];
   // A proxy may omit Content-Length.

@@ -37,7 +37,10 @@ interface SocketClass {
   readonly prototype: Partial<TlsSocketInternals>;
 }
 
-/** Created on first use, because node:tls is slow to load. */
+/**
+ * A TLSSocket subclass that supports `onread` for an accepted socket. It is created on first use, because
+ * node:tls is slow to load.
+ */
 let ReadingSocket: SocketClass | undefined;
 
 /**
@@ -77,8 +80,8 @@ const BINDING_BYTES = 32;
 /** The fatal TLS alert "unexpected message". */
 const UNEXPECTED_MESSAGE_ALERT = Buffer.from([21, 3, 3, 0, 2, 2, 10]);
 /**
- * A connection may update its keys this many times, plus once per BYTES_PER_KEY_UPDATE of traffic. Real
- * clients update keys once in several gigabytes.
+ * A connection may update its TLS keys this many times, plus once per BYTES_PER_KEY_UPDATE of traffic.
+ * Legitimate clients update their keys only once every few gigabytes.
  */
 const BASE_KEY_UPDATES = 100;
 const BYTES_PER_KEY_UPDATE = 16 * 1024;
@@ -88,7 +91,8 @@ export function upgradeToTls(accepted: net.Socket, connection: NodeConnection, o
     isServer: true,
     secureContext: options.context(),
     requestCert: options.clientAuth !== 'none',
-    // This only fails the handshake if the certificate is missing. A presented certificate is verified below.
+    // Here, this option only fails the handshake if the client sends no certificate. The `secure` listener
+    // below verifies a certificate that the client does send.
     rejectUnauthorized: options.clientAuth === 'required',
   });
   connection.attach(socket);
@@ -96,7 +100,8 @@ export function upgradeToTls(accepted: net.Socket, connection: NodeConnection, o
   // which clients recognize and report.
   socket.on('_tlsError', (error: NodeJS.ErrnoException) => {
     if (error.code === 'ERR_SSL_WRONG_VERSION_NUMBER') accepted.write(UNEXPECTED_MESSAGE_ALERT);
-    // After the handshake, Node would keep reading and buffer everything that it cannot decrypt.
+    // Close the connection. After an error that follows the handshake, Node would otherwise keep reading and
+    // buffer everything that it cannot decrypt.
     connection.destroy(error);
   });
   socket.on('secure', () => {
@@ -112,9 +117,10 @@ export function upgradeToTls(accepted: net.Socket, connection: NodeConnection, o
 }
 
 /**
- * Limits the rate of TLS 1.3 KeyUpdate messages. Each costs the client 27 bytes but costs us as much as a
- * large request, and no other limit applies because it carries no data. Node exposes key updates only as
- * `keylog` events, so we count those without reading them.
+ * Limits the rate of TLS 1.3 KeyUpdate messages. A client sends only 27 bytes for one, but processing it
+ * costs the broker as much as a large request. No other limit applies, because the message carries no
+ * application data. Node exposes key updates only as `keylog` events, so we count those events and ignore
+ * their content.
  */
 function limitKeyUpdates(socket: tls.TLSSocket, connection: NodeConnection): void {
   let keyUpdates = 0;

@@ -70,8 +70,8 @@ export class SeededRandom implements Random {
   }
 
   /**
-   * Returns an independent generator seeded from this one. A component with its own fork does not affect the
-   * values that other components draw.
+   * Returns an independent generator seeded from this one. Give each component its own fork, so that it does
+   * not affect the values that other components draw.
    */
   fork(): SeededRandom {
     return new SeededRandom(this.next() * 2 ** 21 + (this.next() >>> 11));

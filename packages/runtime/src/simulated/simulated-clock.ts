@@ -1,15 +1,13 @@
 // A Clock that a test advances manually.
+//
 //   setTimer(5, a)   setTimer(5, b)   setTimer(0, c)   defer(d)          advance(5):  c, d, a, b
 //
 // Callbacks run in time order. At the same instant, timers run first, in creation order, followed by deferred
-// callbacks. This matches `defer`, because simulated I/O completes through timers. Callbacks that are added
-// during `advance` also run in it if they become due.
-//
+// callbacks. Simulated I/O completes through timers, so deferred callbacks run after the ready I/O, as
+// `defer` promises. A callback that is added during `advance` runs in the same call if it becomes due.
 // `advance` is synchronous, so promises do not settle between callbacks. To test asynchronous code, use
 // SimulatedScheduler, which calls `runOne` and lets promises settle after each callback.
-//
 // Time is stored as integer microseconds, so that equal times compare as equal.
-//
 // Invariants:
 // - The same calls always produce the same callback order.
 // - `monotonic` never decreases.
@@ -124,7 +122,10 @@ export class SimulatedClock implements Clock {
     return new SimulatedProcessClock(this);
   }
 
-  /** Cancelled timers stay in the heap until they reach the top. */
+  /**
+   * Returns the earliest pending timer. Cancelled timers stay in the heap until they reach the top, where
+   * this method discards them.
+   */
   #nextTimer(): SimulatedTimer | undefined {
     while (this.#timers.items[0]?.cancelled === true) this.#timers.pop();
     return this.#timers.items[0];

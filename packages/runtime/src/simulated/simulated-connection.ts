@@ -10,17 +10,17 @@ import type { Address, Connection, ConnectionHandler } from '../network.ts';
 import type { SeededRandom } from './seeded-random.ts';
 
 // One direction of a simulated connection.
-//
 //   write ---> [ unsent ] ---chunk, latency---> [ in flight ] ---> [ arrived ] ---> data
 //               buffers of                       together at most WINDOW_BYTES
 //               the sender
 //
-// Bytes are split into chunks at random boundaries, regardless of the writes, and arrive in order. If the
-// receiver pauses, the window fills up and further bytes stay unsent, which signals backpressure to the
+// Bytes are split into chunks at random positions, regardless of write boundaries, and arrive in order. If
+// the receiver pauses, the window fills up and further bytes stay unsent, which signals backpressure to the
 // sender.
 //
-// The pipe deliberately exposes buffer misuse. It copies a write buffer only when it sends the bytes, so
-// early modifications are visible. It overwrites a read buffer as soon as `data` returns.
+// The pipe deliberately exposes buffer misuse. It copies a write buffer only when it sends the bytes, so a
+// caller that modifies the buffer too early corrupts the stream. It also overwrites a read buffer as soon as
+// `data` returns.
 
 /** The maximum number of bytes between sender and receiver. Models the socket buffers. */
 const WINDOW_BYTES = 64 * 1024;
@@ -31,14 +31,17 @@ const WINDOW_BYTES = 64 * 1024;
  */
 const SENDABLE_BYTES = WINDOW_BYTES / 4;
 
-/** The size limits from which each chunk draws one. They include single bytes and header-sized chunks. */
+/**
+ * The possible size limits of a chunk. One is picked at random for each chunk. The small limits produce
+ * single bytes and header-sized chunks.
+ */
 const CHUNK_LIMITS = [1, 7, 100, 1460, ...new Array<number>(12).fill(WINDOW_BYTES)];
 
-/** The value with which a read buffer is filled after `data` returns. */
+/** The filler byte that overwrites a read buffer after `data` returns. */
 const REUSED_BYTE = 0xdb;
 
 export interface PipeCallbacks {
-  /** Runs `arrive` after a latency. */
+  /** Runs `arrive` after the simulated network latency. */
   travel(arrive: () => void): void;
   /** Whether the receiver currently accepts data. */
   ready(): boolean;
@@ -212,7 +215,7 @@ export class SimulatedPipe {
 
 export interface SimulatedWire {
   readonly random: SeededRandom;
-  /** Runs `arrive` after a latency drawn from the seed. */
+  /** Runs `arrive` after a random network latency. */
   travel(arrive: () => void): void;
   /** Runs `task` asynchronously at the current simulated time. */
   soon(task: () => void): void;

@@ -1,11 +1,9 @@
 // The directory tree of a simulated disk. It tracks both the current entries and the durable entries.
-//
 // Each creation, rename or removal is one operation on one or two entries. `syncDirectory` makes the
 // operations of that directory durable. A rename between directories belongs to the target directory.
 //
-// After a power loss, any subset of the unsynced operations may survive. ext4 and XFS would keep a prefix of
-// their journal, but btrfs and others reorder operations, which POSIX allows.
-//
+// After a power loss, any subset of the unsynced operations may survive. ext4 and XFS would keep only the
+// oldest operations, in order, but btrfs and others reorder operations, which POSIX allows.
 // Invariants:
 // - An operation is never undone once its directory has been synced.
 // - Operations are atomic. A rename never leaves both names or neither name.
@@ -19,7 +17,10 @@ import { SimulatedFileContent } from './simulated-file-content.ts';
 export interface FileNode {
   readonly kind: 'file';
   readonly content: SimulatedFileContent;
-  /** The number of directory entries and open handles. The file uses disk space while this is above 0. */
+  /**
+   * The number of directory entries and open handles that refer to the file. The file uses disk space while
+   * this is above 0.
+   */
   references: number;
 }
 
@@ -185,8 +186,8 @@ export class SimulatedDirectoryTree {
   }
 
   /**
-   * Simulates a power loss by resetting entries and contents to a surviving state. Returns the remaining
-   * files.
+   * Simulates a power loss. Directory entries and file contents are reset to a randomly chosen state that
+   * could have been on the device. Returns the remaining files.
    */
   powerCut(random: SeededRandom): FileNode[] {
     const survivors = pickSurvivors(this.#pending, random);

@@ -1,5 +1,4 @@
 // An in-memory Disk that provides only the guarantees of the interface. All faults are derived from a seed.
-//
 // Power loss (`powerCut`) affects all changes since the last sync, independently for each file:
 // - Each 512-byte sector reverts to its durable content, or to its content after any one of the writes to it.
 //   So writes may be kept, lost, torn at sector boundaries or reordered across sectors.
@@ -9,25 +8,23 @@
 //   names are independent: a synced file may lose its name, and a name may refer to an empty file.
 //   `makeDirectory` does not sync the parent.
 // - Any prefix of an in-flight write may have been applied. That prefix counts as unsynced.
-//
 // A process crash (`processCrash`) keeps all written data, but does not sync it, so a later power loss can
 // still drop it. Any prefix of an in-flight write may have been applied.
 //
-// After either event, calls from the old process have no effect and never settle, and its locks are released.
-// `restart` returns the disk for the next process.
+// After a power loss or a crash, calls from the old process have no effect and never settle, and its locks
+// are released. `restart` returns the disk for the next process.
 //
 // Runtime faults (`faults`) can be scheduled for any operation or occur at a given rate:
 // - A failed write may have written any prefix.
-// - A failed sync treats its bytes as a power loss would, but marks them clean. The next sync succeeds
-//   without writing them. Reads return either the cached bytes or the bytes on the device.
+// - After a failed sync, each unsynced sector may or may not be on the device, as after a power loss. The
+//   sectors are marked clean anyway, so the next sync succeeds without writing them. Reads return either the
+//   cached bytes or the bytes on the device.
 // - On a full disk (`setCapacity`), a write that grows a file may write a prefix before it fails. Overwrites
 //   always succeed. A file uses its full size, including holes. A removed file uses space until it is closed.
 // - A flipped bit (`flipBit`) is permanent, and reads do not report it.
 // - Latencies can be set and scaled.
-//
 // With a scheduler, each operation takes effect after a random latency, so concurrent operations complete in
 // any order. Without one, operations complete in call order after one microtask.
-//
 // Invariants: data covered by a successful sync survives every power loss.
 
 import assert from 'node:assert/strict';
@@ -49,9 +46,9 @@ import {
 } from './simulated-machine.ts';
 import type { SimulatedScheduler } from './simulated-scheduler.ts';
 
-// A file handle on a simulated disk. Operations take effect on completion, not when they are called. So
-// modifying a buffer before its write resolves changes the written data, and the seed determines the order of
-// concurrent writes.
+// A file handle on a simulated disk. Operations take effect on completion, not when they are called.
+// Modifying a buffer before its write resolves therefore changes the written data. The seed determines the
+// order of concurrent writes.
 
 class SimulatedFile implements DiskFile {
   readonly path: string;
@@ -108,7 +105,10 @@ class SimulatedFile implements DiskFile {
     });
   }
 
-  /** As with NodeDisk, the new size is durable on success, and the old size is restored on failure. */
+  /**
+   * Extends the file to `size`. As with NodeDisk, the new size is durable on success, and the old size is
+   * restored on failure.
+   */
   allocate(size: number): Promise<void> {
     return this.#track('resize', 'allocate', () => {
       this.#checkWritable('allocate');
@@ -241,9 +241,9 @@ class SimulatedFile implements DiskFile {
 const DEFAULT_CAPACITY_BYTES = 2 ** 40;
 
 export interface SimulatedDiskOptions {
-  /** Schedules completions. Without it, operations complete immediately. */
+  /** Completes operations after simulated latencies. Without a scheduler, operations complete immediately. */
   readonly scheduler?: SimulatedScheduler;
-  /** The source of random faults. Defaults to a fork of the generator of the scheduler, or to seed 0. */
+  /** The source of random faults. Defaults to a fork of `scheduler.random`, or to a generator with seed 0. */
   readonly random?: SeededRandom;
   /** The disk size in bytes. Defaults to 1 TiB. */
   readonly capacity?: number;
@@ -259,6 +259,9 @@ export interface FlippedBit {
 
 export class SimulatedDisk implements Disk {
   readonly #machine: SimulatedMachine;
+  /**
+   * Identifies the process that owns this instance. The machine increments its `boot` when a process dies.
+   */
   readonly #boot: number;
 
   constructor(options: SimulatedDiskOptions = {}, machine?: SimulatedMachine) {
@@ -317,8 +320,8 @@ export class SimulatedDisk implements Disk {
   }
 
   /**
-   * Flips a random bit in a file whose path contains `where.path`, between the positions `from` and `to`
-   * (exclusive). Returns undefined if no file has a byte in that range.
+   * Flips a random bit in a file whose path contains `where.path`, at a position from `where.from` up to but
+   * excluding `where.to`. Returns undefined if no file has a byte in that range.
    */
   flipBit(where: { path?: string; from?: number; to?: number } = {}): FlippedBit | undefined {
     const { random, tree } = this.#machine;
@@ -402,7 +405,10 @@ export class SimulatedDisk implements Disk {
     }));
   }
 
-  /** Creates `PATH` and, while the lock is held, `PATH.owner`, as NodeDisk does. */
+  /**
+   * Acquires the lock. As NodeDisk does, it creates the file at `path`, and `<path>.owner` for as long as the
+   * lock is held.
+   */
   async lock(path: string): Promise<DiskLock> {
     const { locks, tree } = this.#machine;
     const ownerPath = `${path}.owner`;

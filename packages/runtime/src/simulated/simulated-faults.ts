@@ -7,13 +7,16 @@ import type { Latency } from './simulated-scheduler.ts';
 /** A failure that a test schedules. */
 export interface ScheduledFault<Operation extends string, Code extends string> {
   readonly operation: Operation;
-  /** Matches only operations whose path or key contains this text. Matches all by default. */
+  /** Restricts the fault to operations whose path or key contains this text. By default, any path matches. */
   readonly path?: string;
   /** The number of matching operations that succeed first. Defaults to 0. */
   readonly after?: number;
   /** The number of matching operations that then fail. May be Infinity. Defaults to 1. */
   readonly times?: number;
-  /** Defaults to the first of the codes for random failures. */
+  /**
+   * The error code of the failure. Defaults to the first of the `codes` passed to the SimulatedFaults
+   * constructor.
+   */
   readonly code?: Code;
 }
 

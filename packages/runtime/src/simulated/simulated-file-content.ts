@@ -1,15 +1,15 @@
 // Models the content of one file: what reads return now, what is durable, and the pending changes in between.
+//
 //   durable  --- change 0 --- change 1 --- change 2 --->  current
 //                (write)      (resize)     (write)
 //
-// A sync advances `durable` through the changes that existed when the sync started. After a power loss, each
-// 512-byte sector independently holds its content after one of the changes that touched it, or its durable
-// content. The size is chosen in the same way. So writes stay ordered within a sector, but not across
+// A sync applies to `durable` the changes that existed when the sync started. After a power loss, each
+// 512-byte sector independently holds either its durable content or its content after one of the changes that
+// touched it. The file size is chosen in the same way. So writes stay ordered within a sector, but not across
 // sectors.
 //
-// A truncation survives together with the size. If the surviving size is at least as recent as the
-// truncation, the truncated bytes are lost.
-//
+// A truncation survives together with the file size. If the surviving size dates from the truncation or from
+// a later change, the truncated bytes are lost.
 // Invariants: a byte covered by a successful sync is in `durable`, and only newer changes can modify it
 // there.
 
@@ -106,7 +106,7 @@ export const SECTOR_BYTES = 512;
 
 interface Change {
   readonly sequence: number;
-  /** Undefined for a resize. */
+  /** The written bytes. Undefined for a resize. */
   readonly bytes: Uint8Array | undefined;
   /** For a write, the start position. For a truncation, the new size. For an extension, Infinity. */
   readonly position: number;
@@ -116,7 +116,10 @@ interface Change {
   sizeAfter: number;
 }
 
-/** Maps a sector to the index of the last pending change that survives in it, or to -1 for none. */
+/**
+ * Maps a sector to the index of the last pending change that survives in that sector, or to -1 if none
+ * survives.
+ */
 type SectorChoice = (sector: number) => number;
 
 interface Survival {
@@ -129,13 +132,14 @@ export class SimulatedFileContent {
   #current = new SparseBytes();
   #durable = new SparseBytes();
   /**
-   * `durable` may be longer than this, because a full sector can reach the device before the new size does.
+   * The durable file size. `#durable` may be longer, because a full sector can reach the device before the
+   * new size does.
    */
   #durableSize = 0;
   #pending: Change[] = [];
   /**
-   * For each sector that `syncLatestWrite` made durable out of order, the last sequence number that `durable`
-   * contains.
+   * Maps each sector that `syncLatestWrite` made durable out of order to the sequence number of that write.
+   * Older changes must not overwrite the sector.
    */
   readonly #durableSequenceBySector = new Map<number, number>();
   #sequence = 0;
@@ -177,7 +181,10 @@ export class SimulatedFileContent {
     }
   }
 
-  /** Makes the latest write durable, together with only its sectors and the size that it needs. */
+  /**
+   * Makes the latest write durable, as O_DSYNC does. Only the sectors that it touches are synced, plus the
+   * file size if necessary.
+   */
   syncLatestWrite(): void {
     const latest = this.#pending.at(-1);
     if (latest?.bytes === undefined) {
@@ -204,8 +211,9 @@ export class SimulatedFileContent {
   }
 
   /**
-   * Fails a sync that covers all changes up to `sequence`. They survive as they would in a power loss, but
-   * are marked clean, so no later sync writes them. Reads still return them unless `evicted` is set.
+   * Fails a sync that covers all changes up to `sequence`. A random part of those changes reaches the device,
+   * as in a power loss. All of them are marked clean, so no later sync writes them.
+   * @param evicted whether the page cache drops the changes. If false, reads still return them.
    */
   failSync(sequence: number, random: SeededRandom, evicted: boolean): void {
     const covered = this.#takePending(sequence);
@@ -292,7 +300,10 @@ export class SimulatedFileContent {
     return result;
   }
 
-  /** Applies a write to those `wanted` sectors that do not contain it yet. */
+  /**
+   * Applies a write to the sectors that `wanted` selects, except those that already hold this change or a
+   * newer one.
+   */
   #applySectors(target: SparseBytes, change: Change, wanted: (sector: number) => boolean): void {
     if (change.bytes === undefined) {
       return;
@@ -367,7 +378,6 @@ function indexWritesBySector(changes: readonly Change[]): Map<number, number[]> 
   return writesBySector;
 }
 
-/** Memoizes the choice for each sector. */
 function memoize(choose: SectorChoice): SectorChoice {
   const chosen = new Map<number, number>();
   return (sector) => {

@@ -1,5 +1,5 @@
 // The state of a simulated disk that persists across restarts: the directory tree, faults, capacity, random
-// generator and in-flight writes. Each SimulatedDisk is the view of one process on it.
+// generator and in-flight writes. Each SimulatedDisk is one process's view of this state.
 
 import { DiskError } from '../disk.ts';
 import type { SeededRandom } from './seeded-random.ts';
@@ -59,7 +59,10 @@ export class SimulatedMachine {
   readonly writesInFlight = new Set<WriteInFlight>();
   readonly locks = new Set<string>();
   capacity: number;
-  /** Incremented whenever the process dies. Handles from an earlier boot no longer work. */
+  /**
+   * Identifies the current process. It is incremented whenever the process dies, which invalidates that
+   * process's handles.
+   */
   boot = 0;
   /** The number of operations started. */
   operations = 0;
@@ -72,8 +75,8 @@ export class SimulatedMachine {
   }
 
   /**
-   * Starts an operation. `complete` runs after its latency and produces the result. If the process dies
-   * first, the promise never settles.
+   * Starts an operation. `complete` runs after the operation's latency and produces the result. If the
+   * process dies first, the promise never settles.
    */
   perform<T>(operation: DiskOperation, boot: number, complete: () => T): Promise<T> {
     this.operations += 1;
@@ -111,7 +114,7 @@ export class SimulatedMachine {
     return new DiskError(code, path, `Cannot ${action} ${path}: ${FAULT_TEXT[code]}`);
   }
 
-  /** Includes a file in the used space. */
+  /** Registers a file, so that its size counts towards the used space. */
   trackFile(file: FileNode): void {
     this.#files.add(file);
   }

@@ -32,7 +32,7 @@ const DEFAULT_HOST = '127.0.0.1';
 
 export interface SimulatedNetworkOptions {
   readonly scheduler: SimulatedScheduler;
-  /** Defaults to a fork of the generator of the scheduler. */
+  /** The source of randomness. Defaults to a fork of `scheduler.random`. */
   readonly random?: SeededRandom;
   /** The one-way latency of each chunk. Defaults to 0.02 to 0.5 ms. */
   readonly latency?: Latency;
@@ -139,8 +139,8 @@ export class SimulatedNetwork implements Network {
   }
 
   /**
-   * Simulates a crash of the process on this host. It receives no further callbacks, and its peers see
-   * ECONNRESET.
+   * Simulates a crash of the process on this host. The process receives no further callbacks, and its peers
+   * see ECONNRESET.
    */
   crash(host: string): void {
     this.#crashes.set(host, (this.#crashes.get(host) ?? 0) + 1);
@@ -164,7 +164,8 @@ export class SimulatedNetwork implements Network {
     open: (connection: Connection) => ConnectionHandler,
   ): Promise<Connection> {
     const target = `${to.host}:${to.port}`;
-    // If the process crashes while connecting, the connection is never reported to it.
+    // Remember the crash count. A process that crashes while it is connecting must never receive the
+    // connection.
     const crashes = this.#crashes.get(from);
     return new Promise((resolve, reject) => {
       if (this.#partitions.has(pairKey(from, to.host))) {

@@ -1,23 +1,21 @@
 // An in-memory ObjectStore that provides only the guarantees of the interface. All faults are derived from a
 // seed.
-//
 //   put ---latency---> object is stored ---latency---> resolved        (likewise for get, list and remove)
 //
-// Faults can be scheduled or occur at a given rate (`faults`). The caller sees UNAVAILABLE for the first
-// three.
+// Faults can be scheduled or occur at a given rate (`faults`). The caller sees UNAVAILABLE for all but
+// REFUSED.
 // - FAILED: the request has no effect and fails quickly.
 // - LOST: the request takes effect, but the response is lost and the caller times out.
 // - LATE: the caller times out, and the request takes effect up to a minute later. A late `put` can recreate
 //   a deleted object.
 // - REFUSED: the request has no effect and fails permanently.
-//
 // A LOST or LATE `remove` may delete only some of its objects. After `setAvailable(false)`, every request is
 // FAILED, LOST or LATE. Latencies can be set and scaled. Without a scheduler, each latency is one microtask.
 //
-// Two caller bugs abort the entire run, because the caller could mistake a rejection for a storage error:
+// Two bugs in the caller abort the entire simulation. They do not just reject the request, because the caller
+// could mistake that for a storage error:
 // - An unconditional write reuses a key for different bytes, even after the object was deleted.
 // - The bytes change while they are being written.
-//
 // Invariants: after `put` resolves, every `get` and `list` sees the object until it is deleted.
 
 import assert from 'node:assert/strict';
@@ -55,9 +53,9 @@ const DEFAULT_TIMEOUT_MS = 10_000;
 const MAX_KEYS_PER_LIST = 1000;
 
 export interface SimulatedObjectStoreOptions {
-  /** Schedules completions. Without it, requests complete immediately. */
+  /** Completes requests after simulated latencies. Without a scheduler, requests complete immediately. */
   readonly scheduler?: SimulatedScheduler;
-  /** The source of random faults. Defaults to a fork of the generator of the scheduler, or to seed 0. */
+  /** The source of random faults. Defaults to a fork of `scheduler.random`, or to a generator with seed 0. */
   readonly random?: SeededRandom;
   /** The request timeout. Defaults to 10,000 ms. */
   readonly timeoutMs?: number;
@@ -68,7 +66,10 @@ export class SimulatedObjectStore implements ObjectStore {
   readonly faults = new SimulatedFaults<ObjectOperation, ObjectFault>(LATENCIES, ['FAILED', 'LOST', 'LATE']);
   /** The number of requests of each kind. */
   readonly requests: Record<ObjectOperation, number> = { put: 0, get: 0, remove: 0, list: 0 };
-  /** Changes what a `get` returns, without changing what is stored. `start` is that of the range. */
+  /**
+   * A test hook that changes what a `get` returns, without changing the stored object. `start` is the
+   * position of `bytes` in the object.
+   */
   tamper: ((key: string, bytes: Uint8Array, start: number) => Uint8Array) | undefined;
   readonly #objects = new Map<string, Uint8Array>();
   /** The digest of the content of every key that was ever written. */
@@ -114,7 +115,8 @@ export class SimulatedObjectStore implements ObjectStore {
         throw new ObjectStoreError('EXISTS', `Object ${key} already exists (simulated)`);
       }
       const digest = hash('sha1', sent);
-      // Conditional writers compete for a key, and a late one may find it deleted.
+      // Only unconditional writes are checked. Conditional writers compete for a key with different bytes,
+      // and a late write may succeed because the winner's object has since been deleted.
       if (options.ifAbsent !== true)
         assert.equal(
           this.#written.get(key) ?? digest,
@@ -220,7 +222,10 @@ export class SimulatedObjectStore implements ObjectStore {
   }
 }
 
-/** After `kill`, no request of this process settles, but requests already sent still take effect. */
+/**
+ * One process's view of the store. After `kill`, none of its requests settle, but requests already sent still
+ * take effect.
+ */
 export class SimulatedProcessObjectStore implements ObjectStore {
   readonly name: string;
   readonly #store: SimulatedObjectStore;

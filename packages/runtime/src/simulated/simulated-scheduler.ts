@@ -17,7 +17,8 @@ import { SeededRandom } from './seeded-random.ts';
 import { SimulatedClock } from './simulated-clock.ts';
 
 /**
- * Latencies are multiples of this step, so that some completions coincide as they do in one poll of real I/O.
+ * Latencies are multiples of this step, so that some operations complete at the same instant, as real I/O
+ * does within one event loop iteration.
  */
 const LATENCY_STEP_MS = 0.01;
 
@@ -50,7 +51,7 @@ export class SimulatedScheduler {
     return new SimulatedScheduler({ clock: new SimulatedClock(), random: new SeededRandom(seed) });
   }
 
-  /** Runs `task` after a latency drawn with `random`. Returns the latency. */
+  /** Runs `task` after a delay that `random` picks from the `latency` range. Returns the delay in ms. */
   schedule(latency: Latency, random: SeededRandom, task: () => void): number {
     const steps = Math.max(0, Math.round((latency.maxMs - latency.minMs) / LATENCY_STEP_MS));
     const delay = latency.minMs + random.integer(steps + 1) * LATENCY_STEP_MS;

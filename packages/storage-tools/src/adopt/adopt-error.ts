@@ -1,4 +1,5 @@
-// The errors of `moldau adopt`.
+// The errors of `moldau adopt`, which copies Kafka log directories (the source) into a Moldau data directory
+// (the target).
 
 /**
  * - `SOURCE`: a path is not a Kafka log directory, or was given twice.

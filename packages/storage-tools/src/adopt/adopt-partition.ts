@@ -1,15 +1,14 @@
-// Imports one Kafka partition and builds its checkpoint entry.
+// Imports ("adopts") one Kafka partition into a Moldau data directory, and builds the partition's entry for
+// Moldau's checkpoint file.
 //
-//   *.log                            copied or linked, and sealed; appends start a new segment
+//   *.log                            copied or hard-linked; never appended to, so appends start a new segment
 //   *.index *.timeindex *.txnindex   rebuilt from the batches
-//   *.snapshot                       the two newest that are readable and not beyond the log end
-//   leader-epoch-checkpoint          the epochs up to the log end
+//   *.snapshot                       the two newest that are readable and not beyond the log end are copied
+//   leader-epoch-checkpoint          the epochs up to the log end are copied
 //   *.cleaned *.deleted ...          skipped
-//
 // After a clean shutdown of Kafka, any invalid byte or unexpected end offset is corruption. After an unclean
 // shutdown, the log is truncated at the first invalid batch, as in Kafka's own recovery, but never below the
 // recovery point.
-//
 // Invariants:
 // - The source is never modified.
 // - All written files and directory entries are synced before the promise resolves.
@@ -51,17 +50,18 @@ import { parseEpochsFile } from './kafka-log-dir.ts';
 
 // Finds the aborted and open transactions of a partition while its batches are scanned.
 //
-// Kafka's `.txnindex` files can lack entries after a crash. The scan cannot see the start of a transaction
-// that began before the first remaining batch. The two sources are therefore merged.
+// Neither source of aborted transactions is complete. Kafka's `.txnindex` files can lack entries after a
+// crash. The scan cannot see the start of a transaction that began before the first remaining batch. The two
+// sources are therefore merged.
 //
-// Invariants: entries are in marker order.
+// Invariants: aborted transactions are sorted by the offset of their abort marker.
 
 class TransactionScan {
   /** The first offset of each producer's open transaction. */
   readonly #open = new Map<number, number>();
   #aborted: AbortedTransaction[] = [];
 
-  /** The open transactions, as first offset by producer ID. */
+  /** Maps the ID of each producer with an open transaction to the transaction's first offset. */
   get open(): ReadonlyMap<number, number> {
     return this.#open;
   }
@@ -85,14 +85,14 @@ class TransactionScan {
   }
 
   /**
-   * Returns the aborted transactions found since the last call, merged with the `stored` entries, with
-   * markers below `endOffset`.
+   * Merges the aborted transactions found since the last call with the `stored` entries from a `.txnindex`
+   * file. Returns those whose abort marker is below `endOffset`.
    */
   drainAborted(stored: readonly AbortedTransaction[], endOffset: number): AbortedTransaction[] {
     const byMarker = new Map(stored.map((entry) => [entry.lastOffset, entry]));
     for (const entry of this.#aborted) {
       const known = byMarker.get(entry.lastOffset);
-      // The file may know an earlier first offset that has been deleted from the log.
+      // The `.txnindex` entry may have an earlier first offset, in a segment that has since been deleted.
       const firstOffset = Math.min(entry.firstOffset, known?.firstOffset ?? Infinity);
       byMarker.set(entry.lastOffset, { ...entry, firstOffset });
     }
@@ -115,8 +115,7 @@ function decodeTransactionIndex(content: Uint8Array, baseOffset: number): Aborte
 }
 
 // Imports one Kafka segment. Verifies every batch while copying or hard-linking the `.log` file. The indexes
-// are rebuilt during the same scan, so Kafka's need not be trusted.
-//
+// are rebuilt during the same scan, so we do not have to trust Kafka's index files.
 // Invariants:
 // - Every batch in the target was valid when it was read.
 // - The source is never modified.
@@ -138,7 +137,7 @@ interface SegmentSource {
   readonly directory: string;
   readonly baseOffset: number;
   readonly indexIntervalBytes: number;
-  /** Called with the number of bytes read. */
+  /** Reports progress. Called with the number of bytes read since the previous call. */
   readonly progress: (bytes: number) => void;
 }
 
@@ -150,7 +149,8 @@ interface AdoptedSegment {
 }
 
 /**
- * @param to the target directory, or undefined for a dry run
+ * Imports the segment.
+ * @param targetDirectory the partition's new directory, or undefined for a dry run
  * @throws DiskError, or AdoptError `UNSUPPORTED` or `DAMAGED`
  */
 async function adoptSegment(
@@ -189,7 +189,8 @@ async function adoptSegment(
     }
     await copy?.sync();
     if (to !== undefined && mode === 'link') {
-      // Only the active segment can have an invalid tail, and it is never linked.
+      // Do not link a corrupt segment. An invalid tail is normal only in the active segment, which is always
+      // copied.
       if (problem === undefined) await link(disk, path, `${to}/${name}.log`);
     }
     if (to !== undefined) {
@@ -218,7 +219,7 @@ async function link(disk: Disk, from: string, to: string): Promise<void> {
       { cause: error },
     );
   }
-  // The file's data may be only in the page cache.
+  // Sync the linked file, because its data may still be only in the page cache.
   const file = await disk.open(to, { mode: 'read' });
   try {
     await file.sync();
@@ -274,7 +275,7 @@ class BufferedWriter {
     this.#file = file;
   }
 
-  /** The caller may reuse `chunk` once this resolves. */
+  /** Appends the bytes to the file. The caller may reuse `chunk` once the promise resolves. */
   async add(chunk: Uint8Array): Promise<void> {
     if (this.#buffered + chunk.length > WRITE_BUFFER_BYTES) await this.flush();
     if (chunk.length > WRITE_BUFFER_BYTES) {
@@ -336,14 +337,17 @@ const KEPT_SNAPSHOTS = 2;
 export interface PartitionToAdopt {
   readonly id: PartitionId;
   readonly directory: string;
-  /** From `log-start-offset-checkpoint`. Defaults to the base offset of the first segment. */
+  /**
+   * The log start offset, from `log-start-offset-checkpoint`. Defaults to the base offset of the first
+   * segment.
+   */
   readonly startOffset: number | undefined;
   /**
    * The offset up to which the log was durable, if recorded. After a clean shutdown, this is the log end
    * offset.
    */
   readonly recoveryPoint: number | undefined;
-  /** From `cleaner-offset-checkpoint`. */
+  /** The offset up to which the log was compacted, from `cleaner-offset-checkpoint`. */
   readonly cleanedTo: number | undefined;
   /** True if Kafka shut down cleanly. */
   readonly clean: boolean;
@@ -365,7 +369,7 @@ export interface AdoptTarget {
 
 export interface AdoptedPartition {
   readonly checkpoint: PartitionCheckpoint;
-  /** -1 if no batch has a producer ID. */
+  /** The highest producer ID in the batches and producer snapshots, or -1 if there is none. */
   readonly maxProducerId: number;
   readonly notices: readonly string[];
 }
@@ -467,8 +471,8 @@ class PartitionImporter {
   }
 
   /**
-   * Handles an invalid batch in segment `index`. It is acceptable only after an unclean shutdown and above
-   * the recovery point.
+   * Handles an invalid batch in the segment at `index`. Truncation is acceptable only after an unclean
+   * shutdown, and only at or above the recovery point. Otherwise this throws.
    */
   async #truncateAt(base: number, segment: AdoptedSegment, index: number): Promise<void> {
     const { clean, recoveryPoint, directory } = this.#source;
@@ -490,7 +494,10 @@ class PartitionImporter {
     );
   }
 
-  /** Moldau creates a segment's files with its first batch, so empty segments are not kept. */
+  /**
+   * Removes the target files of an empty segment. Moldau creates a segment's files only when it writes the
+   * first batch.
+   */
   async #removeEmpty(base: number): Promise<void> {
     const { disk, directory } = this.#target;
     if (directory === undefined) return;
@@ -565,7 +572,10 @@ class PartitionImporter {
     };
   }
 
-  /** Uses Kafka's epoch file if it agrees with the batches. Otherwise derives the epochs from the batches. */
+  /**
+   * Returns the partition's leader epochs. Uses Kafka's `leader-epoch-checkpoint` if it agrees with the
+   * batches. Otherwise derives the epochs from the batches.
+   */
   async #epochs(endOffset: number): Promise<readonly EpochEntry[]> {
     const seen = this.scan.epochs.entries;
     const content = await readFileIfExists(this.#target.disk, `${this.#source.directory}/${EPOCHS_FILE}`);
@@ -576,7 +586,9 @@ class PartitionImporter {
   }
 }
 
-/** Copies the newest producer snapshots and returns the newest one for the checkpoint. */
+/**
+ * Copies the newest producer snapshots. Returns the checkpoint's reference to the newest one that was copied.
+ */
 async function adoptSnapshots(
   source: PartitionToAdopt,
   target: AdoptTarget,

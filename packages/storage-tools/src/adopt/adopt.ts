@@ -1,15 +1,13 @@
 // `moldau adopt` imports the topics of a stopped Kafka node into a data directory and preserves their
 // offsets.
-//
 // 1. Lock the source directories, read their metadata and build a plan.
 // 2. Lock the data directory. Check for conflicting topics and for free space.
 // 3. Write and sync every partition under `<data>/adopting/`.
 // 4. Add the partitions to `logs/checkpoint` and rename their directories into `logs/`.
 // 5. Create all topics in one metadata change. This commits the adoption.
 //
-// After an interruption before step 5, the next startup removes the staged files and any partitions without a
-// topic.
-//
+// If the command is interrupted before step 5, the next broker startup removes the staged files and any
+// partitions that have no topic.
 // Invariants:
 // - The source is never modified.
 // - After a crash at any point, the target has either all of the topics or none.
@@ -56,7 +54,7 @@ export interface AdoptOptions extends AdoptionSelection {
   readonly from: readonly string[];
   /** The target data directory. */
   readonly data: string;
-  /** Hard-link sealed segments instead of copying them. */
+  /** If true, all segments except the active one are hard-linked instead of copied. */
   readonly link: boolean;
   /** Read and verify everything, but write nothing. */
   readonly dryRun: boolean;
@@ -65,7 +63,7 @@ export interface AdoptOptions extends AdoptionSelection {
 }
 
 export interface AdoptProgress {
-  /** `topic-partition`. */
+  /** The partition being read, as `topic-partition`. */
   readonly partition: string;
   readonly bytes: number;
   readonly totalBytes: number;
@@ -74,7 +72,7 @@ export interface AdoptProgress {
 interface AdoptedTopic {
   readonly name: string;
   readonly partitions: number;
-  /** The sum of end offset minus start offset over all partitions. */
+  /** The number of offsets in the topic: the sum of (end offset - start offset) over all partitions. */
   readonly offsets: number;
   readonly bytes: number;
 }
@@ -127,7 +125,10 @@ function checkPaths(from: readonly string[], data: string): void {
   }
 }
 
-/** Each node has a copy of the KRaft metadata log. Returns the copy with the highest end offset. */
+/**
+ * Reads each node's copy of the KRaft metadata log, and returns the metadata of the copy with the highest end
+ * offset.
+ */
 async function newestMetadata(
   disk: Disk,
   dirs: readonly KafkaLogDir[],
@@ -343,7 +344,8 @@ class Adoption {
       name,
       id: this.#ids.get(name)!,
       internal: INTERNAL_TOPICS.has(name),
-      // Startup assigns the leaders. Bump the epoch, because the leader changes from Kafka to Moldau.
+      // Leader 0 is a placeholder, because broker startup assigns the leaders. Bump the epoch, because
+      // leadership moves from Kafka to Moldau.
       partitions: epochs.map((epoch) => ({ leader: 0, leaderEpoch: epoch + 1, replicas: [0], isr: [0] })),
       configs: Object.fromEntries(configs),
     });
@@ -354,7 +356,7 @@ class Adoption {
     this.#options.onProgress?.({ partition, bytes: this.#bytes, totalBytes: this.#totalBytes });
   }
 
-  /** Moves the staged partitions into the log store. */
+  /** Adds the staged partitions to the checkpoint file and moves their directories into `logs/`. */
   async #commit(
     staging: string,
     recovered: Awaited<ReturnType<typeof recoverStore>>,

@@ -1,11 +1,11 @@
-// Decides which topics and partitions to adopt, from the KRaft metadata log and the directory listings. No
-// segment is read.
+// Decides which topics and partitions `moldau adopt` imports from Kafka's log directories. The plan is based
+// on the KRaft metadata log and the directory listings. No segment is read.
 //
-// - A directory with another topic ID is skipped, because its topic was deleted or recreated.
+// - A partition directory whose topic ID differs from the one in the metadata is skipped, because its topic
+//   was deleted or recreated.
 // - A partition in two directories of one node is an error, as it is in Kafka.
 // - A partition on several nodes is taken from its leader, or else from an in-sync replica.
 // - A partition in none of the directories is an error, unless `--allow-missing` is set.
-//
 // A ZooKeeper-mode node has no metadata log. Its topics are derived from the directories, and their configs
 // are unknown.
 import { BROKER_CONFIG_DEFS, GROUP_METADATA_TOPIC, validateTopicConfigs } from '@moldau/broker/config';
@@ -18,7 +18,7 @@ export interface AdoptionSelection {
   readonly topics: readonly string[] | undefined;
   /** Skip `__consumer_offsets` and `__transaction_state`. */
   readonly withoutGroups: boolean;
-  /** Create missing partitions as empty. */
+  /** If true, a partition that is in none of the directories is created empty. */
   readonly allowMissing: boolean;
   /** Allow missing segments in topics that are not compacted. */
   readonly allowGaps: boolean;
@@ -26,14 +26,16 @@ export interface AdoptionSelection {
 
 interface PlannedPartition {
   readonly index: number;
-  /** Undefined if the partition starts empty. */
+  /**
+   * The Kafka log directory and partition directory to import from. Undefined if the partition starts empty.
+   */
   readonly source: { readonly dir: KafkaLogDir; readonly directory: KafkaPartitionDirectory } | undefined;
   readonly leaderEpoch: number;
 }
 
 export interface PlannedTopic {
   readonly name: string;
-  /** Undefined if the topic has no ID in Kafka. */
+  /** The topic ID. Undefined if the topic has none in Kafka. */
   readonly id: string | undefined;
   readonly partitions: readonly PlannedPartition[];
   /** The replication factor in Kafka. */
@@ -81,7 +83,7 @@ class Planner {
   readonly #dirs: readonly KafkaLogDir[];
   readonly #metadata: ClusterMetadata | undefined;
   readonly #selection: AdoptionSelection;
-  /** Keyed by `topic-partition`. */
+  /** The directories that contain each partition, keyed by `topic-partition`. */
   readonly #directories = new Map<string, { dir: KafkaLogDir; directory: KafkaPartitionDirectory }[]>();
 
   constructor(
@@ -192,7 +194,9 @@ class Planner {
     return preferred;
   }
 
-  /** Returns the topic's configs, without those that Moldau cannot keep. */
+  /**
+   * Returns the topic's configs, except those that are invalid in Moldau or unusable with a single replica.
+   */
   #configs(name: string): Map<string, string> {
     const configs = new Map(this.#metadata?.topicConfigs.get(name) ?? this.#guessedConfigs(name));
     if (configs.get('remote.storage.enable') === 'true') {

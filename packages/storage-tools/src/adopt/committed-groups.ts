@@ -10,7 +10,7 @@ import { parseOffsetName, scanBatches } from '@moldau/broker/storage';
 const MAX_OFFSET_KEY_TYPE = 1;
 
 export class CommittedGroups {
-  /** By group: the partitions that have a committed offset. */
+  /** Maps each group ID to the partitions for which the group has a committed offset. */
   readonly #commits = new Map<string, Set<string>>();
 
   get count(): number {
@@ -34,7 +34,9 @@ export class CommittedGroups {
     }
   }
 
-  /** Processes the next batch of a partition. */
+  /**
+   * Applies the offset commits and tombstones in a batch. Call it with a partition's batches in offset order.
+   */
   addBatch(bytes: Uint8Array, at: number): void {
     if (batchIsControl(bytes, at)) return;
     try {

@@ -72,13 +72,13 @@ export interface KafkaPartitionDirectory {
   readonly path: string;
   readonly topic: string;
   readonly partition: number;
-  /** From `partition.metadata`. Undefined before Kafka 2.8. */
+  /** The topic ID from `partition.metadata`. Undefined before Kafka 2.8. */
   readonly topicId: string | undefined;
 }
 
 export interface KafkaLogDir {
   readonly path: string;
-  /** -1 if unknown. */
+  /** The ID of the Kafka node, or -1 if unknown. */
   readonly nodeId: number;
   readonly clusterId: string | undefined;
   /** True if the node ran in ZooKeeper mode. */
@@ -87,7 +87,9 @@ export interface KafkaLogDir {
   readonly clean: boolean;
   readonly partitions: readonly KafkaPartitionDirectory[];
   readonly metadataDirectory: string | undefined;
-  /** Keyed by `topic-partition`, like the following maps. */
+  /**
+   * The log start offset of each partition. This map and the following ones are keyed by `topic-partition`.
+   */
   readonly startOffsets: ReadonlyMap<string, number>;
   /** The offset up to which each log was durable. After a clean shutdown, this is the log end offset. */
   readonly recoveryPoints: ReadonlyMap<string, number>;
@@ -154,7 +156,7 @@ const SKIP_REASONS: Readonly<Record<string, string>> = {
  */
 export async function lockKafkaLogDir(disk: Disk, path: string): Promise<DiskLock> {
   const lock = `${path}/.lock`;
-  // Kafka deletes the file at a clean shutdown.
+  // Without a lock file there is nothing to lock. Kafka deletes the file at a clean shutdown.
   if (!(await disk.exists(lock))) return { release: () => Promise.resolve() };
   try {
     return await disk.lockShared(lock);

@@ -32,12 +32,12 @@ interface KafkaPartition {
 export interface KafkaTopic {
   readonly name: string;
   readonly id: string;
-  /** By partition index. A valid log has no gaps. */
+  /** The topic's partitions, keyed by index. In a valid metadata log, the indexes have no gaps. */
   readonly partitions: Map<number, KafkaPartition>;
 }
 
 export interface ClusterMetadata {
-  /** By name. */
+  /** The topics, keyed by name. */
   readonly topics: ReadonlyMap<string, KafkaTopic>;
   /** Topic configs, by topic and config name. */
   readonly topicConfigs: ReadonlyMap<string, ReadonlyMap<string, string>>;
@@ -46,10 +46,10 @@ export interface ClusterMetadata {
    * one.
    */
   readonly brokerConfigs: ReadonlyMap<string, string>;
-  /** 0 if no producer ID was allocated. */
+  /** The next unallocated producer ID. It is 0 if Kafka has allocated none. */
   readonly nextProducerId: number;
   readonly endOffset: number;
-  /** The number of records of each type that is not adopted. */
+  /** The number of records of each type that `moldau adopt` does not import, such as ACLs and quotas. */
   readonly skippedRecords: ReadonlyMap<string, number>;
 }
 
@@ -214,8 +214,9 @@ class MetadataReplay implements ClusterMetadata {
           replicas: replicas ?? before.replicas,
           isr: isr ?? before.isr,
           leader: leader === NO_LEADER_CHANGE ? before.leader : leader,
-          // The controller bumps the epoch on every leader change and on some replica changes. Err on the
-          // high side.
+          // The record does not contain the new leader epoch. Kafka's controller bumps the epoch on every
+          // leader change and on some replica changes. We bump it for all of them, so our epoch may be too
+          // high but is never too low.
           leaderEpoch: before.leaderEpoch + (leader === NO_LEADER_CHANGE && replicas === null ? 0 : 1),
         });
         return;

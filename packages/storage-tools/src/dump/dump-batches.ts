@@ -1,4 +1,4 @@
-// Dumps record batches from a segment, a KRaft snapshot or a WAL frame.
+// Dumps record batches from a segment, a KRaft snapshot or Moldau's write-ahead log (WAL).
 import {
   alignUp,
   decodeFrameHeader,
@@ -163,7 +163,7 @@ function bytesAsHex(_name: string, value: unknown): unknown {
 // Dumps a `.log` file or a KRaft snapshot. After a corrupt region, it continues with the next valid batch.
 
 /**
- * Returns the number of corruptions found.
+ * Dumps the file and returns the number of corruptions found.
  * @throws DiskError
  */
 export async function dumpSegment(
@@ -228,18 +228,19 @@ const CORRUPT_MIDDLE_ADVICE =
   'The records between this position and `next` are lost. Restore the file from a backup or ' +
   'another replica.';
 
-// Dumps a WAL file frame by frame. WAL files are reused, so the dump ends at the first frame of another
-// epoch.
+// Dumps a WAL file frame by frame. A frame is one write to the WAL. It consists of a header and of sections,
+// each of which concerns one partition. WAL files are reused, and each use has its own epoch, so the dump
+// ignores leftover frames from another epoch.
 //
-// One file alone cannot prove whether an invalid frame was acknowledged. The dump reports corruption if a
-// valid frame of the same epoch follows, and a torn write otherwise.
+// A single WAL file does not show whether an invalid frame had been acknowledged to producers. The dump
+// reports corruption if a valid frame of the same epoch follows, and a torn write otherwise.
 
 const WAL_ADVICE =
   'Start the broker. It scans all WAL files, truncates unacknowledged writes, and fails with ' +
   'details if acknowledged records are corrupt.';
 
 /**
- * Returns the number of corruptions found.
+ * Dumps the WAL file and returns the number of corruptions found.
  * @throws DiskError
  */
 export async function dumpWal(
@@ -332,7 +333,10 @@ class WalDump {
     for (const section of header.sections) at = await this.#section(section, at);
   }
 
-  /** Returns the position of the next section's bytes. */
+  /**
+   * Dumps one section, whose batches (if the frame contains them) start at `at`. Returns the position after
+   * those batches.
+   */
   async #section(section: FrameSection, at: number): Promise<number> {
     const id = this.#partitions.get(section.walNumber);
     const partition = id === undefined ? `number ${section.walNumber}` : `${id.topic}-${id.partition}`;

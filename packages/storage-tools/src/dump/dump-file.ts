@@ -1,12 +1,10 @@
 // `moldau dump-log`: prints one file of a Kafka or Moldau log. The file name determines the format.
-//
 //   <offset>.log, <offset>-<epoch>.checkpoint     batches          <n>.wal        Moldau's WAL
 //   <offset>.index, .timeindex, .txnindex         indexes          <n>.metadata   Moldau's metadata log
 //   <offset>.snapshot                             producer state   checkpoint     Moldau's log checkpoint
 //   leader-epoch-checkpoint, *-offset-checkpoint, partition.metadata
 //
-// The suffixes `.deleted`, `.cleaned` and `.swap` are ignored.
-//
+// A trailing `.deleted`, `.cleaned` or `.swap` is ignored when the format is determined.
 // Invariants:
 // - Any file content is handled without throwing.
 // - Memory use is limited to one batch, one frame header or one small file.
@@ -32,7 +30,7 @@ import { decoderForTopic, type RecordDecoder } from './record-decoders.ts';
 
 // Dumps a segment's offset, time and transaction indexes.
 //
-// Zeros after the last entry are preallocated space that a crashed broker had not used. They end the dump.
+// Zeros after the last entry are preallocated space that a crashed broker had not used. The dump stops there.
 
 type IndexKind = 'index' | 'timeindex' | 'txnindex';
 
@@ -46,7 +44,7 @@ const INDEX_ADVICE =
   'A missing index is rebuilt from the .log file. Stop the broker, move this file away and restart.';
 
 /**
- * Returns 1 if the file is corrupt and 0 otherwise. Stops at the first corruption.
+ * Dumps an index file up to its first corruption. Returns 1 if the file is corrupt and 0 otherwise.
  * @throws DiskError
  */
 async function dumpIndex(
@@ -102,7 +100,10 @@ class IndexEntryReader {
   readonly #kind: IndexKind;
   readonly #baseOffset: number;
   #first = true;
-  /** The columns of the previous entry, which the next entry must exceed. */
+  /**
+   * The previous entry's offset, and its file position (offset index) or timestamp (time index). Entries must
+   * be in ascending order of both.
+   */
   #offset = -1;
   #other = -1;
 
@@ -125,8 +126,8 @@ class IndexEntryReader {
       this.#kind === 'index'
         ? [block.readUInt32BE(at), block.readUInt32BE(at + 4)]
         : [block.readUInt32BE(at + 8), Number(block.readBigInt64BE(at))];
-    // Kafka may repeat the last entry of a time index when it closes a segment, and may start one at offset
-    // 0.
+    // A time index may have equal neighbors, because Kafka may repeat the last entry when it closes a
+    // segment. Its first entry may also have offset 0.
     const grows =
       this.#kind === 'index'
         ? offset > this.#offset && other > this.#other
@@ -149,7 +150,7 @@ const METADATA_ADVICE =
   'corrupt. In that case, restore the file from a backup.';
 
 /**
- * Returns the number of corruptions found.
+ * Dumps the file and returns the number of corruptions found.
  * @throws DiskError
  */
 async function dumpMetadata(disk: Disk, path: string, sink: DumpSink): Promise<number> {
@@ -298,8 +299,8 @@ export interface DumpOptions {
 }
 
 /**
- * Returns the number of corruptions found, each reported as a row. Returns undefined if the file name is not
- * recognized.
+ * Dumps one file to `options.sink`. Returns the number of corruptions found, each of which is also reported
+ * as a row. Returns undefined if the file name is not recognized.
  * @throws DiskError
  */
 export async function dumpFile(path: string, options: DumpOptions): Promise<number | undefined> {

@@ -23,7 +23,7 @@ export interface DumpRow {
 /** Receives the rows in order. A returned promise is awaited before the next row. */
 export type DumpSink = (row: DumpRow) => Promise<void> | void;
 
-/** The text format truncates longer byte values. */
+/** The maximum number of bytes of one value that the text format prints. */
 const MAX_TEXT_BYTES = 1000;
 
 export function rowAsText({ row, ...fields }: DumpRow): string {

@@ -151,7 +151,7 @@ export interface DecodedRecord {
   /** Kafka's name for the record type, such as `OffsetCommit`. */
   readonly type: string;
   readonly key: DumpValue;
-  /** Null for a tombstone. */
+  /** The decoded value, or null for a tombstone. */
   readonly value: DumpValue;
 }
 
@@ -189,7 +189,7 @@ function decodeKeyedRecord(
   if (codecs === undefined) return { problem: `unknown kind ${kind}` };
   const [keyCodec, valueCodec] = codecs;
   const type = keyCodec.name.replace(/Key$/, '');
-  // Keys have a type in place of a version, so each key has a single version.
+  // A key starts with its record type instead of a version number, so it is always decoded as version 0.
   const decodedKey = toDumpFields(keyCodec.decode(keyReader, 0) as object);
   if (value === null) return { type, key: decodedKey, value: null };
   const valueReader = new Reader(value);

@@ -26,7 +26,10 @@ export interface ClusterEndpointOptions extends BucketOptions {
   readonly onFatal: (reason: Error) => void;
 }
 
-/** Used only for the wait after a restart of PostgreSQL. */
+/**
+ * The interval at which a cluster renews its ownership of the bucket. A migration does not renew it. Here the
+ * value only determines how long to wait after a restart of PostgreSQL.
+ */
 const OWNERSHIP_INTERVAL_MS = 6000;
 
 const LIVE_SESSIONS: Statement = {
@@ -47,7 +50,8 @@ export async function openClusterEndpoint(options: ClusterEndpointOptions): Prom
     await checkNoBrokersRunning(database);
     const objects = await openBucket({ ...options, mustExist: await hasStore(database) });
     cleanup.push(async () => objects.close());
-    // A migration never deletes objects, so it does not need to advance the generation.
+    // Check that this database owns the bucket. Unlike a broker, a migration does not keep renewing that
+    // ownership, because it never deletes objects.
     await admitToBucket({
       ...options,
       database,

@@ -1,11 +1,9 @@
-// Copies one partition to another engine. Every batch keeps its bytes, offset and leader epoch.
+// Copies one partition to another storage engine. Every batch keeps its bytes, offset and leader epoch.
 //
-//   source            [ 40..44 ]      [ 50..59 ][ 60 ]       compacted, start offset 42
-//   target   [ empty ][ 40..44 ][ e ][ 50..59 ][ 60 ]        then everything before 42 is deleted
-//
+//   source            [ 40..44 ]         [ 50..59 ][ 60 ]    compacted, start offset 42
+//   target   [ empty ][ 40..44 ][ empty ][ 50..59 ][ 60 ]    then everything before 42 is deleted
 // Appends must be contiguous, so compaction gaps are filled with empty batches. An interrupted copy resumes
 // at the target's end offset.
-//
 // Invariants: nothing else writes to the source or the target during the copy.
 import { createHash } from 'node:crypto';
 import type { Partition } from '@moldau/broker/local-storage';
@@ -43,7 +41,7 @@ async function* readBatches(log: PartitionLog, from: number): AsyncGenerator<App
       atLeastOneBatch: true,
       upToOffset,
     });
-    // Compaction removed the last offsets.
+    // An empty read means that compaction has removed all remaining offsets.
     if (buffers.length === 0) return;
     for (const buffer of buffers) {
       for (let at = 0; at < buffer.length;) {
@@ -80,7 +78,7 @@ function listEpochs(log: PartitionLog): EpochEntry[] {
   return entries;
 }
 
-/** The maximum size of a partition's batches that are not yet durable. */
+/** The maximum number of bytes to append to a partition before waiting for them to become durable. */
 const IN_FLIGHT_BYTES = 16 * 1024 * 1024;
 
 /** @throws LogError or MigrateError */
@@ -116,8 +114,8 @@ export async function copyPartition(
 }
 
 /**
- * Returns the epoch at `offset` and its end offset. Offsets before the first epoch use that epoch, as they
- * are deleted afterwards.
+ * Returns the leader epoch at `offset`, and the offset at which that epoch ends. Offsets before the first
+ * epoch are assigned to the first epoch. That is harmless, because they are deleted after the copy.
  */
 function epochAt(epochs: readonly EpochEntry[], offset: number): { epoch: number; end: number } {
   const next = epochs.findIndex(({ startOffset }, i) => i > 0 && startOffset > offset);
@@ -137,10 +135,11 @@ async function awaitDurable(target: Partition): Promise<void> {
   );
 }
 
-// An engine-independent digest of a partition: its offsets, its epochs and the bytes of every batch.
+// A digest of a partition that does not depend on the storage engine. It covers the offsets, the epochs and
+// the bytes of every batch.
 
 export interface PartitionDigest {
-  /** SHA-256 of the offsets, the epochs and all batches except filler batches. */
+  /** SHA-256 of the offsets, the epochs and all batches except the empty ones that fill gaps. */
   readonly checksum: string;
   readonly startOffset: number;
   readonly endOffset: number;

@@ -1,11 +1,11 @@
-// `moldau migrate` moves all data between the local and cluster engines, in either direction. Clients see
-// only a new address.
+// `moldau migrate` moves all data from a local data directory to a cluster (PostgreSQL and object storage),
+// or the other way. For clients, only the broker address changes.
 //
-// It creates the topics, copies every partition, rereads and compares both sides, and then copies the
-// remaining metadata. An interrupted migration resumes when it is run again with the same source.
+// The command creates the topics, copies every partition, rereads and compares both sides, and then copies
+// the remaining metadata. An interrupted migration resumes when it is run again with the same source.
 //
 // Invariants:
-// - The source changes only as it would in a normal startup.
+// - The source is modified only in the ways that a normal broker startup would modify it.
 // - No broker starts on the target until the migration has been verified and completed.
 import { type BrokerConfig, getTopicConfig, GROUP_METADATA_TOPIC } from '@moldau/broker/config';
 import type {
@@ -24,21 +24,19 @@ import { CommittedGroups } from '../adopt/committed-groups.ts';
 import { computeDigest, copyPartition } from './copy-partition.ts';
 import { MigrateError } from './migrate-error.ts';
 
-// Copies the metadata in two steps around the logs.
-//
+// Copies the metadata in two steps, one before and one after the logs are copied.
 // 1. Topics are created first, with their IDs and epochs but without leaders. Brokers assign leaders at
 //    startup.
 // 2. After the logs are copied and verified, the configs, ACLs, quotas, users and producer IDs follow. The
 //    cluster ID is last.
-//
 // Invariants: topics without a cluster ID indicate an unfinished migration, and no broker starts on such a
 // target.
 
 const NO_LEADER = -1;
 
 /**
- * Returns changes that create the missing topics, or that update epochs if the source has been used since an
- * earlier attempt.
+ * Returns the changes that create the topics that the target lacks. For topics from an earlier attempt, the
+ * changes update any leader epochs that have since changed in the source.
  */
 function topicChanges(image: MetadataImage, target: MetadataImage): MetadataChange[] {
   return [...image.topics.values()].flatMap(({ name, id, internal, partitions }): MetadataChange[] => {
@@ -54,7 +52,10 @@ function topicChanges(image: MetadataImage, target: MetadataImage): MetadataChan
   });
 }
 
-/** Keeps the replicas, and so the replication factor. Broker IDs that the target lacks are replaced later. */
+/**
+ * Clears the leader and ISR. The replica list is kept, which preserves the replication factor. Broker IDs
+ * that do not exist in the target are replaced later.
+ */
 function withoutLeader({ leaderEpoch, replicas }: PartitionImage): PartitionImage {
   return { leader: NO_LEADER, leaderEpoch, replicas, isr: [] };
 }
@@ -116,7 +117,7 @@ export interface MigrateOptions {
 
 export interface MigrateProgress {
   readonly step: 'copied' | 'compared';
-  /** `topic-partition`. */
+  /** The partition being processed, as `topic-partition`. */
   readonly partition: string;
   readonly bytes: number;
   readonly totalBytes: number;
@@ -141,8 +142,8 @@ export interface MigrateReport {
 }
 
 /**
- * @throws MigrateError, MetadataError, LogError, or an error from opening either side. Running it again
- *   resumes.
+ * Runs the migration. After a failure, calling it again resumes the migration.
+ * @throws MigrateError, MetadataError, LogError, or an error from opening either side
  */
 export async function migrate(options: MigrateOptions): Promise<MigrateReport> {
   const from = await options.from();
@@ -241,7 +242,8 @@ class Migration {
     const partition = new Partition(id, { ...config, log }, clock);
     const { leaderEpoch } = this.#image.topics.get(id.topic)!.partitions[id.partition]!;
     const open = () => logs.open(id, log, partition.observer, leaderEpoch);
-    // The last statement of an interrupted migration has the same epoch and may arrive only now.
+    // Retry once if fenced. A delayed SQL statement from an interrupted migration uses the same leader epoch,
+    // and may reach the database only now.
     const opened = await open().catch((error: unknown) => {
       if (error instanceof LogError && error.code === 'FENCED') return open();
       throw error;

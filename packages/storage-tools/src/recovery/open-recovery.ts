@@ -1,4 +1,5 @@
-// Opens the bucket and the metadata of an existing cluster for a recovery command, without joining it.
+// Opens the bucket and the metadata of an existing cluster for a recovery command, without joining the
+// cluster.
 import type { Clock, ObjectStore, Random } from '@moldau/runtime';
 import { openBucket, type BucketOptions } from '@moldau/runtime/node/s3';
 import {
@@ -12,7 +13,7 @@ import { silentLogger } from '@moldau/broker/logger';
 import { CleanupStack } from '@moldau/broker/local-storage';
 
 export interface RecoveryOptions extends BucketOptions {
-  /** The caller closes it. */
+  /** The cluster's PostgreSQL database. The caller is responsible for closing it. */
   readonly database: Database;
 }
 
@@ -43,7 +44,7 @@ export async function withCluster<Result>(
       );
     const objects = await openBucket({ ...options, mustExist: true });
     cleanup.push(async () => objects.close());
-    // A failed metadata store rejects every proposal with the reason, so the callback has nothing to add.
+    // `onFatal` is empty, because a failed metadata store also rejects every proposal with the same error.
     const metadata = await openPostgresMetadataStore({ database, clock, random, logger, onFatal: () => {} });
     cleanup.push(() => metadata.close());
     return await work({ database, objects, metadata, storeId, clock, random });

@@ -1,10 +1,15 @@
 // `moldau cluster takeover`: makes a restored, copied or stale database the owner of its bucket prefix.
 //
-//   assess --> block the database --> fence the old owner --> raise epochs --> adopt orphans --> unblock
+// Only one database may own a prefix. The owner proves it by periodically writing a "generation" to the
+// bucket: a numbered object that may also list end offsets and leader epochs. Brokers do not start on a
+// blocked database. Orphans are objects that this database does not reference.
+//
+//   assess --> block the database --> fence the old owner --> raise epochs --> mark orphans --> unblock
 //
 // Invariants:
-//   - Nothing changes unless the takeover is lossless or the caller accepts the loss.
-//   - The database stays blocked until the last step, so an interrupted takeover can only be repeated.
+// - Nothing changes unless the takeover is lossless or the caller accepts the loss.
+// - The database stays blocked until the last step. After an interruption, the takeover must be run again
+//   before brokers can start.
 import { sleep } from '@moldau/primitives';
 import type { ObjectStore } from '@moldau/runtime';
 import {
@@ -27,11 +32,17 @@ import type { MetadataChange, MetadataImage } from '@moldau/broker/metadata';
 import type { RecoveryContext } from './open-recovery.ts';
 import { listLogObjects } from './verify.ts';
 
-/** Covers the leader changes that the old cluster made after it last listed its epochs in the bucket. */
+/**
+ * Added to every leader epoch. It covers the leader changes that the old cluster made after it last listed
+ * its epochs in the bucket.
+ */
 const EPOCH_MARGIN = 1000;
-/** More producer ids than a cluster allocates during one generation. */
+/** An upper bound on the number of producer ids that a cluster allocates during one generation. */
 const PRODUCER_IDS_PER_GENERATION = 2 ** 20;
-/** The old brokers check the bucket once per interval. */
+/**
+ * How many generation intervals to wait for the old brokers to notice the takeover. They check the bucket
+ * once per interval.
+ */
 const FENCING_INTERVALS = 2;
 
 const ADOPT: Statement = {
@@ -46,8 +57,9 @@ const ADOPT: Statement = {
 export interface TakeoverReport {
   /**
    * - `done`: the database now owns the bucket.
-   * - `already-owner`: it already did. Nothing was changed.
-   * - `needs-acceptance`: records are or may be lost. Nothing was changed.
+   * - `already-owner`: the database already owned the bucket. Nothing was changed.
+   * - `needs-acceptance`: records are or may be lost, and the caller did not accept that. Nothing was
+   *   changed.
    * - `in-use`: brokers are running on this database. Nothing was changed.
    */
   readonly outcome: 'done' | 'already-owner' | 'needs-acceptance' | 'in-use';
@@ -55,11 +67,14 @@ export interface TakeoverReport {
   readonly bucketGeneration: number;
   /** True if the old cluster was shut down and the database has everything up to that shutdown. */
   readonly lossless: boolean;
-  /** Lower bounds: the old cluster may have acknowledged more in its last seconds. */
+  /**
+   * The offsets that the old cluster acknowledged but this database lacks. The list may be incomplete,
+   * because the old cluster may have acknowledged more in its last seconds.
+   */
   readonly lost: readonly LostRange[];
   /** Hosts of the brokers that are running on this database. */
   readonly runningHosts: readonly string[];
-  /** Objects that only the old cluster referenced. They are deleted after the grace period. */
+  /** The number of objects that only the old cluster referenced. They are deleted after the grace period. */
   readonly orphanedObjects: number;
 }
 
@@ -70,7 +85,8 @@ export async function takeOver(context: RecoveryContext, acceptDataLoss: boolean
   await checkStoreIdentity(database, objects);
   const tables = new PostgresOwnership(database);
   const generations = new Generations(objects, storeId);
-  // Brokers that are still stopping add to the list of lost offsets, so this wait comes first.
+  // classifySessions() waits until each broker has renewed its lease or let it expire. Do that before the
+  // assessment, because brokers that are still stopping can add to the lost offsets.
   const { live, inherited } = await classifySessions(database, clock);
   const { state, head, isOwner, isLossless, lost, known } = await assessTakeover(tables, generations);
   const report = {
@@ -122,7 +138,10 @@ function skipAhead(
   return [...changes, { kind: 'producer-ids-allocated', next: floor + PRODUCER_IDS_PER_GENERATION }];
 }
 
-/** Marks the objects that have no row for deletion. Otherwise they would stay in the bucket forever. */
+/**
+ * Marks for deletion every object that the database does not know. Otherwise those objects would stay in the
+ * bucket forever. Returns their number.
+ */
 async function adoptOrphans(database: Database, objects: ObjectStore): Promise<number> {
   let count = 0;
   for await (const page of listLogObjects(objects)) {

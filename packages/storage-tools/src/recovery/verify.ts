@@ -1,9 +1,14 @@
 // `moldau cluster verify`: checks that the bucket has every object that the database references.
 //
+// The database references batches from two tables. New commits go to `journal`, and are later moved to
+// per-partition rows in `batches`. The bytes are either in an object or "inline", which means in PostgreSQL
+// itself.
+//
 // Invariants:
-//   - Nothing is written, so it can run against a live cluster, a blocked copy, or read-only credentials.
-//   - A range is reported only if the database still references it after the check failed. A live cluster
-//     merges and deletes rows while they are being checked.
+// - Nothing is written. The command can therefore run against a live cluster, against a database copy on
+//   which brokers may not start, or with read-only credentials.
+// - An unreadable range is reported only if the database still references it after the check failed. A live
+//   cluster merges and deletes rows while they are being checked.
 import { forEachConcurrent } from '@moldau/primitives';
 import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
 import {
@@ -24,9 +29,9 @@ import { MetadataError } from '@moldau/broker/metadata';
 import type { RecoveryContext } from './open-recovery.ts';
 
 const PAGE_ROWS = 1000;
-/** Kept low because a row can have 32 MB. */
+/** Kept low because one row can refer to 32 MB of batches. */
 const CONCURRENT_READS = 4;
-/** One bad response does not make an object corrupt. */
+/** A failed check is repeated, because a single bad response does not prove that an object is corrupt. */
 const READ_ATTEMPTS = 3;
 const SCAN_TIMEOUT_MS = 600_000;
 const LOG_OBJECT = /^log\/([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})$/;
@@ -53,17 +58,26 @@ export interface VerifyReport {
   readonly partitions: number;
   readonly referencedObjects: number;
   readonly referencedBytes: number;
-  /** Objects in the bucket that the database does not reference. Most are within their grace period. */
+  /**
+   * The number of objects in the bucket that the database does not reference. Most are waiting for deletion
+   * after a grace period.
+   */
   readonly unreferencedObjects: number;
   readonly unreferencedBytes: number;
   /** Sorted by topic, partition and offset. Empty if the cluster is intact. */
   readonly unreadable: readonly UnreadableRange[];
-  /** Findings about the objects that hold no records: the cluster's marker and the config encryption key. */
+  /**
+   * Problems with the two objects that hold no records: the marker that identifies the cluster, and the key
+   * that encrypts configs.
+   */
   readonly problems: readonly string[];
 }
 
 export interface VerifyOptions {
-  /** Reads every referenced byte and checks the batches. Otherwise only existence and size are checked. */
+  /**
+   * If true, every referenced byte is read and the batches are verified. Otherwise only the existence and
+   * size of objects are checked.
+   */
   readonly checksums: boolean;
 }
 
@@ -71,7 +85,7 @@ export interface VerifyOptions {
 interface Reference extends Span, RowLocation {
   /** The partition's id in PostgreSQL. */
   readonly logId: number;
-  /** Set for a journal entry whose bytes are in PostgreSQL. */
+  /** The batches themselves. Set only for a journal entry whose bytes are stored inline. */
   readonly bytes?: Uint8Array | undefined;
 }
 
@@ -98,7 +112,9 @@ const JOURNAL: Statement = {
     from journal`,
 };
 
-/** $1 and $2: the log ID and base offset of the previous page's last row. */
+/**
+ * Reads the next page of `batches`. $1 and $2 are the log ID and base offset of the previous page's last row.
+ */
 const ROWS: Statement = {
   name: 'verify_rows',
   text: `
@@ -124,7 +140,10 @@ const IS_REFERENCED: Statement = {
       or exists (select from journal where $2::uuid = any (objects)))`,
 };
 
-/** Offsets between a partition's start and end that no row covers. One statement sees one snapshot. */
+/**
+ * Finds the offsets between a partition's start and end that no row covers. It is a single statement, so that
+ * it sees a consistent snapshot.
+ */
 const GAPS: Statement = {
   name: '',
   limitMs: SCAN_TIMEOUT_MS,
@@ -141,7 +160,7 @@ const GAPS: Statement = {
 };
 
 /**
- * Lists the record objects of the prefix, one page at a time.
+ * Lists the objects that hold records, one page at a time.
  * @throws ObjectStoreError
  */
 export async function* listLogObjects(
@@ -212,7 +231,10 @@ async function checkMarkerAndKey(context: RecoveryContext): Promise<string[]> {
   return problems;
 }
 
-/** Reads the journal first, because commits only move from the journal into rows. */
+/**
+ * Yields all references, one page at a time. The journal is read first. Entries only move from `journal` to
+ * `batches`, so this order cannot miss one.
+ */
 async function* references(database: Queries, { checksums }: VerifyOptions): AsyncGenerator<Reference[]> {
   type JournalRow = { objects: string; entries: Uint8Array; bytes: Uint8Array | null };
   for (const { objects, entries, bytes } of await database.query<JournalRow>(JOURNAL, [checksums])) {
@@ -238,7 +260,10 @@ class ReferenceChecker {
   readonly #sizes: ReadonlyMap<string, number>;
   readonly #checksums: boolean;
 
-  /** @param sizes bytes by object id, from a listing. Objects written since then are looked up. */
+  /**
+   * @param sizes the size of each object by id, from a bucket listing. Objects that are not listed are
+   *   checked with a request.
+   */
   constructor(
     database: Queries,
     objects: ObjectStore,

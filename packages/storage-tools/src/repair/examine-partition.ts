@@ -1,11 +1,11 @@
 // Determines which offsets of a partition are intact and which are lost, from its segments and `.kept` files.
-//
+// When a partition goes offline, the broker saves its acknowledged but unflushed batches in a `.kept` file.
 //     start offset                                       end offset in the checkpoint
 //       [ 0.log ........ ] lost [ 0.log .. ][ 2000.log ][ 2500.kept ] lost
 //
 // Invariants:
 // - Nothing is written.
-// - An intact file forms a single part, so that the repair can leave it untouched.
+// - An intact file yields exactly one IntactPart, so that the repair can leave the file untouched.
 import {
   describeBatchFailure,
   findNextValidBatch,
@@ -38,17 +38,17 @@ interface IntactRun {
 
 interface FileToRead {
   readonly path: string;
-  /** From the file name. */
+  /** The base offset in the file name. */
   readonly baseOffset: number;
-  /** Bytes from this position on are ignored. */
+  /** The file position at which to stop reading. */
   readonly limit: number;
   /** True if the file is compacted and may have offset gaps. */
   readonly mayHaveGaps: boolean;
 }
 
 /**
- * Adds each batch's epoch to `epochs`. Calls `onProblem` for each corrupt region, with the first offset that
- * may be lost.
+ * Scans a file and returns its intact runs. Adds each batch's epoch to `epochs`. Calls `onProblem` for each
+ * corrupt region, with the first offset that may be lost.
  * @throws DiskError
  */
 async function findIntactRuns(
@@ -66,7 +66,7 @@ async function findIntactRuns(
     let next = firstOffset;
     const visit = (bytes: Uint8Array, at: number, position: number, length: number): void => {
       const baseOffset = batchBaseOffset(bytes, at);
-      // Skip rolled-back batches after the log end, which repeat earlier offsets.
+      // Skip a batch that repeats earlier offsets. It is left over from a write that was rolled back.
       if (baseOffset < next) return;
       next = batchLastOffset(bytes, at) + 1;
       epochs.assign(batchLeaderEpoch(bytes, at), baseOffset);
@@ -111,7 +111,10 @@ export interface ExaminedPartition {
   readonly directory: string;
   readonly parts: readonly IntactPart[];
   readonly lost: readonly OffsetSpan[];
-  /** `lost`, plus missing offsets before the start offset in the first segment. */
+  /**
+   * The ranges to fill with empty batches. These are the `lost` ranges, plus any missing offsets in the first
+   * segment that precede the start offset.
+   */
   readonly holes: readonly OffsetSpan[];
   /** Descriptions of the problems, with file names. */
   readonly problems: readonly string[];
@@ -141,7 +144,8 @@ export async function examinePartition(
   const stored: IntactRun[] = [];
   const bases = segmentBases(names, checkpoint);
   for (const base of bases) {
-    // In an online log, bytes after the checkpointed size were never committed.
+    // Unless the partition was offline, bytes after the checkpointed size of the active segment were never
+    // committed.
     const limit = corruption === undefined && base === active?.baseOffset ? active.progress.size : Infinity;
     const file = { path: `${directory}/${offsetName(base)}.log`, baseOffset: base, limit };
     stored.push(
@@ -179,8 +183,8 @@ export async function examinePartition(
 }
 
 /**
- * Returns the base offsets of the log's segments, without those before the start offset and without crash
- * leftovers.
+ * Returns the base offsets of the log's segments. Omits segments that end before the start offset, and
+ * segments that a crash left beyond the end offset.
  */
 function segmentBases(
   names: readonly string[],

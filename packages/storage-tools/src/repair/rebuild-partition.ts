@@ -1,14 +1,15 @@
 // Rebuilds a partition's log from its intact data. Lost offsets are filled with empty batches, which
 // consumers skip.
 //
-// 1. Intact files stay as they are. Everything else is written to `<base>.log.cleaned` files and synced.
+// 1. Intact segments stay as they are. All other intact data is written to `<base>.log.cleaned` files and
+//    synced. This includes `.kept` files, which hold the unflushed batches of an offline partition.
 // 2. The files to be replaced are hard-linked into `quarantine/`.
 // 3. The `.cleaned` files are renamed to `.log`.
 // 4. Obsolete segments, `.kept` files and indexes are deleted. The broker rebuilds the indexes.
 //
 // Invariants:
-// - After a crash at any point, a second run finds either the same input or the result.
-// - A corrupt file is always kept in `quarantine/`.
+// - After a crash at any point, a second run finds either the original data or the repaired data.
+// - A corrupt file is always preserved in `quarantine/`.
 import type { Disk, DiskFile } from '@moldau/runtime';
 import { batchBaseOffset, batchNextOffset } from '@moldau/protocol/records';
 import {
@@ -26,7 +27,7 @@ import type { ExaminedPartition, IntactPart } from './examine-partition.ts';
 const COPY_BYTES = 1024 * 1024;
 
 /**
- * Returns the partition's new checkpoint entry.
+ * Rebuilds the partition and returns its new checkpoint entry.
  * @throws DiskError
  */
 export async function rebuildPartition(
@@ -44,7 +45,7 @@ export async function rebuildPartition(
     const isIntactFile = run.isWholeFile && run.path.endsWith('.log') && part.to === run.endOffset;
     const newFile = run.path !== parts[i - 1]?.run.path;
     if (newFile) await writer.end();
-    // Other gaps were left by compaction.
+    // Fill only the gaps where data was lost. Any other gap was left by compaction.
     if (holes.some((hole) => hole.from === at)) await writer.fill(at, part.from, newFile);
     if (isIntactFile && (i === 0 || part.from === run.baseOffset)) untouched.add(run.path);
     else await writer.copy(part);
@@ -118,7 +119,10 @@ class RepairedSegmentWriter {
     }
   }
 
-  /** Writes empty batches for the offsets [from, to). If `ownSegment` is true, each gets its own segment. */
+  /**
+   * Writes empty batches for the offsets [from, to). If `ownSegment` is true, each batch gets its own
+   * segment.
+   */
   async fill(from: number, to: number, ownSegment: boolean): Promise<void> {
     for (const { bytes, baseOffset } of emptyBatches(from, to, this.#epoch)) {
       const file = this.#file ?? (await this.#begin(baseOffset));

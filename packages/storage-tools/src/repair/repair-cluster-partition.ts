@@ -1,13 +1,16 @@
-// `moldau cluster repair` finds the unreadable offsets of a partition. On request, it replaces them so that
-// the partition can be opened and consumed again.
+// `moldau cluster repair` finds the unreadable offsets of a partition. On request, it replaces them with
+// empty batches, so that the partition can be opened and consumed again.
 //
-// It can run while brokers are running. A leader that could not open the partition succeeds at its next
-// attempt.
+// In a cluster, a partition is a series of rows in the PostgreSQL table `batches`. Each row covers a range of
+// offsets, and its bytes are either in object storage or in the row itself.
+//
+// The command can run while brokers are running. A leader that could not open the partition succeeds at its
+// next attempt.
 //
 // Invariants:
-// - An outage is never mistaken for data loss. Only a missing object, or bytes that repeatedly fail
-//   verification, are considered lost.
-// - A row is replaced only if it is unchanged.
+// - An outage is never mistaken for data loss. Data counts as lost only if its object is missing or its bytes
+//   repeatedly fail verification.
+// - A row is replaced only if it has not changed since it was examined.
 // - No object is written or deleted.
 import type { MetadataStore } from '@moldau/broker/metadata';
 import {
@@ -49,27 +52,25 @@ import {
 } from '@moldau/protocol/records';
 import { type Clock, type ObjectStore, ObjectStoreError, type Random } from '@moldau/runtime';
 
-// Rebuilds an unreadable cluster row from its intact batches.
-//
+// Rebuilds an unreadable row from its intact batches.
 //   stored    [ batch ][ corrupt ....... ][ batch ]
 //   rebuilt   [ batch ][empty][abort][empty][ batch ]
-//
 // Empty batches replace the lost offsets, and consumers skip them. Lost abort markers are recreated, because
 // a read_committed consumer discards a producer's records until it sees the marker.
-//
 // Invariants: the result covers every offset of the row exactly once. Only batches that pass their checksum
 // are kept.
 
-/** Inclusive at both ends. */
+/** A range of offsets that includes both ends. */
 interface InclusiveOffsetRange {
   readonly firstOffset: number;
   readonly lastOffset: number;
 }
 
 export interface UnreadableRow {
+  /** The partition's id in PostgreSQL, not its Kafka partition index. */
   readonly partition: number;
   readonly row: Span & Pick<RowLocation, 'object'>;
-  /** As stored. Empty if the object is missing. */
+  /** The row's bytes, as they are stored. Empty if the object is missing. */
   readonly bytes: Uint8Array;
   /** The leader epoch of the last batch before the row. */
   readonly leaderEpoch: number;
@@ -105,7 +106,8 @@ export function salvageRow(unreadable: UnreadableRow): SalvagedRow {
   };
   let position = 0;
   for (const { at, batch } of intactBatches(unreadable)) {
-    // A gap between adjacent batches comes from compaction.
+    // An offset gap means data loss only if bytes were skipped before this batch. Otherwise compaction left
+    // the gap.
     fill(batchBaseOffset(batch, 0), at > position);
     batches.push(batch);
     leaderEpoch = batchLeaderEpoch(batch, 0);
@@ -128,7 +130,9 @@ function* intactBatches({
     const fits = at + size <= bytes.length && batchLastOffset(bytes, at) < row.nextOffset;
     const batch = fits ? Buffer.from(bytes.subarray(at, at + size)) : undefined;
     if (batch !== undefined && seed !== undefined) toggleMask(batch, 0, seed);
-    // An unbound checksum does not cover the base offset, so only an unbroken prefix can be trusted.
+    // If there is a seed, the stored CRC is XORed with a hash of the object id, partition and base offset, so
+    // a valid CRC also confirms the base offset. A plain CRC does not cover the base offset, so without a
+    // seed we trust only the contiguous batches at the start of the row.
     const isPlaced = batch !== undefined && (seed !== undefined || batchBaseOffset(batch, 0) === next);
     if (isPlaced && hasValidCrc(batch, 0)) {
       yield { at, batch };
@@ -140,7 +144,8 @@ function* intactBatches({
 }
 
 function abortMarker(offset: number, producerId: number, leaderEpoch: number, timestamp: number): Uint8Array {
-  // Recorded aborts are below the producer snapshot, so no leader replays these epochs.
+  // The two epochs are placeholders. An aborted transaction in the database precedes the latest producer
+  // snapshot, so no leader replays this marker to rebuild producer state.
   const marker = { type: 'abort', coordinatorEpoch: 0, producerId, producerEpoch: 0, timestamp } as const;
   const batch = Buffer.from(buildEndTransactionBatch(marker));
   batch.writeBigInt64BE(BigInt(offset), BATCH_BASE_OFFSET_AT);
@@ -149,11 +154,14 @@ function abortMarker(offset: number, producerId: number, leaderEpoch: number, ti
 }
 
 const ROW_LIMITS = { maxRows: 1000, maxBytes: 8 * 1024 * 1024 };
-/** Rebuilt rows are stored in PostgreSQL, where a row is always read as a whole. */
+/**
+ * The maximum size of a rebuilt row. It is small because the bytes are stored in PostgreSQL, where a row is
+ * always read in full.
+ */
 const REBUILT_ROW_BYTES = 256 * 1024;
 
 const statement = (text: string): Statement => ({ name: '', text });
-/** Blocks merges, compaction and retention. */
+/** Locks the partition, which blocks row merges, compaction and retention. */
 const LOCK = statement(
   'select start_offset as start from partitions where id = $1 and not deleted for update',
 );
@@ -189,14 +197,15 @@ export async function repairClusterPartition(
   options: ClusterRepairOptions,
 ): Promise<LostOffsets[] | undefined> {
   const { database, random, topic, partition } = options;
-  // In the wrong bucket every object would look lost.
+  // Make sure that the bucket belongs to this cluster. In the wrong bucket, every object would look lost.
   await checkStoreIdentity(database, options.objects);
   const metadata = await openPostgresMetadataStore({ ...options, logger: silentLogger(), onFatal: () => {} });
   const tables = new PostgresSequencer(database);
   try {
     const topicId = metadata.image.topics.get(topic)?.id;
     const sequencer = new FencedSequencer(tables, newObjectId(random));
-    // This also materializes the journal, so that all offsets are in rows.
+    // describe() also moves the partition's recent commits from the `journal` table to `batches`, so that
+    // rows cover all offsets.
     const [found] = topicId === undefined ? [] : await sequencer.describe([{ topicId, partition }]);
     if (found === undefined) return undefined;
     const lost = await repairRows(options, sequencer, found);
@@ -239,7 +248,10 @@ async function repairRows(
   return lost;
 }
 
-/** All rows in order. Offsets without a row appear as a row that has neither an object nor bytes. */
+/**
+ * Yields all rows of the partition in offset order. A range of offsets that no row covers is yielded as a
+ * placeholder with neither an object nor bytes.
+ */
 async function* listRows(sequencer: Sequencer, found: FollowedPartition): AsyncGenerator<StoredRow> {
   const none = { object: undefined, bytes: undefined, parts: undefined, position: 0, length: 0 };
   const gap = (baseOffset: number, nextOffset: number): StoredRow =>
@@ -307,7 +319,8 @@ async function replaceRow(
       partition,
       batchBaseOffset(bytes, 0),
       batchLastOffset(group.at(-1)!, 0) + 1,
-      // A row without a timestamp would block retention.
+      // If no batch has a timestamp, keep that of the old row. A row without a timestamp would block
+      // retention.
       newest >= 0 ? newest : row.maxTimestamp,
       bytes.length,
       bytes,
@@ -318,7 +331,10 @@ async function replaceRow(
   await queries.query(RESIZE, [partition, addedBytes]);
 }
 
-/** A new epoch makes the leader reload the partition's size, and resume merging and compaction. */
+/**
+ * Bumps the leader epoch. This makes the leader reload the partition's size, and resume row merges and
+ * compaction.
+ */
 function reopen(metadata: MetadataStore, topic: string, partition: number): Promise<void> {
   return metadata.propose((image) => {
     const before = image.topics.get(topic)?.partitions[partition];

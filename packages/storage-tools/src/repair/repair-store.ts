@@ -1,9 +1,7 @@
 // `moldau doctor --data` reads every batch in a stopped broker's data directory and reports the lost offsets.
-// On request, it rebuilds the affected logs without them.
-//
+// On request, it rebuilds the affected logs from their intact data.
 // It locks the directory, runs startup recovery, examines each partition, rebuilds the selected ones and
 // writes a checkpoint.
-//
 // Invariants: unless a partition is selected for repair, the only changes are those of a normal startup.
 import type { Clock, Disk } from '@moldau/runtime';
 import {
@@ -22,13 +20,14 @@ export interface RepairOptions {
   /** The data directory. */
   readonly data: string;
   /**
-   * Returns true to repair a partition, such as `orders-0`, and accept the loss of its unreadable offsets.
+   * Decides whether to repair a partition, such as `orders-0`. Returning true accepts the loss of its
+   * unreadable offsets.
    */
   readonly shouldRepair: (partition: string) => boolean;
 }
 
 export interface CorruptPartition {
-  /** `topic-partition`. */
+  /** The partition's name, as `topic-partition`. */
   readonly partition: string;
   readonly startOffset: number;
   readonly endOffset: number;

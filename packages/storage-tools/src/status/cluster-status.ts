@@ -22,15 +22,16 @@ export interface ProcessStatus {
   /** The time until the lease expires. Negative if it has expired. */
   readonly leaseMs: number;
   /**
-   * How many metadata versions the process lagged at its last lease renewal. Null if it has not reported yet.
+   * The number of metadata versions by which the process lagged at its last lease renewal. Null if it has not
+   * reported yet.
    */
   readonly behind: number | null;
   /**
-   * The partitions that it led but had not opened at that renewal, because a failover was in progress or
-   * failing. Null if it does not report this.
+   * The number of partitions that the process led but had not opened at its last lease renewal, because a
+   * failover was in progress or failing. Null if the process does not report this.
    */
   readonly unopened: number | null;
-  /** A sample of those partitions. */
+  /** The names of some of the unopened partitions. */
   readonly unopenedNames: readonly string[];
 }
 
@@ -38,7 +39,7 @@ interface BrokerStatus {
   readonly id: number;
   readonly address: string;
   readonly rack: string | null;
-  /** The number of partitions that it leads. */
+  /** The number of partitions that the broker leads. */
   readonly leads: number;
 }
 
@@ -53,9 +54,15 @@ export interface ClusterStatus {
   /** The number of partitions without a leader. */
   readonly leaderless: number;
   readonly storage: StorageStatus;
-  /** False if commits wait for no standby, so that a failover can lose acknowledged records. */
+  /**
+   * Whether PostgreSQL commits wait for a standby. If they do not, a database failover can lose acknowledged
+   * records.
+   */
   readonly synchronousStandby: boolean;
-  /** Why brokers refuse to start on this database, and what to do. Null if they start. */
+  /**
+   * A message that explains why brokers cannot start on this database, and what to do. Null if they can
+   * start.
+   */
   readonly blocked: string | null;
 }
 
@@ -64,16 +71,19 @@ interface StorageStatus {
   readonly bytes: number;
   /** The part of `bytes` that is stored in PostgreSQL. */
   readonly inlineBytes: number;
-  /** The number of batch and journal rows. */
+  /**
+   * The total number of rows in the `batches` and `journal` tables, which record where the batches are
+   * stored.
+   */
   readonly rows: number;
   readonly objects: number;
-  /** Unreferenced objects, which are deleted after the grace period. */
+  /** The number of objects that are no longer referenced. They are deleted after the grace period. */
   readonly endedObjects: number;
   /** The size of the whole database, including indexes. */
   readonly databaseBytes: number;
   /** The approximate number of PUT requests since PostgreSQL's statistics were reset. */
   readonly objectsWritten: number;
-  /** When the statistics were reset, in ms since the Unix epoch. Null if never. */
+  /** When PostgreSQL's statistics were last reset, in ms since the Unix epoch. Null if they never were. */
   readonly countedSinceMs: number | null;
 }
 
@@ -196,7 +206,7 @@ function summarizeImage(
 
 const UNDEFINED_COLUMN = '42703';
 
-/** Problems that are visible in PostgreSQL's tables. */
+/** Returns the problems that are visible in PostgreSQL's tables, as messages for the user. */
 export function statusProblems({
   processes,
   leaderless,
@@ -218,9 +228,8 @@ export function statusProblems({
 }
 
 /**
- * Asks every live process to check its write and read paths.
- *
- * @throws DatabaseError only for errors that are not a finding about the cluster
+ * Makes every live broker process check its write and read paths, and returns the problems as messages. A
+ * DatabaseError is returned as a problem instead of being thrown.
  */
 export async function probeProblems(database: Database, clock: Clock): Promise<string[]> {
   try {

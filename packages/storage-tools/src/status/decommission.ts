@@ -1,10 +1,11 @@
 // `moldau cluster decommission` permanently removes a stopped broker from the cluster.
 //
-// Brokers hold no data, so there is nothing to drain. Running brokers replace it in replica lists, its
-// dynamic configs are deleted, and its ID becomes free.
+// Brokers hold no data, so there is nothing to drain. Running brokers replace the removed broker in replica
+// lists. Its dynamic configs are deleted, and its ID becomes free.
 //
-// Invariants: everything changes in one transaction, and only while no process has a session with the id. The
-// replication factor is reduced only on request.
+// Invariants:
+// - Everything changes in one transaction, and only while no running process holds the broker ID.
+// - The replication factor is reduced only on request.
 import {
   applyChanges,
   type MetadataChange,
@@ -25,10 +26,16 @@ import type { Clock, Random } from '@moldau/runtime';
 const IS_REGISTERED: Statement = { name: '', text: 'select id from broker_ids where id = $1' };
 
 export type DecommissionResult =
-  /** Counts of partitions that got a substitute, and of those that lost a replica instead. */
+  /**
+   * `replaced` counts the partitions in which another broker took over the replica. `reduced` counts those
+   * that lost a replica instead.
+   */
   | { readonly outcome: 'done'; readonly replaced: number; readonly reduced: number }
   | { readonly outcome: 'running' | 'unknown' }
-  /** Nothing was changed. `reduced` partitions have no running broker that could be the substitute. */
+  /**
+   * Nothing was changed. `reduced` counts the partitions for which no running broker could take over the
+   * replica.
+   */
   | { readonly outcome: 'too-few-brokers'; readonly reduced: number };
 
 export interface DecommissionOptions {
@@ -52,7 +59,8 @@ export async function decommission(options: DecommissionOptions): Promise<Decomm
     if (response.outcome !== 'done') return response;
     return await metadata.propose(decide, async (queries) => {
       await releaseBrokerId(queries, brokerId);
-      // A process that is starting has a session before it appears in the metadata.
+      // Check the `sessions` table too. A process that is starting registers there before it appears in the
+      // metadata.
       if ((await sessionsWithIds(queries, [brokerId])).length > 0) throw running;
     });
   } catch (error) {

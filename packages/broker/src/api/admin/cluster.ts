@@ -102,8 +102,9 @@ export const describeCluster = defineApi<DescribeClusterRequest, DescribeCluster
   },
 });
 
-// DescribeQuorum (KIP-595). Moldau has no quorum, so the first broker is reported as the leader and only
-// voter, and the others as observers. They share one metadata image and are always caught up.
+// DescribeQuorum (KIP-595). Moldau has no quorum, so the broker with the lowest ID is reported as the leader
+// and only voter. The other brokers are reported as observers. All brokers share one metadata image, so they
+// are always caught up.
 
 const METADATA_PARTITION = 0;
 const FETCH_TIMESTAMPS_VERSION = 1;
@@ -165,7 +166,10 @@ function describeQuorumState({ metadata: { image }, clock }: BrokerContext, apiV
   };
 }
 
-/** Returns the voter with its broker address, because there is no controller listener. */
+/**
+ * Returns the node of the only voter. The node has the broker's address, because there is no controller
+ * listener.
+ */
 function getVoterNodes(image: MetadataImage) {
   const leader = image.brokers.get(getControllerId(image));
   if (leader === undefined) return [];
@@ -224,8 +228,8 @@ export const unregisterBroker = defineApi<UnregisterBrokerRequest, UnregisterBro
 // UnregisterController (Kafka 4.4) removes the registration of a decommissioned KRaft controller.
 //
 // Moldau has no controller registrations. DescribeQuorum reports one broker as the only voter, so the
-// responses
-// are those of a Kafka cluster with one controller. No request succeeds, so there is no change to audit.
+// responses are those of a Kafka cluster with one controller. No request succeeds, so there is no change to
+// audit.
 
 export const unregisterController = defineApi<UnregisterControllerRequest, UnregisterControllerResponse>({
   request: unregisterControllerRequest,

@@ -89,7 +89,8 @@ export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigs
       derivedConfigs: getDerivedConfigs(broker),
     };
     const results = new Map<string, DescribeConfigsResult>();
-    // A few request bytes, such as a group name, produce kilobytes of response, so the total is limited.
+    // A few request bytes, such as a group name, produce kilobytes of response, so the response size is
+    // limited.
     let remainingBytes = config.maxDescribedConfigBytes;
     for (const { resourceType, resourceName, configurationKeys } of request.resources) {
       await scheduler.yieldIfNeeded(connection);
@@ -161,7 +162,10 @@ function getDerivedConfigs(broker: BrokerContext): ReadonlyMap<string, string> {
   return derived;
 }
 
-/** Lists only the config names, because a value may be a password. */
+/**
+ * Builds the audit entries for a config change. They list only config names, because a value may be a
+ * password.
+ */
 const auditConfigChanges: AuditExtractor<AlterConfigsRequest, AlterConfigsResponse> = (
   { validateOnly, resources },
   { responses },
@@ -280,8 +284,8 @@ export const incrementalAlterConfigs = defineApi<
 });
 
 /**
- * The log level is not stored in the metadata. A change applies immediately, to this process only, until it
- * exits.
+ * Changes the log level. The level is not stored in the metadata, so the change affects only this process and
+ * is lost when the process exits.
  */
 function alterLogger(
   { brokerId, logger }: BrokerContext,
@@ -389,7 +393,8 @@ function toResourceDenial({ resourceType, resourceName }: ConfigResourceRef) {
 }
 
 /**
- * Checks the dead-letter topic that results from a config change. A guard cannot: it sees only the request.
+ * Creates the ACL check for the dead-letter topic that a share group has after a config change. The API's
+ * `guard` cannot do this check, because it sees only the request and not the resulting config.
  */
 function createDeadLetterAuthorizer(
   { access, audit, config }: BrokerContext,

@@ -1,8 +1,8 @@
 // DescribeProducers (KIP-664): the active producers of a partition.
 //
 // Every replica responds, because `kafka-transactions.sh find-hanging --broker-id N` queries a broker for all
-// partitions that it replicates. On the cluster engine only the leader has the producer state, so a follower
-// forwards the request.
+// partitions that it replicates. In cluster mode, only the leader has the producer state, so a follower
+// forwards the request to the leader.
 //
 // Invariants: a request from another broker is never forwarded, so stale metadata cannot cause a loop.
 import { ErrorCode } from '@moldau/protocol';
@@ -65,7 +65,10 @@ export const describeProducers = defineApi<DescribeProducersRequest, DescribePro
   },
 });
 
-/** Replaces the errors of partitions that this broker follows with their leaders' responses. */
+/**
+ * Forwards the request for the partitions of which this broker is a follower. Replaces their
+ * NOT_LEADER_OR_FOLLOWER errors with the leaders' responses.
+ */
 async function completeFromLeaders(
   { brokerId, metadata, peers }: BrokerContext,
   name: string,

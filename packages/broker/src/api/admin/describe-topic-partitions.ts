@@ -49,7 +49,8 @@ export const describeTopicPartitions = defineApi<
     const { topics } = broker.metadata.image;
     const cursor = request.cursor;
     const response = newDescribeTopicPartitionsResponse();
-    // As in Kafka, unknown topics do not count towards the request's limit. They count towards the broker's.
+    // As in Kafka, an unknown topic does not count towards the request's `responsePartitionLimit`. It does
+    // count towards the broker's limit, which `capacity` tracks.
     let capacity = broker.config.maxRequestPartitionSizeLimit;
     let remaining = Math.max(
       1,

@@ -121,7 +121,8 @@ export const describeLogDirs = defineApi<DescribeLogDirsRequest, DescribeLogDirs
             totalBytes: space.total,
             usableBytes: space.free,
           });
-    // An offline log directory is how Kafka reports failed storage, so existing tools show these.
+    // Report each failed storage location as an offline log directory, as Kafka does, so that existing tools
+    // show the failure.
     const failed = ((await broker.logs.checkHealth?.()) ?? []).map(({ location }) =>
       newDescribeLogDirsResult({ logDir: location, errorCode: ErrorCode.KAFKA_STORAGE_ERROR }),
     );

@@ -89,7 +89,10 @@ export const alterPartitionReassignments = defineApi<
   },
 });
 
-/** Always empty. Brokers share their storage, so a reassignment is complete as soon as it is committed. */
+/**
+ * The list is always empty. Brokers share their storage, so a reassignment is complete as soon as it is
+ * committed.
+ */
 export const listPartitionReassignments = defineApi<
   ListPartitionReassignmentsRequest,
   ListPartitionReassignmentsResponse

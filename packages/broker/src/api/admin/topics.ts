@@ -133,7 +133,7 @@ function toCreatableTopicResult(topic: CreatedTopic): CreatableTopicResult {
     ...(topic.topicId === undefined ? {} : { topicId: uuidFromString(topic.topicId) }),
     numPartitions: topic.numPartitions ?? -1,
     replicationFactor: topic.replicationFactor ?? -1,
-    // The Java admin client does not accept null for a created topic.
+    // The Java admin client does not accept null `configs` for a created topic.
     configs:
       topic.configs?.map(({ name, value, readOnly, configSource, isSensitive }) =>
         newCreatableTopicConfigs({ name, value, readOnly, configSource, isSensitive }),
@@ -204,8 +204,8 @@ const TOPIC_STATES_VERSION = 6;
 const DELETE_TOPICS_STRICT_QUOTA_VERSION = 5;
 
 /**
- * DELETE on the cluster covers all topics. Only a client that may describe a topic learns that it does not
- * exist.
+ * The ACL check. DELETE on the cluster covers all topics. A missing topic is reported as unknown only if the
+ * client may describe it.
  */
 const deleteTopicsGuard: Guard<DeleteTopicsRequest, DeleteTopicsResponse> = (acl, request) => {
   const { topics, topicNamesById } = acl.broker.metadata.image;

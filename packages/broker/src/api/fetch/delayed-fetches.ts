@@ -3,9 +3,9 @@
 //
 // Invariants:
 // - A delayed fetch ends exactly once, and then holds no resources.
-// - There are at most `maxFetches`. A fetch beyond that limit completes immediately with the available
-//   records.
-// - Once the total partition limit is reached, only fetches with at most an equal share of it may wait.
+// - At most `maxFetches` fetches wait. Any further fetch completes immediately with the available records.
+// - Once the waiting fetches watch `maxPartitions` partitions, a new fetch may wait only if it needs no more
+//   than an equal share of that limit.
 import type { Clock, Timer } from '@moldau/runtime';
 import type { PartitionWaiter } from '../../partition/partition-observer.ts';
 
@@ -26,7 +26,7 @@ export interface WatchedPartition {
 
 export interface DelayedFetchLimits {
   readonly maxFetches: number;
-  /** Across all delayed fetches. */
+  /** The maximum number of watched partitions, summed over all delayed fetches. */
   readonly maxPartitions: number;
 }
 
@@ -73,7 +73,10 @@ export class DelayedFetch implements PartitionWaiter {
   readonly #timer: Timer;
   readonly #onEnd: () => void;
   #woken = false;
-  /** Set if a wakeup arrived during a read, possibly for a partition that the read had already passed. */
+  /**
+   * True if a wakeup arrived while the fetch was reading. The new records may be in a partition that it had
+   * already read.
+   */
   #missedWakeup = false;
   #endReason: WakeReason | undefined;
   #listener: ((reason: WakeReason) => void) | undefined;
@@ -86,7 +89,9 @@ export class DelayedFetch implements PartitionWaiter {
     this.#timer = clock.setTimer(maxWaitMs, () => this.end('time'));
   }
 
-  /** Called when a partition advances. Wakeups in one event loop iteration are coalesced. */
+  /**
+   * Called when a watched partition may have new records. Wakeups in one event loop iteration are coalesced.
+   */
   wake(): void {
     if (this.#woken) return;
     this.#woken = true;
@@ -102,7 +107,7 @@ export class DelayedFetch implements PartitionWaiter {
     });
   }
 
-  /** Ends the wait and unregisters it from its partitions. */
+  /** Ends this delayed fetch and unregisters it from its partitions. */
   end(reason: WakeReason): void {
     if (this.#endReason !== undefined) return;
     this.#endReason = reason;

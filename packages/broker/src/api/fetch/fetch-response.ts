@@ -19,7 +19,7 @@ import type { FetchLimits, FetchPass, TargetRead } from './read-targets.ts';
 /** From this version, the response can name the current leader (KIP-951). */
 const CURRENT_LEADER_VERSION = 16;
 
-/** Builds the response. If it is sent, the caller must then call `recordResponseInSession`. */
+/** Builds the response. If the caller sends the response, it must also call `recordResponseInSession`. */
 export async function buildFetchResponse(
   broker: BrokerContext,
   context: RequestContext,
@@ -58,7 +58,8 @@ function hasChanged(read: TargetRead): boolean {
 
 /** Records in the session what the response reported to the client. */
 export function recordResponseInSession(pass: FetchPass, session: FetchSession, incremental: boolean): void {
-  // Moving one partition within the session does not affect whether the others have changed.
+  // `recordReported` may move a partition to the back of the session's read order. That does not affect
+  // `hasChanged` for the other partitions.
   for (const read of pass.reads) if (!incremental || hasChanged(read)) recordReported(session, read);
 }
 
@@ -71,7 +72,8 @@ function recordReported(session: FetchSession, read: TargetRead): void {
 }
 
 /**
- * Groups partition responses by topic. A topic's reads are usually adjacent, but a session interleaves them.
+ * Groups partition responses by topic. The reads of one topic are usually adjacent, but a fetch session can
+ * interleave topics.
  */
 class TopicResponses {
   readonly #response: FetchResponse;

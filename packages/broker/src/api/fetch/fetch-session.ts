@@ -8,7 +8,7 @@
 //   id 7, epoch -1                 -------->   closes the session    --> all partitions
 //
 // Invariants:
-// - A partition that returned data moves to the back, so no partition starves.
+// - A partition that returned data moves to the back of the read order, so no partition starves.
 // - Each epoch is accepted once.
 import { ErrorCode } from '@moldau/protocol';
 import type { FetchRequest } from '@moldau/protocol/messages/fetch';
@@ -53,20 +53,23 @@ export class FetchSession {
 // fetches, and a client whose session is evicted creates a new one. A session therefore never outlives its
 // connection, and the cache is limited:
 //
-// - Sessions: `max.incremental.fetch.session.cache.slots` in total, and MAX_SESSIONS_PER_CONNECTION.
-// - Partitions: a total derived from `moldau.memory.max.bytes`, and a quarter of that per session.
+// - The number of sessions is limited to `max.incremental.fetch.session.cache.slots` in total, and to
+//   MAX_SESSIONS_PER_CONNECTION for each connection.
+// - The number of partitions is limited to a total derived from `moldau.memory.max.bytes`. One session may
+//   hold a quarter of that total.
 //
-// Invariants: there are never more sessions than slots. A session used within the last two minutes is evicted
-// for a smaller one only if its client holds more than a fair share (resources/fair-pool.ts). When there are
-// too
-// many partitions, the largest session is evicted first.
+// Invariants:
+// - There are never more sessions than slots.
+// - A session used within the last two minutes is evicted for a smaller session only if its client holds more
+//   than a fair share of the slots (resources/fair-pool.ts).
+// - When there are too many partitions, the largest session is evicted first.
 
 /**
- * Kafka's `min.incremental.fetch.session.eviction.ms`. Any new session may evict one that has been idle this
- * long.
+ * Kafka's `min.incremental.fetch.session.eviction.ms`. Any new session may evict a session that has been idle
+ * for this long.
  */
 export const SESSION_EVICTION_MS = 120_000;
-/** Clients normally have one. Exceeding the limit evicts the connection's oldest session. */
+/** A connection normally has one session. Exceeding this limit evicts the connection's oldest session. */
 export const MAX_SESSIONS_PER_CONNECTION = 8;
 
 /** A session belongs to the connection that used it last. */
@@ -81,18 +84,21 @@ interface ConnectionSessions {
 
 export interface SessionLimits {
   readonly slots: number;
-  /** Across all sessions. */
+  /** The maximum number of partitions, summed over all sessions. */
   readonly maxPartitions: number;
 }
 
 export class FetchSessionCache {
   readonly #limits: SessionLimits;
   readonly #random: Random;
-  /** Least recently used first. */
+  /** The sessions by ID, least recently used first. */
   readonly #sessions = new Map<number, FetchSession>();
   readonly #owners = new Map<object, ConnectionSessions>();
   readonly #connectionBySession = new Map<FetchSession, object>();
-  /** The weight that each session was last counted with. Its partitions may have changed since. */
+  /**
+   * The weight (memory use, in units of one partition) that each session contributes to `#partitions`. It is
+   * out of date if the session has changed since it was last counted.
+   */
   readonly #sizes = new Map<FetchSession, number>();
   readonly #slots = new FairPool<FetchSession>();
   #partitions = 0;

@@ -1,5 +1,5 @@
-// The partitions of a fetch, without duplicates, in the order in which they are read. They are also indexed
-// by topic and partition.
+// The targets of a fetch, which are its requested partitions. They are stored without duplicates, in the
+// order in which they are read, and are also indexed by topic and partition.
 //
 // Per-topic data is stored once, because a session with 100,000 partitions stays in memory as long as its
 // client is connected.
@@ -19,7 +19,7 @@ export const TOPIC_IDS_VERSION = 13;
  * recreated.
  */
 export interface FetchTopic {
-  /** Empty from version 13. */
+  /** The topic name. Empty from version 13, which uses topic IDs. */
   readonly name: string;
   readonly id: Uint8Array;
   /** The ID as a string. Empty if the request uses names. */
@@ -34,7 +34,7 @@ export interface FetchTarget {
   maxBytes: number;
   currentLeaderEpoch: number;
   lastFetchedEpoch: number;
-  /** The value in the last response. -1 before the first response. */
+  /** The high watermark in the last response, or -1 before the first response. */
   reportedHighWatermark: number;
   reportedLogStartOffset: number;
   /** True if the last response had an error. The next response then always includes the partition. */
@@ -97,7 +97,7 @@ export class FetchTargets implements Iterable<FetchTarget> {
     }
   }
 
-  /** Moves a partition to the back. Called when it has returned data. */
+  /** Moves a partition to the back of the read order. Called when the partition has returned data. */
   rotate(target: FetchTarget): void {
     if (this.#order.delete(target)) this.#order.add(target);
   }

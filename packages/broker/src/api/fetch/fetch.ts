@@ -28,15 +28,18 @@ import {
 // (KIP-219), so a client cannot exceed its rate with large fetches. The withheld bytes are not counted, and
 // the client fetches them again.
 
-/** Kafka counts the length prefix too. */
+/** The size of the response's length prefix, which Kafka also counts towards the quota. */
 const LENGTH_SIZE = 4;
 
-/** Returns the largest response that the client's quota could ever allow. */
+/** Returns the size in bytes of the largest response that the client's quota could ever allow. */
 function maxFetchBytesForQuota({ quotas }: BrokerContext, context: RequestContext): number {
   return quotas.active ? Math.trunc(quotas.maxFetchBytes(context)) : Number.POSITIVE_INFINITY;
 }
 
-/** Records the response against the quota. Returns true, and throttles the client, if it must be withheld. */
+/**
+ * Charges the response to the client's quota. If the quota is exceeded, undoes the charge, throttles the
+ * client and returns true. The caller must then withhold the response.
+ */
 function exceedsQuota(
   { quotas, clock }: BrokerContext,
   context: RequestContext,

@@ -1,9 +1,9 @@
 // Fetching from the closest replica (KIP-392). If the leader is not in the client's rack, it redirects the
 // client to a replica that is.
 //
-// Invariants: on the cluster engine, compacted topics are read only from the leader. Followers are not
-// notified of compaction. They could report aborted transactions whose markers are gone, or serve cached
-// records that are no longer known to be aborted.
+// Invariants: in cluster mode, compacted topics are read only from the leader, because followers are not
+// notified of compaction. A follower could report aborted transactions whose markers have been removed, or
+// serve cached records that are no longer known to be aborted.
 import { ErrorCode } from '@moldau/protocol';
 import type { MetadataImage, PartitionImage } from '../../metadata/image/image.ts';
 import { getTopicConfig } from '../../config/topic-config.ts';
@@ -46,7 +46,10 @@ export function findReadablePartition(
   return { error: ErrorCode.NONE, partition, image, topic: found };
 }
 
-/** Cached per topic, because resolving a topic's config takes longer than the rest of a fetch. */
+/**
+ * Caches whether each topic is compacted, per metadata image. Resolving a topic's config takes longer than
+ * the rest of a fetch.
+ */
 const compactedByImage = new WeakMap<MetadataImage, Map<string, boolean>>();
 
 function isLeaderOnly({ partitions, metadata: { image }, config }: BrokerContext, topic: string): boolean {

@@ -106,8 +106,8 @@ async function listPartitionOffset(
   if (resolved.partition === undefined) return partitionError(requested.partitionIndex, resolved.error);
   const epochError = checkLeaderEpoch(requested.currentLeaderEpoch, resolved.image.leaderEpoch);
   if (epochError !== ErrorCode.NONE) return partitionError(requested.partitionIndex, epochError);
-  // Offsets must never go backwards (KIP-207). Without the lease, another leader may have reported a higher
-  // one, so the client must retry.
+  // Offsets must never go backwards (KIP-207). If this process has lost its cluster membership lease, a new
+  // leader may already have reported a higher offset, so the client must retry.
   if (!broker.holdsLease()) return partitionError(requested.partitionIndex, offsetNotAvailableError(context));
   try {
     const found = await findOffset(

@@ -81,9 +81,9 @@ function endOffset(
     });
   }
   const { log, highWatermark } = resolved.partition;
-  // Kafka registers an epoch when its leader is elected, whereas the log only knows epochs that have records.
-  // An epoch after the last record therefore ends at the end of the log. After data loss, this is how a
-  // consumer learns where the log was truncated (KIP-320).
+  // Kafka registers an epoch when its leader is elected, whereas this log knows only the epochs that have
+  // records. An epoch that began after the last record is therefore treated as ending at the end of the log.
+  // After data loss, this is how a consumer learns where the log was truncated (KIP-320).
   const isAfterLastRecord =
     requested.leaderEpoch > (log.latestEpoch ?? -1) && requested.leaderEpoch < resolved.image.leaderEpoch;
   const epochEnd = isAfterLastRecord

@@ -1,4 +1,5 @@
-// Reads each partition of a fetch once, within the request's byte limits.
+// Reads each target (requested partition) of a fetch once, within the request's byte limits. One such round
+// of reads is called a pass.
 //
 // Invariants:
 // - The first partition with data returns at least one whole batch, however large. Everything else fits the
@@ -17,9 +18,10 @@ import { findPreferredReadReplica, findReadablePartition } from './follower-fetc
 const MAX_PREFETCHED_PARTITIONS = 8;
 
 /**
- * Prefetches the next few partitions of a fetch while one is being read. Partitions are read sequentially,
- * because each gets the bytes that the earlier ones left. Without prefetching, each would cost a round trip
- * to object storage. It iterates over the partitions at most once.
+ * Prefetches the next few partitions of a fetch while the current partition is being read. Partitions are
+ * read sequentially, because each may use only the response bytes that the earlier ones left unused. Without
+ * prefetching, each partition would wait for its own round trip to object storage. The prefetcher visits each
+ * partition at most once.
  */
 export class PartitionPrefetcher<Target> {
   readonly #targets: Iterator<Target>;
@@ -34,7 +36,8 @@ export class PartitionPrefetcher<Target> {
   /**
    * Call this when starting to read the partition at `position` (1-based).
    *
-   * @param fitting how many more partitions would fit in the response if each were full
+   * @param remainingCapacity how many more partitions would fit in the response if each returned its maximum
+   *   bytes
    */
   onRead(position: number, fitting: number): void {
     const last = position + Math.min(MAX_PREFETCHED_PARTITIONS, Math.floor(fitting));
@@ -52,7 +55,10 @@ export interface FetchLimits {
   readonly readCommitted: boolean;
   /** The client's rack (KIP-392), or an empty string. */
   readonly rack: string;
-  /** Checked on every fetch, because ACLs can change during a session. */
+  /**
+   * Returns true if the client may read the topic. Called on every fetch, because ACLs can change during a
+   * session.
+   */
   isReadAuthorized(topic: string): boolean;
   /** Called periodically while reading many partitions. */
   readonly yieldIfNeeded: YieldIfNeeded;
@@ -83,8 +89,8 @@ export interface FetchPass {
 }
 
 /**
- * Yield after a read of this size. It takes a large part of a millisecond, and many consumers may fetch at
- * the same time.
+ * Yield after a read of at least this size. Such a read takes most of a millisecond, and many consumers may
+ * fetch at the same time.
  */
 const LARGE_READ_BYTES = 256 * 1024;
 
@@ -257,7 +263,7 @@ function checkTarget(broker: BrokerContext, target: FetchTarget, limits: FetchLi
 
 /**
  * Returns the error for a fetch offset beyond the log end. OFFSET_OUT_OF_RANGE makes a consumer reset its
- * position, so only a leader that holds its lease returns it.
+ * position, so it is returned only by a leader whose cluster membership lease is still valid.
  */
 function beyondEndError({ brokerId, holdsLease }: BrokerContext, leader: number): ErrorCode {
   // A follower may lag the leader.

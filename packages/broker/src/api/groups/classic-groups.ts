@@ -86,7 +86,8 @@ export const joinGroup = defineApi<JoinGroupRequest, JoinGroupResponse>({
   ),
   handle(broker, context, request) {
     const response = broker.groups.joinGroup(request, context);
-    // Release the response reservation and any large-request permit while waiting for other members.
+    // Waiting for other members can take long. Meanwhile, release the memory reserved for the response, and
+    // the permit that limits concurrent large requests.
     void context.reserveResponseBytes(0);
     return response;
   },
@@ -99,7 +100,7 @@ export const syncGroup = defineApi<SyncGroupRequest, SyncGroupResponse>({
   guard: requireGroupRead(() => newSyncGroupResponse({ errorCode })),
   handle(broker, context, request) {
     const response = broker.groups.syncGroup(request, context);
-    // Release the response reservation and any large-request permit while waiting for other members.
+    // As in JoinGroup, release the reserved memory and the permit while waiting for other members.
     void context.reserveResponseBytes(0);
     return response;
   },

@@ -5,8 +5,8 @@ import type { BrokerContext } from '../context.ts';
 const FEATURES = { consumer: GROUP_VERSION, share: SHARE_VERSION, streams: STREAMS_VERSION } as const;
 
 /**
- * A protocol needs its feature (KIP-584) and an entry in `group.coordinator.rebalance.protocols`.
- * As in Kafka, share groups need only the feature.
+ * Returns true if the protocol's feature flag is finalized (KIP-584) and the protocol is listed in
+ * `group.coordinator.rebalance.protocols`. As in Kafka, share groups need only the feature flag.
  */
 export function isGroupProtocolEnabled(
   { metadata, config }: BrokerContext,

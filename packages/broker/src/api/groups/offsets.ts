@@ -52,7 +52,7 @@ const FETCH_TOP_LEVEL_ERROR_VERSION = 2;
 /** From this version, OffsetFetch can request several groups. */
 const FETCH_GROUPS_VERSION = 8;
 
-/** Returns undefined for an unknown topic ID, which the handler reports. */
+/** Returns the topic's name, or undefined for an unknown topic ID. The handler reports that error. */
 function resolveTopicName(
   acl: RequestAuthorizer,
   { name, topicId }: { readonly name: string; readonly topicId: Uint8Array },
@@ -264,9 +264,9 @@ export const offsetFetch = defineApi<OffsetFetchRequest, OffsetFetchResponse>({
 });
 
 /**
- * Confirms that this broker has not been replaced as coordinator without noticing. Stale offsets would make a
- * consumer reprocess records. Other coordinator APIs need no such check, because they write records and are
- * fenced.
+ * Returns false if this broker may have been replaced as the groups' coordinator without noticing. It would
+ * then return stale offsets, which make a consumer reprocess records. Other coordinator APIs need no such
+ * check, because they write records, and a replaced coordinator's writes are fenced.
  */
 async function isStillCoordinator(
   { groups, partitions, metadata }: BrokerContext,
@@ -283,7 +283,8 @@ async function isStillCoordinator(
 }
 
 /**
- * The oldest versions have only per-partition errors. Without one, the client would conclude that nothing was
+ * Replaces the response's offsets with NOT_COORDINATOR errors. Each partition gets the error too, because the
+ * oldest versions have no top-level error code. Their clients would otherwise conclude that nothing was
  * committed.
  */
 function toNotCoordinatorResponse({ groups, topics }: OffsetFetchResponse): OffsetFetchResponse {

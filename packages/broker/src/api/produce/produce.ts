@@ -46,7 +46,8 @@ const TOPIC_IDS_VERSION = 13;
 const produceGuard: Guard<ProduceRequest, ProduceResponse> = (acl, request) => {
   const { transactionalId } = request;
   const { topicNamesById } = acl.broker.metadata.image;
-  // As in Kafka, the id matters only for transactional batches. A client may send an empty id for "none".
+  // As in Kafka, the transactional ID is checked only if the request has transactional batches. A client may
+  // send an empty ID to mean "none".
   const usesId =
     transactionalId !== null &&
     request.topicData.some(({ partitionData }) =>
@@ -93,10 +94,11 @@ export const produce = defineApi<ProduceRequest, ProduceResponse>({
   response: produceResponse,
   guard: produceGuard,
   handle(broker, context, request) {
-    // Record the quota usage before appending, so that requests queued after this one do not start if it is
-    // throttled.
+    // Record the quota usage before appending. If the client is throttled, the requests queued after this one
+    // then do not start.
     recordProduceQuota(broker, context);
-    // Use the same image as the guard. A topic ID that appears later has not been authorized.
+    // Use the same metadata image as the ACL check. A topic ID that appears in a later image has not been
+    // authorized.
     const { topicNamesById } = broker.metadata.image;
     return new Promise((resolve, reject) => {
       const response = newProduceResponse();
@@ -146,12 +148,16 @@ export const produce = defineApi<ProduceRequest, ProduceResponse>({
   },
 });
 
-/** Connections with a partly appended request. Their later Produce requests wait, to preserve order. */
+/**
+ * For each connection with a partly appended request, the promise of its most recent Produce request. Later
+ * Produce requests of the connection wait for that promise, to preserve order.
+ */
 const appending = new WeakMap<object, Promise<void>>();
 
 /**
- * Runs the work synchronously if it takes one step and no earlier request is pending. Otherwise runs it
- * time-sliced, in order.
+ * Runs `step` until the work is finished, after the connection's earlier requests. The work completes
+ * synchronously if it takes one step and no earlier request is pending. Otherwise this function yields to the
+ * event loop between steps and returns a promise.
  *
  * @param step does part of the work and returns true when finished
  */

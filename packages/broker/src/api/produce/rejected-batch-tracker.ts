@@ -1,9 +1,9 @@
-// When a batch from an idempotent producer fails with a retriable error, fails the batches pipelined after it
-// with the same error.
+// If a batch from an idempotent producer fails with a retriable error, this module makes the batches
+// pipelined after it fail with the same error.
 //
-// Suppose a client sends R1, R2 and R3. The broker rejects R1 because it is not the leader yet, and then
-// becomes the leader. Kafka would reject R2 with OUT_OF_ORDER_SEQUENCE_NUMBER. librdkafka reacts by bumping
-// its epoch for all partitions, which duplicates batches that were stored but not yet acknowledged
+// Suppose a client sends the batches R1, R2 and R3. The broker rejects R1 because it is not the leader yet,
+// and then becomes the leader. Kafka would reject R2 with OUT_OF_ORDER_SEQUENCE_NUMBER. librdkafka reacts by
+// bumping its epoch for all partitions, which duplicates batches that were stored but not yet acknowledged
 // (librdkafka issue 4953). If the partition does not know the producer yet, R2 would be accepted and R1 lost.
 // Repeating R1's error makes every client resend all three in order.
 //
@@ -20,13 +20,19 @@ import {
 import { NUM_BATCHES_TO_RETAIN } from '../../partition/producer-state-manager.ts';
 
 /**
- * Long enough to cover batches already in flight, and shorter than a client takes to try another leader and
- * return.
+ * How long an error is repeated. The window covers the batches already in flight, and ends before a client
+ * could try another leader and come back to this broker.
  */
 const IN_FLIGHT_WINDOW_MS = 500;
-/** Per connection. Beyond this the oldest entry is evicted, and its partition behaves as in Kafka. */
+/**
+ * The maximum number of partitions tracked per connection. Beyond this, the oldest entry is evicted and its
+ * error is no longer repeated.
+ */
 const MAX_PARTITIONS = 1000;
-/** For `topic/partition`. No valid name is longer, and a thousand invalid ones could take megabytes. */
+/**
+ * The maximum length of a tracked `topic/partition` name. No valid name is longer, and a thousand invalid
+ * names could take megabytes.
+ */
 const MAX_NAME_LENGTH = 300;
 const SEQUENCE_MODULUS = 0x8000_0000;
 
@@ -92,7 +98,10 @@ export class RejectedBatchTracker {
   }
 }
 
-/** Sequence numbers wrap from 2^31 - 1 to 0. */
+/**
+ * Returns true if `batch` follows `earlier` in the same producer epoch. Sequence numbers wrap from 2^31 - 1
+ * to 0.
+ */
 function isLaterSequence(batch: BatchIdentity, earlier: BatchIdentity): boolean {
   if (batch.producerId !== earlier.producerId || batch.epoch !== earlier.epoch) return false;
   const distance = (batch.sequence - earlier.sequence + SEQUENCE_MODULUS) % SEQUENCE_MODULUS;

@@ -47,13 +47,17 @@ export function validateTransactionalRequest(request: ProduceRequest): ErrorCode
 }
 
 /**
- * Backoff while the previous transaction completes, about 127 ms in total, before the producer gets an error.
- * Kafka waits 100 ms (`add.partitions.to.txn.retry.backoff.max.ms`).
+ * The backoff between retries while the producer's previous transaction is still completing. The retries take
+ * about 127 ms in total, and then the producer gets an error. Kafka waits 100 ms
+ * (`add.partitions.to.txn.retry.backoff.max.ms`).
  */
 const BACKOFF = { initial: 1 };
 const MAX_RETRIES = 7;
 
-/** Returns undefined if the batch needs no verification. */
+/**
+ * Creates the callbacks with which a partition verifies the batch's transaction before appending. Returns
+ * undefined if the batch needs no verification.
+ */
 export function createTransactionGate(
   broker: BrokerContext,
   apiVersion: number,
@@ -63,8 +67,8 @@ export function createTransactionGate(
 ): TransactionGate | undefined {
   if (transactionalId === null || !isTransactional(records)) return undefined;
   const bumpsEpochs = apiVersion >= ADDS_PARTITIONS_VERSION;
-  // Verification cannot be disabled for newer clients. They rely on the broker to add the partition, and
-  // otherwise it would never get a marker.
+  // Verification cannot be disabled for transaction version 2 clients. They rely on the broker to add the
+  // partition to the transaction. Without that step, the partition would never get a transaction marker.
   if (!broker.config.transactionPartitionVerification && !bumpsEpochs) return undefined;
   const { topic, index, image } = partition;
   let failures = 0;
@@ -91,8 +95,8 @@ export function createTransactionGate(
 }
 
 /**
- * Maps a coordinator error to one that this Produce version understands, and that is retriable if a retry can
- * succeed.
+ * Maps a coordinator error to an error that this Produce version understands. The result is retriable if a
+ * retry can succeed.
  */
 function toProduceError(error: ErrorCode, apiVersion: number): ErrorCode {
   switch (error) {
@@ -112,7 +116,10 @@ function toProduceError(error: ErrorCode, apiVersion: number): ErrorCode {
   }
 }
 
-/** Inspects only the batch header, which has not been validated yet. */
+/**
+ * Returns true if the first batch is transactional. Inspects only the batch header, which has not been
+ * validated yet.
+ */
 export function isTransactional(records: Uint8Array): boolean {
   return (
     records.length >= RECORD_BATCH_OVERHEAD &&

@@ -2,8 +2,9 @@
 // KIP-373).
 //
 // Invariants:
-// - Only a client that authenticated by other means than a token can see or change tokens.
-// - A token's HMAC appears only in responses to principals that may use it.
+// - A client that authenticated with a delegation token cannot see or change tokens. Neither can an anonymous
+//   client.
+// - A token's HMAC appears only in responses to principals that may use the token.
 import {
   createDelegationTokenRequest,
   createDelegationTokenResponse,
@@ -83,7 +84,8 @@ async function proposeTokenChange(
 ): Promise<DelegationToken | ErrorCode> {
   const { result, failure } = await propose(broker, (image): TokenDecision => {
     const nowMs = broker.clock.now();
-    // This broker may not have seen the deletion of the user yet. The proposal's image is always the newest.
+    // The client's user may have been deleted without this broker having seen that yet. Check against the
+    // image that `propose` passes in, which is always the newest.
     if (connection.authenticator.credentialValidUntilMs(image) <= nowMs)
       return { changes: [], response: ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED };
     return decide(image, nowMs);
@@ -232,8 +234,9 @@ export const describeDelegationToken = defineApi<
 });
 
 /**
- * May list and expire every token, unlike in Kafka. The same permission sets passwords and ACLs, so it gains
- * no access by this. Without an authorizer, every client has it.
+ * Returns true if the client has ALTER on the cluster. Unlike in Kafka, such a client may list and expire
+ * every token. That gives it no extra access, because the same permission lets it set passwords and ACLs.
+ * Without an authorizer, every client is an administrator.
  */
 const isAdministrator = ({ access }: BrokerContext, context: RequestContext): boolean =>
   access.isAllowed(context, AclOperation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME);

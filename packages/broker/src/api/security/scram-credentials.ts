@@ -71,7 +71,7 @@ export const alterUserScramCredentials = defineApi<
       return newAlterUserScramCredentialsResponse({ results });
     };
     if (deletions.length + upsertions.length > MAX_ALTERATIONS) return respondToAllWith(TOO_MANY_ALTERATIONS);
-    // Hash first, so that the metadata store does not have to wait for it.
+    // Hash the passwords before proposing the change, so that hashing does not block the metadata store.
     const hashed = new Map<CredentialUpsertion, ScramCredential>();
     for (const upsertion of upsertions) {
       await scheduler.yieldIfNeeded(connection);

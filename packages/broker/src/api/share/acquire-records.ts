@@ -3,10 +3,11 @@
 //
 // 1. Read each partition from its next available record, up to the request's limits.
 // 2. Acquire the records synchronously. If other members acquired them first, read again.
-// 3. If there are none, wait in each partition's queue. A member that leaves the queue wakes the next one.
+// 3. If no records are available, join each partition's wait queue. A member that leaves the queue wakes the
+//    next member.
 //
-// Invariants: nothing is acquired for a session that has ended, because the records would stay locked until
-// the lock expires.
+// Invariants: no records are acquired for a session that has ended, because they would stay locked until
+// their acquisition lock expires.
 import { ErrorCode } from '@moldau/protocol';
 import {
   batchBaseOffset,
@@ -59,8 +60,8 @@ function isAborted(
 }
 
 /**
- * Returns the batches that overlap any of the ranges, merging adjacent ones into one view. Both inputs must
- * be in offset order.
+ * Returns the bytes of the batches that overlap any of the ranges. Adjacent batches are returned as one view.
+ * Both inputs must be in offset order.
  */
 function selectBatchBytes(buffers: readonly Uint8Array[], ranges: readonly OffsetRange[]): Uint8Array[] {
   const views: Uint8Array[] = [];
@@ -120,7 +121,10 @@ interface ReadPass {
   readonly byteLength: number;
 }
 
-/** Partitions with neither records nor an error are omitted. */
+/**
+ * Acquires records and returns the result for each partition. Partitions with neither records nor an error
+ * are omitted.
+ */
 export async function acquireRecords(
   broker: BrokerContext,
   context: RequestContext,
@@ -143,8 +147,8 @@ export async function acquireRecords(
           context.onSent(() => releaseReads(pass, []));
           return results;
         }
-        // Other members acquired the records, or none were deliverable. Either way, the next read starts
-        // further on.
+        // Other members acquired the records, or none were deliverable. Either way, the next read starts at a
+        // later offset.
         if (pass.byteLength > 0) {
           releaseReads(pass, []);
           continue;
@@ -247,7 +251,7 @@ function acquireFromPass(
   return results;
 }
 
-/** Releases the pooled buffers of a pass. */
+/** Releases the pooled buffers that hold the records read in `pass`. Returns `result` unchanged. */
 function releaseReads<Result>({ reads }: ReadPass, result: Result): Result {
   for (const { slice } of reads) for (const memory of slice.memory ?? []) memory.release();
   return result;

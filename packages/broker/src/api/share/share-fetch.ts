@@ -85,7 +85,10 @@ export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
   },
 });
 
-/** Returns the partitions that are new to the session, or undefined if the partition limit is reached. */
+/**
+ * Adds the requested partitions to the session and removes the forgotten ones. Returns the partitions that
+ * are new to the session, or undefined if the partition limit is reached.
+ */
 async function updateSessionPartitions(
   { shares: { sessions }, scheduler }: BrokerContext,
   context: RequestContext,
@@ -129,7 +132,9 @@ async function acquireForRequest(
 }
 
 interface ShareFetchResults {
-  /** Partitions that this request added to the session. The response lists them even without records. */
+  /**
+   * Partitions that this request added to the session. The response lists them even if they have no records.
+   */
   readonly added: readonly SessionPartition[];
   readonly fetched: readonly AcquiredPartitionRecords[];
   readonly acknowledged: readonly AcknowledgeResult[];

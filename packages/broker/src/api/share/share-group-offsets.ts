@@ -30,8 +30,9 @@ import { defineApi, succeeded } from '../define-api.ts';
 import { isGroupProtocolEnabled } from '../groups/group-protocols.ts';
 import { GROUP_DENIED_MESSAGE, type Guard, splitByAccess, TOPIC_DENIED_MESSAGE } from '../guard.ts';
 
-// ACL checks. Describing offsets needs DESCRIBE on the group and on each topic. Altering them needs READ on
-// the group, and deleting them needs DELETE. Both also need READ on each topic.
+// ACL checks. Describing offsets needs DESCRIBE on the group and on each topic. Altering offsets needs READ
+// on the group, and deleting them needs DELETE on the group. Altering and deleting also need READ on each
+// topic.
 
 const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
 const TOPIC_DENIAL = { errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED, errorMessage: TOPIC_DENIED_MESSAGE };
@@ -79,7 +80,10 @@ const describeShareGroupOffsetsGuard: Guard<
   };
 };
 
-/** Existing partitions are queried sequentially regardless of the chunk size. See `share-services.ts`. */
+/**
+ * The number of elements per chunk when a large request is split (see `chunking.ts`). Existing partitions are
+ * queried sequentially regardless of this size.
+ */
 const CHUNK_SIZE = 1000;
 const DISABLED = { errorCode: ErrorCode.UNSUPPORTED_VERSION };
 const TOPIC_LEVEL: Omit<ChunkLevel, 'responseField'> = { requestField: 'topics', keyFields: ['topicName'] };

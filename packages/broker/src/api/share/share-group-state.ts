@@ -63,7 +63,10 @@ function shareStateGuard<Request extends StateRequest, Response>(
   return { denied: { results } as Response };
 }
 
-/** Chunks are small because each partition requires a decision and a record. */
+/**
+ * Splits a large request into chunks. They are small, because the coordinator validates each partition and
+ * may write a record for it.
+ */
 const chunking: ChunkSpec = {
   levels: [
     { requestField: 'topics', responseField: 'results', keyFields: ['topicId'] },

@@ -1,4 +1,4 @@
-// The logic that ShareFetch and ShareAcknowledge share: session lookup and acknowledgements.
+// The logic common to ShareFetch and ShareAcknowledge: session lookup and acknowledgements.
 import { ErrorCode, uuidToString } from '@moldau/protocol';
 import type { PartitionImage } from '../../metadata/image/image.ts';
 import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
@@ -22,8 +22,8 @@ export interface RequestedTopic {
 }
 
 /**
- * Lists the request's partitions. If one is listed twice, the last entry wins, as in Kafka. Otherwise a
- * request could repeat an acknowledgement thousands of times.
+ * Lists the request's partitions. If a partition is listed twice, the last entry wins, as in Kafka. Without
+ * this deduplication, a request could repeat an acknowledgement thousands of times.
  */
 export async function listRequestedPartitions(
   { scheduler }: BrokerContext,

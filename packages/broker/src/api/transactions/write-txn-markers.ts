@@ -113,8 +113,9 @@ function appendMarker(
 }
 
 /**
- * Maps errors to NOT_LEADER_OR_FOLLOWER, on which the transaction coordinator looks up the leader again. It
- * does not expect group coordinator errors.
+ * Maps group coordinator errors and LEADER_NOT_AVAILABLE to NOT_LEADER_OR_FOLLOWER. The transaction
+ * coordinator does not expect those errors, but it reacts to NOT_LEADER_OR_FOLLOWER by looking up the leader
+ * again.
  */
 function toMarkerError(error: ErrorCode): ErrorCode {
   switch (error) {

@@ -18,7 +18,10 @@ import {
 } from './security-configs.ts';
 import { OTHER_TOPIC_CONFIGS, TOPIC_CONFIGS } from './topic-configs.ts';
 
-/** Only broker configs have update modes. All other configs can be changed at run time. */
+/**
+ * Indexes definitions and marks them all as dynamic. Only broker configs have update modes, and every other
+ * config can be changed at run time.
+ */
 const indexAsDynamic = (definitions: readonly ConfigDefinition[]) =>
   indexByName(definitions.map((definition) => ({ ...definition, dynamic: 'cluster-wide' })));
 

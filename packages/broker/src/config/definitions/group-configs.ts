@@ -1,7 +1,10 @@
 // The group configs, and the broker configs that hold their defaults and bounds.
 import { boolean, type ConfigOf, int, list, long, oneOf, string } from '../config-definition.ts';
 
-/** The only task assignor. Kafka's custom assignors are Java classes. */
+/**
+ * The only supported task assignor of streams groups. Kafka's custom assignors are Java classes, which Moldau
+ * cannot load.
+ */
 export const STICKY_ASSIGNOR = 'sticky';
 
 /** Groups that use the consumer protocol (KIP-848). */

@@ -1,6 +1,6 @@
 // Kafka's broker configs that Moldau validates, stores and describes, but ignores. A server.properties
-// written for Kafka therefore works, with one warning per ignored config. To support one, replace its row
-// with a key in one of the other tables.
+// written for Kafka therefore works, with one warning per ignored config. To add support for a config, remove
+// its row here and declare it in one of the other files in this directory.
 //
 // Each row has the name, type, default, valid values, update mode ('' for read-only), and 'internal' if the
 // config is described only when it is set.

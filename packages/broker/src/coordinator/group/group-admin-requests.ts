@@ -1,4 +1,5 @@
-// Handles DescribeGroups, ListGroups and DeleteGroups.
+// Handles DescribeGroups, ListGroups and DeleteGroups. A shard is the coordinator state of one partition of
+// `__consumer_offsets`.
 import {
   type DeletableGroupResult,
   type DeleteGroupsRequest,
@@ -45,7 +46,11 @@ import { getStreamsGroupState } from './streams/streams-group.ts';
 /** One error per group, in request order. */
 type DeleteGroupsResult = readonly ErrorName[];
 
-/** @param groupIds must not contain duplicates */
+/**
+ * Returns the tombstones that delete the groups, and the result for each group.
+ *
+ * @param groupIds must not contain duplicates
+ */
 export function deleteGroups(
   state: GroupMetadataManager,
   context: DecisionContext,
@@ -79,7 +84,7 @@ export function deleteGroups(
 /** From this version on, an unknown group returns GROUP_ID_NOT_FOUND in addition to the `Dead` state. */
 const DESCRIBE_NOT_FOUND_VERSION = 6;
 const CLASSIC_TYPE = 'classic';
-/** Used as both the group type and the protocol type. */
+/** Each of the following names is used as both the group type and the protocol type. */
 const SHARE_TYPE = 'share';
 const STREAMS_TYPE = 'streams';
 const CONSUMER_TYPE = 'consumer';
@@ -127,7 +132,7 @@ const describeMember = (group: ClassicGroup, member: ClassicMember): DescribedGr
     clientId: member.clientId,
     clientHost: member.clientHost,
     memberAssignment: member.assignment,
-    // A protocol is selected only while the group is Stable, so other states have no member metadata.
+    // Member metadata belongs to the selected protocol, so it is reported only while the group is Stable.
     ...(group.state === 'Stable' ? { memberMetadata: memberMetadata(member, group.protocolName) } : {}),
   });
 
@@ -176,7 +181,10 @@ function* listedGroups(state: GroupMetadataManager): Generator<ListedGroup> {
     };
 }
 
-/** Reads the latest state, which may not be durable. The delete decision checks the group type again. */
+/**
+ * Returns the IDs that belong to share groups. It reads the latest state, which may not be durable yet, so
+ * `deleteGroups` checks the group type again.
+ */
 const filterShareGroups = (shards: GroupShards, groupIds: readonly string[]): string[] =>
   groupIds.filter((groupId) => shards.latestState(groupId).shareGroups.get(groupId) !== undefined);
 
@@ -188,8 +196,8 @@ export async function handleDeleteGroups(
   const shardResults = [...shards.byPartition(message.groupsNames)].map(
     async ([partition, groupIds]): Promise<DeletableGroupResult[]> => {
       try {
-        // If deleting the share state fails, it is orphaned. Nothing reads it, and it is removed with the
-        // topic.
+        // If deleting a share group's partition state fails, that state is orphaned. Nothing reads it, and it
+        // is removed when its topic is deleted.
         await Promise.all(
           filterShareGroups(shards, groupIds).map((groupId) => deleteShareState(shards, persister, groupId)),
         );

@@ -70,14 +70,18 @@ export interface GroupCoordinatorConfig {
   /** Maximum number of issued but unused member IDs per group. */
   readonly maxPendingMembers: number;
   /**
-   * Memory limit for the members of all groups. Above it, only members within their fair share are accepted.
+   * Memory limit for the members of all groups, in bytes. Above the limit, a member is accepted only if it
+   * uses no more than a fair share of the memory.
    */
   readonly maxMembersBytes: number;
-  /** Memory limit for the groups and committed offsets of all partitions. Above it, new ones are rejected. */
+  /**
+   * Memory limit for the groups and committed offsets of all partitions, in bytes. Above the limit, new
+   * groups and offsets are rejected.
+   */
   readonly maxStoredBytes: number;
   /** Maximum number of pending requests per partition. */
   readonly maxPendingRequests: number;
-  /** Delay before retrying a deadline whose records could not be written. */
+  /** Delay before handling an expired timer again, if the records that it produced could not be written. */
   readonly retryDelayMs: number;
   /** How long requests wait for a partition to load before they fail with COORDINATOR_LOAD_IN_PROGRESS. */
   readonly loadWaitMs: number;
@@ -122,7 +126,7 @@ export function createGroupCoordinatorConfig(
     ...DEFAULT_GROUP_COORDINATOR_CONFIG,
     consumer: {
       ...config.consumer,
-      // Unknown assignor names refer to Java classes and are ignored.
+      // Unknown assignor names are assumed to be Java classes, which Moldau cannot load. They are ignored.
       assignors: assignors.length === 0 ? DEFAULT_GROUP_COORDINATOR_CONFIG.consumer.assignors : assignors,
       forGroup: (groupId) => consumers.get(groupId),
     },

@@ -2,9 +2,9 @@
 // and topic deletion.
 //
 //   request --> *-requests.ts          converts between wire versions and internal types
-//           --> GroupShards            routes to a partition of `__consumer_offsets`
-//           --> CoordinatorRuntime     decides, appends, applies and responds once durable
-//           --> decision functions     pure functions over GroupMetadataManager
+//           --> GroupShards            routes to a shard: the state of one `__consumer_offsets` partition
+//           --> CoordinatorRuntime     appends and applies the records, and responds once they are durable
+//           --> decision functions     compute the records and the response from GroupMetadataManager
 import type {
   AlterShareGroupOffsetsRequest,
   AlterShareGroupOffsetsResponse,
@@ -135,7 +135,7 @@ export class GroupCoordinator {
 
   /**
    * Loads a partition of `__consumer_offsets` after this broker becomes its leader. Until the promise
-   * resolves, requests may fail with COORDINATOR_LOAD_IN_PROGRESS. If it rejects, they fail with
+   * resolves, requests may fail with COORDINATOR_LOAD_IN_PROGRESS. If the promise rejects, requests fail with
    * NOT_COORDINATOR until the broker is elected again with a higher epoch.
    */
   onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
@@ -237,7 +237,10 @@ export class GroupCoordinator {
     return handleShareGroupDescribe(this.#shards, request);
   }
 
-  /** The API handler creates the topics listed in `missing`. */
+  /**
+   * The result's `missing` field lists the internal topics that do not exist yet. The API handler creates
+   * them.
+   */
   streamsGroupHeartbeat(
     request: StreamsGroupHeartbeatRequest,
     client: ClientContext,

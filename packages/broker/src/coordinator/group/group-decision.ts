@@ -1,4 +1,5 @@
-// The decision and change types shared by all group types.
+// The decision and change types shared by all group types. A decision is the coordinator's result for one
+// request or expired timer: the records to append, the in-memory changes to apply and the replies to send.
 import type { Decision } from '../runtime/coordinator-runtime.ts';
 import type { ClassicGroup } from './classic/classic-group.ts';
 import type { ConsumerChange } from './consumer/consumer-group-store.ts';
@@ -11,7 +12,7 @@ import type { StreamsGroup } from './streams/streams-group.ts';
 import type { ClassicGroupTransition, SessionStart } from './classic/classic-group-transition.ts';
 import type { TopicCatalog } from './topic-catalog.ts';
 
-/** An in-memory state change that has no record. */
+/** A change to in-memory state for which no record is written to the log. */
 export type GroupChange =
   | {
       readonly kind: 'group';
@@ -31,8 +32,8 @@ export type GroupChange =
 export type GroupDecision = Decision<GroupChange>;
 
 /**
- * The part of GroupMetadataManager that share and streams decisions read. The manager calls those decisions
- * when timers expire, so they cannot import it.
+ * The part of GroupMetadataManager that the share and streams decision functions read. They cannot import the
+ * manager without a cycle, because the manager calls them when timers expire.
  */
 export interface GroupStateView {
   readonly config: GroupCoordinatorConfig;
@@ -46,7 +47,10 @@ export interface GroupStateView {
   hasMemoryFor(growth: MemoryGrowth): boolean;
 }
 
-/** Converts a finished transition to a decision. `before` is the group at the start of the transition. */
+/**
+ * Converts the accumulated changes to a classic group (`transition`) to a decision. `before` is the group as
+ * it was before those changes.
+ */
 export function toDecision(
   transition: ClassicGroupTransition,
   before: ClassicGroup | undefined,

@@ -33,8 +33,11 @@ export const unknownMemberError = (groupId: string, memberId: string): GroupErro
   groupError('UNKNOWN_MEMBER_ID', `Member ${memberId} is not a member of group ${groupId}.`);
 
 /**
- * @param receivedEpoch the epoch in the request
- * @param previousMemberEpoch only for share groups, whose message includes it
+ * Returns the FENCED_MEMBER_EPOCH error.
+ *
+ * @param receivedEpoch the member epoch in the request
+ * @param previousMemberEpoch the member's previous epoch. Pass it only for share groups, whose message
+ *   includes it.
  */
 export function fencedEpochError(
   kind: 'consumer' | 'share' | 'streams',

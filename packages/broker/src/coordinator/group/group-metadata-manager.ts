@@ -1,11 +1,12 @@
-// The state machine of one `__consumer_offsets` partition, run by CoordinatorRuntime. It holds the groups
-// that hash to the partition and their committed offsets.
+// The state machine of one shard (a partition of `__consumer_offsets`), run by CoordinatorRuntime. It holds
+// the groups that hash to the partition and their committed offsets. Consumer, share and streams groups are
+// called modern groups, as opposed to classic groups.
 //
 // Invariants:
-// - Only `apply` changes persisted state. Only `applyChange` changes in-memory state, such as pending
-//   requests and deadlines.
-// - A classic group that is Empty or Stable matches its last record, except for unselected protocols and
-//   pending member IDs.
+// - Only `apply` and `applyMarker` change persisted state. Only `applyChange` changes in-memory state, such
+//   as pending requests and deadlines.
+// - A classic group that is Empty or Stable matches its last record. The exceptions are pending member IDs
+//   and the members' protocols other than the selected one, which are not stored.
 // - Every committed offset belongs to a group, even if that is an Empty group that no member has joined.
 import assert from 'node:assert/strict';
 import type { CoordinatorRecord, TransactionalProducer } from '../runtime/coordinator-log.ts';
@@ -44,7 +45,9 @@ import type { TopicCatalog } from './topic-catalog.ts';
 export class GroupMetadataManager implements CoordinatorState<GroupChange>, GroupStateView {
   readonly config: GroupCoordinatorConfig;
   readonly topics: TopicCatalog;
-  /** A group ID belongs to at most one group type: consumer, share, streams or classic. */
+  /**
+   * The consumer groups. A group ID belongs to at most one group type: consumer, share, streams or classic.
+   */
   readonly consumerGroups: ConsumerGroupStore;
   readonly shareGroups: ShareGroupStore;
   readonly streamsGroups: StreamsGroupStore;
@@ -106,7 +109,10 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
     };
   }
 
-  /** Whether the member memory limit allows the growth. A change that adds no bytes is always allowed. */
+  /**
+   * Returns true if the memory limit for group members allows `growth`. A change that adds no bytes is always
+   * allowed.
+   */
   hasMemoryFor(growth: MemoryGrowth): boolean {
     return (
       growth.bytes <= 0 || fitsMemoryLimit(growth, this.#totalMemberMemory(), this.config.maxMembersBytes)
@@ -295,7 +301,10 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
     return next === Infinity ? undefined : next;
   }
 
-  /** Checks the group types in the same order as `expire`. */
+  /**
+   * Postpones a deadline that is due, and returns false if there was none. Checks the group types in the same
+   * order as `expire`.
+   */
   postponeDeadline({ monotonicMs }: DecisionContext): boolean {
     const timerQueues = [
       this.consumerGroups.timers,

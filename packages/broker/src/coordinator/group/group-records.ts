@@ -33,7 +33,9 @@ import {
 import type { OffsetAndMetadata } from './offsets/committed-offsets.ts';
 import { decodeValue, encode } from '../runtime/record-codec.ts';
 
-/** The key type of offsets written before Kafka 0.8.2. The layout is the same. */
+/**
+ * The key type of offsets written before Kafka 0.8.2. Its layout is the same as that of the current key type.
+ */
 const LEGACY_OFFSET_COMMIT_TYPE = 0;
 const KEY_VERSION = 0;
 const GROUP_VALUE_VERSION = 3;
@@ -82,8 +84,8 @@ export const groupMetadataRecord = (group: ClassicGroup): CoordinatorRecord => (
 });
 
 /**
- * Encodes a group that must still rebalance after a restart. The record has members but no leader, which
- * Kafka never writes.
+ * Encodes a group that must still rebalance after a restart. The record marks this by having members but no
+ * leader, a combination that Kafka never writes.
  */
 export const rebalancingGroupRecord = (group: ClassicGroup): CoordinatorRecord =>
   groupMetadataRecord({

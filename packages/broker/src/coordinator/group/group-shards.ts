@@ -1,5 +1,6 @@
 // Holds one shard for each partition of `__consumer_offsets` that this broker leads, and routes each group to
-// its shard.
+// its shard. A shard is the in-memory state of one such partition, together with the runtime that writes its
+// records.
 import { ErrorCode } from '@moldau/protocol';
 import type { Clock, Random } from '@moldau/runtime';
 import { toKafkaError } from '../runtime/coordinator-error.ts';
@@ -26,7 +27,10 @@ export interface GroupShardsOptions {
   readonly onError: (error: unknown) => void;
 }
 
-/** A decision on the state of one shard. */
+/**
+ * Reads the state of one shard and returns a decision: the records to append, the in-memory changes to apply
+ * and the replies to send.
+ */
 export type DecideFunction = (state: GroupMetadataManager, context: DecisionContext) => GroupDecision;
 
 export class GroupShards {
@@ -96,28 +100,26 @@ export class GroupShards {
   }
 
   /**
-   * Runs a decision on the group's shard. Rejects with a CoordinatorError if the shard cannot complete it.
+   * Runs `decide` on the group's shard and executes the decision. Rejects with a CoordinatorError if the
+   * shard cannot complete the request.
    */
   decide<Response>(groupId: string, decide: DecideFunction): Promise<Response> {
     return this.decideIn(this.partitionFor(groupId), decide);
   }
 
-  /**
-   * Runs a decision on the partition's shard. Rejects with a CoordinatorError if the shard cannot complete
-   * it.
-   */
+  /** Like `decide`, but selects the shard by partition. */
   decideIn<Response>(partition: number, decide: DecideFunction): Promise<Response> {
     const shard = this.#shards.get(partition);
     if (shard !== undefined) return shard.request<Response>(decide);
     return Promise.reject(this.#shards.notCoordinatorError(partition));
   }
 
-  /** Runs the same decision on every shard. */
+  /** Runs `decide` on every shard. */
   decideInAll<Response>(decide: DecideFunction): Promise<PromiseSettledResult<Response>[]> {
     return Promise.allSettled([...this.#shards].map((shard) => shard.request<Response>(decide)));
   }
 
-  /** Groups the distinct group IDs by partition. */
+  /** Removes duplicate group IDs and groups the rest by their partition of `__consumer_offsets`. */
   byPartition(groupIds: Iterable<string>): Map<number, string[]> {
     return Map.groupBy(new Set(groupIds), (groupId) => this.partitionFor(groupId));
   }

@@ -1,14 +1,16 @@
 // Estimates and limits the memory used by group members. Heap usage is much larger than wire size. For
-// example, a four-byte protocol becomes an object, a string, a buffer and two map entries.
+// example, a protocol entry that takes four bytes in a JoinGroup request becomes an object, a string, a
+// buffer and two map entries.
 //
-// Clients choose their own session timeouts, so all members share one memory limit. Above the limit, a member
-// that needs more than a fair share is rejected. Ordinary members are still admitted, and the resulting
-// overshoot is logarithmic in their number.
+// Clients choose their own session timeouts, so expiry alone does not bound the memory. All members therefore
+// share one memory limit. Above the limit, a member is rejected if it needs more than a fair share, which is
+// the limit divided by the number of members. Smaller members are still admitted. The resulting excess over
+// the limit grows only logarithmically with their number.
 //
-// Invariant: the limit is checked against what a decision adds, not against the request size. A 100-byte
-// heartbeat can be assigned 10,000 partitions.
+// Invariant: the limit is checked against the memory that a request adds to the coordinator's state, not
+// against the request size. A 100-byte heartbeat can cause a member to be assigned 10,000 partitions.
 
-// Structural types, because the classic group module imports this one.
+// These types are declared here instead of imported, because classic-group.ts imports this module.
 interface MemberProtocol {
   readonly name: string;
   readonly metadata: Uint8Array;
@@ -45,7 +47,10 @@ export function memberBytes(member: {
 
 const PENDING_BYTES_CACHE = new WeakMap<object, number>();
 
-/** Counts the length of each ID, because it starts with a client ID of arbitrary length. */
+/**
+ * Estimates the memory of pending member IDs. It includes the length of each ID, because an ID starts with a
+ * client ID of arbitrary length.
+ */
 function pendingBytes(memberIds: ReadonlySet<string>): number {
   if (memberIds.size === 0) return 0;
   let bytes = PENDING_BYTES_CACHE.get(memberIds);
@@ -74,15 +79,15 @@ export function classicGroupMemory(group: ClassicGroup | undefined): MemberMemor
   };
 }
 
-/** The memory that a decision would add. */
+/** The memory that a change to a group would add. */
 export interface MemoryGrowth {
   readonly bytes: number;
   /**
-   * Per-member usage after the change, which is compared with the fair share. Using the total prevents a
-   * member from exceeding its share in many small steps.
+   * The usage per member after the change, which is compared with the fair share. It is based on the group's
+   * total, not only on the growth, so that a member cannot exceed its share in many small steps.
    */
   readonly bytesPerMember: number;
-  /** True if the decision adds a member. */
+  /** True if the change adds a member. */
   readonly addsMember: boolean;
 }
 
@@ -96,8 +101,8 @@ export function computeGrowth(before: MemberMemory, after: MemberMemory): Memory
 }
 
 /**
- * Existing members may use this multiple of the fair share. A flood of new members shrinks the share to the
- * minimum member size, but existing members must still be able to rebalance.
+ * Existing members may use this multiple of the fair share. A flood of new members shrinks the fair share to
+ * the size of the smallest possible member, but existing members must still be able to rebalance.
  */
 const EXISTING_MEMBER_SHARE_FACTOR = 4;
 

@@ -5,11 +5,11 @@
 //   join, sync   a classic member has not rejoined, or has not fetched its assignment
 //   delay        the group's initial rebalance delay (uses the empty member ID)
 //
-// Timers are stored outside the groups for two reasons. A heartbeat must not modify the group, and a received
-// heartbeat stays valid even if nearby records are rolled back.
+// Timers are stored outside the groups for two reasons. A heartbeat must not modify the group. And a
+// heartbeat must still extend the session if a failed write rolls the group's state back.
 //
-// A group's entry in the queue is a lower bound. Heartbeats only move deadlines later, so the entry is
-// recomputed when it becomes due.
+// The priority queue holds a lower bound on each group's next deadline. Heartbeats only move deadlines later,
+// so the bound is recomputed only when it becomes due.
 
 import { PriorityQueue } from '@moldau/primitives';
 
@@ -18,7 +18,7 @@ export type TimerKind = 'session' | 'revocation' | 'join' | 'sync' | 'delay';
 export interface TimerStart {
   readonly memberId: string;
   readonly kind: TimerKind;
-  /** Undefined cancels the timer. */
+  /** The time until the timer expires. Undefined cancels the timer. */
   readonly timeoutMs: number | undefined;
   /** If true, a running timer is not restarted. */
   readonly unlessRunning?: boolean;
@@ -28,7 +28,7 @@ export class MemberTimers {
   /** Deadlines in monotonic milliseconds, by group ID and then by timer kind and member ID. */
   readonly #deadlines = new Map<string, Map<string, number>>();
   readonly #queue = new PriorityQueue<string>();
-  /** The keys that `expired` returned last. */
+  /** The keys of the timers that the last call to `expired` returned. */
   #lastExpired: ReadonlySet<string> = new Set();
 
   earliest(): { readonly key: string; readonly atMs: number } | undefined {
@@ -103,7 +103,7 @@ export class MemberTimers {
   }
 }
 
-/** Limits the timers handled in one decision, because its records must fit in one batch. */
+/** The maximum number of expired timers handled at a time. The resulting records must fit in one batch. */
 const MAX_EXPIRED_PER_BATCH = 500;
 /** Delay before retrying a group whose records could not be written. */
 export const POSTPONE_MS = 60_000;

@@ -261,7 +261,7 @@ function recordIfChanged<State>(
   return [{ key: encodeKey(keyFields), value }];
 }
 
-/** An in-memory change to a group that has no record. */
+/** A change to a group that is kept only in memory and writes no record. */
 export interface ModernGroupChange<Group> {
   readonly groupId: string;
   /** Fields of the group that are not persisted. */
@@ -325,8 +325,8 @@ export class ModernGroupStore<Member, Group extends ModernGroup<Member>> {
   }
 
   /**
-   * State left by departed members counts as one member. Otherwise a client could get a full fair share each
-   * time it joins and leaves.
+   * Returns the group's member count and estimated size. An empty group that still holds state counts as one
+   * member. Otherwise a client could gain another member's memory allowance each time it joins and leaves.
    */
   #measure(group: Group | undefined): MemberMemory {
     const bytes = group === undefined ? 0 : this.#estimateBytes(group);
@@ -371,7 +371,10 @@ export class ModernGroupStore<Member, Group extends ModernGroup<Member>> {
     if (deadlinesHandled === true) this.timers.reschedule(groupId, nowMs, isKnown);
   }
 
-  /** Starts the timers of members that have none, after loading or after a rollback restored them. */
+  /**
+   * Starts the members' timers that are not running. Call this after loading, or after a rollback has
+   * restored members.
+   */
   restoreTimers(
     nowMs: number,
     createTimers: (groupId: string, member: Member) => readonly TimerStart[],

@@ -13,7 +13,7 @@ export interface TopicCatalog {
   names(): Iterable<string>;
   /** A metadata version at or after the last topic creation or deletion. */
   readonly namesVersion: number;
-  /** Compare by identity. The object changes whenever topics, partitions or racks may have changed. */
+  /** A token to compare by identity. It is replaced whenever topics, partitions or racks may have changed. */
   readonly version: object;
   /** The version of the metadata image. */
   readonly imageVersion: number;
@@ -61,7 +61,7 @@ export class CommitPartitions {
 
   /**
    * Adds a topic's partitions and returns their results.
-   * @param name undefined if the request used an unknown topic ID
+   * @param name the topic name, or undefined if the request used an unknown topic ID
    */
   add(name: string | undefined, partitions: readonly RequestedCommit[]): PartitionResult[] {
     const topic = name === undefined ? undefined : this.#catalog.topic(name);
@@ -83,7 +83,10 @@ export class CommitPartitions {
     });
   }
 
-  /** @param errors one for each entry of `known`, in order */
+  /**
+   * Fills in the results of the partitions that exist.
+   * @param errors one error for each entry of `known`, in order
+   */
   complete(errors: readonly ErrorName[]): void {
     for (const [index, result] of this.#results.entries())
       result.errorCode = ErrorCode[errors[index] ?? 'NONE'];
@@ -93,7 +96,10 @@ export class CommitPartitions {
 /** Implements TopicCatalog on top of the metadata image. */
 export class ImageTopicCatalog implements TopicCatalog {
   readonly #image: () => MetadataImage;
-  /** Keyed by identity, because any change to a topic creates a new TopicImage. */
+  /**
+   * Cached topic hashes. Keying them by object identity is safe, because any change to a topic creates a new
+   * TopicImage.
+   */
   #hashes = new WeakMap<TopicImage, bigint>();
   #brokers: MetadataImage['brokers'] | undefined;
   #topics: MetadataImage['topics'] | undefined;

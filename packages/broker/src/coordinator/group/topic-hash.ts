@@ -122,7 +122,7 @@ function hashLong(input: Buffer): bigint {
 
 export interface HashedTopic {
   readonly name: string;
-  /** base64url */
+  /** The topic ID, in base64url. */
   readonly id: string;
   /** The replica racks of each partition. Replicas without a rack are omitted. */
   readonly racks: readonly (readonly string[])[];

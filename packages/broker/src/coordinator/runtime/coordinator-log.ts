@@ -7,8 +7,9 @@
 //
 // Invariants:
 // - Appends complete in order. If one is discarded, all later appends are discarded too.
-// - `onComplete` is called synchronously when the log learns the outcome, never from a promise. Otherwise a
-//   request could be decided between a discard and its callback, on state that no longer exists.
+// - `onComplete` is called synchronously when the log learns the outcome, never from a promise. Otherwise the
+//   coordinator could handle a request between a discard and its callback, using state that the log no longer
+//   contains.
 // - A batch is atomic. Recovery sees all of its records or none.
 
 import type { TransactionMarker } from '../../partition/transaction-marker.ts';
@@ -28,7 +29,8 @@ export interface TransactionalProducer {
 /** Receives the contents of the log during loading, in offset order. */
 export interface LogVisitor {
   /**
-   * The record's buffers may be reused after the call, so copy anything that is retained.
+   * Called for each record. The record's buffers may be reused after the call, so copy anything that you
+   * keep.
    * @param producer set if the record is part of a transaction, which a later `marker` call may end
    */
   record(

@@ -119,15 +119,21 @@ export interface Reply {
 export interface DecisionContext {
   /** Wall-clock time in milliseconds since the Unix epoch, for stored timestamps. */
   readonly nowMs: number;
-  /** Subtract this from `nowMs` to decide what has expired (`Clock.expiryLagMs`). Default 0. */
+  /**
+   * The time to subtract from `nowMs` when deciding what has expired (see `Clock.expiryLagMs`). Default 0.
+   */
   readonly expiryLagMs?: number | undefined;
   /** Monotonic time in milliseconds, for deadlines. */
   readonly monotonicMs: number;
   readonly random: Random;
-  /** The request being decided. For a timeout or a leader change, an ID that has no waiting request. */
+  /** The ID of the request being handled. For a timeout or a leader change, no request waits on this ID. */
   readonly reply: ReplyId;
 }
 
+/**
+ * The outcome of a request or timeout: the records to append, the in-memory changes to apply and the
+ * responses to send.
+ */
 export interface Decision<Change> {
   readonly records: readonly CoordinatorRecord[];
   /** In-memory state changes that are not written to the log. Applied after the records. */
@@ -146,7 +152,7 @@ export interface Decision<Change> {
    */
   readonly splittable?: boolean;
   /**
-   * Independent decisions that are executed before this one. Each keeps its effects even if a later one
+   * Independent decisions that are executed before this one. A part's side effects run even if a later part
    * fails.
    */
   readonly parts?: readonly Decision<Change>[];
@@ -226,7 +232,7 @@ interface PendingAppend {
   readonly position: number;
   /** Requests with this ID or a later one may depend on the batch. */
   readonly firstDependent: ReplyId;
-  /** Sent once the batch is durable. */
+  /** The replies to send once the batch is durable. */
   readonly replies: Reply[];
   readonly effects: unknown[];
 }
@@ -236,7 +242,7 @@ export class CoordinatorRuntime<Change, State extends CoordinatorState<Change>> 
   readonly #undo = new UndoLog();
   readonly #state: State;
   readonly #waiting = new Map<ReplyId, Waiter>();
-  /** Oldest first. */
+  /** The appends that are not yet durable, oldest first. */
   #pendingAppends: PendingAppend[] = [];
   #lastReply: ReplyId = 0;
   #status: ShardStatus = 'loading';

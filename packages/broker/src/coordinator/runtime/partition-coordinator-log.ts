@@ -68,8 +68,8 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
 
   async load(visitor: LogVisitor): Promise<void> {
     const partition = this.#partition;
-    // Wait for the previous leader's in-flight appends. Otherwise they would commit after the end of what we
-    // load.
+    // Wait for the previous leader's in-flight appends. Otherwise they could commit after loading has
+    // finished, and the state would miss them.
     await partition.drain();
     let offset = partition.logStartOffset;
     while (offset < partition.highWatermark) {
@@ -164,14 +164,17 @@ function visitMarker(bytes: Uint8Array, position: number, from: number, visitor:
 
 /**
  * A CoordinatorLog whose partition is still being opened. It lets the coordinator accept requests as soon as
- * the metadata names this broker as leader. They wait as they do during loading, instead of failing with
- * NOT_COORDINATOR, which some clients retry only three times.
+ * the metadata names this broker as leader. Those requests wait as they do during loading. Otherwise they
+ * would fail with NOT_COORDINATOR, which some clients retry only three times.
  */
 export class OpeningCoordinatorLog implements CoordinatorLog {
   readonly #opened: Promise<CoordinatorLog>;
   #log: CoordinatorLog | undefined;
 
-  /** @param opened never resolves if leadership moves before the partition is open */
+  /**
+   * @param opened resolves with the log once the partition is open. It never resolves if leadership moves
+   *   first.
+   */
   constructor(opened: Promise<CoordinatorLog>) {
     this.#opened = opened;
   }

@@ -2,7 +2,10 @@
 // by the message.
 import { type Codec, Reader, Writer } from '@moldau/protocol';
 
-/** Large enough for keys and offset values. The buffer grows for group values. */
+/**
+ * The initial buffer size. It is large enough for keys and offset values, and the buffer grows for group
+ * values.
+ */
 const INITIAL_BYTES = 128;
 
 export function encode<Message>(

@@ -1,7 +1,9 @@
-// Holds one shard for each partition of a coordinator's internal topic that this broker leads.
+// Holds one shard (a coordinator's state machine) for each partition of the coordinator's internal topic that
+// this broker leads.
 //
-// Invariants: a partition has at most one shard. Only a higher leader epoch replaces it, and the old shard is
-// closed first.
+// Invariants:
+// - A partition has at most one shard.
+// - A shard is replaced only for a higher leader epoch, and the old shard is closed first.
 import { CoordinatorError } from './coordinator-error.ts';
 
 interface Shard {

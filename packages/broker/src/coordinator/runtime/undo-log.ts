@@ -1,14 +1,14 @@
 // Rolls back a coordinator's state when the log discards records that were already applied.
 //
-// Decisions use the latest state, which may not be durable yet. The undo log records the previous value of
-// every change. Changes are numbered by position:
+// The coordinator handles each request on the latest state, which may not be durable yet. The undo log
+// records the previous value of every change. Changes are numbered by position:
 //
 //        truncated           retained: can be undone
 //   ---------------------|--------------------------|
 //                  firstRetained                 position
 //
 //   append becomes durable   -> truncate up to the next pending append
-//   append is discarded      -> roll back to the start of its decision
+//   append is discarded      -> roll back to the position before that append
 //
 // Invariants:
 // - All mutable coordinator state visible to requests is held in UndoMaps that share one UndoLog.
@@ -120,7 +120,7 @@ export class UndoMap<Key, Value> {
     return this.#map[Symbol.iterator]();
   }
 
-  /** For the UndoLog only. */
+  /** Restores an entry's previous value during a rollback. Only the UndoLog may call this. */
   restore(key: unknown, previous: unknown): void {
     this.#onChange?.(this.#map.get(key as Key), previous === ABSENT ? undefined : (previous as Value));
     if (previous === ABSENT) this.#map.delete(key as Key);

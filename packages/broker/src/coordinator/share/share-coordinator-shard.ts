@@ -32,13 +32,16 @@ import { combineBatches, type StateBatch } from './state-batches.ts';
 // The share coordinator's config and limits.
 
 export interface ShareCoordinatorConfig {
-  /** `share.coordinator.snapshot.update.records.per.snapshot` */
+  /**
+   * The number of update records between snapshots
+   * (`share.coordinator.snapshot.update.records.per.snapshot`).
+   */
   readonly updatesPerSnapshot: number;
-  /** `share.coordinator.state.topic.prune.interval.ms` */
+  /** How often to delete obsolete records (`share.coordinator.state.topic.prune.interval.ms`). */
   readonly pruneIntervalMs: number;
   /**
-   * A snapshot more than this many records before the log end is rewritten, so that older records can be
-   * deleted.
+   * How many records a snapshot may lag behind the log end, in addition to one record per share partition. An
+   * older snapshot is rewritten, so that the records before it can be deleted.
    */
   readonly maxSnapshotLag: number;
   /** Memory limit for the state of all share partitions. Above it, no new partition is initialized. */
@@ -69,7 +72,7 @@ export interface ShareEntry extends ShareSnapshot, SharePartitionId {
   readonly updates: number;
 }
 
-/** An effect that deletes the log before the offset. */
+/** A side effect that deletes the log's records before `beforeOffset`. */
 export interface PruneLog {
   readonly beforeOffset: number;
 }
@@ -186,7 +189,7 @@ export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
       ...stale.map((entry) => snapshotRecord(entry, { ...entry, snapshotEpoch: entry.snapshotEpoch + 1 })),
     ];
     const prune: ShareDecision = { records: [], changes, replies: [], effects };
-    // The records may be split across batches, so the effect goes in a separate part.
+    // The records may be split across batches, and such a decision must put its side effects in `parts`.
     return { records, splittable: true, changes: [], replies: [], parts: [prune] };
   }
 
@@ -198,8 +201,8 @@ export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
 const entryBytes = (entry: ShareEntry | undefined): number =>
   entry === undefined ? 0 : ENTRY_BYTES + entry.groupId.length * 2 + entry.batches.length * BATCH_BYTES;
 
-// The share coordinator's decisions. Each is a pure function from the state and one partition's request to
-// records and a response.
+// The share coordinator's request handlers. Each is a pure function that takes the state and the request for
+// one partition. It returns a decision: the records to append and the response.
 
 export interface ShareStateResult {
   readonly errorCode: ErrorCode;
@@ -214,7 +217,7 @@ const stateError = (errorCode: ErrorCode, errorMessage: string): ShareStateResul
 
 export interface StateInitialization extends SharePartitionId {
   readonly stateEpoch: number;
-  /** -1 means that the partition leader applies `share.auto.offset.reset`. */
+  /** The new start offset. -1 means that the partition leader applies `share.auto.offset.reset`. */
   readonly startOffset: number;
 }
 
@@ -235,7 +238,8 @@ export function initializeState(
         'The state epoch is stale because the share partition has been reinitialized.',
       ),
     );
-  // Without an explicit offset, initialization is idempotent. Members that join concurrently both request it.
+  // Without an explicit offset, initialization is idempotent, because two members that join concurrently may
+  // both trigger it.
   if (stored !== undefined && startOffset === -1) return respondWith(context, SUCCESS);
   if (stored === undefined && !hasCapacity)
     return respondWith(
@@ -268,7 +272,7 @@ export interface StateWrite extends SharePartitionId {
 
 /**
  * Maximum number of state batches per partition and per write. A snapshot must hold them all, at 20 bytes
- * each. A leader has at most one per in-flight record.
+ * each. A partition leader has at most one state batch per in-flight record.
  */
 const MAX_BATCHES = 40_000;
 /** The number of state batches that a partition may have even at the memory limit. */

@@ -49,7 +49,8 @@ import {
 } from './share-coordinator-shard.ts';
 import { shareKey, type SharePartitionId } from './share-records.ts';
 
-// Holds one shard for each partition of `__share_group_state` that this broker leads.
+// Holds one shard (a ShareCoordinatorShard and its runtime) for each partition of `__share_group_state` that
+// this broker leads.
 
 export interface ShareShardsOptions {
   readonly clock: Clock;
@@ -114,8 +115,9 @@ export class ShareShards {
   }
 
   /**
-   * Runs a decision on the partition's shard. Returns undefined if this broker is not its coordinator.
-   * Rejects with a CoordinatorError if the shard cannot complete the decision.
+   * Runs `decide` on the shard that holds the share partition, and resolves with its response. Returns
+   * undefined if this broker is not the coordinator. Rejects with a CoordinatorError if the shard cannot
+   * complete the request.
    */
   decide<Response>(id: SharePartitionId, decide: DecideShare): Promise<Response> | undefined {
     return this.#shards.get(this.partitionFor(shareKey(id)))?.request<Response>(decide);

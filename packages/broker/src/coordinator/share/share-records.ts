@@ -36,7 +36,7 @@ export interface ShareUpdate {
   readonly snapshotEpoch: number;
   readonly leaderEpoch: number;
   readonly startOffset: number;
-  /** The number of records from `startOffset` on whose delivery is complete, or -1 if unknown. */
+  /** The number of records at or after `startOffset` whose delivery is complete, or -1 if unknown. */
   readonly deliveryCompleteCount: number;
   readonly batches: readonly StateBatch[];
 }

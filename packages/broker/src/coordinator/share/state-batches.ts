@@ -6,7 +6,7 @@
 //   write          [5-14 acknowledged          ]               start offset 2
 //   result    [2-4 available x1][5-19 acknowledged         ]
 
-/** The values used on the wire. */
+/** The delivery states that are stored, with their wire values. */
 export const StoredDeliveryState = { AVAILABLE: 0, ACKNOWLEDGED: 2, ARCHIVED: 4 } as const;
 export type StoredDeliveryState = (typeof StoredDeliveryState)[keyof typeof StoredDeliveryState];
 

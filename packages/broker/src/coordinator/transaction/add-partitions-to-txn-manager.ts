@@ -16,7 +16,7 @@ import { ErrorCode } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import type { PartitionVerifier, TransactionPartition } from './partition-verifier.ts';
 
-/** Further transactions wait for the next request. */
+/** Maximum number of transactions in one request. The others wait for the next request. */
 const MAX_TRANSACTIONS_PER_REQUEST = 1_000;
 /** Maximum number of pending calls per broker. Further calls fail with NOT_ENOUGH_REPLICAS. */
 const MAX_WAITING = 100_000;
@@ -43,7 +43,7 @@ interface Batch {
 }
 
 interface BrokerBatches {
-  /** Keyed by mode, producer and transactional ID. */
+  /** The batches that have not been sent, keyed by mode, producer and transactional ID. */
   waiting: Map<string, Batch>;
   pendingCalls: number;
   inFlight: boolean;
@@ -142,8 +142,9 @@ const toRequestTransaction = ({ first, mode, topics }: Batch): AddPartitionsToTx
 });
 
 /**
- * Matches results by position, because one transactional ID can appear twice with different producers. Moldau
- * brokers preserve the request order.
+ * Returns a function that looks up a partition's error in the response. Transactions are matched by position,
+ * because one transactional ID can appear twice with different producers. Moldau brokers preserve the request
+ * order.
  */
 function indexErrors(
   response: AddPartitionsToTxnResponse,

@@ -10,9 +10,9 @@
 // transactions per second therefore need only a few requests.
 //
 // Invariants:
-// - A marker is written only if the partition leader confirms it or the durable metadata shows that the topic
-//   is deleted. A missing leader, an unreachable broker or a broker that does not know the partition yet all
-//   cause a retry (KAFKA-20734).
+// - A marker is considered written only if the partition leader confirms it or the durable metadata shows
+//   that the topic is deleted. A missing leader, an unreachable broker or a broker that does not know the
+//   partition yet all cause a retry (KAFKA-20734).
 // - Retries are unlimited. They stop only when the markers are written or the coordinator moves to another
 //   broker.
 // - A request has at most one entry per producer ID, because responses are matched by producer ID.
@@ -28,10 +28,10 @@ import type { Clock, Random } from '@moldau/runtime';
 import { EarliestTimer } from '../runtime/earliest-timer.ts';
 import type { TransactionMetadata } from './transaction-metadata.ts';
 
-/** Further transactions wait for the next request. */
+/** Maximum number of partitions in one request. The remaining transactions wait for the next request. */
 const MAX_PARTITIONS_PER_REQUEST = 10_000;
 const RETRY_BACKOFF = { initial: 20, max: 1_000 };
-/** `onDelay` is called each time a marker has failed this many more attempts. */
+/** The number of failed attempts to write a marker between two calls to `onDelay`. */
 const ATTEMPTS_PER_WARNING = 30;
 
 /** The result of a partition leader lookup. */
@@ -62,7 +62,7 @@ export interface MarkerDelay {
 }
 
 export interface MarkersToSend {
-  /** The key for `cancel`. */
+  /** Identifies the coordinator shard that sends the markers. Pass the same object to `cancel`. */
   readonly owner: object;
   /** The transaction in its prepared state. */
   readonly transaction: TransactionMetadata;
@@ -127,7 +127,7 @@ export class MarkerSender {
     else this.#route({ job, partitions, attempts: 0 });
   }
 
-  /** Abandons an owner's markers, after it has stopped being their coordinator. */
+  /** Abandons the markers of a coordinator shard that has been unloaded. */
   cancel(owner: object): void {
     for (const job of this.#jobs.get(owner) ?? []) job.cancelled = true;
     this.#jobs.delete(owner);
@@ -265,8 +265,8 @@ export class MarkerSender {
 }
 
 /**
- * INVALID_PRODUCER_EPOCH means that the partition has seen a later producer epoch, so the transaction is not
- * open there.
+ * Whether the error code means that no retry is needed. INVALID_PRODUCER_EPOCH means that the partition has
+ * seen a later producer epoch, so the transaction is not open there.
  */
 const isWritten = (code: number): boolean =>
   code === ErrorCode.NONE || code === ErrorCode.INVALID_PRODUCER_EPOCH;

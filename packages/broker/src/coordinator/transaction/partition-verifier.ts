@@ -1,7 +1,7 @@
-// Before a partition accepts the first batch of a transaction, it checks with the transaction coordinator.
-// For older clients, which add partitions themselves, it verifies that they did. For newer clients (Produce
-// v12, TxnOffsetCommit v5), it adds the partition (KIP-890). This prevents hanging transactions that the
-// coordinator does not know about.
+// Before a partition leader accepts the first batch of a transaction, it checks with the transaction
+// coordinator. Older clients add partitions to the transaction themselves, so the leader only verifies that
+// they did. For newer clients (Produce v12, TxnOffsetCommit v5), the leader adds the partition (KIP-890).
+// This prevents hanging transactions that the coordinator does not know about.
 import type { ErrorCode } from '@moldau/protocol';
 
 export interface TransactionPartition {

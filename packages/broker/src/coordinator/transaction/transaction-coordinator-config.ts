@@ -26,7 +26,8 @@ export interface TransactionCoordinatorConfig {
    */
   readonly clientCompletionWaitMs: number;
   /**
-   * The same wait for a broker's request. It is shorter because it delays all transactions in the request.
+   * Like `clientCompletionWaitMs`, but for a broker's request. It is shorter because the wait delays all
+   * transactions in that request.
    */
   readonly brokerCompletionWaitMs: number;
   /** Delay before retrying a background write that failed. */

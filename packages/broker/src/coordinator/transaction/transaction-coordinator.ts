@@ -109,8 +109,9 @@ export class TransactionCoordinator {
 
   /**
    * Loads a partition of `__transaction_state` after this broker becomes its leader, and resumes its prepared
-   * transactions. Until the promise resolves, requests may fail with COORDINATOR_LOAD_IN_PROGRESS. If it
-   * rejects, they fail with NOT_COORDINATOR until the broker is elected again with a higher epoch.
+   * transactions. Until the promise resolves, requests may fail with COORDINATOR_LOAD_IN_PROGRESS. If the
+   * promise rejects, requests fail with NOT_COORDINATOR until the broker is elected again with a higher
+   * epoch.
    */
   onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
     return this.#shards.onElection(partition, epoch, log);
@@ -121,7 +122,10 @@ export class TransactionCoordinator {
     this.#shards.onResignation(partition);
   }
 
-  /** Also serves idempotent producers, which have no transactional ID. */
+  /**
+   * Handles InitProducerId, both for transactional producers and for idempotent producers, which have no
+   * transactional ID.
+   */
   initProducerId(
     request: InitProducerIdRequest,
     { apiVersion }: RequestVersion,

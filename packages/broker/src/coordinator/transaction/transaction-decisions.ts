@@ -1,5 +1,5 @@
-// The decisions for InitProducerId, AddPartitionsToTxn, transaction completion and the describe and list
-// APIs.
+// The logic of InitProducerId, AddPartitionsToTxn, transaction completion and the describe and list APIs.
+// Each function reads the state and returns a decision: the records to append and the response to send.
 //
 // InitProducerId with a transactional ID returns a producer ID and epoch. It fences the previous producer of
 // that ID and aborts its open transaction.
@@ -68,7 +68,8 @@ export function initProducerId(
     return respondWith(context, withoutProducer('PRODUCER_FENCED'));
   if (isPrepared(existing.status)) return respondWith(context, withoutProducer('CONCURRENT_TRANSACTIONS'));
   if (existing.status === 'Ongoing') {
-    // No producer gets this epoch. The client retries and gets the next one.
+    // Abort the open transaction by bumping the epoch. No producer receives that epoch: the client retries
+    // and gets the next one.
     const aborted = fenceProducer(state, existing, context.nowMs);
     return aborted === undefined
       ? respondWith(context, NEEDS_PRODUCER_ID)
@@ -123,7 +124,7 @@ export interface PartitionsToAdd {
   readonly topics: readonly TopicPartitionList[];
 }
 
-/** Responds with an ErrorName. */
+/** Adds the partitions to the transaction. Responds with an ErrorName. */
 export function addPartitions(
   state: TransactionStateManager,
   context: DecisionContext,

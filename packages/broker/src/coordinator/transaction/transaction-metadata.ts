@@ -72,7 +72,7 @@ export const isComplete = (status: TransactionStatus): status is 'CompleteCommit
 export const NO_PRODUCER_ID = -1;
 export const NO_PRODUCER_EPOCH = -1;
 
-/** Never issued to a producer, so that every producer can still be fenced. */
+/** The highest epoch. It is never issued to a producer, so that every producer can still be fenced. */
 const MAX_PRODUCER_EPOCH = 32_767;
 
 /** The timeout of a transaction that an external coordinator drives (KIP-939). It never expires. */
@@ -91,7 +91,7 @@ export interface TransactionMetadata {
   readonly previousProducerId: number;
   /** The producer ID to switch to when a prepared transaction completes with an exhausted epoch, else -1. */
   readonly nextProducerId: number;
-  /** -1 before the first InitProducerId. */
+  /** The producer's current epoch, or -1 before the first InitProducerId. */
   readonly producerEpoch: number;
   /** The epoch before the last bump that the producer requested, or -1. Not persisted, as in Kafka. */
   readonly lastProducerEpoch: number;
@@ -256,8 +256,8 @@ export function prepareEnd(
 }
 
 /**
- * Aborts a version 0 or 1 transaction on the coordinator's initiative, and bumps the epoch to fence its
- * producer.
+ * Aborts a transaction on the coordinator's initiative when `transaction.version` is 0 or 1. Bumps the epoch
+ * to fence the producer.
  */
 export const fenceAndAbort = (transaction: TransactionMetadata, nowMs: number): TransactionMetadata =>
   transitionTo(transaction, 'PrepareAbort', nowMs, {

@@ -32,7 +32,10 @@ export type TransactionRecord =
     }
   | { readonly kind: 'other'; readonly version: number };
 
-/** @param transactionVersion the level of the feature `transaction.version` */
+/**
+ * Creates the record that stores the transaction.
+ * @param transactionVersion the level of the feature `transaction.version`
+ */
 export const transactionRecord = (
   transaction: TransactionMetadata,
   transactionVersion: number,

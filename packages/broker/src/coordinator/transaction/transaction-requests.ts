@@ -82,7 +82,7 @@ export interface TransactionCatalog {
 
 /** Allocates producer IDs. */
 export interface ProducerIdSource {
-  /** Returns an unused producer ID, or undefined if none is reserved. */
+  /** Returns an unused producer ID, or undefined if the reserved IDs are used up. */
   tryAllocate(): number | undefined;
   /** Reserves more producer IDs. Rejects if the allocation fails. */
   reserve(): Promise<void>;
@@ -153,7 +153,10 @@ async function idempotentProducer({ producerIds, onError }: TransactionRequestDe
   }
 }
 
-/** Runs the decision. If it needs a producer ID, reserves more and retries. */
+/**
+ * Runs `decide` on the transactional ID's shard. If `decide` needs a producer ID and none is available,
+ * reserves more IDs and retries.
+ */
 async function withProducerId(
   { shards, config, producerIds, onError }: TransactionRequestDeps,
   transactionalId: string,
@@ -351,7 +354,10 @@ async function describe(shards: TransactionShards, transactionalId: string): Pro
   });
 }
 
-/** @param pause called between pattern matches to yield to the event loop */
+/**
+ * Handles ListTransactions.
+ * @param pause called between pattern matches to yield to the event loop
+ */
 export async function handleListTransactions(
   shards: TransactionShards,
   request: ListTransactionsRequest,

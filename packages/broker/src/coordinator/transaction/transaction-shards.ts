@@ -23,11 +23,11 @@ import {
   TransactionStateManager,
 } from './transaction-state-manager.ts';
 
-// Lets a request wait for the previous transaction of its ID to complete.
+// Lets a request wait for the previous transaction of its transactional ID to complete.
 //
-// A producer that starts a transaction right after a commit arrives a few milliseconds before the markers are
-// durable. CONCURRENT_TRANSACTIONS would cost it a backoff of 20 to 100 ms, so the coordinator holds the
-// request and decides it again after completion.
+// If a producer starts a transaction right after a commit, its request arrives a few milliseconds before the
+// markers are durable. CONCURRENT_TRANSACTIONS would cost the producer a backoff of 20 to 100 ms. So the
+// coordinator holds the request and evaluates it again after the transaction completes.
 //
 // Invariants:
 // - No caller waits longer than its timeout.
@@ -93,7 +93,7 @@ export interface TransactionShardsOptions extends TransactionEnvironment {
 const EVICTION_THRESHOLD = 7 / 8;
 const EVICTION_TARGET = 3 / 4;
 
-/** A decision on the state of one shard. */
+/** Reads the state of one shard and returns a decision: the records to append and the response to send. */
 export type DecideFunction = (
   state: TransactionStateManager,
   context: DecisionContext,
@@ -140,8 +140,8 @@ export class TransactionShards {
   }
 
   /**
-   * Returns the total memory usage, and starts eviction if it is above the threshold. Called before the state
-   * grows.
+   * Returns the total memory usage, and starts eviction if it is above the threshold. Shards call this before
+   * their state grows.
    */
   #storedBytes(): number {
     const bytes = this.#shards.storedBytes;
@@ -154,7 +154,7 @@ export class TransactionShards {
   async #evict(): Promise<void> {
     this.#isEvicting = true;
     const { clock, config, onError } = this.#options;
-    // Defer, because the caller is in the middle of a decision.
+    // Defer, because the caller is still evaluating a request and the state must not change under it.
     await new Promise<void>((resolve) => clock.defer(resolve));
     const targetBytes = (config.maxStoredBytes * EVICTION_TARGET) / this.#shards.size;
     try {
@@ -199,7 +199,8 @@ export class TransactionShards {
       if (!isTooEarly(response)) return response;
       const remainingMs = untilMs - clock.monotonic();
       if (remainingMs <= 0) return response;
-      // The transaction may have completed while the response was waiting to become durable.
+      // The transaction may have completed while the response was held back for earlier records to become
+      // durable.
       if (
         this.#isCompleting(transactionalId) &&
         !(await this.#completions.waitForCompletion(transactionalId, remainingMs))
@@ -250,7 +251,8 @@ export class TransactionShards {
         const { clock, config } = this.#options;
         clock.setTimer(config.retryDelayMs, () => this.#complete(partition, shard, transaction));
       });
-    // The completion has been decided, so the waiters' records will follow it in the log.
+    // The Complete record has been appended, so the records of the waiting requests will follow it in the
+    // log.
     this.#completions.notifyCompleted(transaction.transactionalId);
   }
 }

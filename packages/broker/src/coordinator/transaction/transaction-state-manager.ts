@@ -1,12 +1,13 @@
 // The state machine of one `__transaction_state` partition, run by CoordinatorRuntime. It holds the
-// transactional IDs that hash to the partition.
+// transactional IDs that hash to the partition. The functions in this file read that state and return a
+// decision: the records to append, the in-memory changes, the responses and the side effects.
 //
 // Invariants:
 // - Only `apply` changes persisted state. Only `applyChange` changes in-memory state (deadlines and the last
 //   producer epoch).
 // - PrepareCommit and PrepareAbort are followed only by the matching Complete state.
-// - Once a Prepare record is durable, its markers are requested exactly once, by an effect of that decision
-//   or of loading.
+// - Once a Prepare record is durable, its markers are requested exactly once. The request is a side effect of
+//   appending the record or of loading it.
 import { PriorityQueue } from '@moldau/primitives';
 import type { ErrorName } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
@@ -57,8 +58,8 @@ function expireIds(state: TransactionStateManager, context: DecisionContext): Tr
 }
 
 /**
- * Evicts idle IDs until the shard uses at most `targetBytes`, or until MAX_EVICTIONS_PER_DECISION. Responds
- * with the number evicted.
+ * Evicts idle IDs until the shard uses at most `targetBytes`, but no more than MAX_EVICTIONS_PER_DECISION
+ * IDs. Responds with the number evicted.
  */
 export function evictIdleIds(
   state: TransactionStateManager,
@@ -137,9 +138,10 @@ export function storeTransaction(
 
 // Commits or aborts a transaction, on EndTxn from its producer or when the coordinator fences the producer.
 //
-// With transaction version 2 (KIP-890), every end bumps the epoch, which distinguishes a retry from a new
-// request. A retry carries the previous epoch, or the last epoch of the previous producer ID. The responses
-// are:
+// With transaction version 2 (KIP-890), every commit or abort bumps the epoch, which distinguishes a retry
+// from a new request. A retry carries the previous epoch, or the last epoch of the previous producer ID. The
+// response depends on the state, the requested outcome and whether the request is a retry or has the current
+// epoch:
 //
 //                     abort                  commit
 //                     retry     current      retry     current
@@ -147,9 +149,11 @@ export function storeTransaction(
 //   CompleteAbort     NONE      abort        INVALID   INVALID
 //   CompleteCommit    INVALID   abort        NONE      INVALID
 //
-// NONE means that the request was already executed. "abort" aborts an empty transaction. PrepareAbort and
-// PrepareCommit return CONCURRENT_TRANSACTIONS for any epoch. The response to EndTxn precedes the markers, so
-// the producer may already have sent its next EndTxn.
+// FENCED is PRODUCER_FENCED and INVALID is INVALID_TXN_STATE. NONE means that the request was already
+// executed. A cell with "abort" means that an empty transaction is aborted.
+//
+// PrepareAbort and PrepareCommit return CONCURRENT_TRANSACTIONS for any epoch. A request can arrive in these
+// states because EndTxn responds before the markers are written.
 //
 // Versions 0 and 1 detect a retry from the state alone and cannot end an empty transaction.
 
@@ -158,7 +162,7 @@ export interface TransactionToEnd {
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly committed: boolean;
-  /** 0 or 2, derived from the API version of the request. */
+  /** The client's transaction version, 0 or 2, derived from the API version of the request. */
   readonly clientTransactionVersion: number;
 }
 
@@ -205,8 +209,8 @@ function endWithEpochBump(
   const respondWithError = (error: ErrorName) => respondWith(context, withoutProducer(error));
   const { status } = transaction;
   if (isPrepared(status)) return respondWithError('CONCURRENT_TRANSACTIONS');
-  // Only a version 2 end bumps the epoch. After any other end, the previous epoch belongs to a fenced
-  // producer.
+  // Only transaction version 2 bumps the epoch on commit or abort. If the last transaction used an older
+  // version, the previous epoch belongs to a fenced producer.
   const wasEpochBumped = transaction.clientTransactionVersion >= EPOCH_BUMP_VERSION;
   const isRetryWithNewId =
     wasEpochBumped &&
@@ -248,8 +252,8 @@ const isSameEnd = ({ status }: TransactionMetadata, committed: boolean): boolean
   status === (committed ? 'CompleteCommit' : 'CompleteAbort');
 
 /**
- * Prepares the end and bumps the epoch. Returns undefined if the epoch is exhausted and no producer ID is
- * available.
+ * Moves to PrepareCommit or PrepareAbort and bumps the epoch. Returns undefined if the epoch is exhausted and
+ * no producer ID is available.
  */
 function prepareWithEpochBump(
   state: TransactionStateManager,

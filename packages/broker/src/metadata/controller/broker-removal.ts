@@ -22,7 +22,10 @@ export function absentReplicas(image: MetadataImage): Set<number> {
   return absent;
 }
 
-/** @param departed the brokers to replace. Those that are running are ignored. */
+/**
+ * Returns the changes that replace the departed brokers in all replica lists.
+ * @param departed the brokers to replace. Those that are running are ignored.
+ */
 export function replaceReplicas(image: MetadataImage, departed: ReadonlySet<number>): MetadataChange[] {
   const { brokers, topics } = image;
   const isDeparted = (id: number): boolean => departed.has(id) && !brokers.has(id);
@@ -67,7 +70,9 @@ export function replaceReplicas(image: MetadataImage, departed: ReadonlySet<numb
 // A stopped broker leaves the live broker list automatically (`planMembershipChange`). Its replicas and
 // configs remain until it returns or is unregistered.
 
-/** A proposal for `MetadataStore.propose`. */
+/**
+ * Returns the changes and the response for an UnregisterBroker request, for use in `MetadataStore.propose`.
+ */
 export function unregisterBroker(
   image: MetadataImage,
   brokerId: number,

@@ -1,11 +1,12 @@
 // Reassigns partition leadership when the set of live brokers changes: a process starts, stops or loses its
-// lease. All brokers share the same storage, so any broker can lead any partition.
+// lease. All brokers share the same storage, so any broker can lead any partition. The target count is the
+// number of partitions divided by the number of live brokers.
 //
-// - If the leader is still live, it stays, unless the preferred leader is back and below its target count.
-// - If the leader is gone, the live replica that leads the fewest partitions takes over.
-// - If no replica is live, the partition is placed again.
-// - A new broker below its target count takes partitions from the busiest brokers. One above it gives some
-//   away.
+// - A live leader keeps its partition, unless the preferred leader is back and below the target count.
+// - If the leader is down, the live replica that leads the fewest partitions becomes leader.
+// - If no replica is live, the partition gets new replicas.
+// - A new broker below the target count takes partitions from the busiest brokers. A new broker above the
+//   target count gives partitions to the least loaded brokers.
 // - Replicas leave the ISR while their broker is down and rejoin when it returns.
 //
 // Only new brokers trigger balancing. A placement chosen by an administrator is kept as long as the brokers
@@ -36,8 +37,8 @@ interface LeaderAssignment {
 }
 
 /**
- * One pass per threshold. A pass moves a partition only if the source leads at least this many more
- * partitions of the topic than the destination.
+ * Balancing makes one pass per threshold. A pass moves a partition only if the source broker leads at least
+ * this many more partitions of the topic than the destination broker.
  */
 const IMBALANCE_THRESHOLDS = [2, 1, -Infinity];
 
@@ -135,8 +136,8 @@ class LeaderBalancer {
   }
 
   /**
-   * Returns the replica list with `next` as the preferred leader. If `next` is not a replica, it replaces an
-   * absent broker, else one in its rack, else the previous leader.
+   * Returns the replica list with `next` as the preferred leader. If `next` is not a replica yet, it replaces
+   * one. The first choice is an absent broker, then a broker in the same rack, then the previous leader.
    */
   #withLeader({ replicas, leader }: LeaderAssignment, next: number): readonly number[] {
     if (replicas.includes(next)) return withPreferredLeader(replicas, next);
@@ -193,11 +194,11 @@ function decrement(counts: Map<number, number>, id: number): void {
 
 export interface MembershipChangeOptions {
   /**
-   * `auto.leader.rebalance.enable`: restores returning preferred leaders and balances `newcomers`. Default:
-   * true.
+   * If true, a preferred leader regains leadership when it comes back, and `newcomers` get their portion of
+   * the partitions (`auto.leader.rebalance.enable`). Default: true.
    */
   readonly rebalance?: boolean;
-  /** The brokers to balance. Default: those that are not yet in the image. */
+  /** The brokers that should reach the target count. Default: those that are not yet in the image. */
   readonly newcomers?: readonly number[];
 }
 
@@ -210,7 +211,7 @@ export function planMembershipChange(
   options: MembershipChangeOptions = {},
 ): MetadataChange[] {
   const changes: MetadataChange[] = [{ kind: 'brokers-set', brokers }];
-  // With no live broker, keep the recorded leaders. The next broker to start takes over from them.
+  // With no live broker, keep the recorded leaders. They are replaced when the next broker starts.
   if (brokers.length === 0) return changes;
   const assignments = assignLeaders(image, brokers, options);
   const liveIds = new Set(brokers.map(({ id }) => id));

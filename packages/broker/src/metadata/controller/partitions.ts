@@ -13,7 +13,7 @@ export const ElectionType = { PREFERRED: 0, UNCLEAN: 1 } as const;
 export interface ElectionRequest {
   /** An `ElectionType`. The handler has already rejected other values. */
   readonly electionType: number;
-  /** Null means all partitions of all topics. */
+  /** The partitions that need a leader election. Null means all partitions of all topics. */
   readonly topicPartitions:
     | readonly { readonly topic: string; readonly partitions: readonly number[] }[]
     | null;
@@ -25,8 +25,8 @@ export interface ElectedTopic {
 }
 
 /**
- * A proposal for `MetadataStore.propose`. As in Kafka, a request for all partitions omits those that need no
- * election from the response.
+ * Returns the changes and the response for an ElectLeaders request, for use in `MetadataStore.propose`. As in
+ * Kafka, the response to a request for all partitions omits those that need no election.
  */
 export function electLeaders(
   image: MetadataImage,
@@ -113,7 +113,7 @@ export interface ReassignmentRequest {
     readonly name: string;
     readonly partitions: readonly {
       readonly partitionIndex: number;
-      /** Null cancels a reassignment in progress. */
+      /** The new replicas, or null to cancel a reassignment in progress. */
       readonly replicas: readonly number[] | null;
     }[];
   }[];
@@ -125,8 +125,9 @@ export interface ReassignedTopic {
 }
 
 /**
- * A proposal for `MetadataStore.propose`. Partitions succeed or fail independently. If a partition is listed
- * twice, the second entry applies to the result of the first.
+ * Returns the changes and the response for a reassignment request, for use in `MetadataStore.propose`.
+ * Partitions succeed or fail independently. If a partition is listed twice, the second entry applies to the
+ * result of the first.
  */
 export function reassignPartitions(
   image: MetadataImage,

@@ -2,7 +2,7 @@
 // before its first id is used. Ids left in a block at shutdown are skipped.
 import type { MetadataStore } from '../metadata-store.ts';
 
-/** The same block size as Kafka's. */
+/** The number of ids in a block, the same as in Kafka. */
 export const PRODUCER_ID_BLOCK_SIZE = 1000;
 
 export class ProducerIdManager {

@@ -1,10 +1,11 @@
 // Restores the replication factor after a broker has been absent for `moldau.replica.replace.delay.ms`.
 //
-// The delay keeps assignments stable across restarts. Every process runs a healer. The first proposal wins,
-// and the others then find nothing to change.
+// The delay keeps assignments stable across restarts. Every process runs a healer. The first healer to commit
+// its change wins, and the others then find nothing to change.
 //
-// Invariants: absence is measured on the monotonic clock, from when this process first saw it. No timer runs
-// while all replicas are present.
+// Invariants:
+// - A broker's absence is measured on the monotonic clock, from when this process first noticed the absence.
+// - No timer runs while all replicas are present.
 import type { Clock, Timer } from '@moldau/runtime';
 import type { Logger } from '../../observability/logger.ts';
 import { MetadataError, type MetadataStore } from '../metadata-store.ts';
@@ -46,7 +47,8 @@ export class ReplicaHealer {
     const dueAtMs = clock.monotonic() + delayMs;
     const absent = [...absentReplicas(metadata.image)];
     this.#dueAtMs = new Map(absent.map((id) => [id, this.#dueAtMs.get(id) ?? dueAtMs]));
-    // Overdue brokers are included, because a new broker may be the substitute that was lacking.
+    // Include brokers whose delay has already passed. They may have had no substitute until a new broker
+    // joined.
     this.#scheduleAt(Math.min(...this.#dueAtMs.values()));
   }
 

@@ -96,8 +96,8 @@ export function chooseReplicas(
 }
 
 /**
- * Returns an error if a manual replica assignment is invalid. @param replicationFactor that of the topic's
- * other partitions
+ * Returns an error if a manual replica assignment is invalid.
+ * @param replicationFactor the replication factor of the topic's other partitions, if there are any
  */
 export function validateManualAssignment(
   image: MetadataImage,

@@ -21,9 +21,9 @@ import { newPartition, ReplicaPlacer, validateManualAssignment } from './replica
 /** One topic of the request. */
 export interface TopicToCreate {
   readonly name: string;
-  /** -1 means `num.partitions`, or the number of manual assignments. */
+  /** The partition count. -1 means `num.partitions`, or the number of manual assignments. */
   readonly numPartitions: number;
-  /** -1 means `default.replication.factor`, or the size of the manual assignments. */
+  /** The number of replicas. -1 means `default.replication.factor`, or the size of the manual assignments. */
   readonly replicationFactor: number;
   readonly assignments: readonly { readonly partitionIndex: number; readonly brokerIds: readonly number[] }[];
   readonly configs: readonly { readonly name: string; readonly value: string | null }[];
@@ -39,7 +39,9 @@ export interface CreateTopicsContext {
 
 export type CreatedTopic = Outcome & {
   readonly name: string;
-  /** This and the following fields are set on success, including with `validateOnly`. */
+  /**
+   * The ID of the new topic. This field and the following ones are set on success, even with `validateOnly`.
+   */
   readonly topicId?: string;
   readonly numPartitions?: number;
   readonly replicationFactor?: number;
@@ -48,7 +50,10 @@ export type CreatedTopic = Outcome & {
 
 type TopicCreated = Extract<MetadataChange, { kind: 'topic-created' }>;
 
-/** A proposal for `MetadataStore.propose`. Results are in request order. */
+/**
+ * Returns the changes and the results for a CreateTopics request, for use in `MetadataStore.propose`. Results
+ * are in request order.
+ */
 export function createTopics(
   image: MetadataImage,
   topics: readonly TopicToCreate[],
@@ -93,7 +98,10 @@ class TopicCreation {
   readonly #topicsByName: ReadonlyMap<string, readonly TopicToCreate[]>;
   readonly #placer: ReplicaPlacer;
   readonly #limits: PartitionLimits;
-  /** The topics in `created`, keyed by unified name. */
+  /**
+   * The names of the topics in `created`, keyed by `unifiedName`. It detects names that collide because they
+   * differ only in '.' versus '_'.
+   */
   readonly #createdByUnifiedName = new Map<string, string>();
   readonly #requestError: Outcome | undefined;
 
@@ -292,7 +300,10 @@ export interface AddedPartitions extends Outcome {
   readonly name: string;
 }
 
-/** A proposal for `MetadataStore.propose`. Results are in request order. */
+/**
+ * Returns the changes and the results for a CreatePartitions request, for use in `MetadataStore.propose`.
+ * Results are in request order.
+ */
 export function addPartitions(
   image: MetadataImage,
   topics: readonly PartitionsToAdd[],
@@ -393,7 +404,7 @@ export function countAddedPartitions(
 /** One topic of the request. Exactly one of the two fields must be non-null. */
 export interface TopicToDelete {
   readonly name: string | null;
-  /** Base64url, or null (the zero UUID) if the topic is identified by name. */
+  /** The topic ID in base64url, or null (the zero UUID) if the topic is identified by name. */
   readonly topicId: string | null;
 }
 
@@ -403,8 +414,8 @@ export interface DeletedTopic extends Outcome {
 }
 
 /**
- * A proposal for `MetadataStore.propose`. Results are in request order. Each deleted partition is charged to
- * `quota`, if there is one.
+ * Returns the changes and the results for a DeleteTopics request, for use in `MetadataStore.propose`. Results
+ * are in request order. Each deleted partition is charged to `quota`, if there is one.
  */
 export function deleteTopics(
   image: MetadataImage,

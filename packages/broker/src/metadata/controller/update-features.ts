@@ -21,7 +21,10 @@ export interface FeatureUpdate {
   readonly upgradeType: number;
 }
 
-/** A proposal for `MetadataStore.propose`. If a feature is listed twice, the last update wins. */
+/**
+ * Returns the changes and the response for an UpdateFeatures request, for use in `MetadataStore.propose`. If
+ * a feature is listed twice, the last update wins.
+ */
 export function updateFeatures(
   image: MetadataImage,
   updates: readonly FeatureUpdate[],
@@ -71,7 +74,7 @@ function validateUpdate(
       : `Feature ${feature} not found.`;
   }
   const { minVersion, maxVersion } = supported;
-  // Every broker supports level 0 (disabled), except for metadata.version.
+  // Level 0 (disabled) is supported for every feature except metadata.version.
   const disabling = level === 0 && feature !== METADATA_VERSION;
   if (!disabling && (level < minVersion || level > maxVersion)) {
     return `Local controller ${brokerId} only supports versions ${minVersion}-${maxVersion}`;

@@ -44,7 +44,8 @@ export function buildTopicIndexes(topics: Iterable<TopicImage>): TopicIndexes {
 }
 
 /**
- * Updates the partition counts per preferred leader. @param delta 1 for added partitions, -1 for removed ones
+ * Updates the partition counts per preferred leader.
+ * @param delta 1 for added partitions, -1 for removed ones
  */
 function countPartitions(
   byLeader: Map<number, number>,
@@ -84,14 +85,17 @@ export function emptyImage(): MetadataImage {
   };
 }
 
-/** Returns the image after one change. @throws AssertionError if the change is inconsistent with the image */
+/**
+ * Returns the image after one change.
+ * @throws AssertionError if the change is inconsistent with the image
+ */
 export function applyChange(image: MetadataImage, change: MetadataChange): MetadataImage {
   return applyChanges(image, [change]);
 }
 
 /**
- * Returns the image after all changes, applied in order. @throws AssertionError at the first inconsistent
- * change
+ * Returns the image after all changes, applied in order.
+ * @throws AssertionError at the first inconsistent change
  */
 export function applyChanges(image: MetadataImage, changes: readonly MetadataChange[]): MetadataImage {
   if (changes.length === 0) {
@@ -114,7 +118,10 @@ export class ImageDraft {
   readonly #topics: DraftMap<string, TopicImage>;
   readonly #topicNamesById: DraftMap<string, string>;
   readonly #topicNamesByUnified: DraftMap<string, string>;
-  /** Copied eagerly, because it has only one entry per broker. */
+  /**
+   * Partition counts by preferred leader. This map is always copied, because it has only one entry per
+   * broker.
+   */
   readonly #partitionsByLeader: Map<number, number>;
   readonly #configs: Record<ConfigResource, DraftMap<string, ConfigOverrides>>;
   readonly #features: DraftMap<string, number>;
@@ -230,7 +237,7 @@ export class ImageDraft {
         this.#nextProducerId = change.next;
         break;
       default:
-        // A later version wrote this log. Stopping is safer than ignoring the change.
+        // A newer Moldau version wrote this log. Stopping is safer than ignoring the change.
         assert.fail(`unknown kind of metadata change: ${String((change as { kind?: unknown }).kind)}`);
     }
     this.#version += 1;

@@ -1,5 +1,6 @@
 // The metadata changes. Each change is validated against the current image, made durable, and then applied by
-// `applyChange`, which recovery also uses. To add a kind of change, add a member here and a case there.
+// `applyChange`, which recovery also uses. To add a kind of change, extend `MetadataChange` and add a case in
+// apply-change.ts.
 import type { AclBinding } from './acl-binding.ts';
 import type { QuotaEntity } from './client-quota-entity.ts';
 import type { DelegationToken, ScramCredential } from './credentials.ts';

@@ -11,22 +11,23 @@ export interface ScramCredential {
   readonly user: string;
   readonly mechanism: number;
   readonly iterations: number;
-  /** Base64, like `storedKey` and `serverKey`. */
+  /** The salt in base64. `storedKey` and `serverKey` are base64 too. */
   readonly salt: string;
   readonly storedKey: string;
   readonly serverKey: string;
   /**
-   * The metadata version at which the credential was created. A password change keeps it, so it distinguishes
-   * a recreated user from the deleted one. Absent in credentials created by earlier releases.
+   * The metadata version at which the credential was created. A password change does not alter this version,
+   * so it distinguishes a recreated user from the deleted one. Absent in credentials created by earlier
+   * releases.
    */
   readonly createdVersion?: number | undefined;
 }
 
-/** A user has at most one credential per mechanism. */
+/** Returns the key of a credential. A user has at most one credential per mechanism. */
 export const scramKey = (user: string, mechanism: number): string => `${mechanism} ${user}`;
 
-// A delegation token (KIP-48). A client that has the token's secret can authenticate as its owner until it
-// expires.
+// A delegation token (KIP-48). A client that has the token's secret can authenticate as the token's owner
+// until the token expires.
 //
 // Invariant: the secret is not stored. It is derived from the id and a key that exists only in the broker
 // config (`security/tokens/token-hmac.ts`).
@@ -38,7 +39,10 @@ export interface DelegationToken {
   readonly owner: string;
   readonly requester: string;
   readonly renewers: readonly string[];
-  /** Unix timestamp in ms, like `expiresMs` and `maxMs`. */
+  /**
+   * When the token was issued, in milliseconds since the Unix epoch. `expiresMs` and `maxMs` use the same
+   * unit.
+   */
   readonly issuedMs: number;
   readonly expiresMs: number;
   /** Renewals cannot extend the token beyond this time. */

@@ -16,8 +16,9 @@ export const TRANSACTION_VERSION = 'transaction.version';
 export const GROUP_VERSION = 'group.version';
 
 /**
- * Level 1 enables share groups (KIP-932). In Kafka, level 2 adds dead-letter queues (KIP-1191). Moldau had
- * them at level 1 and keeps them there, so that an upgraded cluster does not silently drop dead letters.
+ * Level 1 enables share groups (KIP-932). In Kafka, level 2 adds dead-letter queues (KIP-1191). Earlier
+ * Moldau releases offered dead-letter queues at level 1. They stay enabled at that level, so that an upgraded
+ * cluster does not silently drop dead letters.
  */
 export const SHARE_VERSION = 'share.version';
 

@@ -21,7 +21,10 @@ export function forkMap<Key, Value>(map: ReadonlyMap<Key, Value>): Map<Key, Valu
   return map.size < SHARING_THRESHOLD ? new Map(map) : new ImageMap(map, new Map(), map.size);
 }
 
-/** Values must not be undefined. */
+/**
+ * A map that consists of a shared base and its own recent changes. Values must not be undefined, which marks
+ * a deletion.
+ */
 class ImageMap<Key, Value> implements ReadonlyMap<Key, Value> {
   readonly #base: ReadonlyMap<Key, Value>;
   readonly #delta: Map<Key, Value | undefined>;

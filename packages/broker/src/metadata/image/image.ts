@@ -34,7 +34,7 @@ export interface PartitionImage {
 
 export interface TopicImage {
   readonly name: string;
-  /** 16 bytes as base64url. Never reused for another topic. */
+  /** The topic ID: 16 bytes as base64url. It is never reused for another topic. */
   readonly id: string;
   /** True for internal topics such as `__consumer_offsets`. */
   readonly internal: boolean;
@@ -52,17 +52,20 @@ export interface EntityQuotas {
 
 export interface MetadataImage {
   readonly version: number;
-  /** 16 bytes as base64url. */
+  /** The cluster ID: 16 bytes as base64url. */
   readonly clusterId: string;
   readonly brokers: ReadonlyMap<number, BrokerImage>;
   readonly topics: ReadonlyMap<string, TopicImage>;
   readonly topicNamesById: ReadonlyMap<string, string>;
-  /** Maps a unified name to its topic, for detecting name collisions (see `unifiedName`). */
+  /**
+   * Topic names, keyed by `unifiedName`. It detects names that collide because they differ only in '.' versus
+   * '_'.
+   */
   readonly topicNamesByUnified: ReadonlyMap<string, string>;
   /** Number of partitions per preferred leader. */
   readonly partitionsByLeader: ReadonlyMap<number, number>;
   readonly topicConfigs: ReadonlyMap<string, ConfigOverrides>;
-  /** Keyed by broker id. The key '' holds the cluster-wide default (KIP-226). */
+  /** Dynamic broker configs, keyed by broker id. The key '' holds the cluster-wide default (KIP-226). */
   readonly brokerConfigs: ReadonlyMap<string, ConfigOverrides>;
   readonly groupConfigs: ReadonlyMap<string, ConfigOverrides>;
   /** Client metrics subscriptions (KIP-714), keyed by subscription name. */
@@ -94,8 +97,8 @@ export interface Endpoint {
 }
 
 /**
- * Returns undefined if the broker does not have this listener. Clients of that listener then do not see the
- * broker.
+ * Returns the broker's endpoint for a listener, or undefined if the broker does not have that listener.
+ * Clients of that listener then do not see the broker.
  */
 export function findEndpoint(broker: BrokerImage, listener: string): Endpoint | undefined {
   return broker.endpoints === undefined ? broker : broker.endpoints[listener];
@@ -106,7 +109,10 @@ export interface BrokerNode extends Endpoint {
   readonly rack: string | null;
 }
 
-/** Returns undefined if the broker does not exist or does not have this listener. */
+/**
+ * Returns the broker as clients of the listener see it, or undefined if the broker does not exist or does not
+ * have that listener.
+ */
 export function findBrokerNode(
   brokers: ReadonlyMap<number, BrokerImage>,
   id: number,

@@ -1,5 +1,5 @@
-// Encodes and decodes an image as JSON, the payload of a snapshot frame. Partitions make up most of it, so
-// each is a compact array:
+// Encodes and decodes a snapshot of the metadata image as JSON. Partitions make up most of a snapshot, so
+// each one is stored as a compact array:
 //
 //   [leader, leaderEpoch, replicas, isr]      `isr` is omitted if it equals `replicas`
 //
@@ -83,12 +83,15 @@ interface SnapshotDocument {
     readonly topic: ConfigRows;
     readonly broker: ConfigRows;
     readonly group: ConfigRows;
-    /** Absent in older snapshots. */
+    /** The client metrics subscriptions. Absent in older snapshots. */
     readonly clientMetrics?: ConfigRows;
   };
-  /** Absent in older snapshots, which use the default levels. */
+  /** The finalized feature levels. Absent in older snapshots, for which the default levels apply. */
   readonly features?: Readonly<Record<string, number>>;
-  /** This and the following fields are absent in older snapshots. */
+  /**
+   * The number of times that the set of live brokers has been replaced. This field and the following ones are
+   * absent in older snapshots.
+   */
   readonly runs?: number;
   readonly clientQuotas?: readonly QuotaRow[];
   readonly acls?: readonly AclBinding[];
@@ -100,7 +103,7 @@ export function encodeSnapshot(image: MetadataImage): Uint8Array {
   return Buffer.concat([...encodeSnapshotChunks(image)]);
 }
 
-/** Encoding this many characters takes about 1 ms. */
+/** The approximate number of characters per chunk. Encoding one chunk takes about 1 ms. */
 const CHUNK_LENGTH = 128 * 1024;
 
 /**
@@ -144,7 +147,10 @@ function encodeDocument(image: MetadataImage): JsonFragments {
   return jsonObject(Object.entries(document));
 }
 
-/** @throws AssertionError or SyntaxError if the payload is not a valid snapshot */
+/**
+ * Decodes a snapshot.
+ * @throws AssertionError or SyntaxError if the payload is not a valid snapshot
+ */
 export function decodeSnapshot(payload: Uint8Array): MetadataImage {
   const document = JSON.parse(Buffer.from(payload).toString('utf8')) as SnapshotDocument;
   assert(Number.isSafeInteger(document.version) && document.version >= 0, 'the snapshot has no version');

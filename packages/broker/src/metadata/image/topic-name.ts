@@ -1,5 +1,5 @@
-// Validates topic names with Kafka's rules, so that both accept the same names. Names are used in file names,
-// and `.` and `_` collide in metric names.
+// Validates topic names with Kafka's rules, so that Moldau and Kafka accept the same names. The rules exist
+// because topic names appear in file names, and because `.` and `_` collide in metric names.
 
 const MAX_NAME_LENGTH = 249;
 const LEGAL_NAME = /^[a-zA-Z0-9._-]+$/;

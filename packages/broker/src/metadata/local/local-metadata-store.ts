@@ -3,9 +3,9 @@
 //   propose --queue--> [ decide, decide, decide ] --one frame--> write, sync
 //                                                   --> next image --> subscribers --> responses
 //
-// Proposals that arrive during a write form the next group commit and share one fsync. Each is evaluated
-// against the image of the one before. A response without changes also waits for its group, because it may
-// depend on changes that are not yet durable.
+// Proposals that arrive during a write form the next group commit and share one fsync. Each proposal is
+// evaluated against the image that the previous proposal produced. A proposal without changes also waits for
+// the group commit, because its response may depend on changes that are not yet durable.
 //
 // When the log outgrows its snapshot, the image is written to a new file (metadata-file.ts) and the log
 // continues there. The previous file is kept as a fallback, and older ones are deleted.
@@ -59,8 +59,8 @@ export interface LocalMetadataStoreOptions {
   /** Called once if changes can no longer be made durable. The process should exit and recover. */
   readonly onFatal?: (error: Error) => void;
   /**
-   * A new snapshot is taken once the changes after the last one exceed both its size and this value. Default:
-   * 1 MiB.
+   * The minimum number of bytes of changes between two snapshots. The changes must also exceed the size of
+   * the last snapshot. Default: 1 MiB.
    */
   readonly snapshotAfterBytes?: number;
   /**
@@ -85,7 +85,7 @@ export async function openLocalMetadataStore(options: LocalMetadataStoreOptions)
     const { file, end } = await createMetadataFile(disk, directory, image);
     return new LocalMetadataStore(options, file, { image, end, snapshotEnd: end });
   }
-  // An earlier release created the previous file, which is kept as a fallback, readable by all users.
+  // Restrict the older fallback file to its owner. An earlier release may have made it readable by all users.
   for (const name of files.slice(1))
     await (await disk.open(`${directory}/${name}`, { mode: 'read', ownerOnly: true })).close();
   const file = await disk.open(`${directory}/${newest}`, { mode: 'write', ownerOnly: true });
@@ -184,7 +184,7 @@ class LocalMetadataStore implements MetadataStore {
     await this.#file.close();
   }
 
-  /** Commits groups until the queue is empty. Never rejects. */
+  /** Runs group commits until the queue is empty. Never rejects. */
   async #run(): Promise<void> {
     // Wait one microtask, so that proposals made together form one group.
     await Promise.resolve();
@@ -252,8 +252,8 @@ class LocalMetadataStore implements MetadataStore {
       throw new SyncFailure(error);
     }
     this.#end += frame.length;
-    // The mark is not synced and may fail harmlessly. It only helps recovery distinguish a corrupt frame from
-    // a torn write.
+    // Write a mark frame, which records that the previous frame is durable. It only helps recovery
+    // distinguish a corrupt frame from a torn write, so it is not synced and a failure is harmless.
     await this.#file
       .write([encodeFrame('mark', version, new Uint8Array())], this.#end)
       .catch(() => undefined);
@@ -306,7 +306,7 @@ class LocalMetadataStore implements MetadataStore {
     );
   }
 
-  /** Returns the error for a failed group. Any error other than a full disk is fatal. */
+  /** Returns the error for a failed group commit. Any error other than a full disk is fatal. */
   #failure(error: unknown): MetadataError {
     if (error instanceof DiskError && error.code === 'NO_SPACE') {
       return new MetadataError(

@@ -2,8 +2,9 @@
 //
 //   [file header][snapshot @40][changes @43][changes @44][mark @44]
 //
-// The header and snapshot are written to a temporary file that is then renamed. Each changes frame takes one
-// write and one fsync. A mark is written after it without an fsync, and the next frame overwrites that mark.
+// The header and snapshot are written to a temporary file that is then renamed. Each frame of changes takes
+// one write and one fsync. After the fsync, a mark is written: an empty frame that records that everything
+// before it is durable. The mark is not synced, and the next frame overwrites it.
 //
 // Recovery: at most one frame is in flight, so an invalid frame is a torn write at the end of the log, unless
 // a valid frame or mark follows it. In that case the invalid frame was once durable, and the file is corrupt.
@@ -64,14 +65,15 @@ export interface RecoveredFile {
   readonly tornBytes: number;
   /**
    * The last frame, if no mark proves it durable. Its fsync may have failed, in which case the page cache
-   * holds bytes that are not on the device and that no later fsync will write. The caller must rewrite it.
+   * holds bytes that are not on the device and that no later fsync will write. The caller must rewrite the
+   * frame.
    */
   readonly unproven: { readonly bytes: Uint8Array; readonly position: number } | undefined;
 }
 
 /**
- * Reads and validates the whole file without modifying it. @throws MetadataError `CORRUPT` with the path and
- * position
+ * Reads and validates the whole file without modifying it.
+ * @throws MetadataError `CORRUPT` with the path and position
  */
 export async function recoverMetadataFile(file: DiskFile): Promise<RecoveredFile> {
   const bytes = await readAll(file);
@@ -121,8 +123,8 @@ function readHeaderAndSnapshot(
 }
 
 /**
- * Applies the frames starting at `from` to `draft`. Returns the start (`lastFrame`) and `end` of the last
- * valid frame, and the end of the mark after it, if any.
+ * Applies the frames starting at `from` to `draft`. Returns the start and end of the last valid frame, and
+ * the end of the mark after that frame, if there is one.
  */
 function readChanges(
   bytes: Buffer,
@@ -167,7 +169,10 @@ function readChanges(
   return { end: at, lastFrame, markEnd: undefined };
 }
 
-/** Encodes the frame of one group commit. @param changes the JSON encoding of each change */
+/**
+ * Encodes the frame of one group commit.
+ * @param changes the JSON encoding of each change
+ */
 export function encodeChanges(changes: readonly string[], sequence: number): Uint8Array {
   return encodeFrame('changes', sequence, Buffer.from(`[${changes.join(',')}]`));
 }
@@ -188,7 +193,7 @@ export async function createMetadataFile(
   const tempPath = `${path}${TEMP_SUFFIX}`;
   await disk.remove(tempPath);
   let end: number;
-  // The metadata contains SCRAM credentials and password configs.
+  // Only the owner may read the file, because the metadata contains SCRAM credentials and password configs.
   const tempFile = await disk.open(tempPath, { mode: 'create', ownerOnly: true });
   try {
     end = await writeSnapshot(tempFile, image);

@@ -82,7 +82,10 @@ export function encodeFrame(kind: FrameKind, sequence: number, payload: Uint8Arr
   return Buffer.concat([encodeFrameHeader(kind, sequence, [payload]), payload]);
 }
 
-/** @param payload the payload as a list of chunks */
+/**
+ * Encodes a frame header, whose checksum also covers the payload.
+ * @param payload the payload as a list of chunks
+ */
 export function encodeFrameHeader(
   kind: FrameKind,
   sequence: number,

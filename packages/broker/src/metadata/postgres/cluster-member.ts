@@ -1,5 +1,5 @@
-// Manages this process's cluster membership: its session, the session's lease, and its brokers in the
-// metadata.
+// Manages this process's cluster membership: its session (a row in PostgreSQL), the session's lease, and its
+// brokers in the metadata.
 //
 //   register --> join --> ready --> renew, renew ... --> leave
 //                  ^         |
@@ -9,7 +9,8 @@
 // Each renewal also checks for other expired leases. An expired session is evicted: it is deleted and its
 // brokers are removed from the metadata in one transaction. After a PostgreSQL outage longer than a lease,
 // all leases have expired although every process is alive. A process therefore evicts others only after it
-// has itself renewed without a gap for a full lease period, which gives them time to do the same.
+// has renewed its own lease without a gap for a full lease period. That gives the others time to renew
+// theirs.
 //
 // Invariants:
 // - A broker is in the metadata only while its process has a session.
@@ -70,13 +71,13 @@ export class LeaseOutageLogger {
 //
 //   held --not renewed in time--> lapsed --renewed and caught up with the metadata--> held
 //
-// Invariant: the lease expires locally no later than in PostgreSQL. Durability does not depend on this,
-// because commits are fenced. Only the freshness of responses does.
+// Invariant: the lease expires locally no later than in PostgreSQL. This keeps the process from serving stale
+// responses. Durability does not depend on it, because commits are fenced.
 
 export class LocalLease {
   readonly #clock: Clock;
   readonly #leaseMs: number;
-  /** In monotonic time. */
+  /** When the lease expires, in monotonic time. */
   #expiresAt = -Infinity;
   #timer: Timer | undefined;
   #lapsed = false;
@@ -92,16 +93,16 @@ export class LocalLease {
   }
 
   /**
-   * Checks the clock directly, because a process that resumes from a pause handles requests before its timers
-   * fire.
+   * Whether the lease is valid now. This reads the clock directly, because a process that resumes from a
+   * pause handles requests before its timers fire.
    */
   get isHeld(): boolean {
     return !this.#lapsed && this.#clock.monotonic() < this.#expiresAt;
   }
 
   /**
-   * Records a granted lease. @param requestedAt when the request was sent, which is earlier than PostgreSQL's
-   * start time
+   * Records a granted lease.
+   * @param requestedAt when the request was sent, which is before PostgreSQL started the lease
    */
   extendFrom(requestedAt: number): void {
     this.stop();
@@ -133,7 +134,9 @@ const RENEWALS_PER_LEASE = 6;
 
 /** Delay between two steps of moving leadership to a new broker. */
 const REBALANCE_STEP_MS = 400;
-/** Partitions moved per step, or a quarter of the remaining ones if that is more. */
+/**
+ * The limit on partitions moved per step. A quarter of the remaining partitions is the limit if that is more.
+ */
 const MOVES_PER_STEP = 6;
 
 export interface ClusterMemberDeps {
@@ -155,7 +158,9 @@ export class ClusterMember implements Cluster {
   #secret = '';
   readonly members: Cluster['members'];
   #renewals = 0;
-  /** Start of the current gap-free run of renewals. `#renewedAt` is the time of the latest one. */
+  /**
+   * When the current series of renewals without a gap began. `#renewedAt` is the time of the latest renewal.
+   */
   #steadySince = 0;
   #renewedAt = -Infinity;
   readonly #outage: LeaseOutageLogger;
@@ -203,8 +208,8 @@ export class ClusterMember implements Cluster {
   }
 
   /**
-   * Registers a session, replacing that of the previous process with this data directory. @throws
-   * ClusterError, DatabaseError, MetadataError (rejects)
+   * Registers a session, which replaces the session of the previous process with this data directory.
+   * @throws ClusterError, DatabaseError, MetadataError (rejects)
    */
   async begin(): Promise<void> {
     await this.#register(true);
@@ -295,7 +300,7 @@ export class ClusterMember implements Cluster {
     });
   }
 
-  /** Never rejects. */
+  /** Renews the lease, and starts any background task that is due. Never rejects. */
   async #renew(): Promise<void> {
     const { clock, database, leaseMs } = this.#options;
     const requestedAt = clock.monotonic();
@@ -330,7 +335,7 @@ export class ClusterMember implements Cluster {
     }
   }
 
-  /** Runs one background task at a time. A skipped task is triggered again by the next renewal. */
+  /** Runs `work` unless another background task is running. The next renewal triggers skipped work again. */
   #runInBackground(work: () => Promise<void>): void {
     this.#task ??= work()
       .catch((error: unknown) => this.#handleError(error))
@@ -396,8 +401,9 @@ export class ClusterMember implements Cluster {
   }
 
   /**
-   * Starts a session. @param replacePrevious immediately end earlier sessions of this data directory. Their
-   * process is dead, because this one holds the directory lock.
+   * Starts a session.
+   * @param replacePrevious if true, earlier sessions of this data directory are ended immediately. Their
+   *   process is dead, because this one holds the directory lock.
    */
   async #register(replacePrevious: boolean): Promise<void> {
     const { clock, leaseMs } = this.#options;
@@ -477,8 +483,8 @@ export class ClusterMember implements Cluster {
   }
 
   /**
-   * Ends a session and removes its brokers from the metadata. Returns false if nothing was changed. @param
-   * onlyIfExpired end it only if its lease has expired
+   * Ends a session and removes its brokers from the metadata. Returns false if nothing was changed.
+   * @param onlyIfExpired if true, the session is ended only if its lease has expired
    */
   async #endSession(
     session: Pick<SessionInfo, 'id' | 'brokerIds'>,

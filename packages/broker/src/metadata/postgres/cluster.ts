@@ -6,8 +6,8 @@
 //                                       |         v  no renewal for a full lease (paused or partitioned)
 //                                       +---- onClusterUnreachable(true)
 //
-// After a missed lease, other processes may have taken over its partitions. The process then rejoins
-// automatically.
+// If the process fails to renew its lease in time, other processes may take over its partitions. The process
+// then rejoins automatically.
 import type { Clock, Disk, Random } from '@moldau/runtime';
 import type { Database } from '../../storage/postgres/database.ts';
 import type { BrokerImage } from '../image/image.ts';
@@ -18,7 +18,7 @@ import type { MetadataStore } from '../metadata-store.ts';
 import type { ConfigCipher } from './config-cipher.ts';
 
 export interface ClusterOptions {
-  /** The caller closes it. */
+  /** The PostgreSQL connection pool. The caller closes it. */
   readonly database: Database;
   /** Encrypts sensitive broker configs in the database. */
   readonly cipher?: ConfigCipher;
@@ -38,11 +38,14 @@ export interface ClusterOptions {
   /** The first broker id, if configured. Otherwise the cluster assigns the ids. */
   readonly brokerIds?: number | undefined;
   /**
-   * The generation of the last takeover. State that the data directory recorded before it is ignored.
-   * Default: 0.
+   * The generation of the last disaster recovery with `moldau cluster takeover`. If the data directory
+   * recorded its view of the database before that takeover, the record is ignored. Default: 0.
    */
   readonly takeover?: number;
-  /** The database is a copy: its inherited brokers are removed, and the data directory records nothing. */
+  /**
+   * True if the database is a copy of another cluster's database. The brokers of the original are then
+   * removed from the metadata, and nothing is recorded in the data directory.
+   */
   readonly readOnly?: boolean;
   /**
    * Called if the process must exit, because continuing could lose or contradict acknowledged data. The
@@ -54,8 +57,8 @@ export interface ClusterOptions {
 export interface Cluster {
   readonly metadata: MetadataStore;
   /**
-   * In ascending order. They are stable for the life of the process and across restarts with the same data
-   * directory.
+   * The ids of this process's brokers, in ascending order. They are stable for the life of the process and
+   * across restarts with the same data directory.
    */
   readonly brokerIds: readonly number[];
   /**
@@ -75,7 +78,10 @@ export interface Cluster {
   ready(): Promise<void>;
   /** Immediately moves all leadership to other brokers and leaves the cluster. */
   leave(): Promise<void>;
-  /** Without a prior `leave`, other processes notice only when the lease expires. */
+  /**
+   * Stops renewing the lease and releases resources. Without a prior `leave`, other processes notice only
+   * when the lease expires.
+   */
   close(): Promise<void>;
   /**
    * Calls back with true when the lease may have expired, so that other brokers may have taken over. Calls
@@ -83,8 +89,8 @@ export interface Cluster {
    */
   onClusterUnreachable(callback: (unreachable: boolean) => void): void;
   /**
-   * Registers a source of the partitions that this process leads but has not opened. Each renewal stores them
-   * for `moldau cluster status`.
+   * Registers a function that lists the partitions that this process leads but has not opened. Each renewal
+   * stores the list for `moldau cluster status`.
    */
   reportUnopened(partitions: () => readonly string[]): void;
   /** False from the moment that the lease may have expired until the process has caught up again. */
@@ -111,8 +117,8 @@ export class ClusterError extends Error {
 }
 
 /**
- * An operator must resolve this. Records may be missing too, and continuing would contradict earlier
- * acknowledgements.
+ * Creates the error for a database that has lost committed data. An operator must resolve it. Records may be
+ * missing too, and continuing would contradict earlier acknowledgements.
  */
 export function lostHistoryError(database: string, missing: string): ClusterError {
   return new ClusterError(

@@ -5,7 +5,8 @@
 // text.
 //
 // Invariants:
-// - A value is bound to its config name, so it cannot be moved to a config that DescribeConfigs shows.
+// - A value decrypts only under its own config name, so it cannot be moved to a config that DescribeConfigs
+//   shows.
 // - A value that cannot be decrypted stays encrypted and is written back unchanged. Tools that open the
 //   metadata without the bucket rely on this.
 import { createCipheriv, createDecipheriv } from 'node:crypto';
@@ -19,7 +20,7 @@ import { decodeSnapshot, encodeSnapshot } from '../image/snapshot.ts';
 import { MetadataError } from '../metadata-store.ts';
 import { readSnapshot } from './metadata-tables.ts';
 
-/** The key of the object that holds the encryption key. */
+/** The name of the object in the bucket that holds the encryption key. */
 export const CONFIG_KEY_OBJECT = 'keys/broker-configs';
 
 const PREFIX = 'moldau-encrypted:v1:';
@@ -35,7 +36,10 @@ export interface ConfigCipher {
   readonly decrypt: ValueMapper;
 }
 
-/** For tools that have no access to the bucket and do not alter broker configs. */
+/**
+ * A cipher that leaves values unchanged, for tools that have no access to the bucket and do not alter broker
+ * configs.
+ */
 export const NO_CIPHER: ConfigCipher = { encrypt: (_, value) => value, decrypt: (_, value) => value };
 
 export function configCipher(key: Uint8Array, random: Random): ConfigCipher {
@@ -69,7 +73,7 @@ export interface ConfigCipherOptions {
   readonly database: Queries;
   readonly objects: ObjectStore;
   readonly random: Random;
-  /** Write to neither the bucket nor the database. */
+  /** If true, nothing is written to the bucket or the database. */
   readonly readOnly?: boolean;
 }
 
@@ -103,7 +107,10 @@ const ignore =
     if (!(error instanceof ObjectStoreError) || error.code !== code) throw error;
   };
 
-/** The `broker/config` names whose values are still encrypted after decryption, because the key is wrong. */
+/**
+ * Returns the configs that are still encrypted in `image` because the key is missing or wrong. Each has the
+ * form `broker/config`.
+ */
 export function undecryptedConfigs({ brokerConfigs }: MetadataImage): string[] {
   return [...brokerConfigs].flatMap(([broker, configs]) =>
     [...configs]
@@ -112,7 +119,10 @@ export function undecryptedConfigs({ brokerConfigs }: MetadataImage): string[] {
   );
 }
 
-/** Describes the configs that `image` holds in encrypted form. Empty if there are none. */
+/**
+ * Returns an error message that lists the configs that could not be decrypted, or an empty array if there are
+ * none.
+ */
 export function decryptionProblems(image: MetadataImage): string[] {
   const configs = undecryptedConfigs(image);
   if (configs.length === 0) return [];
@@ -122,7 +132,7 @@ export function decryptionProblems(image: MetadataImage): string[] {
   ];
 }
 
-/** Returns `change` itself unless it alters broker configs. */
+/** Applies `map` to the values in a change of broker configs. Any other change is returned as it is. */
 export function mapChange(change: MetadataChange, map: ValueMapper): MetadataChange {
   if (change.kind !== 'configs-changed' || change.resource !== 'broker') return change;
   const entries = Object.entries(change.configs);
@@ -154,7 +164,10 @@ const UPDATE_SNAPSHOT: Statement = {
   text: 'update metadata_snapshot set image = $2 where version = $1',
 };
 
-/** Rewrites rows in place. They decode to the same metadata, so running brokers are not affected. */
+/**
+ * Encrypts sensitive configs that are stored in plain text, by rewriting their rows in place. The rows decode
+ * to the same metadata, so running brokers are not affected.
+ */
 async function encryptStoredConfigs(database: Queries, { encrypt }: ConfigCipher): Promise<void> {
   for (const row of await database.query<{ version: number; changes: string }>(BROKER_CHANGES)) {
     const changes = JSON.parse(row.changes) as MetadataChange[];

@@ -14,7 +14,9 @@ import { HEALTH_VERSION } from '../../storage/postgres/schema.ts';
 
 const POLL_MS = 1000;
 const RESULT_POLL_MS = 200;
-/** Covers a poll interval and a check that runs into its own time limit. */
+/**
+ * How long to wait for results. It allows for one poll interval plus a check that runs until its own timeout.
+ */
 const RESULT_TIMEOUT_MS = 20_000;
 
 const PENDING: Statement = {
@@ -43,7 +45,7 @@ const RESULTS: Statement = {
 export interface HealthResult {
   readonly host: string;
   readonly brokerIds: readonly number[];
-  /** Null if the process did not respond in time. */
+  /** The problems that the check found, or null if the process did not respond in time. */
   readonly problems: readonly string[] | null;
 }
 
@@ -84,7 +86,7 @@ export function serveHealthRequests(options: HealthResponderOptions): () => void
       if (pending !== undefined)
         await database.query(RESPOND, [session, pending.request, await options.check()]);
     } catch (error) {
-      // Lease renewal reports outages.
+      // Ignore database errors here. The lease renewal already logs outages.
       if (!(error instanceof DatabaseError)) throw error;
     }
     schedule();

@@ -1,5 +1,6 @@
-// Removes the brokers that a copy of the database inherited from its original. They are still running, at the
-// addresses in the metadata, so clients and brokers of the copy would otherwise be sent to the original.
+// Removes the brokers that a copy of the database inherited from the original database. Those brokers still
+// run at the addresses in the metadata. If they stayed, clients and brokers of the copy would connect to the
+// original cluster.
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import type { Queries, Statement } from '../../storage/postgres/database.ts';
@@ -8,7 +9,10 @@ import type { PostgresMetadataStore } from './postgres-metadata-store.ts';
 import { endSession, type SessionInfo } from './sessions.ts';
 
 const POLL_MS = 250;
-/** A copy's clock may be behind the original's, which makes leases look longer than they are. */
+/**
+ * The longest wait for leases to expire. The copy's clock may lag the original's, which makes leases look
+ * longer than they are.
+ */
 const MAX_WAIT_MS = 60_000;
 
 type SessionRow = Omit<SessionInfo, 'folder'>;
@@ -20,12 +24,15 @@ const SESSIONS: Statement = {
 };
 
 export interface ClassifiedSessions {
-  /** Their brokers use this database. */
+  /** The sessions that renew their lease in this database. */
   readonly live: readonly SessionRow[];
   readonly inherited: readonly SessionRow[];
 }
 
-/** Waits until each session has either renewed its lease or let it expire. @throws DatabaseError (rejects) */
+/**
+ * Waits until each session has either renewed its lease or let it expire.
+ * @throws DatabaseError (rejects)
+ */
 export async function classifySessions(database: Queries, clock: Clock): Promise<ClassifiedSessions> {
   const deadline = clock.monotonic() + MAX_WAIT_MS;
   let sessions = await database.query<SessionRow>(SESSIONS);
@@ -38,7 +45,10 @@ export async function classifySessions(database: Queries, clock: Clock): Promise
   return { live: sessions.filter(isLive), inherited: sessions.filter((session) => !isLive(session)) };
 }
 
-/** Ends the sessions and removes their brokers from the metadata. @throws MetadataError (rejects) */
+/**
+ * Ends the sessions and removes their brokers from the metadata.
+ * @throws MetadataError (rejects)
+ */
 export async function endSessions(
   metadata: PostgresMetadataStore,
   sessions: readonly SessionRow[],

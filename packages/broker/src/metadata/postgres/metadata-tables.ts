@@ -3,8 +3,9 @@
 //   metadata_snapshot        changes                                          metadata (one row)
 //   [version 40] <----- [41..43 | id b, after a] <----- [44 | id c, after b] <----- version 44, id c
 //
-// An append is a compare-and-swap. It names the head that it was based on, and does nothing if the head has
-// moved. All processes therefore share one history, and every change was validated against all earlier ones.
+// The row in `metadata` is the head of the chain. An append is a compare-and-swap. It names the head that it
+// was based on, and does nothing if the head has moved. All processes therefore share one history, and every
+// change was validated against all earlier ones.
 //
 // Invariants:
 // - One statement moves the head, inserts the changes and updates the partitions' leader epochs.
@@ -31,7 +32,10 @@ export interface PartitionRows {
   readonly deleted: readonly PartitionRow[];
 }
 
-/** @param topics the names of the topics that differ in `next` */
+/**
+ * Returns the rows to add, the rows whose leader epoch is raised and the rows to mark as deleted.
+ * @param topics the names of the topics that differ in `next`
+ */
 export function diffPartitionRows(
   before: MetadataImage,
   next: MetadataImage,
@@ -147,8 +151,8 @@ const READ_SNAPSHOT: Statement = {
 };
 
 /**
- * Keeps the changes since the previous snapshot, so that a process that lags slightly need not read the whole
- * snapshot.
+ * Stores a snapshot. The changes since the previous snapshot are kept, so that a process that lags slightly
+ * need not read the whole snapshot.
  */
 const WRITE_SNAPSHOT: Statement = {
   name: '',
@@ -167,7 +171,10 @@ const WRITE_SNAPSHOT: Statement = {
     where exists (select from written)`,
 };
 
-/** A version older than the retained changes is assumed to be in the chain. */
+/**
+ * Checks whether a position is in the chain. A version older than the retained changes is assumed to be in
+ * it.
+ */
 const FIND: Statement = {
   name: '',
   text: `select coalesce(
@@ -176,7 +183,10 @@ const FIND: Statement = {
       (select min(version) > $1 from changes), false) as found`,
 };
 
-/** An empty commit. Once a synchronous standby has it, the standby also has all earlier commits. */
+/**
+ * An update that changes nothing. Once a synchronous standby has committed it, the standby also has all
+ * earlier commits.
+ */
 const CONFIRM: Statement = { name: 'metadata_confirm', text: 'update metadata set version = version' };
 
 /** Reads the head of the chain and the changes after version `from`. */

@@ -22,8 +22,8 @@ import { type KnownSession, wasRolledBack } from './sessions.ts';
 //
 // - The cluster id. The directory cannot be used with another cluster.
 // - The directory's own id, by which the cluster assigns the same broker ids after a restart.
-// - The latest metadata version seen, and the session with a recent lease renewal count. A PostgreSQL server
-//   that has less than these has lost committed data.
+// - The latest metadata version seen, and the session's id with a recent count of its lease renewals. If
+//   PostgreSQL has an older version or a lower count, it has lost committed data.
 //
 // Invariant: the directory id is durable before it is sent to the cluster.
 
@@ -33,7 +33,10 @@ interface ClusterIdentity {
   readonly folder: string;
   readonly seen: ChainPosition;
   readonly session?: KnownSession | undefined;
-  /** The generation of the last takeover when `seen` was written. Absent in files of earlier versions. */
+  /**
+   * The generation of the last `moldau cluster takeover` when `seen` was written. Absent in files of earlier
+   * versions.
+   */
   readonly takeover?: number;
 }
 
@@ -50,7 +53,10 @@ class IdentityFile {
     return `${this.#directory}/cluster.json`;
   }
 
-  /** Reads the identity, or creates a new one. @throws DiskError, SyntaxError (rejects) */
+  /**
+   * Reads the identity, or creates a new one.
+   * @throws DiskError, SyntaxError (rejects)
+   */
   async read(random: Random): Promise<ClusterIdentity> {
     await makeDurableDirectory(this.#disk, this.#directory);
     const bytes = await readFileIfExists(this.#disk, this.path);
@@ -66,12 +72,15 @@ class IdentityFile {
   }
 }
 
-/** How often the lease state is saved, in ms. Bucket ownership detects restores of more recent backups. */
+/**
+ * How often the lease renewal count is saved, in ms. If a backup that is newer than the saved count is
+ * restored, the bucket's ownership check detects that instead.
+ */
 const SAVE_LEASE_INTERVAL_MS = 30_000;
 
 /**
- * The schema must already be migrated. If another session holds the broker ids, this waits until it expires
- * or proves to be alive.
+ * Opens the cluster's metadata and registers this process. The schema must already be migrated. If another
+ * session holds the broker ids, this waits until that session expires or proves to be alive.
  * @throws ClusterError, DatabaseError, MetadataError, DiskError (rejects)
  */
 export async function openCluster(options: ClusterOptions): Promise<Cluster> {
@@ -89,7 +98,8 @@ export async function openCluster(options: ClusterOptions): Promise<Cluster> {
     if (readOnly) await endSessions(metadata, (await classifySessions(database, options.clock)).inherited);
     else if (takeover <= (identity.takeover ?? 0)) await checkHistory(database, identity);
     const cluster = await getOrCreateClusterId(metadata, options);
-    // The history of a copy would look like lost data if the directory were later used with the original.
+    // Save nothing for a copy of the database. If the directory were later used with the original, the copy's
+    // versions would look like lost data.
     const saveIdentity = readOnly
       ? async (): Promise<void> => {}
       : createIdentitySaver(file, { ...identity, cluster, takeover }, metadata, options);
@@ -108,11 +118,14 @@ export async function openCluster(options: ClusterOptions): Promise<Cluster> {
   }
 }
 
-/** @throws ClusterError `LOST` if the database has less than the data directory has recorded */
+/**
+ * Checks that the database has not lost committed data.
+ * @throws ClusterError `LOST` if the database is older than the state that the data directory has recorded
+ */
 async function checkHistory(database: Database, { seen, session }: ClusterIdentity): Promise<void> {
   if (!(await containsPosition(database, seen)))
     throw lostHistoryError(database.name, `version ${seen.version} of the metadata`);
-  // The metadata may not have changed since a backup, although records were written.
+  // Check the lease too. Records may have been written since a backup even if the metadata has not changed.
   if (await wasRolledBack(database, session)) throw lostHistoryError(database.name, 'the last lease');
 }
 

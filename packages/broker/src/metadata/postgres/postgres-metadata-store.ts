@@ -77,18 +77,18 @@ function diffTopics(before: MetadataImage, next: MetadataImage): ReadonlySet<str
 }
 
 export interface PostgresMetadataStoreOptions {
-  /** The schema must already be migrated. */
+  /** The cluster's database. Its schema must already be migrated. */
   readonly database: Database;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** Encrypts sensitive broker configs. Every process that can alter them must pass it. */
+  /** Encrypts sensitive broker configs. Every process that can alter broker configs must supply a cipher. */
   readonly cipher?: ConfigCipher | undefined;
   /** Called once if this process can no longer follow the metadata. */
   readonly onFatal: (reason: Error) => void;
   /**
-   * A new snapshot is taken once the changes after the last one exceed both its size and this value. Default:
-   * 1 MiB.
+   * The minimum number of bytes of changes between two snapshots. The changes must also exceed the size of
+   * the last snapshot. Default: 1 MiB.
    */
   readonly snapshotAfterBytes?: number;
   /** The size beyond which clients cannot add metadata. Default: 64 MiB. */
@@ -123,7 +123,10 @@ const RETRY_MS = 200;
 /** An append without a response after this long is retried, which reveals its outcome. */
 const APPEND_TIMEOUT_MS = 4000;
 
-/** @throws DatabaseError, MetadataError (rejects) */
+/**
+ * Opens the store and reads the current metadata.
+ * @throws DatabaseError, MetadataError (rejects)
+ */
 export async function openPostgresMetadataStore(
   options: PostgresMetadataStoreOptions,
 ): Promise<PostgresMetadataStore> {
@@ -222,7 +225,7 @@ export class PostgresMetadataStore implements MetadataStore {
     if (!this.#closed && this.#fatalError === undefined) this.#running ??= this.#run();
   }
 
-  /** Never rejects. */
+  /** Catches up with the chain and commits queued proposals until nothing is left to do. Never rejects. */
   async #run(): Promise<void> {
     // Wait one microtask, so that proposals made together form one group.
     await Promise.resolve();
@@ -266,7 +269,7 @@ export class PostgresMetadataStore implements MetadataStore {
     }
   }
 
-  /** Returns true if `image` is still the latest, so that decisions based on it are valid. */
+  /** Returns true if `image` is still the latest, so that responses computed from it are valid. */
   async #isNewest(image: MetadataImage): Promise<boolean> {
     await this.#withRetry(() => this.#catchUp());
     return this.image === image;
@@ -305,8 +308,8 @@ export class PostgresMetadataStore implements MetadataStore {
         await this.#snapshotIfDue();
         return true;
       }
-      // Another append won, or an earlier attempt of this one succeeded. That could also explain a failed
-      // condition.
+      // Either another append won, or an earlier attempt of this append succeeded. A successful earlier
+      // attempt could also be why the condition failed.
       await this.#catchUp();
       if (pendingAppend.state === 'committed') await tables.confirmReplicated(database);
       else if (pendingAppend.state === 'unknown') throw unavailable('its outcome is unknown');
@@ -316,7 +319,8 @@ export class PostgresMetadataStore implements MetadataStore {
   }
 
   /**
-   * Reads and applies the changes that others have appended. @throws DatabaseError, MetadataError (rejects)
+   * Reads and applies the changes that other processes have appended.
+   * @throws DatabaseError, MetadataError (rejects)
    */
   async #catchUp(): Promise<void> {
     const { database } = this.#options;
@@ -352,8 +356,8 @@ export class PostgresMetadataStore implements MetadataStore {
   }
 
   /**
-   * The changes after our position are missing. Either a snapshot has replaced them, or the history has
-   * diverged.
+   * Handles the case that the changes after our position are missing. If a snapshot has replaced them, this
+   * loads the snapshot. Otherwise the history has diverged, which is fatal.
    */
   async #catchUpFromSnapshot(
     end: ChainPosition,
@@ -454,7 +458,7 @@ export class PostgresMetadataStore implements MetadataStore {
   }
 }
 
-/** Appends. With a condition, both run in one transaction. */
+/** Runs `append`. If there is a condition, it runs first, in the same transaction. */
 function appendIf(
   database: Database,
   condition: Condition | undefined,

@@ -1,5 +1,6 @@
-// Polls PostgreSQL for as long as the process runs: rechecks the durability configs, which a reload can
-// change at any time, and keeps the cluster clock synchronized.
+// Polls PostgreSQL for as long as the process runs. Each poll rechecks the configs that durability depends
+// on, because a reload can change them at any time. It also synchronizes the cluster clock, which follows
+// PostgreSQL's clock.
 //
 // Invariants: the clock is synchronized once before the monitor is returned, so the broker never runs on an
 // unchecked local clock. An unsafe config stops the process. An outage does not.
@@ -28,7 +29,10 @@ const SERVER_STATE: Statement = {
     (extract(epoch from clock_timestamp()) * 1000)::float8 as "nowMs"`,
 };
 
-/** @throws ClusterError `UNSAFE` if the server can lose acknowledged commits, DatabaseError (rejects) */
+/**
+ * Checks that the server's configs are safe, and returns them together with its clock.
+ * @throws ClusterError `UNSAFE` if the server can lose acknowledged commits, DatabaseError (rejects)
+ */
 export async function checkServer(database: Database): Promise<ServerState> {
   const [state] = await database.query<ServerState>(SERVER_STATE);
   if (state!.fsync === 'on') return state!;
@@ -50,12 +54,15 @@ export interface ServerMonitorOptions {
 }
 
 export interface ServerMonitor {
-  /** PostgreSQL's clock, guarded against jumps of that clock. */
+  /** PostgreSQL's clock, wrapped so that a sudden jump does not make data expire early. */
   readonly clock: Clock;
   close(): void;
 }
 
-/** @throws ClusterError `UNSAFE`, DatabaseError (rejects) */
+/**
+ * Checks the server once, then keeps polling it.
+ * @throws ClusterError `UNSAFE`, DatabaseError (rejects)
+ */
 export async function startServerMonitor(options: ServerMonitorOptions): Promise<ServerMonitor> {
   const { database, clock: local, limits, logger, onFatal } = options;
   const clusterClock = new ClusterClock(local, logger);
@@ -64,7 +71,8 @@ export async function startServerMonitor(options: ServerMonitorOptions): Promise
     const sentAtMs = local.monotonic();
     const state = await checkServer(database);
     clusterClock.synchronize(state.nowMs, sentAtMs);
-    // Only a warning: copy-on-write file systems and some managed services are safe without it.
+    // This is only a warning, because copy-on-write file systems and some managed services are safe without
+    // full page writes.
     if (state.fullPageWrites !== 'on' && fullPageWrites === 'on') {
       logger.warn(
         { event: 'postgres.full_page_writes_off', database: database.name },
@@ -75,7 +83,8 @@ export async function startServerMonitor(options: ServerMonitorOptions): Promise
   };
   await poll();
   const guard = new JumpGuard(clusterClock, limits, logger);
-  // A new process has no history, so its own clock is the only second opinion.
+  // A new process has no earlier reading of PostgreSQL's clock, so it can detect a jump only by comparing
+  // with its own clock.
   const wallMs = Math.min(local.now(), clusterClock.now());
   guard.resumeFrom({ wallMs, holds: [] }, "PostgreSQL's clock is far ahead of this machine's");
   let timer: Timer | undefined;
@@ -83,11 +92,11 @@ export async function startServerMonitor(options: ServerMonitorOptions): Promise
   const pollAgain = async (): Promise<void> => {
     try {
       await poll();
-      // Logs a jump when it happens instead of at the next deletion.
+      // Call this for its side effect: it logs a clock jump now instead of when data next expires.
       guard.expiryLagMs();
     } catch (error) {
       if (error instanceof ClusterError) return closed ? undefined : onFatal(error);
-      // Lease renewal reports outages.
+      // Ignore database errors here. The lease renewal already logs outages.
       if (!(error instanceof DatabaseError)) throw error;
     }
     schedule();
@@ -106,8 +115,8 @@ export async function startServerMonitor(options: ServerMonitorOptions): Promise
 }
 
 /**
- * Warns if the limit suffices now but not when all processes are busy. Call it once this process has a
- * session.
+ * Warns if PostgreSQL's connection limit would be too low with all processes under load. Call it once this
+ * process has a session.
  *
  * @throws DatabaseError (rejects)
  */

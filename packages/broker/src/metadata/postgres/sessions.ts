@@ -35,7 +35,10 @@ export interface KnownSession {
   readonly renewals: number;
 }
 
-/** A session stores the names of this many unopened partitions, and the count of all. */
+/**
+ * The maximum number of names stored for partitions that a process leads but has not opened. Their total
+ * count is stored too.
+ */
 const MAX_UNOPENED_NAMES = 5;
 
 const COLUMNS = `id, folder, host, broker_ids as "brokerIds", renewals, lease_end < clock_timestamp() as ended`;
@@ -139,7 +142,7 @@ export function sessionsWithIds(queries: Queries, ids: readonly number[]): Promi
   return queries.query(WITH_IDS, [ids]);
 }
 
-/** Returns false if the schema now requires a newer release. */
+/** Inserts the session. Returns false if the schema now requires a newer release. */
 export async function beginSession(queries: Queries, session: Session, leaseMs: number): Promise<boolean> {
   const { id, folder: directory, host, program, schemaVersion, brokerIds, secret } = session;
   const values = [id, directory, host, program, schemaVersion, brokerIds, secret, leaseMs];
@@ -155,9 +158,9 @@ export interface RenewalResult extends ChainPosition {
 
 /** What a process reports for `moldau cluster status`. */
 export interface ProcessState {
-  /** The metadata version that it has applied. */
+  /** The metadata version that the process has applied. */
   readonly seen: number;
-  /** Partitions that it leads but has not opened. */
+  /** The partitions that the process leads but has not opened. */
   readonly unopened: readonly string[];
 }
 
@@ -175,7 +178,10 @@ export async function renewSession(
   return row;
 }
 
-/** Returns undefined if the session does not exist. */
+/**
+ * Returns the secret with which the session's process authenticates to other brokers, or undefined if the
+ * session does not exist.
+ */
 export async function findSessionSecret(queries: Queries, id: string): Promise<string | undefined> {
   const [session] = await queries.query<{ secret: string }>(SECRET, [id]);
   return session?.secret;
@@ -185,7 +191,10 @@ export function findExpiredSessions(queries: Queries): Promise<readonly SessionI
   return queries.query(EXPIRED);
 }
 
-/** Returns true if the server has the session with fewer renewals than its process has seen. */
+/**
+ * Returns true if PostgreSQL records fewer renewals of the session than its process has seen, which means
+ * that commits were lost.
+ */
 export async function wasRolledBack(queries: Queries, session: KnownSession | undefined): Promise<boolean> {
   if (session === undefined) return false;
   return (await queries.query(FEWER_RENEWALS, [session.id, session.renewals])).length > 0;
@@ -196,7 +205,10 @@ export async function lockSession(queries: Queries, id: string): Promise<boolean
   return (await queries.query(HOLD, [id])).length > 0;
 }
 
-/** Returns true if the session was deleted. @param onlyIfExpired delete it only if its lease has expired */
+/**
+ * Deletes the session. Returns true if it was deleted.
+ * @param onlyIfExpired if true, the session is deleted only if its lease has expired
+ */
 export async function endSession(queries: Queries, id: string, onlyIfExpired: boolean): Promise<boolean> {
   return (await queries.query(onlyIfExpired ? END_IF_EXPIRED : END, [id])).length > 0;
 }

@@ -1,17 +1,17 @@
 // Stores the latest value of each pushed metric per client instance, for a metrics endpoint to read. Delta
 // sums are accumulated into totals.
 //
-// Invariants: memory is bounded regardless of what clients push. The address that holds the most loses its
-// least recently updated client first.
+// Invariant: memory is bounded regardless of what clients push. At a limit, the least recently updated client
+// of the source address that uses the most memory is evicted.
 import { FairPool } from '../../resources/fair-pool.ts';
 import type { MetricPoint } from './otlp-metrics.ts';
 import type { ClientIdentity } from './subscription.ts';
 
 interface ClientMetricValue {
   readonly name: string;
-  /** Sorted by name. */
+  /** The metric's attributes, sorted by name. */
   readonly attributes: readonly (readonly [name: string, value: string])[];
-  /** A `total` only increases, until the client restarts. */
+  /** A `gauge` is a current value. A `total` only increases, until the client restarts. */
   readonly kind: 'gauge' | 'total';
   readonly value: number;
 }
@@ -23,7 +23,7 @@ export interface ClientMetricsSnapshot {
   readonly values: readonly ClientMetricValue[];
 }
 
-/** The read-only view. */
+/** Read-only access to the stored metrics. */
 export interface ClientMetrics {
   /**
    * Returns all clients whose values are not stale.
@@ -52,7 +52,7 @@ export interface ClientMetricsLimits {
 const MAX_IDENTITY_LENGTH = 512;
 const CLIENT_BYTES = 600;
 const VALUE_BYTES = 300;
-/** Each name is stored twice: as received and in the key. */
+/** The estimated bytes per character of a name. Each name is stored twice: as received and in the map key. */
 const CHARACTER_BYTES = 2;
 
 interface ClientEntry {

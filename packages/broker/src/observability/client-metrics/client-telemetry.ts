@@ -1,8 +1,9 @@
-// Client telemetry (KIP-714): assigns subscriptions to clients and accepts their pushed metrics. There is one
-// instance per process, so a client may push to any of its brokers.
+// Client telemetry (KIP-714): assigns subscriptions to clients and accepts their pushed metrics. All brokers
+// of a process share one ClientTelemetry, so a client may push to any of them.
 //
 // Invariants:
-// - The number of client instances is bounded, and the address that holds the most is evicted first.
+// - The number of client instances is bounded. At the limit, an instance of the source address with the most
+//   instances is evicted.
 // - Invalid pushed data fails only its own request.
 import { CODEC_NAMES, codecName, CompressionError } from '@moldau/protocol/compression';
 import { ErrorCode } from '@moldau/protocol';
@@ -96,12 +97,15 @@ export class ClientInstance {
 /** The memory used to track one client instance. */
 export const INSTANCE_BYTES = 600;
 export const MAX_DECOMPRESSED_PUSH_BYTES = 16 * 1024 * 1024;
-/** Further data points in a push are skipped. */
+/** The maximum number of data points read from one push. Further points are skipped. */
 const MAX_POINTS_PER_PUSH = 10_000;
 /** Values become stale this many push intervals after the last push. */
 const STALE_AFTER_INTERVALS = 3;
 
-/** In Kafka's order of preference. `none` is always accepted and is not listed. */
+/**
+ * The compression types offered to clients, in Kafka's order of preference. `none` is always accepted and is
+ * not listed.
+ */
 export const ACCEPTED_COMPRESSION_TYPES: readonly number[] = ['zstd', 'lz4', 'gzip', 'snappy'].map((name) =>
   (CODEC_NAMES as readonly string[]).indexOf(name),
 );

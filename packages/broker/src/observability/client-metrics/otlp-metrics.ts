@@ -49,7 +49,8 @@ class Fields {
     const tag = this.#reader.tag();
     this.number = tag >>> 3;
     this.wireType = tag & 7;
-    // OTLP has no groups, and skipping one would bypass the budget.
+    // OTLP does not use protobuf groups, and skipping a group would read fields without counting them against
+    // the budget.
     if (this.number === 0 || this.wireType === START_GROUP) throw new ProtobufError(`invalid tag ${tag}`);
     return true;
   }
@@ -65,14 +66,14 @@ class Fields {
   }
 }
 
-/** Loses precision above 2^53. */
+/** Converts a 64-bit integer to a number, which loses precision above 2^53. */
 const toNumber = (long: protobuf.Long, unsigned: boolean): number =>
   protobuf.util.LongBits.from(long).toNumber(unsigned);
 
 /** One data point of a metric. */
 export interface MetricPoint {
   readonly name: string;
-  /** Sorted by name. */
+  /** The point's attributes, sorted by name. */
   readonly attributes: readonly (readonly [name: string, value: string])[];
   /**
    * `gauge` is the current value, `total` a sum since the client started, and `delta` the increase since the
@@ -97,7 +98,10 @@ export const MAX_FIELDS_PER_PUSH = 100_000;
 const DELTA = 1;
 const NO_RECORDED_VALUE = 1;
 
-/** @throws ProtobufError if the bytes are not a valid message */
+/**
+ * Decodes up to `maxPoints` data points from a MetricsData message.
+ * @throws ProtobufError if the bytes are not a valid message
+ */
 export function decodeMetrics(bytes: Uint8Array, maxPoints: number): DecodedMetrics {
   const budget = { remaining: MAX_FIELDS_PER_PUSH };
   const decoder = new MetricsDecoder(maxPoints, budget);
@@ -126,7 +130,7 @@ class MetricsDecoder {
   metric(bytes: Uint8Array): void {
     const fields = new Fields(bytes, this.#budget);
     let name = '';
-    // The name may follow the values.
+    // Collect the values first, because the name may come after them.
     const found: { readonly sum: boolean; readonly body: Uint8Array }[] = [];
     while (fields.next()) {
       if (fields.number === 1) name = fields.value(LEN).string();

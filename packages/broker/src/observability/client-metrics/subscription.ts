@@ -29,7 +29,10 @@ export interface ClientMetricsSubscription {
   /** Metric name prefixes, or `*`. */
   readonly metrics: readonly string[];
   readonly intervalMs: number;
-  /** All patterns must match. If empty, every client matches. */
+  /**
+   * The patterns that select clients. A client must match all of them. If there are none, every client
+   * matches.
+   */
   readonly match: ReadonlyMap<ClientSelector, TextPattern>;
 }
 
@@ -39,12 +42,15 @@ export type ClientIdentity = Readonly<Record<ClientSelector, string | undefined>
 /** The merged subscription of one client. */
 export interface ResolvedSubscription {
   readonly subscriptionId: number;
-  /** Empty if the client should push nothing. */
+  /** The prefixes of the metrics to push. Empty if the client should push nothing. */
   readonly metrics: readonly string[];
   readonly pushIntervalMs: number;
 }
 
-/** @param defaultIntervalMs the polling interval if no subscription matches */
+/**
+ * Merges the subscriptions that match the client.
+ * @param defaultIntervalMs the polling interval if no subscription matches
+ */
 export function resolveSubscription(
   client: ClientIdentity,
   subscriptions: Iterable<ClientMetricsSubscription>,
@@ -63,7 +69,10 @@ export function resolveSubscription(
   return { subscriptionId: crc32c(Buffer.from(hashInput)) | 0, metrics, pushIntervalMs };
 }
 
-/** Longer values never match. This bounds the cost of trying every subscription's patterns. */
+/**
+ * The longest selector value that can match. The limit bounds the cost of trying every subscription's
+ * patterns.
+ */
 const MAX_MATCHED_LENGTH = 512;
 
 function matches(client: ClientIdentity, match: ReadonlyMap<ClientSelector, TextPattern>): boolean {

@@ -10,14 +10,14 @@ import { Authorizer, type Subject } from './authorizer.ts';
 
 export interface AccessConfig {
   readonly authorizerEnabled: boolean;
-  /** Entries have the form `User:name`. */
+  /** The principals that bypass ACLs (`super.users`), each in the form `User:name`. */
   readonly superUsers: ReadonlySet<string>;
   readonly allowEveryoneIfNoAclFound: boolean;
 }
 
 /**
- * The principal of this cluster's brokers, which bypasses ACLs. No user can have it, because user names
- * cannot be empty.
+ * The principal of this cluster's brokers, which bypasses ACLs. No user can authenticate as this principal,
+ * because user names cannot be empty.
  */
 export const BROKER_PRINCIPAL = '';
 
@@ -51,7 +51,7 @@ export class AccessControl {
     return this.#current.isAllowed(toSubject(client), operation, resourceType, name);
   }
 
-  /** Creating a topic needs CREATE on the cluster or on the topic. */
+  /** Returns true if the client has the CREATE permission on the cluster or on the topic. */
   canCreateTopic(client: Client, name: string): boolean {
     return (
       this.isAllowed(client, AclOperation.CREATE, ResourceType.CLUSTER, CLUSTER_NAME) ||

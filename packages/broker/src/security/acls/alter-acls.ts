@@ -15,7 +15,7 @@ import type { MetadataImage } from '../../metadata/image/image.ts';
 import { errorOutcome, SUCCESS, type Outcome } from '../../config/outcome.ts';
 import { validateAclFilter, isKnownCode, matchesFilter, type AclFilter } from './acl-filter.ts';
 
-/** Per cluster. Every ACL is held in memory and in metadata snapshots. */
+/** The maximum number of ACLs per cluster. Every ACL is held in memory and in metadata snapshots. */
 const MAX_ACLS = 100_000;
 /**
  * The maximum number of filter-to-ACL comparisons per request. It allows five filters that each scan all
@@ -34,7 +34,10 @@ interface Decision<Result> {
   readonly response: readonly Result[];
 }
 
-/** For `MetadataStore.propose`. Returns one result per ACL. Creating an existing ACL succeeds. */
+/**
+ * Computes the changes that create the ACLs, to be passed to `MetadataStore.propose`. The response has one
+ * result per ACL. Creating an existing ACL succeeds.
+ */
 export function createAcls(image: MetadataImage, bindings: readonly AclBinding[]): Decision<Outcome> {
   const added = new Map<string, AclBinding>();
   const response = bindings.map((acl): Outcome => {
@@ -54,8 +57,8 @@ export function createAcls(image: MetadataImage, bindings: readonly AclBinding[]
 }
 
 /**
- * For `MetadataStore.propose`. Returns one result per filter. An ACL that matches several filters appears in
- * each result.
+ * Computes the changes that delete the matching ACLs, to be passed to `MetadataStore.propose`. The response
+ * has one result per filter. An ACL that matches several filters appears in each of their results.
  */
 export function deleteAcls(image: MetadataImage, filters: readonly AclFilter[]): Decision<DeletedAcls> {
   const removed = new Map<string, AclBinding>();

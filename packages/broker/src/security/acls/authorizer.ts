@@ -1,4 +1,5 @@
-// Evaluates ACLs as Kafka's StandardAuthorizer does. The first matching line decides:
+// Evaluates ACLs as Kafka's StandardAuthorizer does. The first row of this table that applies gives the
+// result:
 //
 //   super user                     -> allowed
 //   a matching DENY                -> denied
@@ -21,7 +22,7 @@ import {
 
 /** The principal and host being authorized. */
 export interface Subject {
-  /** `User:name` */
+  /** The principal, in the form `User:name`. */
   readonly principal: string;
   /** The IP address, without a port. */
   readonly host: string;
@@ -29,11 +30,11 @@ export interface Subject {
 
 export interface AuthorizerConfig {
   /**
-   * Keyed by `aclKey`. The map comes from a metadata image and is compared by identity to decide when to
-   * rebuild the index.
+   * All ACLs, keyed by `aclKey`. The map comes from a metadata image. AccessControl creates a new Authorizer
+   * whenever the image holds a different map object.
    */
   readonly acls: ReadonlyMap<string, AclBinding>;
-  /** Entries have the form `User:name`. */
+  /** The principals that bypass ACLs (`super.users`), each in the form `User:name`. */
   readonly superUsers: ReadonlySet<string>;
   readonly allowEveryoneIfNoAclFound: boolean;
 }
@@ -53,7 +54,7 @@ const IMPLIES_DESCRIBE_CONFIGS: ReadonlySet<number> = new Set([
 /** An authorization result and its reason. */
 export interface AuthorizationDecision {
   readonly allowed: boolean;
-  /** The deciding ACL, or the reason if no ACL decided. */
+  /** The ACL that determined the result. If no single ACL did, a string that names the cause. */
   readonly reason: AclBinding | 'super-user' | 'no-acl-found' | 'no-allow-acl';
 }
 

@@ -1,12 +1,12 @@
 // Authorizes the dead-letter writes of share groups (KIP-1191).
 //
-// The broker writes dead letters itself, often with no request in progress. It acts for the grantor: the
-// client that last changed the group's `errors.deadletterqueue.*` configs. This works like a SQL view with
-// definer's rights. Group members need no permission on the dead-letter topic.
+// The broker writes dead letters itself, often with no request in progress. It writes with the permissions of
+// the grantor, which is the client that last changed the group's `errors.deadletterqueue.*` configs. This
+// works like a SQL view with definer's rights. Group members need no permission on the dead-letter topic.
 //
-// Invariants: a dead letter is written only if the grantor could produce it at that moment. That takes WRITE
-// on the dead-letter topic, CREATE if the broker creates it, and READ on the source topic if records are
-// copied.
+// Invariant: a dead letter is written only if the grantor could produce it at that moment. The grantor needs
+// WRITE on the dead-letter topic, CREATE if the broker creates that topic, and READ on the source topic if
+// records are copied.
 import { AclOperation, PatternType, PermissionType, ResourceType } from '../../metadata/image/acl-binding.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';
 import { DEAD_LETTER_GRANTOR } from '../../config/group-config.ts';
@@ -26,7 +26,7 @@ export interface MissingPermission {
   readonly topic: string;
 }
 
-/** The first permission that `client` lacks for the write, or undefined if it has them all. */
+/** Returns the first permission that `client` lacks for the write, or undefined if none is missing. */
 export function findMissingDeadLetterPermission(
   access: AccessControl,
   client: Client,
@@ -43,14 +43,19 @@ export function findMissingDeadLetterPermission(
   return undefined;
 }
 
-/** The value to store as `DEAD_LETTER_GRANTOR`. It includes the host because ACLs can depend on it. */
+/**
+ * Encodes a client as the value of the `DEAD_LETTER_GRANTOR` group config. The value includes the host,
+ * because ACLs can depend on the host.
+ */
 export const encodeGrantor = ({ principal, clientHost }: Client): string => `${clientHost} ${principal}`;
 
 /**
- * The clients that must all be authorized for the group's dead-letter writes.
+ * Returns the clients that must all be authorized for the group's dead-letter writes. Usually that is only
+ * the stored grantor.
  *
- * No grantor is stored for configs set by an earlier release or without an authorizer. Every principal that
- * may alter the group's configs could have set those, so all of them are returned.
+ * No grantor is stored if the configs were set by an earlier release, or while no authorizer was configured.
+ * In that case, every principal that may alter the group's configs is returned, because any of them could
+ * have set the configs.
  */
 export function findGrantors(
   access: AccessControl,

@@ -13,7 +13,9 @@ import type { MetadataImage } from '../../metadata/image/image.ts';
 import { errorOutcome, SUCCESS, type Outcome } from '../../config/outcome.ts';
 import { validateQuotaValue } from './quota-limits.ts';
 
-/** Per cluster. Every entity is held in memory and in metadata snapshots. */
+/**
+ * The maximum number of quota entities per cluster. Every entity is held in memory and in metadata snapshots.
+ */
 export const MAX_QUOTA_ENTITIES = 10_000;
 const MAX_ENTITY_NAME_LENGTH = 32_767;
 
@@ -32,7 +34,10 @@ interface Decision {
   readonly response: readonly AlteredQuotas[];
 }
 
-/** For `MetadataStore.propose`. Returns one result per entity, in request order. */
+/**
+ * Computes the quota changes, to be passed to `MetadataStore.propose`. The response has one result per
+ * entity, in request order.
+ */
 export function alterClientQuotas(
   image: MetadataImage,
   alterations: readonly QuotaAlteration[],
@@ -70,7 +75,7 @@ export function alterClientQuotas(
   return { changes: validateOnly ? [] : changes, response: [...results.values()] };
 }
 
-/** If an entity type is listed twice, the last name wins, as in Kafka. */
+/** Maps each entity type to its name. If an entity type is listed twice, the last name wins, as in Kafka. */
 function namesByType(entity: QuotaAlteration['entity']): ReadonlyMap<string, string | null> {
   return new Map(entity.map(({ entityType, entityName }) => [entityType, entityName]));
 }

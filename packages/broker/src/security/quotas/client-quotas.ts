@@ -1,13 +1,14 @@
-// Enforces one broker's client quotas: produce and fetch rates, request time and connection rate. It only
-// computes throttle times. The network layer applies them.
+// Enforces one broker's client quotas: produce and fetch rates, request time and connection rate. This module
+// only computes throttle times. The network layer applies them.
 //
-// For each request it looks up the client's limit in QuotaLimits, and records the usage in the SampledRate of
-// all clients that share that limit. Callers check `active` first, so nothing is measured while no quotas
-// exist.
+// For each request, the client's limit is looked up in QuotaLimits. The usage is recorded in one SampledRate,
+// which is shared by all clients that share the limit. Callers check `active` first, so nothing is measured
+// while no quotas exist.
 //
 // Invariants:
-// - TrackedClients bounds the memory.
-// - A quota change applies from the next request, including to usage that was measured before it.
+// - The memory used for rates is bounded (see TrackedClients).
+// - A quota change takes effect with the next request. Usage measured before the change counts against the
+//   new limit.
 import type { MetadataImage } from '../../metadata/image/image.ts';
 import {
   CONSUMER_BYTE_RATE,
@@ -28,8 +29,8 @@ export interface QuotaWindows {
 }
 
 /**
- * The quota types that are tracked separately: produce, fetch, request time, connections and partition
- * mutations.
+ * The number of quota types that are tracked separately: produce, fetch, request time, connections and
+ * partition mutations.
  */
 export const QUOTA_TYPE_COUNT = 5;
 
@@ -72,8 +73,8 @@ export class ClientQuotas {
   }
 
   /**
-   * Returns the largest fetch response that does not exceed the quota on its own, or Infinity without a
-   * quota.
+   * Returns the size of the largest fetch response that does not exceed the quota on its own, or Infinity if
+   * the client has no fetch quota.
    */
   maxFetchBytes(client: QuotaClient): number {
     const found = this.#limits.find(CONSUMER_BYTE_RATE, client);
@@ -111,7 +112,10 @@ export class ClientQuotas {
     );
   }
 
-  /** Records processing time without throttling this request. It counts towards the next one. */
+  /**
+   * Records processing time without throttling this request. The time still counts when the next request is
+   * checked.
+   */
   recordRequestTimeUnthrottled(client: QuotaClient, workMs: number, nowMs: number): void {
     const found = this.#limits.find(REQUEST_PERCENTAGE, client);
     if (found === undefined) return;

@@ -19,10 +19,17 @@ export interface FilterComponent {
   readonly match: string | null;
 }
 
-/** For each entity type, the required name (null for the default entity), or any name. */
+/**
+ * The condition on each entity type. If `any` is true, every name matches. Otherwise the name must equal
+ * `name`, which is null for the default entity.
+ */
 type Filter = ReadonlyMap<QuotaEntityType, { readonly any: boolean; readonly name: string | null }>;
 
-/** @param strict match only entities that have no types other than those in the filter */
+/**
+ * Returns the quotas of the entities that match the filter, or an error if the filter is invalid.
+ *
+ * @param strict if true, an entity matches only if all of its entity types appear in the filter
+ */
 export function describeClientQuotas(
   image: MetadataImage,
   components: readonly FilterComponent[],

@@ -1,14 +1,15 @@
 // Limits the rate at which a client creates and deletes partitions (KIP-599), using a token bucket with one
 // token per partition.
 //
-// - Strict mode, for request versions that support THROTTLING_QUOTA_EXCEEDED: a mutation is rejected while
-//   the bucket is negative.
-// - Permissive mode, for older versions: every mutation is applied, and the connection is throttled until the
-//   bucket recovers.
+// - Strict mode applies to request versions that support THROTTLING_QUOTA_EXCEEDED. A mutation is rejected
+//   while the token count is negative.
+// - Permissive mode applies to older versions. Every mutation is applied, and the connection is throttled
+//   until the token count is back at zero.
 //
-// In both modes, a mutation of any size is allowed if the bucket is not negative beforehand.
+// In both modes, a mutation of any size is allowed if the token count is not negative beforehand.
 //
-// There is one instance per process. In Kafka, too, the controller enforces this quota across brokers.
+// All brokers of a process share one instance. This resembles Kafka, where the controller enforces this quota
+// for all brokers.
 import { ErrorCode } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
 import { errorOutcome, type Outcome } from '../../config/outcome.ts';
@@ -87,8 +88,8 @@ export class MutationQuota {
   }
 
   /**
-   * Takes tokens for a mutation of this many partitions. Returns the error if the quota is exceeded, else
-   * undefined.
+   * Takes one token per partition of a mutation. Returns an error if the mutation is rejected, which happens
+   * only in strict mode.
    */
   take(partitions: number): Outcome | undefined {
     if (this.#policy.strict && this.#tokens() < 0) {

@@ -87,13 +87,13 @@ export interface ResolvedLimit {
 
 interface UserLimits {
   userLimit: number | undefined;
-  /** Keyed by client ID. null is the default client ID. */
+  /** The user's limits by client ID. The key null stands for the default client ID. */
   readonly clients: Map<string | null, number>;
 }
 
 /** All limits for one quota key. */
 class KeyLimits {
-  /** Keyed by user. null is the default user. */
+  /** The limits by user name. The key null stands for the default user. */
   readonly users = new Map<string | null, UserLimits>();
   readonly clients = new Map<string | null, number>();
 
@@ -143,7 +143,10 @@ function userClientSharingKey(principal: string, clientId: string): string {
 
 export class QuotaLimits {
   readonly #keys: Readonly<Record<ClientQuotaKey, KeyLimits | undefined>>;
-  /** Connections per second, keyed by address. null is the default. */
+  /**
+   * The connection rate limits, in connections per second, by address. The key null stands for the default
+   * entity.
+   */
   readonly #addresses = new Map<string | null, number>();
 
   constructor(quotas: MetadataImage['clientQuotas']) {

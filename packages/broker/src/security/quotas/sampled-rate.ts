@@ -4,11 +4,16 @@
 // The rate is always computed over at least `windows - 1` full windows, so a client that has been idle may
 // burst.
 //
-// Invariants: at most `windows + 1` samples are stored. The extra one overlaps the oldest window.
+// Invariant: at most `windows + 1` samples are stored. The extra sample covers the window that has only
+// partly expired.
 
-// There may be thousands of rates. A flat number array needs a third of the memory of sample objects.
+// Samples are stored in a flat number array, which needs a third of the memory of one object per sample. This
+// matters because there may be thousands of rates.
 
-/** The fields of a sample: start time, time of the last update, and sum. */
+/**
+ * The array offsets of a sample's fields: start time, time of the last update, and sum of the recorded
+ * values.
+ */
 const START = 0;
 const LAST = 1;
 const VALUE = 2;
@@ -64,7 +69,8 @@ export class SampledRate {
   }
 
   /**
-   * Returns how long the client must pause for the rate to fall to `limit`, or 0 if it is within the limit.
+   * Returns how long the client must pause for the rate to fall to `limit`, or 0 if the rate is within the
+   * limit.
    */
   throttleMs(limit: number, nowMs: number): number {
     const rate = this.rate(nowMs);

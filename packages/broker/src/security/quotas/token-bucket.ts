@@ -1,5 +1,6 @@
-// A token bucket that may go negative. Kafka uses one for controller mutations (KIP-599), because a sampled
-// rate handles bursts badly: a large burst stays in its windows and throttles the client for too long.
+// A token bucket whose token count may go negative. Kafka uses one for controller mutations (KIP-599),
+// because a sampled rate handles bursts badly. A large burst stays in the sample windows and throttles the
+// client for too long.
 
 export class TokenBucket {
   #tokens: number;
@@ -12,7 +13,8 @@ export class TokenBucket {
   }
 
   /**
-   * Returns the current tokens. A negative number is a debt.
+   * Refills the bucket and returns the token count. A negative count means that more tokens were taken than
+   * were available.
    *
    * @param rate tokens per second
    * @param burst the capacity of the bucket
@@ -23,7 +25,7 @@ export class TokenBucket {
     return this.#tokens;
   }
 
-  /** Takes tokens. A negative number returns them. */
+  /** Takes `permits` tokens. A negative number puts tokens back. */
   take(permits: number, rate: number, burst: number, nowMs: number): void {
     this.#tokens = Math.min(burst, this.tokens(rate, burst, nowMs) - permits);
   }

@@ -1,8 +1,8 @@
-// Per-client quota state (rates, token buckets) for the clients seen recently. Clients choose their own ids,
-// so the memory is bounded and entries expire after an hour without use.
+// Per-client quota state (rates, token buckets) for the clients seen recently. A client can use any number of
+// client IDs, so this class limits its memory and expires entries after an hour without use.
 //
-// Evicting an entry resets its rate. A principal that cycles through client ids therefore evicts its own
-// entries, not those of other principals.
+// Evicting an entry resets its rate. To keep that fair, a principal that cycles through client IDs evicts its
+// own entries, not those of other principals.
 //
 // Invariants: `#entries` is ordered by last use and has the same keys as `#pool`.
 import { FairPool } from '../../resources/fair-pool.ts';
@@ -10,7 +10,7 @@ import { FairPool } from '../../resources/fair-pool.ts';
 /** Measured size of a rate with all its windows, without its key. */
 const ENTRY_BYTES = 700;
 const CHARACTER_BYTES = 2;
-/** As in Kafka. */
+/** An entry expires after this long without use, as in Kafka. */
 export const TRACKED_CLIENT_IDLE_MS = 3_600_000;
 
 interface Entry<Value> {
@@ -32,8 +32,8 @@ export class TrackedClients<Value> {
   }
 
   /**
-   * Returns the value of `key`, and creates it if it is missing.
-   * @param principal is charged for the memory of a new entry
+   * Returns the value for `key`, creating the value if it is missing.
+   * @param principal the principal that is charged for the memory of a new entry
    */
   get(key: string, nowMs: number, create: () => Value, principal = ''): Value {
     let entry = this.#entries.get(key);

@@ -18,20 +18,26 @@ import {
 import { scramExchange, type ScramHash } from './scram.ts';
 
 const NONCE_BYTES = 24;
-/** A fake SCRAM credential for an unknown user is modelled on one of this many real users. */
+/**
+ * An unknown user gets a fake SCRAM credential, to hide that the user does not exist. Its salt length and
+ * iteration count are copied from one of the first `MODEL_USERS` real users.
+ */
 const MODEL_USERS = 32;
 
 export interface AuthenticationDeps extends TokenCredentialDeps {
   readonly clock: Clock;
   readonly failureDelayMs: () => number;
-  /** Fetches the JWKS. */
+  /** Fetches the JSON Web Key Set (JWKS) for OAUTHBEARER. */
   readonly readUrl: ReadUrl;
   readonly logger: Logger;
-  /** Undefined unless the broker runs in cluster mode. */
+  /**
+   * The credentials for authenticating the cluster's other processes. Undefined unless the broker runs in
+   * cluster mode.
+   */
   readonly membership: Membership | undefined;
 }
 
-/** @param sasl undefined if the listener does not require SASL */
+/** @param sasl the listener's SASL config, or undefined if the listener does not require SASL */
 export function createAuthenticationPolicy(
   sasl: SaslConfig | undefined,
   deps: AuthenticationDeps,
@@ -66,14 +72,14 @@ function createExchangeFactory(
     const passwords = new StoredPasswordVerifier(image, salt, random);
     return ({ address }) =>
       plainExchange(async (user, password) => {
-        // Look the credential up first. If it changes during the check, SaslAuthenticator rejects the
-        // outdated one.
+        // Look the credential up before checking the password. If the credential changes during the check,
+        // SaslAuthenticator sees that the returned one is outdated and rejects the client.
         const credential = passwords.find(user);
         return (await passwords.check(user, password, address)) && (credential ?? false);
       });
   }
   if (name === 'OAUTHBEARER') {
-    // Loaded only if OAUTHBEARER is enabled.
+    // Import the JWT validator lazily, so that it is loaded only if OAUTHBEARER is enabled.
     const tokens = import('./jwt-validator.ts').then(
       ({ JwtValidator }) => new JwtValidator(oauth as OauthConfig, deps),
     );

@@ -27,7 +27,7 @@ export interface SaslClient {
 
 /** A mechanism that is enabled on a listener. */
 export interface EnabledMechanism {
-  /** `connections.max.reauth.ms`. 0 means no limit. */
+  /** The maximum session lifetime (`connections.max.reauth.ms`). 0 means no limit. */
   readonly maxReauthMs: number;
   createExchange(client: SaslClient): SaslExchange;
 }
@@ -36,9 +36,11 @@ export interface EnabledMechanism {
 export interface AuthenticationPolicy {
   /** True if the listener does not require SASL. */
   readonly allowsAnonymous: boolean;
-  /** Keyed by name, in the order in which they are advertised. */
+  /** The enabled mechanisms by name, in the order in which they are advertised. */
   readonly mechanisms: ReadonlyMap<string, EnabledMechanism>;
-  /** `connection.failed.authentication.delay.ms` */
+  /**
+   * Returns the delay before responding to a failed attempt (`connection.failed.authentication.delay.ms`).
+   */
   readonly failureDelayMs: () => number;
   readonly clock: Clock;
   /** The current metadata, which holds the credentials that can be revoked. */
@@ -55,7 +57,7 @@ export class SaslAuthenticator {
   readonly #client: SaslClient;
   #state: SaslState;
   #exchange: SaslExchange | undefined;
-  /** From the last successful authentication. */
+  /** The stored credential used in the last successful authentication, if any. */
   #credential: StoredCredential | undefined;
 
   constructor(policy: AuthenticationPolicy, client: SaslClient) {
@@ -77,15 +79,16 @@ export class SaslAuthenticator {
   }
 
   /**
-   * When the credential stops being valid, in ms since the Unix epoch. See `validUntilMs`.
-   * @param image pass the image of a metadata proposal to check the credential atomically with it
+   * Returns when the credential stops being valid, in ms since the Unix epoch. See `validUntilMs`.
+   * @param image the metadata to check against, by default the current image. Pass the image that a metadata
+   *   change is computed from to make the check atomic with that change.
    */
   credentialValidUntilMs(image?: MetadataImage): number {
     if (this.#credential === undefined) return Infinity;
     return validUntilMs(image ?? this.#policy.image(), this.#credential);
   }
 
-  /** True if the client has authenticated, or the listener does not require it. */
+  /** True if the client has authenticated, or if the listener does not require authentication. */
   get isAuthenticated(): boolean {
     return this.#state.phase === 'authenticated';
   }
@@ -111,7 +114,8 @@ export class SaslAuthenticator {
   }
 
   /**
-   * Fails a SASL exchange that is in progress, which closes the connection. Returns whether there was one.
+   * Fails the SASL exchange that is in progress, which closes the connection. Returns false if no exchange
+   * was in progress.
    */
   abortExchange(): boolean {
     if (this.#state.phase !== 'exchange') return false;
@@ -132,7 +136,8 @@ export class SaslAuthenticator {
     const step = (await this.#exchange?.next(message)) ?? rejected();
     if (step.kind === 'accepted') {
       const { image, clock } = this.#policy;
-      // The exchange read the credential at its start, which can be many seconds ago.
+      // Check the credential again. The exchange read it when the exchange began, which may have been many
+      // seconds ago.
       if (step.credential !== undefined && !canAuthenticate(image(), step.credential, clock.now()))
         return this.#advance({ kind: 'step', step: rejected() });
       this.#credential = step.credential;

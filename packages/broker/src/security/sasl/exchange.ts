@@ -11,7 +11,7 @@ export type SaslStep =
       readonly user: string;
       /** When the credential expires, in ms since the Unix epoch. */
       readonly expiresAtMs?: number | undefined;
-      /** True if the client used a delegation token. It then cannot create further tokens. */
+      /** True if the client used a delegation token. Such a client cannot create further tokens. */
       readonly usesDelegationToken?: boolean;
       /** The credential that was verified, if it is stored in the metadata and can therefore be revoked. */
       readonly credential?: StoredCredential | undefined;

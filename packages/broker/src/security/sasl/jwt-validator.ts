@@ -1,7 +1,7 @@
 // Validates JWTs for OAUTHBEARER with the jose library: signature, expiry, issuer and audience.
 //
-// The JWKS is fetched for the first token. It is fetched again after the refresh interval, or when a token
-// has an unknown key ID, but at most once per retry interval.
+// The JSON Web Key Set (JWKS) is fetched when the first token arrives. It is fetched again after the refresh
+// interval, or when a token has an unknown key ID, but at most once per retry interval.
 //
 // Invariants:
 // - Cached keys stay in use while the JWKS endpoint is unavailable.
@@ -46,7 +46,7 @@ export class JwtValidator {
       });
     } catch (error) {
       if (!(error instanceof errors.JOSEError)) throw error;
-      // The message names the invalid claim and contains no part of the token.
+      // The error message is safe to log. It names the invalid claim and contains no part of the token.
       this.#deps.logger.info({ event: 'auth.jwt_rejected', reason: error.message }, 'JWT rejected');
       return undefined;
     }

@@ -1,11 +1,14 @@
 // Mutual authentication between the processes of a cluster, with no configured password. Each process has its
-// own secret, which only cluster members can look up (metadata/postgres/sessions.ts).
+// own secret, which only cluster members can look up (metadata/postgres/sessions.ts). Both sides use the
+// initiator's secret, which the responder looks up by ID.
 //
 //   initiator:  ID NONCE
 //   responder:  NONCE PROOF("asked")
 //   initiator:  PROOF("asks")
 //
 //   PROOF(role) = HMAC(secret, role + both nonces + TLS channel binding)
+//
+// The role "asks" is the initiator, and "asked" is the responder.
 //
 // Invariants:
 // - The secret is never sent, and both sides prove that they know it.
@@ -22,7 +25,7 @@ const NONCE_BYTES = 24;
 
 /** This process's identity in the cluster. */
 export interface Membership {
-  /** Changes each time the process joins. */
+  /** The member ID. It changes each time the process joins the cluster. */
   readonly id: string;
   readonly secret: string;
   /** Looks up another process's secret. Resolves to undefined if the ID is unknown or the lookup fails. */
@@ -39,7 +42,10 @@ export interface PeerHandshake {
   readonly binding: Uint8Array;
 }
 
-/** The role strings are part of the wire protocol: `asks` is the initiator and `asked` the responder. */
+/**
+ * Computes one side's proof that it knows the secret. The role strings are part of the wire protocol: `asks`
+ * is the initiator and `asked` is the responder.
+ */
 export function computePeerProof(
   role: 'asks' | 'asked',
   secret: string,

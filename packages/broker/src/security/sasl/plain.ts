@@ -10,11 +10,14 @@ import type { StoredCredential } from '../revocation.ts';
 import { type Salting, toSalting, toScramCredential } from '../scram-credentials.ts';
 import { rejected, type SaslExchange } from './exchange.ts';
 
-/** Returns false for a wrong password. Otherwise returns the stored credential, or true if there is none. */
+/**
+ * Returns false for a wrong password. For a correct password, returns the credential stored in the metadata,
+ * or true if the user is defined in the static config.
+ */
 export type CheckPassword = (user: string, password: string) => boolean | Promise<StoredCredential | false>;
 
 const EMPTY_MESSAGE = Buffer.alloc(0);
-/** One more than a valid message has, to detect extra fields. */
+/** One more than the number of fields in a valid message, so that extra fields are detected. */
 const SPLIT_LIMIT = 4;
 
 export function plainExchange(check: CheckPassword): SaslExchange {
@@ -42,21 +45,21 @@ export function plainExchange(check: CheckPassword): SaslExchange {
   };
 }
 
-// Verifies PLAIN passwords against the users in `sasl.jaas.config`, or else against the stored SCRAM
-// credentials.
+// The code below verifies PLAIN passwords against the users in `sasl.jaas.config`, or else against the stored
+// SCRAM credentials.
 //
-// Checking a SCRAM credential is deliberately expensive. It runs on the thread pool, which disk I/O also
-// needs, so only one password is checked at a time. Waiting checks are served round-robin by address, so an
-// attacker delays only itself.
+// Checking a SCRAM credential is deliberately expensive. The check runs on the thread pool, which disk I/O
+// also needs, so only one password is checked at a time. Waiting checks are served round-robin by client
+// address, so an attacker delays only itself.
 //
-// A verified password is cached as an HMAC under a random per-process key. Later attempts with it, including
-// those already waiting, skip the expensive check.
+// A verified password is cached as an HMAC under a random per-process key. Later attempts with the same
+// password, including those already waiting, skip the expensive check.
 //
 // Invariants:
-// - An unknown user takes as long as a known user with a wrong password.
+// - Rejecting an unknown user takes as long as rejecting a known user with a wrong password.
 // - A password change takes effect immediately.
 
-/** Per address. Further attempts fail immediately. */
+/** The maximum number of waiting password checks per client address. Further attempts fail immediately. */
 const MAX_WAITING = 1000;
 const UNKNOWN_USER_SALTING: Salting = {
   mechanism: ScramMechanism.SCRAM_SHA_256,
@@ -73,7 +76,7 @@ export function createStaticPasswordCheck(users: ReadonlyMap<string, string>): C
 
 const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
 
-/** See `saltedPassword`. */
+/** Computes SCRAM's SaltedPassword. See `saltedPassword`. */
 export type SaltPassword = (password: string, salting: Salting) => Promise<Buffer>;
 
 export class StoredPasswordVerifier {

@@ -6,8 +6,8 @@
 //       v                         | rejected
 //     failed <--------------------+
 //
-// A session that has a lifetime must reauthenticate on the same connection, as the same user. After it
-// expires, only SaslHandshake is allowed.
+// If a session has a limited lifetime, the client must reauthenticate on the same connection, as the same
+// user. After the session expires, only SaslHandshake is allowed.
 //
 // Invariants:
 // - Only an accepted exchange leads to `authenticated`.
@@ -22,9 +22,9 @@ const MIN_REAUTHENTICATION_INTERVAL_MS = 1000;
 interface SaslSession {
   readonly user: string;
   readonly mechanism: string;
-  /** See SaslStep. */
+  /** True if the client authenticated with a delegation token. */
   readonly usesDelegationToken: boolean;
-  /** On the monotonic clock. Undefined if the session does not expire. */
+  /** When the session expires, on the monotonic clock. Undefined if the session does not expire. */
   readonly expiresAtMs: number | undefined;
 }
 
@@ -59,12 +59,12 @@ export interface SaslResponse {
 
 export interface SaslTime {
   readonly monotonicMs: number;
-  /** Since the Unix epoch. */
+  /** The wall-clock time, in ms since the Unix epoch. */
   readonly nowMs: number;
 }
 
 export interface EnabledMechanisms {
-  /** Keyed by mechanism name. */
+  /** The enabled mechanisms, by name. */
   readonly mechanisms: ReadonlyMap<string, { readonly maxReauthMs: number }>;
 }
 
@@ -88,7 +88,8 @@ export function isApiAllowed(state: SaslState, apiKey: number, monotonicMs: numb
     case 'handshake':
       return apiKey === ApiKey.ApiVersions || apiKey === ApiKey.SaslHandshake;
     case 'exchange':
-      // The ApiVersions handler responds with ILLEGAL_SASL_STATE and fails the authentication.
+      // ApiVersions is let through only so that its handler can respond with ILLEGAL_SASL_STATE and fail the
+      // authentication.
       return apiKey === ApiKey.SaslAuthenticate || apiKey === ApiKey.ApiVersions;
     case 'authenticated':
       return (

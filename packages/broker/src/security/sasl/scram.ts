@@ -4,11 +4,11 @@
 //   client: n,,n=USER,r=CNONCE                   broker: r=CNONCE+SNONCE,s=SALT,i=ITERATIONS
 //   client: c=biws,r=CNONCE+SNONCE,p=PROOF       broker: v=SIGNATURE
 //
-// With the extension `tokenauth=true`, USER is a delegation token ID and the password is its HMAC (KIP-48).
-// The client is then authenticated as the token's owner.
+// With the extension `tokenauth=true`, USER is a delegation token ID and the password is the token's HMAC
+// (KIP-48). The client is then authenticated as the token's owner.
 //
-// Invariants: an unknown user gets a normal challenge with a stable fake salt, and fails only at the proof.
-// This prevents user enumeration.
+// Invariant: an unknown user gets a normal challenge with a stable fake salt, and is rejected only when the
+// proof is checked. This prevents user enumeration.
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import type { DelegationToken, ScramCredential } from '../../metadata/image/credentials.ts';
 import type { TokenCredential } from '../tokens/token-credentials.ts';
@@ -38,7 +38,7 @@ const CLIENT_FINAL = new RegExp(
 );
 /** The GS2 header, which must not request channel binding. */
 const GS2_HEADER = /^n,(?:a=[^,]+)?,$/;
-/** The defaults of our tools. Used for fake credentials if no real user exists. */
+/** The defaults of Moldau's own tools. They are used for fake credentials if no real user exists. */
 const DEFAULT_ITERATIONS = 4096;
 const DEFAULT_SALT_BYTES = 20;
 
@@ -58,15 +58,16 @@ export function scramExchange(hash: ScramHash, users: ScramUsers, serverNonce: s
 
 interface ScramState {
   readonly user: string;
-  /** Set for delegation token authentication. */
+  /** The delegation token, if the client authenticates with one. */
   readonly token: DelegationToken | undefined;
   readonly authorizationId: string | undefined;
+  /** The client's first message without its GS2 header (`client-first-message-bare` in RFC 5802). */
   readonly bare: string;
   readonly serverFirst: string;
   readonly nonce: string;
   /** The combined nonce with the client nonce prepended again, as old librdkafka versions send it. */
   readonly repeatedNonce: string;
-  /** Undefined for an unknown user. */
+  /** The stored credential, or undefined for an unknown user. */
   readonly credential: ScramCredential | undefined;
   readonly storedKey: Buffer;
   readonly serverKey: Buffer;
@@ -116,8 +117,8 @@ function handleClientFinal(hash: ScramHash, state: ScramState, text: string): Sa
     | Record<'withoutProof' | 'binding' | 'nonce' | 'proof', string>
     | undefined;
   // librdkafka before 2.6 prepends its own nonce a second time. That is safe to accept, because the server
-  // nonce is complete and the proof covers what was sent. Kafka rejects it since 3.8.1, and accepted any
-  // nonce before (CVE-2024-56128).
+  // nonce is complete and the proof covers the nonce that was sent. Kafka has rejected the repeated nonce
+  // since 3.8.1. Earlier versions accepted any nonce (CVE-2024-56128).
   if (groups === undefined || (groups.nonce !== state.nonce && groups.nonce !== state.repeatedNonce))
     return rejected();
   if (!GS2_HEADER.test(Buffer.from(groups.binding, 'base64').toString('utf8'))) return rejected();

@@ -19,10 +19,10 @@ import {
 } from 'node:crypto';
 import { isIP, isIPv4 } from 'node:net';
 
-// A minimal DER encoder. Decoding is left to OpenSSL.
+// A minimal DER encoder follows. Decoding is left to OpenSSL.
 //
-// A value is a tag, a length and the content. A length below 128 takes one byte. A longer one is encoded as
-// 0x80 plus its byte count, followed by those bytes.
+// A DER value consists of a tag, a length and the content. A length below 128 takes one byte. A larger length
+// starts with a byte that holds 0x80 plus the number of length bytes, followed by the length bytes.
 
 const SEQUENCE = 0x30;
 const SET = 0x31;
@@ -97,7 +97,7 @@ export interface CertificateWithKey {
 }
 
 export interface CertificateOptions {
-  /** The common name. For a client, it identifies the user. */
+  /** The common name (CN). In a client certificate, it identifies the user. */
   readonly name: string;
   /** A broker's DNS names and IP addresses. Omit for a client certificate. */
   readonly hosts?: readonly string[];
@@ -213,7 +213,10 @@ function extension(id: string, value: Uint8Array, critical: boolean): Buffer {
   return sequence(oid(id), ...(critical ? [TRUE] : []), octetString(value));
 }
 
-/** The key identifier: the SHA-1 hash of the public key bits, which end its DER encoding. */
+/**
+ * Returns the key identifier, which is the SHA-1 hash of the public key bits. Those bits are the last bytes
+ * of the key's DER encoding.
+ */
 function keyId(key: KeyObject): Buffer {
   const der = key.export({ type: 'spki', format: 'der' });
   return createHash('sha1').update(der.subarray(-POINT_BYTES)).digest();

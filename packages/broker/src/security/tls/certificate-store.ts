@@ -1,8 +1,8 @@
 // Builds a listener's TLS context from Kafka's keystore and truststore configs (PEM, PKCS12 or JKS).
 //
 // Invariants:
-// - Only the truststore decides which clients are trusted. Any certificate in it is a trust anchor, as in
-//   Java. The CA certificates in the keystore are not trusted.
+// - Only the truststore determines which clients are trusted. Every certificate in the truststore is a trust
+//   anchor, as in Java. The CA certificates in the keystore are not trusted.
 // - An unusable store is reported here, before a client connects. Errors contain no keys or passwords.
 import { constants, X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
@@ -11,7 +11,10 @@ import type { TlsConfig } from '../../config/tls-config.ts';
 
 export { CertificateError } from '@moldau/runtime/node/key-stores';
 
-/** The contents of the configured store files. Undefined if no location is configured. */
+/**
+ * The contents of the keystore and truststore files. A field is undefined if that store has no configured
+ * location.
+ */
 export interface StoreFiles {
   readonly keys: Uint8Array | undefined;
   readonly trusted: Uint8Array | undefined;
@@ -24,24 +27,30 @@ export interface Certificates {
 }
 
 /**
- * Clients prefer AES-256. AES-128 is sufficient and cheaper, which matters for a JVM that has just started.
+ * Puts AES-128 first, although clients prefer AES-256. AES-128 is strong enough and uses less CPU, which
+ * matters for a client JVM that has just started.
  */
 const DEFAULT_CIPHERS = `TLS_AES_128_GCM_SHA256:${constants.defaultCipherList}`;
 
 const loadJks = () => import('jks-js');
 
-/** @throws CertificateError (rejects) */
+/**
+ * Loads the keystore and truststore into a TLS context. Rejects with a CertificateError if either store is
+ * unusable.
+ */
 export async function loadCertificates(config: TlsConfig, files: StoreFiles): Promise<Certificates> {
   const keys = await loadKeystore(config.keys, files.keys, loadJks);
   const ca = await loadTruststore(config.trusted, files.trusted, loadJks);
   const { protocols, cipherSuites } = config;
-  // Without a TLS 1.3 suite in the list, OpenSSL would offer its default ones.
+  // If the configured suites include none for TLS 1.3, disable TLS 1.3. OpenSSL would otherwise offer its
+  // default TLS 1.3 suites.
   const hasTls13Suite =
     cipherSuites.length === 0 || cipherSuites.some((name) => /^TLS_(?!.*_WITH_)/.test(name));
   try {
     const context = createSecureContext({
       ...keys,
-      // Node adds the CA certificates of a `pfx` to the trusted ones. They must not become trust anchors.
+      // Node adds the CA certificates of a PKCS12 keystore (`pfx`) to the trusted certificates. Partial
+      // chains are not allowed in that case, so that those certificates do not become trust anchors.
       ...(ca === undefined ? {} : { ca, allowPartialTrustChain: keys.pfx === undefined }),
       minVersion: protocols.includes('TLSv1.2') ? 'TLSv1.2' : 'TLSv1.3',
       maxVersion: protocols.includes('TLSv1.3') && hasTls13Suite ? 'TLSv1.3' : 'TLSv1.2',
@@ -57,7 +66,10 @@ export async function loadCertificates(config: TlsConfig, files: StoreFiles): Pr
   }
 }
 
-/** Java names TLS 1.2 suites as IANA does. Node would take every name that starts with TLS_ for TLS 1.3. */
+/**
+ * Converts the IANA name of a TLS 1.2 suite, which Java uses, to its OpenSSL name. Node would otherwise treat
+ * every name that starts with TLS_ as a TLS 1.3 suite.
+ */
 function opensslCipherName(name: string): string {
   const [, exchange, cipher] = /^TLS_(\w+)_WITH_(\w+)$/.exec(name) ?? [];
   if (exchange === undefined || cipher === undefined) return name;

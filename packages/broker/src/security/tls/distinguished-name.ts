@@ -72,8 +72,8 @@ function formatAttribute([type, value]: readonly DerElement[]): string {
 }
 
 /**
- * Java also escapes `=` and `#` anywhere, and every leading and trailing space. ACLs depend on the exact
- * form.
+ * Escapes an attribute value as Java does, because ACLs depend on the exact form. In addition to what RFC
+ * 2253 requires, Java escapes every `=` and `#`, and every leading and trailing space.
  */
 const escapeValue = (text: string): string =>
   text.replaceAll(/[,=+<>#;"\\]|(?<=^[ \r]*)[ \r]|[ \r](?=[ \r]*$)/g, '\\$&').replaceAll('\0', '\\00');

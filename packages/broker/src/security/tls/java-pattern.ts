@@ -1,14 +1,15 @@
 // Translates a java.util.regex pattern into a JavaScript RegExp with the same meaning.
 //
-// Principal mapping rules decide who a client is, so a pattern must not silently match other names than it
-// does in Kafka. RE2 (used for patterns from clients) has no lookaround. These patterns come
-// from the operator, so a backtracking engine is acceptable.
+// The patterns come from principal mapping rules, which determine a client's identity. A pattern must
+// therefore match exactly the same names as it does in Kafka. RE2, which is used for patterns from clients,
+// is not suitable because it has no lookaround. A backtracking engine is acceptable here, because the
+// operator writes these patterns.
 //
 // Invariants: a construct is translated exactly or rejected. Backreferences, flags other than `i` and `s`,
 // and Unicode scripts and blocks are rejected. Capturing group N is named `gN` in the result.
 
 export interface JavaPattern {
-  /** Compile it with the `u` flag. */
+  /** The source of the JavaScript RegExp. It must be compiled with the `u` flag. */
   readonly source: string;
   readonly groupCount: number;
   /** Group numbers by group name. */
@@ -76,7 +77,7 @@ class Translator {
     return { source, groupCount: this.#groupCount, groupNumbers: this.#groupNumbers };
   }
 
-  /** Consumes the match of `token`, which must be anchored at the start. */
+  /** Consumes and returns the match of `token` at the current position. `token` must begin with `^`. */
   #take(token: RegExp): RegExpExecArray | undefined {
     const match = token.exec(this.#rest) ?? undefined;
     this.#rest = this.#rest.slice(match?.[0].length ?? 0);
@@ -110,7 +111,8 @@ class Translator {
     const text = start.slice(0, start.length - this.#rest.length);
     const [, quantifier, mode] = this.#take(/^([*+?]|\{\d+(?:,\d*)?\})([?+]?)/) ?? [];
     if (quantifier === undefined) return atom;
-    // JavaScript skips an empty iteration and clears captures on each iteration. Java does neither.
+    // Reject repeated groups whose captures would differ from Java's. JavaScript skips an empty iteration and
+    // clears captures on each iteration. Java does neither.
     const groups = this.#groupCount - groupsBefore;
     if (quantifier !== '?' && groups > 0) {
       const hasNestedGroup = groups > 1 || !atom.startsWith('(?<g');
@@ -120,7 +122,10 @@ class Translator {
     return mode === '+' ? this.#atomic(repeated) : repeated + mode;
   }
 
-  /** A lookahead is never backtracked into, which is what an atomic group needs. */
+  /**
+   * Emulates an atomic group with a lookahead and a backreference. This works because the engine never
+   * backtracks into a lookahead.
+   */
   #atomic(source: string): string {
     const name = `atomic${++this.#atomicCount}`;
     return `(?=(?<${name}>${source}))\\k<${name}>`;
@@ -153,7 +158,10 @@ class Translator {
     return opening === '(?>' ? this.#atomic(body) : `${opening}${body})`;
   }
 
-  /** Unions become alternatives and intersections become lookaheads, so classes can nest. */
+  /**
+   * Translates a character class. Unions become alternatives and intersections become lookaheads, so classes
+   * can nest.
+   */
   #characterClass(): string {
     const isNegated = this.#take(/^\^/) !== undefined;
     let conditions = '';
@@ -199,7 +207,10 @@ class Translator {
     return (escaped ?? plain)?.codePointAt(0) as number;
   }
 
-  /** Java's (?i) folds ASCII letters only. JavaScript's `i` flag would let "ſ" match "s". */
+  /**
+   * Returns a class for a code point range. Case-insensitive matching is done here, because Java's (?i) folds
+   * only ASCII letters. JavaScript's `i` flag would also let "ſ" match "s".
+   */
   #range(first: number, last = first): string {
     const span = (from: number, to: number): string =>
       from > to ? '' : `\\u{${from.toString(16)}}-\\u{${to.toString(16)}}`;

@@ -1,9 +1,9 @@
-// Holds a listener's TLS certificates and reloads them without a restart. Every 10 seconds it checks the
-// files and configs for changes. New certificates apply to new connections. If they cannot be loaded, it logs
-// a warning and keeps the old ones.
+// Holds a listener's TLS certificates and reloads them without a restart. The files and configs are checked
+// for changes every 10 seconds. New certificates apply to new connections. If the new certificates cannot be
+// loaded, a warning is logged and the old ones stay in use.
 //
 // Invariants:
-// - The listener always has a loadable certificate.
+// - The listener always has a certificate that loaded successfully.
 // - A certificate that is near expiry is reported once a day.
 import { type Clock, type Disk, readFileIfExists, type Timer } from '@moldau/runtime';
 import type { SecureContext } from 'node:tls';

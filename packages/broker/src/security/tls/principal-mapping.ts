@@ -3,15 +3,15 @@
 //
 //   RULE:^CN=(.*?),OU=Shop.*$/$1/L,DEFAULT        CN=Al,OU=Shop,O=Example -> al; other subjects are unchanged
 //
-// Invariants: a rule gives the same name as in Kafka, or it is rejected at startup.
-// test/oracle/security-configs compares both implementations.
+// Invariant: a rule gives the same name as in Kafka, or it is rejected at startup. The tests in
+// test/oracle/security-configs compare this implementation with Kafka's.
 import { readSubject } from './distinguished-name.ts';
 import { type JavaPattern, translateJavaPattern } from './java-pattern.ts';
 
 /** Returns the principal name for a subject in RFC 2253 form, or undefined if no rule matches. */
 export type PrincipalMapping = (subject: string) => string | undefined;
 
-// Kafka ignores any text between the case flag and the next comma. We reject it.
+// Kafka ignores any text between the case flag (L or U) and the next comma. We reject such text.
 const RULE = /\s*(?:(DEFAULT)|RULE:((?:\\.|[^\\/])*)\/((?:\\.|[^\\/])*)\/([LU]?))?\s*(?:,\s*|$)/y;
 
 /** @throws SyntaxError if a rule is invalid */
@@ -46,7 +46,8 @@ function compileRule(pattern: string, replacement: string, letterCase: string): 
   const template = translateReplacement(replacement, translated);
   return (subject) => {
     if (!whole.test(subject)) return undefined;
-    // Kafka tests the whole subject but then calls replaceAll, so an unanchored pattern can match again.
+    // Kafka matches the pattern against the whole subject, but then calls replaceAll. An unanchored pattern
+    // can therefore be replaced more than once, and we do the same.
     const name = subject.replaceAll(anywhere, template);
     if (letterCase === 'L') return name.toLowerCase();
     return letterCase === 'U' ? name.toUpperCase() : name;
@@ -63,12 +64,13 @@ function translateReplacement(replacement: string, { groupCount, groupNumbers }:
       if (escaped !== undefined) return escaped === '$' ? '$$' : escaped;
       const named = groupNumbers.get(name ?? '');
       if (named !== undefined) return reference(named);
-      // Java reads as many digits as still name a group.
+      // Java takes the longest prefix of the digits that is an existing group number.
       for (let length = digits?.length ?? 0; length > 0; length--) {
         const group = Number(digits?.slice(0, length));
         if (group <= groupCount) return reference(group) + digits?.slice(length);
       }
-      // Kafka keeps one reference to a missing group as text, unless the pattern has no groups at all.
+      // Kafka treats the first reference to a nonexistent group as literal text, unless the pattern has no
+      // groups at all.
       if (digits !== undefined && groupCount > 0 && ++missingGroups === 1) return `$$${digits}`;
       throw new SyntaxError(`"${token}" in the replacement does not refer to a group`);
     },

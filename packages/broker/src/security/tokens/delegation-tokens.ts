@@ -1,28 +1,36 @@
-// Decides the creation, renewal and expiry of delegation tokens (KIP-48). Error codes are Kafka's.
+// Computes the metadata changes that create, renew and expire delegation tokens (KIP-48). Error codes are
+// Kafka's.
 //
 //   created --renewed, up to `maxMs`--> ... --not renewed in time, or expired by request--> expired
 //
-// An expired token is invalid immediately. The next token creation removes it from the metadata.
+// An expired token is invalid immediately. It is removed from the metadata when the next token is created.
 //
-// Invariants: an administrator can shorten another user's token but never extend it. No small set of
-// principals can use up the token pool.
+// Invariants:
+// - An administrator can shorten the lifetime of another user's token, but can never extend it.
+// - A small number of principals cannot use up the cluster's token capacity.
 import { ErrorCode } from '@moldau/protocol';
 import type { MetadataChange } from '../../metadata/image/change.ts';
 import type { DelegationToken } from '../../metadata/image/credentials.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';
 import type { DelegationTokenConfig } from '../../config/definitions/security-configs.ts';
 
-/** Size of the cluster's token pool, in slots. A token with names of usual length takes one slot. */
+/**
+ * The cluster's token capacity, in slots. A token takes one slot, or several if its owner and renewers have
+ * very long names (see `SLOT_CHARACTERS`).
+ */
 const MAX_TOKENS = 10_000;
-/** Slots that one requester may hold. */
+/** The maximum number of slots that one requester may hold. */
 export const MAX_SLOTS_PER_REQUESTER = 1000;
-/** Valid tokens cannot be evicted, so the end of the pool is reserved for requesters that hold few slots. */
+/**
+ * The last `RESERVED_TOKENS` free slots are reserved for requesters that hold few slots. This is needed
+ * because valid tokens cannot be evicted.
+ */
 const RESERVED_TOKENS = 2000;
 const MAX_RESERVED_SLOTS_PER_REQUESTER = 5;
 export const MAX_RENEWERS = 100;
-/** A token takes one slot for every so many characters in the names of its principals. */
+/** A token takes one slot per `SLOT_CHARACTERS` characters in the names of its owner and renewers. */
 const SLOT_CHARACTERS = 512;
-/** Total length of the owner's and the renewers' names. */
+/** The maximum total length of the owner's and the renewers' names. */
 const MAX_NAMES_LENGTH = 32_767;
 
 export interface TokenDecision {
@@ -36,7 +44,9 @@ export type Lifetimes = Pick<DelegationTokenConfig, 'maxLifetimeMs' | 'expiryMs'
 type TokenRequest = Pick<DelegationToken, 'id' | 'owner' | 'requester' | 'renewers'>;
 
 /**
- * @param maxLifetimeMs 0 or less selects `delegation.token.max.lifetime.ms`
+ * Creates a token, and removes expired tokens.
+ *
+ * @param maxLifetimeMs the requested maximum lifetime. 0 or less selects `delegation.token.max.lifetime.ms`.
  * @param expiryNowMs tokens that have expired by this time are removed (see `expiryNow`)
  */
 export function createToken(
@@ -72,7 +82,12 @@ const namesLength = ({ owner, renewers }: TokenRequest): number =>
 const slots = (tokens: readonly TokenRequest[]): number =>
   tokens.reduce((sum, token) => sum + Math.ceil(namesLength(token) / SLOT_CHARACTERS), 0);
 
-/** @param periodMs 0 or less selects `delegation.token.expiry.time.ms` */
+/**
+ * Extends a token's validity, at most up to its maximum lifetime.
+ *
+ * @param periodMs how long the token stays valid from now. 0 or less selects
+ *   `delegation.token.expiry.time.ms`.
+ */
 export function renewToken(
   image: MetadataImage,
   id: string | undefined,
@@ -88,8 +103,11 @@ export function renewToken(
 }
 
 /**
- * @param periodMs the remaining lifetime; a negative value removes the token
- * @param isAdministrator the principal may expire tokens that it neither owns nor renews (not in Kafka)
+ * Changes a token's expiry time, or removes the token.
+ *
+ * @param periodMs the remaining lifetime. A negative value removes the token.
+ * @param isAdministrator true if the principal may expire the token without being its owner or a renewer.
+ *   Kafka has no such permission.
  */
 export function expireToken(
   image: MetadataImage,
@@ -116,8 +134,8 @@ export function expireToken(
 }
 
 /**
- * Removes the tokens of deleted users. That includes tokens they requested for another owner, because the
- * requester received the token's secret.
+ * Removes the tokens of deleted users. That includes tokens that a deleted user requested for another owner,
+ * because the requester received the token's secret.
  */
 export function removeTokensOfUsers(image: MetadataImage, users: ReadonlySet<string>): MetadataChange[] {
   const removed = [...image.delegationTokens.values()]
@@ -142,5 +160,8 @@ const isOwnerOrRenewer = ({ owner, renewers }: DelegationToken, principal: strin
 const capPeriod = (requestedMs: number, maxMs: number): number =>
   requestedMs > 0 ? Math.min(requestedMs, maxMs) : maxMs;
 
-/** Saturates, because the configs are 64-bit values. */
+/**
+ * Adds a duration to a time, capped at the largest safe integer. The cap is needed because the configs are
+ * 64-bit values.
+ */
 const addSaturating = (nowMs: number, ms: number): number => Math.min(nowMs + ms, Number.MAX_SAFE_INTEGER);

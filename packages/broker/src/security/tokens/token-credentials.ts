@@ -1,7 +1,7 @@
 // Derives SCRAM credentials from delegation tokens, with the token's HMAC as the password.
 //
-// The HMAC cannot be guessed, but clients require the usual iteration count. The credential is derived on
-// first use and cached.
+// The HMAC cannot be guessed, so it needs no key stretching, but clients insist on the usual iteration count.
+// Deriving a credential is therefore expensive, so it is done on first use and the result is cached.
 import type { Clock, Random } from '@moldau/runtime';
 import type { DelegationToken, ScramCredential } from '../../metadata/image/credentials.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';
@@ -22,7 +22,7 @@ export interface TokenCredentialDeps {
   readonly random: Random;
   /** Returns the current metadata image. */
   readonly image: () => MetadataImage;
-  /** `delegation.token.secret.key` */
+  /** The key for token HMACs (`delegation.token.secret.key`), or undefined if none is configured. */
   readonly tokenKey: string | undefined;
   /** If false, hashing runs synchronously on the event loop. */
   readonly useThreads: boolean;
@@ -31,7 +31,10 @@ export interface TokenCredentialDeps {
 export class TokenCredentials {
   readonly #mechanism: number;
   readonly #deps: TokenCredentialDeps;
-  /** Keyed by token object, which a renewal replaces. */
+  /**
+   * The derived credentials, keyed by token object. A renewal replaces the token object, so the credential is
+   * then derived again.
+   */
   readonly #cache = new WeakMap<DelegationToken, Promise<ScramCredential>>();
 
   constructor(mechanism: number, deps: TokenCredentialDeps) {

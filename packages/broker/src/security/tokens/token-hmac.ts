@@ -2,8 +2,8 @@
 //
 //   id (16 bytes) | the first 48 bytes of HMAC-SHA-512(delegation.token.secret.key, id)
 //
-// Because it contains the token ID, an HMAC can be verified and resolved without any stored state. Clients
-// send it in base64 as the SCRAM password.
+// The HMAC contains the token ID, so the broker can verify an HMAC and identify its token without any stored
+// state. Clients use the HMAC in base64 as the SCRAM password.
 import { createHmac, timingSafeEqual } from 'node:crypto';
 
 const ID_BYTES = 16;

@@ -1,11 +1,11 @@
 // The aborted transactions of one partition. They are stored in PostgreSQL, and the newest are also kept in
 // memory.
 //
-//   markers:  ... PostgreSQL only ... | ... PostgreSQL and memory ... | ... memory only ...
-//                                 recentFrom                        stored
+//   entries in marker order:  ... PostgreSQL only ... | ... PostgreSQL and memory ... | ... memory only ...
+//                                                #recentFrom                      #savedCount
 //
-// Entries are saved with each producer snapshot. A new leader rebuilds the entries after the snapshot by
-// replay.
+// Entries are saved together with each producer snapshot. A new leader rebuilds the later entries by
+// replaying the log from the snapshot.
 //
 // Invariants:
 // - Every abort marker that is visible to consumers has an entry.
@@ -57,7 +57,10 @@ export class AbortedTransactions {
     this.#stored -= count;
   }
 
-  /** Applies a compaction of the offsets [from, to). `markers` lists the marker offsets that survived it. */
+  /**
+   * Updates the entries after the offsets [from, to) have been compacted. `markers` lists the offsets of the
+   * markers that survived compaction.
+   */
   compacted(from: number, to: number, markers: readonly number[]): void {
     const surviving = new Set(markers);
     const survives = ({ lastOffset }: AbortedTransaction): boolean =>

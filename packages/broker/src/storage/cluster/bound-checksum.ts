@@ -1,8 +1,11 @@
-// Binds the checksum of each batch in an object to that object and to the batch's partition.
+// Mixes the object ID and the partition number into the checksum of each batch in object storage. Such a
+// checksum is "bound" to its location: the batch fails verification if it is read as part of another object
+// or partition.
 //
-// Kafka's CRC proves that a batch is intact, but not that it is the batch that was requested. An object store
-// or proxy that returns the bytes of another object would pass it, and so would a flipped bit in the base
-// offset or leader epoch, which the CRC does not cover. So the CRC field of a stored batch is masked:
+// Kafka's CRC proves that a batch is intact, but not that it is the batch that was requested. If an object
+// store or proxy returned the bytes of another object, they would pass the CRC check. So would a flipped bit
+// in the base offset or leader epoch, which the CRC does not cover. The CRC field of a stored batch is
+// therefore masked:
 //
 //   stored CRC = CRC xor mix(hash(object id, partition number), base offset, length, leader epoch)
 //
@@ -19,10 +22,16 @@ import {
   batchSizeInBytes,
 } from '@moldau/protocol/records';
 
-/** The last 40 bits of the id. The chance that an older, fully random id ends like this is 1 in 10^12. */
+/**
+ * The last 40 bits of the ID of every object with masked checksums. The chance that an older, fully random ID
+ * ends like this is 1 in 10^12.
+ */
 export const BOUND_SUFFIX = 'b0c4ec5001';
 
-/** Copying smaller batches is cheaper than sending each header as a buffer of its own. */
+/**
+ * If batches are smaller than this on average, their whole buffer is copied for masking. That is cheaper than
+ * uploading each masked header as a separate buffer.
+ */
 const MIN_SPLIT_BYTES = 4096;
 
 /** Batches of one partition. Each buffer holds whole batches. */
@@ -44,7 +53,10 @@ export function toggleMask(bytes: Uint8Array, at: number, seed: number): void {
   for (let i = 0; i < 4; i++) bytes[at + BATCH_CRC_AT + i]! ^= mask >>> (24 - 8 * i);
 }
 
-/** The content of `object`. The input is not modified, because consumers may be reading it. */
+/**
+ * Returns the buffers to upload as `object`, with the checksums masked if the object ID requires it. The
+ * input is not modified, because consumers may be reading it.
+ */
 export function bindToObject(object: string, contents: readonly PartitionBatches[]): Uint8Array[] {
   const body: Uint8Array[] = [];
   for (const { partition, buffers } of contents) {

@@ -1,14 +1,15 @@
-// The log store of the cluster engine. It holds the partitions that this process leads and stores them in
-// PostgreSQL and object storage.
+// The log store of the cluster engine. It manages the partitions that this process leads, and stores their
+// data in PostgreSQL and object storage. These are the main tables:
 //
-//   partitions   leader epoch, claim, start offset and next offset of each partition
-//   batches      one row per run of batches, with the bytes or their location in an object
+//   partitions   leader epoch, claim (a fencing token), start offset and next offset of each partition
+//   batches      one row per range of consecutive batches, with the bytes or their location in an object
 //   objects      the state of each `log/<id>` object, which holds batches of many partitions
 //   snapshots    producer state for the next leader
 //
 // Invariants:
 // - A process has at most one open log per partition.
-// - Every append ends in `durable` or `discarded`, whatever happens to the partition.
+// - The log's observer is notified of the outcome of every append (`durable` or `discarded`), whatever
+//   happens to the partition.
 import { forEachConcurrent } from '@moldau/primitives';
 import { type Clock, expiryNow, type ObjectStore, type Random, type Timer } from '@moldau/runtime';
 import { type CleanerConfig, Compactor, DEFAULT_CLEANER_CONFIG } from '../compaction/compactor.ts';
@@ -47,8 +48,8 @@ import { StorageHealth } from './storage-health.ts';
 import { replay, StoredBatches } from './stored-batches.ts';
 import { UploadQueue } from './uploads.ts';
 
-// Batches concurrent requests to open partitions into one statement. After a broker fails, this process may
-// take over thousands of partitions.
+// OpenBatcher combines concurrent requests to open partitions into one SQL statement. After a broker fails,
+// this process may become the leader of thousands of partitions.
 
 interface OpenRequest {
   readonly requested: PartitionToOpen;
@@ -75,7 +76,8 @@ export class OpenBatcher {
   }
 
   /**
-   * Retries for as long as PostgreSQL is unavailable.
+   * Opens a partition with the next statement. Retries for as long as PostgreSQL is unavailable. Resolves to
+   * undefined if this process is not the leader in the requested epoch.
    * @throws LogError `CLOSED`
    */
   enqueue(requested: PartitionToOpen): Promise<OpenedPartition | undefined> {
@@ -130,17 +132,20 @@ export interface ClusterLogStoreOptions {
   /** Returns the log cleaner config. Called on each use, so changes take effect immediately. */
   readonly cleaner?: () => Partial<CleanerConfig>;
   readonly logger?: StorageLogger;
-  /** Without it, no object is ever deleted. */
+  /** Controls when unreferenced objects may be deleted. If it is undefined, no object is ever deleted. */
   readonly deletion?: DeletionPolicy | undefined;
-  /** Turns off merging, compaction, retention and garbage collection. Default false. */
+  /**
+   * Turns off all background maintenance: merging of small rows, compaction, retention and garbage
+   * collection. Default: false.
+   */
   readonly readOnly?: boolean;
   /** Called once if PostgreSQL has lost data that it had confirmed. The process must stop. */
   readonly onFatal: (reason: LogError) => void;
 }
 
 /**
- * The schema must already exist. The caller closes the database and the object store after closing the log
- * store.
+ * Opens the log store. The database schema must already exist. The caller closes the database and the object
+ * store after closing the log store.
  */
 export async function openClusterLogStore(
   options: ClusterLogStoreOptions & { readonly database: Database },
@@ -160,9 +165,12 @@ export async function openClusterLogStore(
 export interface ClusterLogTables {
   readonly sequencer: SequencerTables;
   readonly maintenance: Maintenance;
-  /** For health checks. Simulations have none. */
+  /** The database connection for health checks. Undefined in simulations. */
   readonly database?: Database;
-  /** See `ObjectIdAllocatorDeps.mayBind`. */
+  /**
+   * Resolves to true if every broker can read checksums that incorporate the object ID (see
+   * bound-checksum.ts).
+   */
   readonly mayBind?: (() => Promise<boolean>) | undefined;
   close?(): void;
 }
@@ -196,8 +204,8 @@ export class ClusterLogStore implements SharedLogStore {
     const config = { ...DEFAULT_CLUSTER_LOG_CONFIG, ...options.config };
     const upload = async (body: readonly PartitionBatches[]): Promise<string> => {
       const id = await ids.allocate();
-      // With a snapshot, the next leader need not read this object. Failover then works during an object
-      // storage outage.
+      // Save producer snapshots once the object is written, so that the next leader need not read the object.
+      // Failover then works even during an object storage outage.
       await this.#snapshots.saveAfter(() => writeObject(objects, ids, id, body));
       return id.id;
     };
@@ -323,19 +331,22 @@ export class ClusterLogStore implements SharedLogStore {
   }
 
   /**
-   * The metadata has already marked the partition as deleted. The garbage collector removes its rows and
-   * objects.
+   * Only releases the log. The metadata has already marked the partition as deleted, and the garbage
+   * collector removes the partition's rows and objects.
    */
   remove(id: PartitionId): Promise<void> {
     return this.release(id);
   }
 
-  /** Returns nothing, because the metadata tracks deleted partitions in this engine. */
+  /**
+   * Returns an empty list. The caller uses the list to find leftover logs of deleted partitions, but in this
+   * engine the metadata already tracks those.
+   */
   async listPartitions(): Promise<readonly PartitionId[]> {
     return [];
   }
 
-  /** Object storage does not report a capacity. */
+  /** Returns -1 for both values, because object storage does not report a capacity. */
   async space(): Promise<{ readonly free: number; readonly total: number }> {
     return { free: -1, total: -1 };
   }

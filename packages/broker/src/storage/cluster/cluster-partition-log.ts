@@ -1,5 +1,6 @@
-// The leader's log of one partition in the cluster engine. Committed batches are in rows and objects. The
-// newest batches are also in memory.
+// The leader's log of one partition in the cluster engine. Committed batches are stored as rows of the
+// PostgreSQL table `batches`. A row holds the bytes of consecutive batches, or their location in object
+// storage. The newest batches are also in memory.
 //
 //        rows and objects                     memory (the tail)
 //   [row][row][row in an object][row][row] ....[ committed ][ pending or in flight )
@@ -45,8 +46,8 @@ import type { SnapshotManager, SnapshotMember } from './snapshots.ts';
 import type { StoredBatches, StoredChunk } from './stored-batches.ts';
 import type { CommitMember } from './uploads.ts';
 
-// Applies Kafka's segment retention rules to rows. The oldest row is deleted if the rest of the log is still
-// at least `retention.bytes`, or if all of its records are older than `retention.ms`.
+// Retention applies Kafka's rules for segments to rows. The oldest row is deleted if the log still has at
+// least `retention.bytes` without it, or if all of the row's records are older than `retention.ms`.
 
 /** The maximum number of rows examined per retention check. */
 const MAX_RETENTION_ROWS = 10_000;
@@ -56,7 +57,7 @@ interface RetainedLog {
   readonly startOffset: number;
   readonly durableEndOffset: number;
   readonly sizeInBytes: number;
-  /** Used as the timestamp of rows that have none. */
+  /** When the log was opened. Used as the timestamp of rows that have none. */
   readonly openedMs: number;
 }
 
@@ -91,7 +92,8 @@ async function findRetentionStart(
   return { startOffset, rows };
 }
 
-// Timestamp lookups. A query finds the row by its max timestamp, then the batch headers identify the batch.
+// A timestamp lookup has two steps. A query finds the row by its max timestamp, and then the batch headers in
+// that row identify the batch.
 
 interface TimeSearchDeps {
   readonly sequencer: Pick<Sequencer, 'findByTimestamp' | 'findMaxTimestamp'>;
@@ -219,7 +221,10 @@ export class ClusterPartitionLog
   untakenBytes = 0;
   waiting = false;
   uploads = 0;
-  /** Starts at Infinity, so that the merger checks the previous leader's rows once. */
+  /**
+   * The number of rows written since the merger last combined small rows. Starts at Infinity, so that the
+   * merger checks the previous leader's rows once.
+   */
   unmergedRows = Infinity;
   bytesSinceIdleMerge = 0;
   startOffset: number;
@@ -235,9 +240,9 @@ export class ClusterPartitionLog
    * read.
    */
   #pendingStartOffset: number;
-  /** True if the start offset has advanced since the last `#dropLeftovers`. */
+  /** True if the start offset has advanced since the last `#deleteRowsBeforeStart`. */
   #startMoved = false;
-  /** Set once the log is fenced or closed. */
+  /** Why the log was fenced or closed. Undefined while the log is active. */
   #endReason: LogError | undefined;
   readonly #observer: LogObserver;
   readonly #context: ClusterLogContext;
@@ -425,7 +430,10 @@ export class ClusterPartitionLog
     this.#observer.startMoved(this.startOffset);
   }
 
-  /** A merge that overlapped a start offset change may have left a row below the start offset. */
+  /**
+   * Deletes rows below the start offset. A merge of rows may have recreated such a row if it ran while the
+   * start offset was changing.
+   */
   async #dropLeftovers(): Promise<void> {
     if (!this.#startMoved) return;
     this.#startMoved = false;
@@ -433,13 +441,16 @@ export class ClusterPartitionLog
     this.sizeInBytes -= start?.freedBytes ?? 0;
   }
 
-  /** Retries until the outcome is known. Otherwise consumers could find a gap after the start offset. */
+  /**
+   * Advances the start offset in PostgreSQL. Retries until the outcome is known. Otherwise the records could
+   * be deleted without this log knowing, and consumers would find a gap after the start offset.
+   */
   async #moveStart(offset: number): Promise<MoveStartResult | undefined> {
     const { sequencer, database, snapshots, commit } = this.#context;
     for (let attempt = 1; this.#endReason === undefined; attempt++) {
       try {
-        // The next leader replays from the snapshot. If a marker after the snapshot were deleted, its
-        // transaction would stay open forever.
+        // Save a newer snapshot before deleting past the current one. The next leader replays from the
+        // snapshot, so if a marker after the snapshot were deleted, its transaction would stay open forever.
         if (offset > this.#snapshotOffset) await snapshots.saveNow(this, () => commit.next());
         if (!this.inactive) return await sequencer.moveStart(this, offset);
       } catch (error) {

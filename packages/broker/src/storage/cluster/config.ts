@@ -1,22 +1,31 @@
 // Tuning options of the cluster engine and their defaults. Sizes are in bytes and times in milliseconds.
+//
+// Terms used below:
+// - Inline: batch bytes that are stored in PostgreSQL itself instead of in object storage.
+// - Journal: the PostgreSQL table that receives each commit, with the batches of many partitions together.
+// - Materialization: moving journal entries into per-partition rows of the `batches` table.
+// - Merge: combining many small rows of one partition into a larger row.
 import type { TailLimits } from '../tail.ts';
 
 export interface ClusterLogConfig extends TailLimits {
   /**
-   * The maximum inline bytes per commit, doubled while object storage is stalled. The rest is uploaded to an
-   * object.
+   * The maximum number of bytes that one commit stores inline. The limit is doubled while object storage is
+   * stalled. Batches beyond the limit are uploaded to an object.
    */
   readonly inlineMaxBytes: number;
   /** The maximum inline bytes per partition and commit. */
   readonly inlinePartitionMaxBytes: number;
-  /** The sustained rate limit for inline bytes. Each commit may still carry a small minimum. */
+  /**
+   * The sustained rate limit for inline bytes. Even when the limit is reached, each commit may store a small
+   * amount inline.
+   */
   readonly inlineBytesPerSecond: number;
   /**
-   * Journal entries are kept in memory and materialized once they reach this size. At three times this size,
-   * commits wait.
+   * Journal entries are kept in memory, and are materialized once their total size reaches this value. At
+   * three times this value, commits wait for materialization.
    */
   readonly materializeBytes: number;
-  /** Materialization writes an object only if it has at least this many bytes. */
+  /** Materialization uploads an object only if the object would have at least this many bytes. */
   readonly materializedObjectMinBytes: number;
   /** An upload starts once this many bytes are pending. */
   readonly objectBytes: number;
@@ -46,13 +55,16 @@ export interface ClusterLogConfig extends TailLimits {
   readonly snapshotIntervalMs: number;
   /** The size of the read cache. */
   readonly readCacheBytes: number;
-  /** The size of the object block cache. */
+  /** The size of the cache for byte ranges (blocks) downloaded from objects. */
   readonly objectBlockBytes: number;
   /** The size of the first read at a new position. */
   readonly firstReadBytes: number;
   /** The size of subsequent sequential reads. */
   readonly readAheadBytes: number;
-  /** Attempts for a read that fails verification, or whose object a merge has replaced. */
+  /**
+   * The maximum number of attempts for a read. A read is retried if its data fails verification, or if a
+   * merge has replaced its object.
+   */
   readonly readAttempts: number;
   /** The interval between merge runs. */
   readonly mergeIntervalMs: number;
@@ -62,7 +74,7 @@ export interface ClusterLogConfig extends TailLimits {
   readonly mergedMaxBytes: number;
   /** Materialized and merged rows up to this size stay inline, because an object would cost more. */
   readonly mergedInlineMaxBytes: number;
-  /** Background compaction skips logs with fewer dirty bytes. */
+  /** Background compaction skips logs that have fewer uncompacted bytes than this. */
   readonly compactMinBytes: number;
   /** The average interval between garbage collection runs in each process. */
   readonly gcIntervalMs: number;
@@ -72,7 +84,7 @@ export interface ClusterLogConfig extends TailLimits {
   readonly graceMs: number;
   /** A deleted object is deleted again after this time, in case an upload was still in flight. */
   readonly redeleteMs: number;
-  /** `log.retention.check.interval.ms`. */
+  /** The interval between retention checks (`log.retention.check.interval.ms`). */
   readonly retentionCheckIntervalMs: number;
   /** The maximum time that shutdown waits for in-flight commits. */
   readonly closeTimeoutMs: number;

@@ -1,5 +1,5 @@
-// Manages the partitions that this process follows. They are opened without a claim and updated together by
-// one query.
+// Read-only logs of partitions that another process leads, used for follower fetching (KIP-392). `Followers`
+// opens these logs without fencing the leader, and polls PostgreSQL for all of them with one query.
 import { batchBaseOffset, batchLeaderEpoch } from '@moldau/protocol/records';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
 import { EMPTY_SLICE } from '../chunk.ts';
@@ -20,17 +20,17 @@ import { prefetchStored, type ReadCache, readStored, type StoredLog } from './re
 import type { FollowedPartition, OffsetRange, Sequencer } from './sequencer/sequencer.ts';
 import { replay, type StoredBatches } from './stored-batches.ts';
 
-// A read-only log in a process that does not lead the partition, used for follower fetching (KIP-392). It
-// replays the leader's commits to its observer, which tracks producers, transactions and the high watermark.
+// A FollowedPartitionLog replays the leader's commits to its observer, which tracks producers, transactions
+// and the high watermark.
 //
 // Invariants:
-// - It never writes.
-// - `endOffset` advances only over replayed batches, so the last stable offset is correct for everything
-//   below it.
+// - The log never writes.
+// - `endOffset` advances only past batches that have been replayed, so the last stable offset is correct for
+//   all offsets below `endOffset`.
 
 /**
- * Reopen the log once it holds this many aborted transactions in memory. The leader has saved the older ones
- * in PostgreSQL.
+ * A log is reopened once it holds more than this many aborted transactions in memory. Reopening frees the
+ * older entries, which the leader has saved in PostgreSQL.
  */
 const MAX_ABORTED_IN_MEMORY = 10_000;
 

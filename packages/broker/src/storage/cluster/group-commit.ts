@@ -1,4 +1,7 @@
-// Group commit for the cluster engine. One SQL statement commits the pending batches of all partitions.
+// Group commit for the cluster engine. One SQL statement commits the pending batches of all partitions. Small
+// writes are committed inline, which means that their bytes are stored in PostgreSQL. Large writes are first
+// uploaded to object storage, and the statement stores their location. A "section" is a range of consecutive
+// batches of one partition within a commit or upload.
 //
 //   append -> pending -+- small ------------------------+-> in flight -+-> committed
 //                      +- large, or after -> upload ----+              +-> rejected ------+
@@ -6,9 +9,10 @@
 //                                                       +------ not committed <-----------------+
 //                                                                       committed or fenced <---+
 //
-// A statement whose response was lost may still be in a network buffer or running on the server. A new claim
-// resolves this. The server rejects commits with an older claim, and it responds only once it has locked the
-// partition's row. The end offset that it returns is therefore final.
+// A statement whose response was lost may still be in a network buffer or running on the server. To learn its
+// outcome, the process takes a new claim, which is a per-partition fencing token. PostgreSQL rejects commits
+// that carry an older claim, and grants the new claim only once it has locked the partition's row. The end
+// offset that is returned with the claim is therefore final.
 //
 // While object storage is stalled, batches that are stuck in an upload are committed inline if they fit.
 //
@@ -16,7 +20,8 @@
 // and connection.
 //
 // Invariants:
-// - A partition's batches are committed in order. Batches appended after an upload wait for it.
+// - A partition's batches are committed in order. Batches that are appended during an upload wait for that
+//   upload.
 // - No observer is notified before the outcome is known.
 // - A commit is retried only once it is known to have failed.
 import assert from 'node:assert';
@@ -28,14 +33,14 @@ import type { OutageTracker } from './outage-tracker.ts';
 import type { CommitGroup, CommitRow, Sequencer } from './sequencer/sequencer.ts';
 import { type CommitMember, type Section, takeSection, type Upload, type UploadQueue } from './uploads.ts';
 
-// A token bucket that limits how many batch bytes are stored inline in PostgreSQL. Inline commits have the
-// lowest latency, but they load PostgreSQL's disk, WAL and standby.
+// InlineBudget is a token bucket that limits how many batch bytes are stored inline in PostgreSQL. Inline
+// commits have the lowest latency, but they put load on PostgreSQL's disk, WAL and standby.
 //
-// Invariants: every commit may carry a minimum number of bytes, so small writes never wait for an upload
-// because of large ones.
+// Invariant: every commit may carry at least `GUARANTEED_BYTES` inline, so large writes cannot force small
+// writes to wait for an upload.
 
 const GUARANTEED_BYTES = 64 * 1024;
-/** The capacity of the bucket, in seconds of the configured rate. */
+/** The capacity of the token bucket, in seconds of the configured rate. */
 const BURST_SECONDS = 0.5;
 
 type InlineBudgetConfig = Pick<ClusterLogConfig, 'inlineMaxBytes' | 'inlineBytesPerSecond'>;
@@ -68,12 +73,12 @@ export class InlineBudget {
   }
 }
 
-// Decides when to upload pending batches to object storage.
+// UploadPacer decides when to upload pending batches to object storage.
 //
 // Each object costs one PUT, so the pacer lingers while more batches keep arriving, for at most
-// `uploadWaitMs`. It stops lingering once they stop, because a producer at its in-flight limit sends nothing
-// until it gets a response. Acknowledging an upload triggers the next produce requests, so the pacer waits
-// for that burst. Otherwise each request would end up in its own object.
+// `uploadWaitMs`. It stops lingering once no more batches arrive, because a producer at its in-flight limit
+// sends nothing until it gets a response. Acknowledging an upload triggers the next produce requests, so the
+// pacer waits for that burst. Otherwise each request would end up in its own object.
 //
 // An upload starts immediately if enough bytes are pending, if object storage is stalled, or after an idle
 // period.
@@ -98,7 +103,10 @@ export class UploadPacer {
     this.#config = config;
   }
 
-  /** The time in ms until object storage is considered stalled, or 0 if it already is. */
+  /**
+   * The time in ms until object storage is considered stalled, or 0 if it is already stalled. Infinity if no
+   * upload is in flight.
+   */
   get stalledInMs(): number {
     if (this.#inFlight === 0) return Infinity;
     return Math.max(0, this.#sinceMs + this.#config.uploadStalledMs - this.#clock.monotonic());
@@ -259,9 +267,12 @@ export class GroupCommit {
   }
 
   /**
-   * Returns how many bytes one partition may commit inline. If the pending batches exceed the budget, an
-   * object will be written anyway. A request completes only with its last batch, so inlining some of its
-   * batches would load PostgreSQL for no benefit. The limit is not lowered while object storage is stalled.
+   * Returns how many bytes one partition may commit inline.
+   *
+   * The limit is lowered if the pending batches exceed the inline budget, because an object must then be
+   * uploaded anyway. A produce request completes only when its last batch is committed, so inlining some of
+   * its batches would load PostgreSQL for no benefit. The limit is not lowered while object storage is
+   * stalled.
    */
   #inlineLimit(): number {
     const { inlinePartitionMaxBytes } = this.#deps.config;
@@ -273,8 +284,8 @@ export class GroupCommit {
   }
 
   /**
-   * Starts uploading the batches that do not fit inline, unless it is better to linger. Returns the linger
-   * time in ms.
+   * Starts uploading the batches that do not fit inline, unless the pacer decides to linger. Returns the
+   * linger time in ms, or Infinity if there is nothing to wait for.
    */
   #upload(maxPartitionBytes: number): number {
     const { config, uploads } = this.#deps;
@@ -291,8 +302,8 @@ export class GroupCommit {
   }
 
   /**
-   * Schedules a run after `waitMs`, or when object storage would be considered stalled. During a stall, it
-   * polls for inline budget.
+   * Schedules a run after `waitMs`, or earlier if object storage would be considered stalled by then. During
+   * a stall, runs are scheduled periodically to use the inline budget as it refills.
    */
   #scheduleRecheck(waitMs: number): void {
     const { clock, config } = this.#deps;
@@ -364,7 +375,10 @@ export class GroupCommit {
     }
   }
 
-  /** Checks that the end offset is unchanged, as no other process may write in this epoch. */
+  /**
+   * Throws unless PostgreSQL's end offset is still the last committed one. No other process may write in this
+   * leader epoch, so any other value means data loss.
+   */
   #expectEnd({ tail, logId, leaderEpoch }: CommitMember, nextOffset: number): void {
     const expected = tail.at(tail.durable).baseOffset;
     if (nextOffset === expected) return;
@@ -383,8 +397,8 @@ export class GroupCommit {
 }
 
 /**
- * Takes up to `maxBytes` of pending batches, sorted by log ID. A consumer that reads many partitions then
- * finds them adjacent in each object.
+ * Takes up to `maxBytes` of pending batches, as sections sorted by log ID. The partitions then appear in the
+ * same order in every object, which helps a consumer that reads many of them.
  */
 function takeSections(members: readonly CommitMember[], maxBytes: number): Section[] {
   const sections: Section[] = [];
@@ -403,7 +417,9 @@ function unresolvedSections(sections: readonly Section[]): Set<Section> {
   return new Set(sections.filter(({ member, upTo }) => !member.inactive && member.tail.durable < upTo));
 }
 
-/** Notifies every partition of the commit, except the rejected ones. */
+/**
+ * Notifies the partitions that their sections are committed. Skips the partitions that PostgreSQL rejected.
+ */
 function notifyCommitted(sections: ReadonlySet<Section>, rejected: ReadonlySet<number>): void {
   for (const { member, upTo } of sections) {
     if (!member.inactive && !rejected.has(member.logId)) member.committed(upTo);

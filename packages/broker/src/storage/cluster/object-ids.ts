@@ -1,13 +1,14 @@
-// Allocates object IDs. They are reserved in PostgreSQL ahead of time, so that uploads do not wait for the
-// database.
+// Allocates the IDs of objects in object storage. IDs are reserved in PostgreSQL ahead of time, so that
+// uploads do not wait for the database.
 //
-// An object's key is `<prefix>log/<id>`. The ID has 88 random bits and a format marker (BOUND_SUFFIX), so it
-// is never reused, even after a restore of PostgreSQL or the bucket.
+// An object's key is `<prefix>log/<id>`. The ID has at least 88 random bits, so it is never reused, even
+// after a restore of PostgreSQL or the bucket. An ID that ends in BOUND_SUFFIX marks an object whose batch
+// checksums incorporate the object ID (see bound-checksum.ts).
 //
 // Invariants:
 // - An ID is reserved before the first byte of its object is sent.
-// - An expired reservation is not used. If it expires during the upload (the process was paused), the ID is
-//   reserved again, because the garbage collector may have dropped it.
+// - An expired reservation is not used. A reservation can expire during the upload if the process is paused.
+//   The ID is then reserved again, because the garbage collector may have dropped the reservation.
 import type { Clock, ObjectStore, Random } from '@moldau/runtime';
 
 import { BOUND_SUFFIX, bindToObject, type PartitionBatches } from './bound-checksum.ts';
@@ -20,7 +21,10 @@ export interface ObjectIdAllocatorDeps {
   readonly sequencer: Sequencer;
   readonly clock: Clock;
   readonly random: Random;
-  /** Whether every process can read bound checksums. It stays true once it is. Default: true. */
+  /**
+   * Resolves to true if every broker can read checksums that incorporate the object ID. After it first
+   * returns true, it is not called again. If it is omitted, support is assumed.
+   */
   readonly mayBind?: (() => Promise<boolean>) | undefined;
   readonly config: Pick<ClusterLogConfig, 'reservedObjects' | 'reservationMs'>;
 }
@@ -42,7 +46,10 @@ export class ObjectIdAllocator {
     this.#binds = deps.mayBind === undefined;
   }
 
-  /** @throws DatabaseError */
+  /**
+   * Returns a reserved, unused ID.
+   * @throws DatabaseError
+   */
   async allocate(): Promise<ObjectId> {
     const { config } = this.#deps;
     this.#ids = this.#ids.filter((id) => !this.isExpired(id));
@@ -59,7 +66,7 @@ export class ObjectIdAllocator {
   }
 
   /**
-   * Call after the object has been written.
+   * Renews the reservation if it expired during the upload. Call this after the object has been written.
    * @throws DatabaseError
    */
   async confirmWritten(id: ObjectId): Promise<void> {

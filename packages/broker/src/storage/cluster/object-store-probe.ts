@@ -1,5 +1,5 @@
-// Verifies at startup that the object store has the semantics that the engine relies on. Some S3-compatible
-// stores return 200 but behave differently, which would lose data.
+// Verifies at startup that the object store has the semantics that the cluster engine relies on. Some
+// S3-compatible stores report success without providing these semantics, which would lead to data loss.
 //
 //   LIST              is permitted, and returns new objects in order
 //   GET               returns a new object, even after an earlier 404 that a cache may have kept

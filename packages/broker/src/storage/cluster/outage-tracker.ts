@@ -1,8 +1,10 @@
-// Tracks whether PostgreSQL or the object store is reachable. Provides the backoff for retries, logs the
-// start of an outage at error level and its end at info level.
+// Tracks whether PostgreSQL or the object store is reachable, and provides the backoff for retries. The start
+// of an outage is logged at error level, and its end at info level.
 //
-// Invariants: each outage is logged once. No caller gives up because of an outage. Pending work is bounded
-// elsewhere.
+// Invariants:
+// - Each outage is logged once.
+// - Callers keep retrying for as long as an outage lasts. The memory held by pending appends is limited
+//   separately, by TailMemory.
 import { backoff, sleep } from '@moldau/primitives';
 import type { Clock, Random } from '@moldau/runtime';
 
@@ -21,7 +23,7 @@ export interface OutageTrackerDeps {
 export class OutageTracker {
   readonly #service: Service;
   readonly #deps: OutageTrackerDeps;
-  /** Monotonic time of the first failure. */
+  /** Monotonic time of the first failure since the last success, or undefined if there was none. */
   #since: number | undefined;
   #logged = false;
 

@@ -1,15 +1,20 @@
-// Loads chunks from PostgreSQL and object storage into a ChunkCache. When a consumer reaches the end of one,
-// the next chunk is prefetched. Reads at the tail of the log bypass the cache.
+// Caches stored batches for reads. Batches are loaded from PostgreSQL and object storage in chunks. A chunk
+// is a sequence of consecutive, verified batches in one buffer. When a consumer reaches the end of a chunk,
+// the next chunk is prefetched. The leader serves its newest batches from memory, without this cache.
 //
-// Invariants: cached chunks total at most `readCacheBytes`, apart from the chunk just read. Read-ahead uses
-// at most half as much.
+// Invariants:
+// - Cached chunks total at most `readCacheBytes`, apart from the chunk just read.
+// - Read-ahead uses at most half of `readCacheBytes` in addition.
 import { batchLastOffset } from '@moldau/protocol/records';
 import { ChunkCache, EMPTY_SLICE, ReadAhead, sliceChunk } from '../chunk.ts';
 import { LogError, type LogSlice, type ReadLimits } from '../partition-log.ts';
 import type { ClusterLogConfig } from './config.ts';
 import type { StoredBatches, StoredChunk } from './stored-batches.ts';
 
-/** The minimum size charged per chunk. Followed partitions add small chunks up to 50 times a second. */
+/**
+ * Smaller chunks count as this size towards the cache limit. Tailing a partition that another broker leads
+ * adds up to 50 small chunks a second.
+ */
 const MIN_CHUNK_WEIGHT = 4 * 1024;
 
 /** The maximum number of concurrent `prefetch` reads. */
@@ -41,7 +46,7 @@ export class ReadCache {
   find(owner: ChunkOwner, offset: number): StoredChunk | undefined {
     const chunk = this.#cache
       .chunks(owner)
-      // Most consumers read near the end.
+      // Search from the newest chunk, because most consumers read near the end of the log.
       .findLast(({ fromOffset, toOffset }) => offset >= fromOffset && offset < toOffset);
     return chunk && this.#cache.touch(owner, chunk);
   }
@@ -67,7 +72,8 @@ export class ReadCache {
     const loaded = this.#load(owner, offset)
       .then((chunk) => chunk?.memory?.release())
       .finally(() => this.#prefetches.delete(owner));
-    // A `load` that waits for this promise reports the error. A later `load` repeats the read.
+    // Ignore the error here. A `load` that is waiting for this promise reports it, and a later `load` repeats
+    // the read.
     loaded.catch(() => {});
     this.#prefetches.set(owner, { offset, loaded });
   }
@@ -101,20 +107,25 @@ export class ReadCache {
   }
 }
 
-// Serves reads of one partition from rows and objects, through the read cache.
+// The functions below serve reads of one partition from PostgreSQL and object storage, through the read
+// cache.
 //
-// Invariants: a read stops at the first batch that does not fit. If it skipped to a later batch, the consumer
-// would mistake the gap for compaction and lose data.
+// Invariant: a read stops at the first batch that does not fit. If the read skipped to a later batch, the
+// consumer would mistake the gap for compaction and lose data.
 
 export interface StoredLog extends ChunkOwner {
-  /** Offsets below this are no longer read and may have been deleted. */
+  /** The first readable offset. Earlier offsets may have been deleted. */
   readonly firstOffset: number;
-  /** Offsets from here on are in the in-memory tail or do not exist yet. */
+  /**
+   * The end of the range that is read from storage. Offsets at or after it are served from memory or do not
+   * exist yet.
+   */
   readonly storedEnd: number;
 }
 
 /**
- * Returns synchronously on a cache hit. `offset` must be below `limits.upToOffset`.
+ * Reads batches starting at `offset`, which must be below `limits.upToOffset`. Returns synchronously on a
+ * cache hit.
  * @throws LogError `CORRUPT` or `IO`
  */
 export function readStored(
@@ -158,7 +169,10 @@ async function loadSlice(
   return EMPTY_SLICE;
 }
 
-/** Compaction may have removed the last offsets of a chunk. */
+/**
+ * Returns true if the chunk has a batch that ends at or after `offset`. It may have none, because compaction
+ * can remove the last offsets of a chunk's range.
+ */
 function hasBatchFrom({ bytes, starts }: StoredChunk, offset: number): boolean {
   const last = starts.at(-1);
   return last !== undefined && batchLastOffset(bytes, last) >= offset;

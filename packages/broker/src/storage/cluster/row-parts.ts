@@ -1,7 +1,8 @@
-// A sparse index of a large row. It divides the row into parts of complete batches, so that a read can start
-// in the middle.
+// A sparse index of a large row of the `batches` table. A row describes consecutive batches of one partition.
+// The index divides those bytes into parts at batch boundaries, so that a read can start in the middle of the
+// row.
 //
-// Each entry has 20 bytes, big-endian. Entries are sorted by position.
+// The index has one 20-byte entry per part, in big-endian byte order. Entries are sorted by position.
 //
 //   first offset f64 | position u32 | max timestamp f64
 import { batchBaseOffset } from '@moldau/protocol/records';
@@ -16,7 +17,7 @@ export interface RowPart {
   readonly offset: number;
   /** The position of the part within the row. */
   readonly position: number;
-  /** -1 if no record has a timestamp. */
+  /** The largest record timestamp in the part, or -1 if no record has a timestamp. */
   readonly maxTimestamp: number;
 }
 
@@ -29,7 +30,7 @@ export class RowPartsBuilder {
     this.addBatches(batchBaseOffset(bytes, at), recordsMaxTimestamp(bytes, at), size);
   }
 
-  /** Adds a run of batches that starts at `offset`. The run is not split across parts. */
+  /** Adds `size` bytes of consecutive batches that start at `offset`. They all go into the same part. */
   addBatches(offset: number, maxTimestamp: number, size: number): void {
     const last = this.#parts.at(-1);
     if (last === undefined || this.#end - last.position >= PART_BYTES)
@@ -42,7 +43,7 @@ export class RowPartsBuilder {
     return this.#parts.reduce((largest, { maxTimestamp }) => Math.max(largest, maxTimestamp), -1);
   }
 
-  /** Returns undefined if the row has a single part and needs no index. */
+  /** Returns the encoded index, or undefined if the row has a single part and needs no index. */
   encode(): Uint8Array | undefined {
     if (this.#parts.length < 2) return undefined;
     const bytes = Buffer.alloc(this.#parts.length * ENTRY_BYTES);

@@ -1,12 +1,13 @@
-// Periodically saves each partition's producer state and leader epochs in PostgreSQL, so that the next leader
-// replays seconds of log rather than hours.
+// Periodically saves a snapshot of each partition's producer state and leader epochs in PostgreSQL. The next
+// leader then has to replay only seconds of the log, rather than hours.
 //
-// A snapshot is taken at the log end offset once enough bytes or time have accumulated. One statement saves
-// the snapshots of many partitions.
+// A snapshot is taken at the log end offset once enough bytes have been appended or enough time has passed.
+// One SQL statement saves the snapshots of many partitions.
 //
 // Invariants:
 // - A snapshot is saved only after all batches below its offset are committed.
-// - A periodic snapshot is taken only if the new batches are at least as large as the previous snapshot.
+// - A periodic snapshot is taken only if the batches appended since the previous snapshot total at least that
+//   snapshot's size.
 import type { Clock, Timer } from '@moldau/runtime';
 
 import type { LeaderEpochCache } from '../leader-epoch-cache.ts';
@@ -85,8 +86,8 @@ export class SnapshotManager {
   }
 
   /**
-   * Takes snapshots of the changed partitions, runs `work`, then saves them. Their batches are usually
-   * committed by then.
+   * Takes snapshots of the changed partitions, runs `work`, and then saves the snapshots. The batches that
+   * they cover are usually committed by the time `work` finishes.
    * @throws DatabaseError, or the error from `work`
    */
   async saveAfter(work: () => Promise<void>): Promise<void> {
@@ -98,7 +99,7 @@ export class SnapshotManager {
 
   /**
    * Takes and saves a snapshot at the current log end offset.
-   * @param committed resolves after the next group commit
+   * @param waitForCommit returns a promise that resolves after the next group commit
    * @throws DatabaseError
    */
   async saveNow(member: SnapshotMember, committed: () => Promise<void>): Promise<void> {
@@ -118,7 +119,8 @@ export class SnapshotManager {
     const { clock, config } = this.#deps;
     const now = clock.monotonic();
     for (const [member, { bytes, sinceMs }] of this.#changed) {
-      // Only offsets below a snapshot can be compacted.
+      // Only offsets below a snapshot can be compacted, so a compacted topic needs a snapshot within
+      // `max.compaction.lag.ms`.
       const lagMs = member.config.compacts ? member.config.maxCompactionLagMs : Infinity;
       const isDue =
         bytes >= config.snapshotBytes || now - sinceMs >= Math.min(config.snapshotIntervalMs, lagMs);
@@ -136,7 +138,7 @@ export class SnapshotManager {
 
   #take(member: SnapshotMember): void {
     this.#changed.delete(member);
-    // The observer of an inactive log has already dropped its state.
+    // An inactive (fenced or closed) log has already dropped its producer state.
     if (!member.inactive) this.#pending.push(this.#createSnapshot(member));
   }
 
@@ -147,7 +149,10 @@ export class SnapshotManager {
     return { member, logId, offset, content, epochs: epochs.entries };
   }
 
-  /** Saves one batch of the snapshots whose offsets are committed. Returns false if there are none. */
+  /**
+   * Saves, with one statement, pending snapshots whose batches are all committed. Returns false if no
+   * snapshot is ready.
+   */
   async #save(): Promise<boolean> {
     const saved = new Map<number, PendingSnapshot>();
     const remaining: PendingSnapshot[] = [];

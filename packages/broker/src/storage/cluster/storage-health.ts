@@ -1,11 +1,12 @@
 // Exercises the write and read paths of the cluster engine on demand, for `moldau doctor` and
 // `moldau cluster status`.
 //
-//   PostgreSQL       a commit that waits for the synchronous standby, like every acknowledgement
+//   PostgreSQL       a commit that waits for the synchronous standby, as the commit of a produce request does
 //   object storage   PUT, GET and DELETE of a small object under `probe/`, except in read-only mode
 //   stored data      one page of the bucket listing, compared with the objects that PostgreSQL references
 //
-// One page is the whole bucket for up to 1,000 objects, and a random sample beyond that.
+// If the bucket has fewer than 1,000 objects, one page covers all of them. Otherwise the page is a random
+// sample.
 //
 // Invariants: check() never rejects and resolves within TIME_LIMIT_MS. At most one check runs at a time.
 import { ObjectStoreError, type Clock, type ObjectStore, type Random } from '@moldau/runtime';
@@ -23,7 +24,10 @@ const FIRST_ID = '00000000-0000-0000-0000-000000000000';
 const LAST_ID = 'ffffffff-ffff-ffff-ffff-ffffffffffff';
 const OBJECT_ID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
-/** Referenced objects with ids above $1 and up to $2 that are not among $3. */
+/**
+ * Selects the objects that PostgreSQL references but the listing lacks: their IDs are in the range ($1, $2]
+ * and not in the listed IDs $3.
+ */
 const UNLISTED: Statement = {
   name: 'log_unlisted',
   text: `
@@ -81,7 +85,8 @@ export class StorageHealth {
 
   async #writeAndRead(): Promise<void> {
     const { objects, clock, random } = this.#deps;
-    // The startup probe removes leftovers of this form (object-store-probe.ts).
+    // If this object is left behind, the startup probe removes it, because the key has the probe's format
+    // (object-store-probe.ts).
     const key = `probe/${clock.now()}-${newObjectId(random)}/health`;
     const content = Buffer.from(key);
     await objects.put(key, [content]);

@@ -1,10 +1,11 @@
-// Binds a database to the bucket prefix that holds its records. A broker started with another prefix would
-// not find the cluster's records. A new database on a used prefix would start as an empty cluster.
+// Pairs a database with the bucket prefix that holds its records. Without this check, a broker started with
+// another prefix would not find the cluster's records. Likewise, a new database on a prefix that is already
+// in use would start as an empty cluster.
 //
-//   PostgreSQL: store.id  <-- must match -->  object cluster/<id>
+//   PostgreSQL: store.id  <-- must match -->  marker object cluster/<id>
 //
-// The first broker of a cluster creates both. Copies of the database have the same ID, so `BucketOwnership`
-// distinguishes them.
+// The first broker of a cluster creates both the store ID and the marker object. Copies of the database have
+// the same store ID, so this check cannot distinguish them. `BucketOwnership` does that.
 import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
 import type { Queries, Statement } from '../postgres/database.ts';
 import { objectKey } from './object-ids.ts';
@@ -25,7 +26,7 @@ const RECENT_OBJECTS: Statement = {
 };
 
 /**
- * Returns undefined if the cluster has never used a bucket.
+ * Returns the store ID, or undefined if the cluster has never used a bucket.
  * @throws DatabaseError
  */
 export async function readStoreId(database: Queries): Promise<string | undefined> {
@@ -44,8 +45,9 @@ export async function hasStore(database: Queries): Promise<boolean> {
 /**
  * Registers a new cluster in the bucket, or checks that an existing one is registered there.
  *
- * @returns the store id
- * @throws ObjectStoreError (rejects) `REFUSED` if this is the wrong prefix; DatabaseError
+ * @returns the store ID
+ * @throws ObjectStoreError with code `REFUSED` if the prefix does not belong to this cluster
+ * @throws DatabaseError
  */
 export async function checkStoreIdentity(database: Queries, objects: ObjectStore): Promise<string> {
   const id = (await readStoreId(database)) ?? (await register(database, objects));
@@ -88,7 +90,10 @@ async function exists(objects: ObjectStore, key: string): Promise<boolean> {
   }
 }
 
-/** Brokers that start together write the same marker, and so does a retry after a crash. */
+/**
+ * Writes the marker object and saves the store ID. This is idempotent: brokers that start together write the
+ * same marker, and so does a retry after a crash.
+ */
 async function register(database: Queries, objects: ObjectStore): Promise<string> {
   const [{ id } = { id: '' }] = await database.query<{ id: string }>(NEW_STORE_ID, []);
   if ((await otherClusters(objects, id)).length > 0)

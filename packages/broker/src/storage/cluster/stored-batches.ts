@@ -1,11 +1,14 @@
-// Reads batches that are no longer in memory from rows and objects, and verifies each of them.
+// Reads and verifies batches that are no longer in memory. Each row of the PostgreSQL table `batches`
+// describes consecutive batches of one partition. Their bytes are either in the row itself ("inline") or in
+// object storage. One read returns a chunk, which is a single buffer with the batches of one or more rows.
 //
-//   rows      [inline][inline][ in object a ][ in object b ..................... ]
-//   a chunk    ^------ one read, from several objects concurrently -----^ rest: the next chunk starts here
+//   rows    [inline][inline][ in object a ][ in object b ..................... ]
+//   chunk    ^------ one read, from several objects concurrently -----^ `rest`: the next chunk starts here
 //
-// Invariants: only verified batches are returned. The checksum of a batch is bound to its object and
-// partition (bound-checksum.ts), and its offsets must follow from the row and the previous batch. Bytes that
-// fail verification are dropped from the block cache and fetched again.
+// Invariants:
+// - Only verified batches are returned. A batch's checksum incorporates its object ID and partition
+//   (bound-checksum.ts), and its offsets must be consistent with the row and the previous batch.
+// - Bytes that fail verification are dropped from the block cache and fetched again.
 import {
   batchBaseOffset,
   batchLastOffset,
@@ -26,8 +29,9 @@ import type { OutageTracker } from './outage-tracker.ts';
 import { findPart } from './row-parts.ts';
 import type { OpenedPartition, RowLocation, Sequencer, Span, StoredRow } from './sequencer/sequencer.ts';
 
-// A cache of 1 MB blocks of objects. One object can hold batches of a thousand partitions. A new leader, or a
-// consumer of all those partitions, reads many small ranges of it in quick succession.
+// ObjectBlockCache caches objects in blocks of 1 MB. One object can hold batches of a thousand partitions. A
+// new leader, or a consumer of all those partitions, reads many small ranges of the object in quick
+// succession.
 //
 //   object   |  block 0  |  block 1  |  block 2  |
 //                 [p7]   [p8   ]          small ranges use the cache; large ranges bypass it
@@ -46,7 +50,7 @@ export class ObjectBlockCache {
   readonly #objects: Pick<ObjectStore, 'get'>;
   /** The maximum number of cached blocks. */
   readonly capacity: number;
-  /** Keyed by block index and object key, least recently used first. */
+  /** The cached blocks, keyed by block index and object key, least recently used first. */
   readonly #blocks = new Map<string, Promise<Uint8Array>>();
 
   constructor(objects: Pick<ObjectStore, 'get'>, config: Pick<ClusterLogConfig, 'objectBlockBytes'>) {
@@ -56,7 +60,8 @@ export class ObjectBlockCache {
 
   /**
    * Fills `into` and returns the number of bytes read.
-   * @throws ObjectStoreError. Do not reuse `into` afterwards, as other requests may still write to it.
+   * @throws ObjectStoreError. Do not reuse `into` after an error, because other requests may still write to
+   *   it.
    */
   async read(key: string, start: number, into: Uint8Array): Promise<number> {
     const { length } = into;
@@ -73,14 +78,17 @@ export class ObjectBlockCache {
     return found.length + next.length;
   }
 
-  /** Drops the blocks that hold this range, because something in it failed verification. */
+  /** Drops the blocks that hold this range. Called when data in the range has failed verification. */
   evict(key: string, start: number, length: number): void {
     const last = Math.floor((start + length - 1) / BLOCK_BYTES);
     for (let index = Math.floor(start / BLOCK_BYTES); index <= last; index++)
       this.#blocks.delete(`${index} ${key}`);
   }
 
-  /** Uses concurrent requests, because a single request cannot saturate the network. */
+  /**
+   * Reads a large range without the cache. Uses concurrent requests, because a single request cannot saturate
+   * the network.
+   */
   async #readLarge(key: string, start: number, into: Uint8Array): Promise<number> {
     const reads: Promise<Uint8Array>[] = [];
     for (let at = 0; at < into.length; at += BLOCK_BYTES) {
@@ -113,8 +121,8 @@ export class ObjectBlockCache {
 /** The maximum number of rows per query. */
 const MAX_ROWS = 1000;
 /**
- * The maximum number of rows read concurrently. A read also uses at most a quarter of the block cache,
- * because the next partition needs the same blocks.
+ * The maximum number of rows read concurrently. A read is also limited to a quarter of the block cache,
+ * because reads of other partitions are likely to need the blocks that are already cached.
  */
 const MAX_ROWS_PER_READ = 32;
 
@@ -160,7 +168,7 @@ export class StoredBatches {
 
   /**
    * Reads the chunk at or after `offset`, or returns undefined if nothing is stored there. The caller owns a
-   * reference to its buffer.
+   * reference to the chunk's buffer.
    * @param previous the chunk that ends at `offset`, if known
    * @throws LogError `CORRUPT` or `IO`
    */
@@ -182,7 +190,7 @@ export class StoredBatches {
     }
   }
 
-  /** Returns the rest of the current row, plus enough following rows to reach `wanted` bytes. */
+  /** Returns cursors for the rest of the current row, plus enough following rows to reach `wantedBytes`. */
   async #cursorsFrom(
     partition: number,
     offset: number,
@@ -194,7 +202,8 @@ export class StoredBatches {
     if (remaining >= wanted) return [rest];
     const { nextOffset } = rest.row;
     const next = await this.#find(partition, nextOffset, wanted - remaining);
-    // A merge may have combined this row with the next.
+    // Use the following rows only if they start where this row ends. A background merge may have combined
+    // this row with the next one.
     return next[0]?.row.baseOffset === nextOffset ? [rest, ...next] : [rest];
   }
 
@@ -237,7 +246,7 @@ export class StoredBatches {
     return undefined;
   }
 
-  /** Reads these rows concurrently, up to `wanted` bytes in total. */
+  /** Reads these rows concurrently, up to `wantedBytes` in total, and verifies their batches. */
   async #readVerified(
     partition: number,
     cursors: readonly RowCursor[],
@@ -255,13 +264,15 @@ export class StoredBatches {
     const memory = this.#memory.allocate(length);
     const bytes = memory?.bytes ?? Buffer.allocUnsafeSlow(length);
     try {
-      // If one read fails the others may still write, so the memory is not released for reuse.
+      // If one read fails, the others may still be writing to the buffer. The buffer is therefore not
+      // returned to the pool after an error.
       await Promise.all(
         ranges.map((part) => this.#readRange(part, bytes.subarray(part.at, part.at + part.size))),
       );
       return buildChunk(partition, { ranges, bytes, memory }, offset);
     } catch (error) {
-      // Verification stops at the first failure, so none of the blocks is known to be good.
+      // Evict the blocks of all ranges. Verification stops at the first failure, so none of the blocks is
+      // known to be good.
       for (const { row, position, size } of error instanceof CorruptRowError ? ranges : []) {
         if (row.object !== undefined)
           this.#blocks.evict(objectKey(row.object), row.position + position, size);
@@ -352,10 +363,11 @@ function buildChunk(
 }
 
 /**
- * Verifies a whole row, and fetches it from its object again while that fails.
+ * Returns the verified bytes of a whole row. If verification fails, fetches the bytes from the object again,
+ * up to `readAttempts` attempts in total.
  *
- * @param fetched the row's bytes, if the caller has them already. Required for a row that is in PostgreSQL.
- * @throws LogError CORRUPT, ObjectStoreError (rejects)
+ * @param fetched the row's bytes, if the caller has them already. Required for an inline row.
+ * @throws LogError `CORRUPT`, or ObjectStoreError
  */
 export async function fetchVerifiedRow(
   { objects, logger }: Pick<StoredBatchesDeps, 'objects' | 'logger'>,
@@ -383,8 +395,8 @@ export async function fetchVerifiedRow(
 }
 
 /**
- * Verifies the bytes of a whole row and returns the position of each batch. Restores the plain CRCs in place,
- * so call it only once for the same bytes.
+ * Verifies the bytes of a whole row and returns the position of each batch. The stored checksums are
+ * converted back to Kafka's CRCs in place, so call this only once for the same bytes.
  *
  * @throws LogError CORRUPT
  */
@@ -424,7 +436,7 @@ function verifyBatch(
     throw corruptRowError(row, position, 'invalid batch header');
   }
   const baseOffset = batchBaseOffset(bytes, at);
-  // Compaction leaves gaps.
+  // Level 2 marks a compacted row, which may have gaps between its batches.
   const follows = row.level === 2 ? baseOffset >= expected : baseOffset === expected;
   if (!follows || batchLastOffset(bytes, at) >= row.nextOffset)
     throw corruptRowError(row, position, 'unexpected batch offsets');
@@ -463,10 +475,9 @@ function readError(partition: number, offset: number, error: unknown): unknown {
   });
 }
 
-// Rebuilds a partition's state on open: restores the latest snapshot and replays the batches after it.
-
 /**
- * Returns the number of bytes read.
+ * Rebuilds a partition's state when it is opened: restores the latest snapshot and replays the batches after
+ * it. Returns the number of bytes read.
  * @throws LogError `CORRUPT` or `IO`
  */
 export async function replay(

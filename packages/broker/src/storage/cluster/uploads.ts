@@ -1,31 +1,41 @@
-// Runs the concurrent uploads to object storage. Each object holds batches of many partitions. An upload is
-// retried until it succeeds, and then joins the next commit.
+// Runs the concurrent uploads to object storage. Each object holds one section per partition, which is a
+// range of consecutive batches. An upload is retried until it succeeds, and is then included in the next
+// PostgreSQL commit. If an upload is stuck, its sections may be committed inline instead, which stores their
+// bytes in PostgreSQL.
 //
 // Invariants:
 // - Uploads are committed in the order in which they started, so each partition's batches stay in order.
-// - A retry uses the same bytes and ID. It takes a new ID only if the reservation has expired or a commit
-//   reported the object as lost.
-// - A section that is committed inline instead stays in the object. Its buffers are retained until the upload
-//   is done.
+// - A retry uses the same bytes and object ID. It takes a new ID only if the ID's reservation has expired, or
+//   if a commit reported that the object is no longer reserved ("lost").
+// - A section that is committed inline is still uploaded as part of the object. Its buffers are retained
+//   until the upload is done.
 import type { ObjectStore } from '@moldau/runtime';
 import type { PooledBuffer } from '../buffer-pool.ts';
 import type { Tail } from '../tail.ts';
 import { type ObjectId, type ObjectIdAllocator, writeObject } from './object-ids.ts';
 import type { OutageTracker } from './outage-tracker.ts';
 
-// A section is one partition's contribution to a commit: a run of batches from its tail that becomes one row.
+// A section is taken from a partition's tail (its newest batches, held in memory) and becomes one row in
+// PostgreSQL.
 
 /** The view of a partition that the group commit needs. */
 export interface CommitMember {
   readonly logId: number;
   readonly leaderEpoch: number;
+  /** The fencing token that PostgreSQL checks in every commit for this partition. */
   claim: number;
   readonly tail: Tail;
-  /** Total size of the batches from `tail.taken` on. */
+  /**
+   * Total size of the batches that are not yet part of a section, which are those at or after index
+   * `tail.taken`.
+   */
   untakenBytes: number;
-  /** True while the partition is in the pending queue. */
+  /** True while the partition is in the group commit's queue of partitions with pending batches. */
   waiting: boolean;
-  /** The number of in-flight uploads that contain its batches. Later batches must not overtake them. */
+  /**
+   * The number of in-flight uploads that contain batches of this partition. Later batches must not overtake
+   * those uploads.
+   */
   uploads: number;
   /** True once the log is fenced or closed. Its pending batches are not committed. */
   readonly inactive: boolean;
@@ -37,7 +47,7 @@ export interface CommitMember {
 
 export interface Section {
   readonly member: CommitMember;
-  /** `from` and `upTo` are tail indexes. */
+  /** The section covers the tail indexes [from, upTo). */
   readonly from: number;
   readonly upTo: number;
   readonly baseOffset: number;
@@ -79,7 +89,7 @@ export function takeSection(member: CommitMember, maxBytes: number): Section {
 export interface Upload {
   readonly sections: readonly Section[];
   readonly length: number;
-  /** Undefined until an ID has been allocated. */
+  /** The object ID, or undefined until one has been allocated. */
   id: ObjectId | undefined;
   finished: boolean;
   /** Sections that were committed inline instead, with their retained buffers. */
@@ -160,7 +170,10 @@ export class UploadQueue {
     return taken;
   }
 
-  /** Returns uploads to the queue after a failed commit. Those with a lost ID are uploaded again. */
+  /**
+   * Returns uploads to the queue after a failed commit. Uploads whose object ID is in `lostIds` are uploaded
+   * again under a new ID.
+   */
   requeue(uploads: readonly Upload[], lost: ReadonlySet<string>): void {
     this.#uploads.unshift(...uploads);
     for (const upload of uploads) {

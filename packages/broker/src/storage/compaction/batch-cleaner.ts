@@ -1,10 +1,12 @@
-// The per-batch work of a compaction, shared by both engines. The first pass maps the keys and the second
-// pass filters the records.
+// The per-batch work of log compaction, shared by both storage engines. The first pass builds the map from
+// each key to its latest offset, and the second pass filters the records.
 //
-// Earlier versions accepted batches with unreadable or inconsistent records. Such a batch is kept unchanged,
-// and its keys are not mapped.
+// Earlier Moldau versions accepted batches with unreadable or inconsistent records. Such a batch is kept
+// unchanged, and its keys are not added to the map.
 //
-// Invariants: batches are passed in offset order. The cleaner yields to the event loop regularly.
+// Invariants:
+// - The caller supplies batches in offset order.
+// - The cleaner yields to the event loop regularly.
 import { CompressionError } from '@moldau/protocol/compression';
 import {
   batchIsControl,
@@ -20,13 +22,14 @@ import { filterBatch, type FilterResult, type FilterRules, loadRecords, openCurs
 import type { KeyMap } from './key-map.ts';
 import type { Throttler } from './throttler.ts';
 
-// Tracks transactions while a log is read in order, like Kafka's CleanedTransactionMetadata. Reports whether
-// a batch was aborted and whether a marker still has data.
+// TransactionOutcomes tracks transactions while a log is read in order, like Kafka's
+// CleanedTransactionMetadata. It reports whether a batch was aborted, and whether a marker's transaction
+// still has data batches.
 //
-// A marker is removable only if no batch of its transaction was seen, which means that an earlier compaction
-// removed them all.
+// A marker is removable only if no data batch of its transaction was seen, which means that an earlier
+// compaction removed them all.
 //
-// Invariants: each batch and marker is passed once, in offset order.
+// Invariant: the caller supplies each batch and marker once, in offset order.
 
 interface OpenAborted {
   readonly transaction: AbortedTransaction;
@@ -60,15 +63,15 @@ export class TransactionOutcomes {
   }
 
   /**
-   * Processes a control batch. `removable` is true if its transaction has no data left. `aborted` is the
-   * aborted transaction that it ends, if consumers still need that entry.
+   * Processes a control batch. `removable` is true if the marker's transaction has no data left. `aborted` is
+   * the aborted transaction that the marker ends, if consumers still need that entry.
    */
   onControl(
     bytes: Uint8Array,
     at: number,
   ): { readonly removable: boolean; readonly aborted: AbortedTransaction | undefined } {
     this.#beginUpTo(batchLastOffset(bytes, at));
-    // Emptied by an earlier compaction.
+    // An earlier compaction has removed the marker record.
     if (batchRecordCount(bytes, at) === 0) return { removable: true, aborted: undefined };
     const marker = readMarker(bytes, at);
     const producerId = batchProducerId(bytes, at);
@@ -112,8 +115,8 @@ export class BatchCleaner {
   }
 
   /**
-   * Adds the batch's keys from offset `from` on to the map. If the map fills up, returns the offset of the
-   * first record that did not fit.
+   * Adds the keys of the batch's records at or after offset `from` to the map. If the map fills up, returns
+   * the offset of the first record that did not fit.
    */
   async mapKeys(
     bytes: Uint8Array,
@@ -173,7 +176,7 @@ export class BatchCleaner {
     return undefined;
   }
 
-  /** Returns undefined if the batch's records are unreadable. */
+  /** Runs `work` and returns its result, or undefined if the batch's records are unreadable. */
   async #unlessUnreadable<T>(work: () => Promise<T>): Promise<T | undefined> {
     try {
       return await work();

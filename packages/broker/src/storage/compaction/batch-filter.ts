@@ -54,9 +54,6 @@ import type { ProducerLastRecord } from '../partition-log.ts';
 import type { KeyMap } from './key-map.ts';
 import type { Throttler } from './throttler.ts';
 
-// Decompresses the records of a batch once, so that they can be iterated several times. Small batches are
-// decompressed synchronously, which is faster than using the thread pool.
-
 /** The decompressed records, in `bytes` from `at` to `end`. */
 export interface RecordBytes {
   readonly bytes: Uint8Array;
@@ -64,11 +61,14 @@ export interface RecordBytes {
   readonly end: number;
 }
 
-/** Larger record sets are compressed off the event loop. */
+/**
+ * Records up to this total size are compressed synchronously. Larger ones are compressed on the thread pool.
+ */
 const SYNC_COMPRESS_MAX_BYTES = 16 * 1024;
 
 /**
- * Returns the decompressed records of the batch at `at`.
+ * Returns the decompressed records of the batch at `at`, so that they can be iterated several times. Small
+ * batches are decompressed synchronously, which is faster than using the thread pool.
  * @throws CompressionError
  */
 export async function loadRecords(bytes: Uint8Array, at: number): Promise<RecordBytes> {
@@ -78,8 +78,8 @@ export async function loadRecords(bytes: Uint8Array, at: number): Promise<Record
   // An empty batch may specify a codec but has nothing to decompress.
   if (codec === 0 || batchRecordCount(bytes, at) === 0) return { bytes, at: start, end };
   const stored = bytes.subarray(start, end);
-  // The compressed size does not predict the decompressed size. Only one log is compacted at a time, so this
-  // uses at most one thread.
+  // The compressed size does not predict the decompressed size, so try the synchronous path first. Only one
+  // log is compacted at a time, so the fallback occupies at most one thread.
   const records = decompressSmall(codec, stored) ?? (await decompressAsync(codec, stored));
   return { bytes: records, at: 0, end: records.length };
 }
@@ -107,8 +107,8 @@ export class ScratchBuffer {
 }
 
 /**
- * 'keep' leaves the batch unchanged and 'drop' removes it. Bytes are a replacement batch, valid until the
- * next batch is filtered.
+ * 'keep' leaves the batch unchanged and 'drop' removes it. A Uint8Array is a replacement batch, valid until
+ * the next batch is filtered.
  */
 export type FilterResult = 'keep' | 'drop' | Uint8Array;
 
@@ -184,7 +184,10 @@ function toEmptyBatch(bytes: Uint8Array, at: number): Uint8Array {
   });
 }
 
-/** Rebuilds the batch with only the flagged records, and sets the delete horizon if one is given. */
+/**
+ * Rebuilds the batch with only the records whose entry in `keepFlags` is 1. Sets the delete horizon if one is
+ * given.
+ */
 async function rewriteBatch(
   bytes: Uint8Array,
   at: number,
@@ -221,8 +224,8 @@ async function compressRecords(codec: CodecName, records: Uint8Array): Promise<U
 }
 
 /**
- * Collects the kept records. They are copied unchanged, except that timestamp deltas follow a new base
- * timestamp.
+ * Collects the kept records. They are copied unchanged, except that timestamp deltas are recomputed if the
+ * base timestamp changes.
  */
 class KeptRecords {
   count = 0;

@@ -1,8 +1,9 @@
 // Compacts the logs of a store in the background, one at a time, starting with the highest dirty ratio.
 // Sleeps when no log is due.
 //
-// Invariants: a log whose compaction fails is logged once and skipped until the next restart. Other logs are
-// unaffected. A database or object storage outage does not count as a failure.
+// Invariants: if the compaction of a log fails, the error is reported once and the log is skipped until the
+// next restart. Other logs are unaffected. A full disk, or an outage of the database or object storage, does
+// not count as a failure.
 import { type Clock, expiryNow, type Timer } from '@moldau/runtime';
 import {
   type CompactionResult,
@@ -21,7 +22,10 @@ export interface CleanerConfig {
   readonly dedupeBufferBytes: number;
   /** `log.cleaner.io.buffer.load.factor`: the maximum load factor of the key map. */
   readonly dedupeLoadFactor: number;
-  /** `log.cleaner.io.max.bytes.per.second`: the read rate limit, covering both passes. */
+  /**
+   * `log.cleaner.io.max.bytes.per.second`: the read rate limit. It applies both to building the key map and
+   * to rewriting the log.
+   */
   readonly ioBytesPerSecond: number;
   /** `log.cleaner.backoff.ms`: how long to sleep when no log needs compaction. */
   readonly backoffMs: number;
@@ -37,7 +41,7 @@ export const DEFAULT_CLEANER_CONFIG: CleanerConfig = {
 
 /** The view of a log that the compactor needs. */
 export interface CompactableLog {
-  /** Used in log messages. */
+  /** The partition's name, for log messages. */
   readonly name: string;
   readonly config: Pick<LogConfig, 'compacts'>;
   readonly closed: boolean;

@@ -86,7 +86,10 @@ export class KeyMap {
   }
 }
 
-/** Getting the digest as a latin1 string is much faster than getting a Buffer. */
+/**
+ * Writes the first 128 bits of the key's SHA-256 to `target`. The digest is requested as a latin1 string,
+ * which is much faster than a Buffer.
+ */
 function digestInto(target: Uint32Array, key: Uint8Array): void {
   const text = hash('sha256', key, 'latin1');
   for (let word = 0; word < DIGEST_WORDS; word++) {

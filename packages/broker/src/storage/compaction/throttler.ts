@@ -6,9 +6,11 @@ import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import { CooperativeScheduler } from '../../resources/cooperative-scheduler.ts';
 
-/** Longer slices would show up in request latency. */
+/** How long background work may run before it yields. Longer slices would show up in request latency. */
 const SLICE_MS = 1;
-/** Reading the clock for every record would be too slow. */
+/**
+ * The number of records between checks of the clock. Reading the clock for every record would be too slow.
+ */
 const RECORDS_PER_CHECK = 64;
 
 export class Throttler {
@@ -32,10 +34,10 @@ export class Throttler {
     return ++this.#records >= RECORDS_PER_CHECK;
   }
 
-  /** Returns a promise if the time slice has ended. Call it after every batch. */
+  /** Returns a promise to await if the time slice has ended. Call this method after every batch. */
   yieldIfNeeded(): Promise<void> | undefined {
     this.#records = 0;
-    // Unlike a request, background work also waits for a timer, so that it leaves the CPU partly idle.
+    // Background work also waits for a timer after yielding, so that it leaves the CPU partly idle.
     return this.#scheduler.yieldIfNeeded(this)?.then(() => sleep(this.#clock, 0));
   }
 

@@ -1,6 +1,6 @@
-// The `checkpoint` file records the durable state of every partition's segments and the first WAL frame that
-// is still needed. Each checkpoint replaces it atomically. Startup reads this one file, however many
-// partitions there are.
+// The `checkpoint` file records the durable state of every partition's segments, and the first frame (one
+// group commit) of the write-ahead log (WAL) that is still needed. Each checkpoint replaces the file
+// atomically. Startup reads this one file, however many partitions there are.
 //
 //   moldau-log-checkpoint 1 <CRC-32C of the rest, 8 hex digits>\n
 //   { "walSequence": ..., "walEpoch": ..., "partitions": [ ... ] }\n
@@ -9,7 +9,7 @@
 // for operators and Kafka's tools. The broker never reads them.
 //
 // Invariants:
-// - Everything that an entry describes is durable before the checkpoint is.
+// - All data that a partition's entry describes is durable before the checkpoint is written.
 // - Frames below `walSequence` are not needed.
 import { type Disk, readFileIfExists, replaceFileAtomically, writeFileUnsynced } from '@moldau/runtime';
 
@@ -50,8 +50,8 @@ export interface CompactionMark {
   /** Offsets below this are compacted. The rest is dirty. */
   readonly cleanedTo: number;
   /**
-   * Segments that start below this offset may have offset gaps. It is made durable before such a segment is
-   * installed.
+   * Segments that start below this offset may have offset gaps. This value is made durable before such a
+   * segment is installed.
    */
   readonly gapsBelow: number;
 }
@@ -60,14 +60,14 @@ export interface CompactionMark {
 export interface RemovedPartition {
   /** `<topic ID>-<partition>`. */
   readonly key: string;
-  /** No frame from this sequence number on belongs to the partition. */
+  /** A WAL sequence number. No frame at or above it belongs to the partition. */
   readonly sequence: number;
 }
 
 export interface Checkpoint {
   /** The first WAL frame that is still needed. */
   readonly walSequence: number;
-  /** WAL files with an older epoch are empty. */
+  /** The oldest WAL file epoch that is still in use. Files with an older epoch count as empty. */
   readonly walEpoch: number;
   readonly partitions: readonly PartitionCheckpoint[];
   readonly removed: readonly RemovedPartition[];

@@ -1,8 +1,9 @@
 // The background work after commits: flushing and checkpointing.
 //
-// - A flush writes tails to segments to free memory. It starts with the partition that has waited longest.
-// - A checkpoint frees full WAL files. It syncs every partition that still depends on them, then replaces the
-//   checkpoint file.
+// - A flush frees memory by writing tails (the in-memory batches of partitions) to segments. It starts with
+//   the partition that has waited longest.
+// - A checkpoint frees full write-ahead log (WAL) files. It syncs every partition that still depends on them,
+//   then replaces the checkpoint file.
 //
 // Invariants:
 // - A checkpoint's `walSequence` is never above the first frame that any partition still needs.
@@ -17,7 +18,10 @@ import type { LocalLogConfig } from './config.ts';
 import type { TailMemory, TailOwner } from '../tail.ts';
 import type { WalFiles } from './wal/wal-files.ts';
 
-/** The size of the thread pool, less one thread for commits. */
+/**
+ * The number of partitions that are synced concurrently: the size of the thread pool, less one thread for
+ * commits.
+ */
 const SYNC_CONCURRENCY = 3;
 
 /** The view of a partition that the checkpointer needs. */
@@ -102,7 +106,7 @@ export class Checkpointer {
   flush(): void {
     this.#flushing ??= this.#flush().finally(() => {
       this.#flushing = undefined;
-      // Commits during the last write could not start a new flush.
+      // Commits that arrived during the last write could not start a new flush, so check again.
       if (!this.#stopped && this.#flushIsDue) this.flush();
     });
   }
@@ -149,7 +153,7 @@ export class Checkpointer {
     });
   }
 
-  /** Writes the final checkpoint. Syncs partitions for as long as `inTime` returns true. */
+  /** Writes the final checkpoint. Syncs partitions for as long as `hasTimeLeft` returns true. */
   async finish(inTime: () => boolean): Promise<void> {
     this.#stopped = true;
     this.#inTime = inTime;
@@ -184,7 +188,8 @@ export class Checkpointer {
     this.#waitersByLog = new Map();
     try {
       this.#throwIfFailed();
-      // After many direct writes, cover all partitions. Otherwise cover only those that pin full WAL files.
+      // Direct writes bypass the WAL, and crash recovery has to reread them. After many of them, sync all
+      // partitions. Otherwise sync only the partitions that still need a full WAL file.
       const direct = commit.directBytes >= config.directCheckpointBytes;
       const before = direct ? commit.nextSequence : wal.sealedUpTo;
       commit.directBytes = 0;

@@ -8,7 +8,9 @@ type Durability = 'fsync' | 'os';
 
 export interface LocalLogConfig {
   readonly durability: Durability;
-  /** The size of a preallocated WAL file. A larger frame gets a file of its own size. */
+  /**
+   * The size of a preallocated write-ahead log (WAL) file. A commit that is larger gets a file of its own.
+   */
   readonly walFileBytes: number;
   /** Commits wait for a checkpoint once this much of the WAL is still needed. */
   readonly walMaxBytes: number;
@@ -23,16 +25,21 @@ export interface LocalLogConfig {
    * cached for consumers.
    */
   readonly tailMaxBytes: number;
-  /** Tails are flushed to segments once the unwritten bytes exceed this value. */
+  /** In-memory batches are flushed to segments once the unwritten bytes exceed this value. */
   readonly flushBytes: number;
-  /** Backpressure starts when the unwritten bytes exceed this value and stops at half of it. */
+  /**
+   * Backpressure starts when the unwritten bytes exceed this value and stops when they fall to half of it.
+   */
   readonly pressureBytes: number;
   /**
    * Appends fail with NO_SPACE when the unwritten bytes exceed this value. Protects against callers that
    * ignore `pressure`.
    */
   readonly unwrittenMaxBytes: number;
-  /** A commit with at least this many bytes per partition is written directly to the segments. */
+  /**
+   * A commit with at least this many bytes per partition bypasses the WAL and is written directly to the
+   * segments.
+   */
   readonly directMinBytes: number;
   /** Direct writes are used only for commits with at most this many partitions. 0 disables them. */
   readonly directMaxPartitions: number;
@@ -41,8 +48,8 @@ export interface LocalLogConfig {
    */
   readonly directCheckpointBytes: number;
   /**
-   * After this much idle time, the last commit is confirmed as durable. Recovery can then distinguish
-   * corruption from a torn write.
+   * After this much idle time, the engine records on disk that the last commit was durable. Recovery can then
+   * distinguish corruption of that commit from a torn write.
    */
   readonly idleMarkMs: number;
   /**

@@ -103,7 +103,7 @@ export class DiskState {
 }
 
 // Reserves disk space for crash recovery. Recovery copies acknowledged batches from the WAL into segments. On
-// a full disk that would fail, and the broker could not even serve reads.
+// a full disk the copy would fail, and the broker could not even serve reads.
 //
 // The file `<directory>/reserve` is created soon after the first commit. Startup deletes it if the disk is
 // full.
@@ -111,7 +111,10 @@ export class DiskState {
 // Invariants: without the reserve, a nearly full disk accepts no appends (`isMissingOnFullDisk`). Recovery
 // therefore never needs more space than is available.
 
-/** Delays the allocation, so that it does not compete with startup or the start of a benchmark. */
+/**
+ * The delay before the reserve is created, so that the allocation does not compete with startup or with the
+ * start of a benchmark.
+ */
 const CREATE_DELAY_MS = 5000;
 /** The file grows by this much per step. */
 const STEP_BYTES = 1024 * 1024;
@@ -170,7 +173,7 @@ export class SpaceReserve {
     if (this.#closed) return;
     this.#timer = this.#clock.setTimer(afterMs, () => {
       this.#growing = this.#grow(size).catch(async () => {
-        // The disk is full or failing. Leave the space to records, and retry after the next commit.
+        // The disk is full or failing. Free the space for records, and retry after the next commit.
         await this.#disk.remove(this.#tempPath).catch(() => {});
         this.#reserved = false;
       });

@@ -43,13 +43,10 @@ import { ReadCache } from './segment/read-cache.ts';
 import { GroupCommit } from './wal/group-commit.ts';
 import { WalFiles } from './wal/wal-files.ts';
 
-// Removes a partition directory. It is renamed to a `-delete` marker and emptied. The marker is deleted once
-// a checkpoint records the removal.
-//
-// Invariants: the marker exists for as long as recovery could otherwise replay the partition's WAL frames.
-
 /**
- * Renames the directory, which makes the removal durable, and deletes its files.
+ * Removes a partition directory by renaming it with the suffix `-delete`, which makes the removal durable,
+ * and deleting its files. The empty directory remains as a marker that stops recovery from replaying the
+ * partition's WAL entries. The caller must keep the marker until a checkpoint records the removal.
  * @throws DiskError
  */
 async function removePartitionDirectory(disk: Disk, storeDirectory: string, id: PartitionId): Promise<void> {
@@ -66,12 +63,8 @@ async function removePartitionDirectory(disk: Disk, storeDirectory: string, id: 
   for (const entry of await disk.list(removed)) await disk.remove(`${removed}/${entry.name}`);
 }
 
-// Tracks which topic ID owns each topic name on disk. Directories are named `<topic>-<partition>`, so
-// leftovers of a deleted topic must be removed before a new topic with that name is opened. This index makes
-// the check O(1) per opened partition.
-
 interface Owner {
-  /** Undefined if partitions of several topic IDs may exist. */
+  /** The topic ID that owns the name, or undefined if partitions of several topic IDs may exist. */
   readonly topicId: string | undefined;
   /** Resolves once the partitions of other topic IDs have been removed. */
   readonly cleanup: Promise<void>;
@@ -80,6 +73,11 @@ interface Owner {
 
 const DONE = Promise.resolve();
 
+/**
+ * Tracks which topic ID owns each topic name on disk. Directories are named `<topic>-<partition>`, so
+ * leftovers of a deleted topic must be removed before a new topic with that name is opened. This index makes
+ * the check O(1) per opened partition.
+ */
 export class TopicNameIndex {
   readonly #owners = new Map<string, Owner>();
 
@@ -267,8 +265,8 @@ export class LocalLogStore implements LogStore {
   }
 
   /**
-   * Memory use in bytes, for metrics. `unwritten` is the part of `tails` that has not been flushed to
-   * segments.
+   * Memory use in bytes, for metrics. `tails` is the size of all in-memory batches. `unwritten` is the part
+   * of it that has not been flushed to segments.
    */
   get memoryUse(): { readonly tails: number; readonly unwritten: number; readonly readCache: number } {
     return {
@@ -336,7 +334,7 @@ export class LocalLogStore implements LogStore {
       this.#names.unregister(id);
     }
     this.#checkpointer.recordRemoval(log, key);
-    // The WAL may still have frames of this partition. Until a checkpoint records the removal, an empty
+    // The WAL may still have batches of this partition. Until a checkpoint records the removal, an empty
     // marker directory makes recovery ignore them. If deleting the marker fails, the next startup deletes it.
     this.#checkpointer
       .awaitRemovalsCheckpointed()
@@ -364,7 +362,7 @@ export class LocalLogStore implements LogStore {
     this.#fileCheckTimer?.cancel();
     this.#disk.close();
     while (!this.#commit.idle && !this.#disk.failed) await this.#commit.next();
-    // Confirm the last frame as durable, in case there is no time to flush it to segments.
+    // Record in the WAL that the last commit is durable, in case there is no time to flush it to segments.
     await this.#commit.writeIdleMark();
     this.#commit.stop();
     for (const log of this.#open.values()) log.close();
@@ -454,8 +452,8 @@ export class LocalLogStore implements LogStore {
   }
 
   /**
-   * Startup skips partitions that need no recovery. Check their files in the background once the broker is
-   * serving.
+   * Schedules a background check of all partitions' files. Startup itself does not look at partitions that
+   * need no recovery.
    */
   #scheduleFileCheck(): void {
     this.#fileCheckTimer = this.#options.clock.setTimer(

@@ -23,7 +23,7 @@ export interface LogContext {
   readonly commit: {
     /** Adds the partition's pending batches to the next group commit. */
     add(member: CommitMember): void;
-    /** The sequence number of the next frame to become durable. */
+    /** The sequence number of the next write-ahead log frame (one group commit) to become durable. */
     readonly nextSequence: number;
   };
   readonly logger: StorageLogger | undefined;
@@ -35,6 +35,9 @@ export interface LogContext {
   markDirty(log: CheckpointMember): void;
   /** Resolves once a checkpoint that covers all current data of `log` is durable. */
   awaitCheckpoint(log: CheckpointMember): Promise<void>;
-  /** Reports a failed background write. The store then either waits for disk space or fails. */
+  /**
+   * Reports a failed background write. If the disk is full, the store waits for space. Otherwise it enters
+   * the failed state.
+   */
   writeFailed(error: unknown): LogError;
 }

@@ -1,6 +1,10 @@
-// Startup recovery. Reads the checkpoint, then replays the later WAL frames into the segments. If many
-// partitions are affected, their batches are carried over into one new frame instead. Partitions without WAL
-// frames are not touched.
+// Startup recovery. Reads the checkpoint, then replays the later frames of the write-ahead log (WAL) into the
+// segments. If many partitions are affected, their batches are carried over into one new frame instead.
+// Partitions without WAL frames are not touched.
+//
+// A frame holds one group commit and is divided into per-partition sections. A section contains batches, a
+// new log start offset, or the location of a direct write (batches that bypassed the WAL and went straight to
+// a segment).
 //
 //   checkpoint: segments are durable up to here        WAL
 //   [segment ........................|...garbage?]     [frame][frame][frame]torn
@@ -40,8 +44,8 @@ import { WAL_DIRECTORY, type WalFile, walFileName } from './wal/wal-files.ts';
 import { type FrameSection, FrameWriter } from './wal/wal-frame.ts';
 import { matchesFrameEntry, type ScannedFrame, scanWal, type SegmentSection } from './wal/wal-scan.ts';
 
-// Applies recovered data to one partition: batches from the WAL, and directly written batches that a frame
-// locates in a segment.
+// The following functions apply recovered data to one partition. The data is either batches from the WAL or a
+// direct write that a frame refers to.
 //
 // Invariants:
 // - All recovered data is already durable.
@@ -67,7 +71,7 @@ function recoverBatch(
   if (segments.active !== active) beginRecovery(log.state);
 }
 
-/** Adds a batch from WAL frame `sequence` to the tail as durable. */
+/** Adds a batch from WAL frame `sequence` to the log's in-memory batches and marks it durable. */
 function addDurableBatch(
   log: LocalPartitionLog,
   batch: AppendedBatch,
@@ -161,7 +165,7 @@ interface CarriedBatch {
 export class CarriedOverBatches implements CheckpointMember {
   readonly tail = new Tail();
   readonly #sequence: number;
-  /** By partition key. */
+  /** The batches that no log has taken yet, by partition key. */
   readonly #batches: Map<string, readonly CarriedBatch[]>;
 
   /** @param sequence the sequence number of the frame */
@@ -170,7 +174,10 @@ export class CarriedOverBatches implements CheckpointMember {
     this.#batches = new Map(logs.entries().map(([key, log]) => [key, unflushedBatches(log)]));
   }
 
-  /** Keeps the frame needed while some logs are still unopened. Open logs report their own position. */
+  /**
+   * The frame's sequence number while any log has yet to take its batches, so that checkpoints keep the
+   * frame. Otherwise 0. Open logs report the frames that they need themselves.
+   */
   get dirtyFrom(): number {
     return this.#batches.size === 0 ? 0 : this.#sequence;
   }
@@ -215,8 +222,8 @@ async function writeCarryOverFrame(
   { sequence, epoch, fileNumber }: { sequence: number; epoch: number; fileNumber: number },
 ): Promise<WalFile> {
   const frame = new FrameWriter();
-  // The frame confirms no earlier frame as durable. Until the next checkpoint, another recovery must truncate
-  // the same torn tail.
+  // The new frame does not confirm any earlier frame as durable. If the process crashes before the next
+  // checkpoint, recovery must be able to truncate the same torn write again.
   frame.begin(sequence, 0, epoch);
   for (const log of logs) {
     frame.batches(log);
@@ -353,7 +360,7 @@ class StoreRecovery {
   readonly #logs = new Map<string, LocalPartitionLog>();
   /** Logs with batches that may not have been flushed. */
   readonly #unwritten = new Set<LocalPartitionLog>();
-  /** Logs with frame sections other than batches. */
+  /** Logs for which a direct write or a new log start offset was replayed. */
   readonly #changed = new Set<LocalPartitionLog>();
   readonly #context: LogContext;
   /** The direct writes of the last frame. No later frame confirms that their fsync succeeded. */
@@ -564,8 +571,8 @@ export function emptyCheckpoint(id: PartitionId): PartitionCheckpoint {
 }
 
 /**
- * Finds partitions whose removal was not checkpointed before a crash. Maps each partition key to its marker
- * directory.
+ * Finds partitions whose removal was not checkpointed before a crash. Maps each partition key to the
+ * `-delete` directory that marks the removal.
  */
 async function removedPartitions(disk: Disk, directory: string): Promise<Map<string, string>> {
   const removed = new Map<string, string>();

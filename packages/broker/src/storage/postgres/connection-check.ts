@@ -1,11 +1,12 @@
 // Checks at startup that PostgreSQL, and any pooler in front of it, provides what a broker needs: enough
 // connections, each with a server session of its own.
 //
-// Prepared statements, LISTEN and the pinned synchronous_commit are session state. A pooler in transaction or
-// statement mode silently moves a client between sessions. Both checks observe behavior instead of reading
-// a config, so they work for any pooler.
+// Prepared statements, LISTEN and the broker's `synchronous_commit` setting are session state. A pooler in
+// transaction or statement mode silently moves a client between sessions. The checks observe behavior instead
+// of reading a config, so they work for any pooler.
 //
-// Invariants: every connection is closed again. A cause that only an operator can fix is `REFUSED`.
+// Invariants: every connection that is opened here is closed. A problem that only an operator can fix is
+// reported as a DatabaseError with code `REFUSED`.
 import { type Connect, type Connection, DatabaseError, type Statement } from './database.ts';
 
 /** Five pooled connections, plus one each for commits, lease renewal and LISTEN. */
@@ -15,7 +16,10 @@ const TOO_MANY_CONNECTIONS = '53300';
 
 const statement = (text: string): Statement => ({ name: '', text });
 const BACKEND = statement('select pg_backend_pid() as pid');
-/** The lowest limit that applies to this role and database. Superusers are exempt from all but one. */
+/**
+ * Selects the lowest connection limit that applies to this role and database. Only `max_connections` applies
+ * to superusers.
+ */
 const LIMIT = statement(`
   select name, value from pg_roles r, pg_database d, lateral (values
     ('max_connections', current_setting('max_connections')::int - case when r.rolsuper then 0 else
@@ -34,9 +38,9 @@ export interface ConnectionLimit {
 }
 
 /**
- * @param database its name, for messages
+ * @param database the name of the database, for messages
  * @returns the lowest connection limit of the server
- * @throws DatabaseError (rejects)
+ * @throws DatabaseError
  */
 export async function checkConnections(database: string, connect: Connect): Promise<ConnectionLimit> {
   const connections = [await connect(false)];
@@ -71,7 +75,10 @@ export async function checkConnections(database: string, connect: Connect): Prom
   }
 }
 
-/** `UNAVAILABLE`, because other clients may release their connections. */
+/**
+ * Builds the error for connections that could not be opened. Its code is the retriable `UNAVAILABLE`, because
+ * other clients may release their connections.
+ */
 function tooFewConnections(
   database: string,
   opened: number,
@@ -90,9 +97,9 @@ function tooFewConnections(
 }
 
 /**
- * A pooler that reuses the most recent session gives two clients the same backend. A pooler that rotates its
- * sessions gives one client different backends. Querying the connections forwards and then backwards detects
- * both.
+ * Returns true if each connection has a server session of its own. A pooler that reuses the most recent
+ * session gives two clients the same backend. A pooler that rotates its sessions gives one client different
+ * backends. Querying the connections forwards and then backwards detects both.
  */
 async function hasOwnSessions(connections: readonly Connection[]): Promise<boolean> {
   const backends = new Map<Connection, number>();

@@ -2,7 +2,7 @@
 // classified errors.
 //
 // Invariants:
-// - An error never hides that a statement may have taken effect.
+// - If a failed statement may have taken effect, the error code is `UNKNOWN`.
 // - After `UNKNOWN` for a write, the caller must determine the outcome with a statement that also writes.
 //   After a server crash, a read can see rows that the synchronous standby lacks. Only a later acknowledged
 //   commit proves that the standby has them.
@@ -23,8 +23,8 @@ export type SqlValue =
 
 export interface Statement {
   /**
-   * The name under which each connection prepares the statement. If empty, it is not prepared, and a text
-   * without parameters may contain several statements.
+   * The name under which each connection prepares the statement. If the name is empty, the statement is not
+   * prepared. In that case `text` may contain several statements, provided that it has no parameters.
    */
   readonly name: string;
   /**
@@ -70,7 +70,7 @@ export interface Database extends Queries {
    * @returns a function that unsubscribes
    */
   listen(channel: string, listener: () => void): () => void;
-  /** In-flight statements may still complete. Later ones fail. */
+  /** Closes all connections. In-flight statements may still complete. Later ones fail. */
   close(): Promise<void>;
 }
 
@@ -111,17 +111,19 @@ export interface Connection extends Queries {
   readonly ended: boolean;
   /**
    * Commits the current transaction.
-   * @throws DatabaseError `REFUSED` if one of its statements had failed, so that it was rolled back
+   * @throws DatabaseError `REFUSED` if the transaction was rolled back because one of its statements had
+   *   failed
    */
   commit(): Promise<void>;
   /** Registers a callback that runs once when the connection fails or is closed. */
   onEnded(callback: () => void): void;
   onNotification(callback: () => void): void;
-  /** In-flight statements complete first if the connection still works. */
+  /** Closes the connection. In-flight statements complete first if the connection still works. */
   close(): void;
 }
 
 /**
+ * Opens a connection.
  * @param ordered if true, statements are pipelined
  * @throws DatabaseError
  */

@@ -1,6 +1,9 @@
 // Applies the missing schema migrations in one transaction, or fails if the schema is too new for this
 // version of Moldau.
 //
+// Each migration has a `needs` value: the lowest schema version that a process must support to run on the
+// migrated schema. Each broker process registers itself with a row in `sessions`.
+//
 // Invariants: if several processes start together, one migrates and the others wait for it.
 import { DatabaseError, type Database, type Queries } from './database.ts';
 import { MIGRATIONS, type Migration } from './schema.ts';
@@ -15,8 +18,9 @@ const LOCK = {
   limitMs: MIGRATION_TIMEOUT_MS,
 };
 /**
- * Permission to create a schema is needed only if it is missing. The short lock timeout keeps a migration
- * from blocking other statements. On timeout, the transaction is retried.
+ * Creates the schema and the `migrations` table. The role needs permission to create a schema only if the
+ * schema is missing. The short lock timeout keeps a migration from blocking other statements. On timeout, the
+ * transaction is retried.
  */
 const PREPARE = {
   name: '',
@@ -40,9 +44,12 @@ const OLDER_HOSTS = {
   name: '',
   text: `select string_agg(distinct host, ', ') as hosts from sessions where schema_version < $1 and lease_end > clock_timestamp()`,
 };
-/** Starting a session takes the same lock. */
+/** Blocks processes from starting a session, which takes the same lock. */
 const BLOCK_NEW_SESSIONS = { name: '', text: 'lock table broker_ids in share row exclusive mode' };
-/** An expired lease can still be renewed, so every session is considered. */
+/**
+ * Raises `needs` to $1, unless a process with an older schema version has a session. Sessions with an expired
+ * lease count too, because the lease can still be renewed.
+ */
 const RAISE_NEEDS = {
   name: '',
   text: `update migrations set needs = $1 where version = $1
@@ -71,10 +78,11 @@ export function migrate(database: Database, steps: readonly Migration[] = MIGRAT
 }
 
 /**
- * Completes a rolling upgrade: once no process older than `version` has a session, none can start again.
+ * Completes a rolling upgrade. If no process older than `version` has a session, prevents such processes from
+ * ever starting again.
  *
  * @returns whether data may now be written in a format that only `version` and later can read
- * @throws DatabaseError (rejects)
+ * @throws DatabaseError
  */
 export async function lockOutOlder(database: Database, version: number): Promise<boolean> {
   const [current] = await database.query<{ needs: number }>(CURRENT_VERSION);

@@ -24,7 +24,8 @@ const URL_PATTERN = /^(postgres(?:ql)?:\/\/(?:[^/?]*@)?)([^/?]*)(.*)$/;
 export async function parsePostgresUrl(url: string): Promise<readonly PostgresAddress[]> {
   const [, before, hosts, after] = URL_PATTERN.exec(url) ?? [];
   if (before === undefined || hosts === undefined || after === undefined) throw invalidUrlError();
-  // An unescaped slash in the password would make the rest of it the database name, which is logged.
+  // An unescaped slash in the password would turn the rest of the password into the database name, which is
+  // logged.
   if (/^[^?]*@/.test(after)) throw invalidUrlError();
   return Promise.all(hosts.split(',').map((host) => resolveAddress(`${before}${host}${after}`)));
 }
@@ -52,7 +53,10 @@ async function parseClientConfig(url: string): Promise<ClientConfig> {
   }
 }
 
-/** pg can read the password file itself, but that is deprecated and logs a warning. */
+/**
+ * Reads the password from the password file. pg can do this itself, but that feature is deprecated and logs a
+ * warning.
+ */
 async function fromPasswordFile(connection?: object): Promise<string> {
   const { default: readPasswordFile } = await import('pgpass');
   const password = await new Promise<string | undefined>((resolve) => {

@@ -1,9 +1,9 @@
-// A single connection to the first PostgreSQL server that is not a standby. It cannot be reused after a
-// failure.
+// A single connection to the first PostgreSQL server that is not a standby. The connection cannot be reused
+// after a failure.
 //
 // Invariants: a statement succeeds only after the server, and its synchronous standby if any, has committed.
 // If the wait for the standby is canceled, PostgreSQL reports success and only sends a notice. This module
-// turns that into `UNKNOWN`.
+// then throws a DatabaseError with code `UNKNOWN`.
 import type { Clock } from '@moldau/runtime';
 import { Client, type CustomTypesConfig, type QueryResult, types } from 'pg';
 import {
@@ -38,7 +38,7 @@ function encodeByteArrays(list: readonly Uint8Array[]): Buffer {
 
 // Classifies PostgreSQL and connection errors by SQLSTATE. Message texts are localized and never inspected.
 
-/** SQLSTATE prefixes. The longest match wins. Unlisted states are `REFUSED`. */
+/** Error codes by SQLSTATE prefix. The longest matching prefix wins. Unlisted states are `REFUSED`. */
 const CODES_BY_SQLSTATE: Readonly<Record<string, DatabaseErrorCode>> = {
   // The connection or server failed during the statement, possibly after the commit.
   '08': 'UNKNOWN',
@@ -100,7 +100,10 @@ function classifySqlState(sqlState: string): DatabaseErrorCode {
   );
 }
 
-/** If all addresses of a host name fail, Node throws an AggregateError with an empty message. */
+/**
+ * Returns the error's message. If all addresses of a host name fail, Node throws an AggregateError with an
+ * empty message, so the messages of its inner errors are joined.
+ */
 function errorText(error: unknown): string {
   if (error instanceof AggregateError && error.message === '') return error.errors.map(errorText).join('; ');
   return error instanceof Error ? error.message : String(error);
@@ -121,14 +124,15 @@ const CLIENT_TIMEOUT_MARGIN_MS = 1000;
 const KEEP_ALIVE_AFTER_MS = 10_000;
 
 /**
- * Pins synchronous_commit for the session, so that a config reload cannot weaken it. `remote_apply` is the
- * only value that is stronger than `on`. `reset_val` is what the server, database or role asks for.
+ * Sets synchronous_commit for the session, so that a config reload cannot weaken it. The value is `on`,
+ * unless the server, database or role is configured (`reset_val`) with `remote_apply`, the only stronger
+ * value.
  */
 const PIN = `set_config('synchronous_commit', (
   select case reset_val when 'remote_apply' then reset_val else 'on' end
   from pg_settings where name = 'synchronous_commit'), false)`;
 const REPIN = { name: '', text: `select ${PIN}` };
-/** A session follows a server that was switched to `remote_apply` within this time. */
+/** How often a session runs `PIN` again, so that it notices when the server is switched to `remote_apply`. */
 const REPIN_MS = 10_000;
 
 const BEGIN_SESSION = {
@@ -238,8 +242,8 @@ class PostgresConnection implements Connection {
     if (this.#clock.monotonic() - this.#pinnedAtMs >= REPIN_MS) {
       this.#pinnedAtMs = this.#clock.monotonic();
       const repinned = this.#run(REPIN, []);
-      // Waiting on a pipelined connection would let later statements overtake this one. A failure leaves
-      // the previous pin in place.
+      // On a pipelined connection, waiting here would let later statements overtake this one. If `REPIN`
+      // fails, the previous synchronous_commit value stays in effect.
       if (this.#pipelined) repinned.catch(() => {});
       else await repinned;
     }

@@ -15,11 +15,11 @@ import {
   type Statement,
 } from './database.ts';
 
-// Subscribes to one LISTEN/NOTIFY channel on a dedicated connection, and reconnects when that connection
-// fails. A periodic ping detects a connection that has died silently.
+// NotificationListener subscribes to one LISTEN/NOTIFY channel on a dedicated connection, and reconnects when
+// that connection fails. A periodic ping detects a connection that has died silently.
 //
-// Invariants: the callback also runs after every connect, so notifications missed while disconnected are not
-// lost.
+// Invariants: the callback also runs after every connect, in case a notification was missed while
+// disconnected.
 
 const RETRY_MS = 500;
 const PING_INTERVAL_MS = 10_000;
@@ -110,9 +110,12 @@ export class ConnectionPool {
   readonly #clock: Clock;
   readonly #connect: Connect;
   readonly #config: PoolConfig;
-  /** Used as a stack, so that surplus connections age out. */
+  /** Idle connections, used as a stack so that surplus connections age out. */
   readonly #idle: IdleConnection[] = [];
-  /** In FIFO order. Each waiter receives a connection, or undefined if it should open one in a freed slot. */
+  /**
+   * Callers that wait for a connection, in FIFO order. Each receives a connection, or undefined if it should
+   * open one in a freed slot.
+   */
   readonly #waiting = new Set<(connection: Connection | undefined) => void>();
   /** Slots in use, including connections that are being opened. */
   #usedSlots = 0;
@@ -234,7 +237,7 @@ const BEGIN = { name: '', text: 'begin' };
 const ROLLBACK = { name: '', text: 'rollback' };
 
 /**
- * Connects once to verify the options.
+ * Opens the database. Connects once to verify the options.
  * @throws DatabaseError
  */
 export async function openPostgres(options: PostgresOptions): Promise<Database> {

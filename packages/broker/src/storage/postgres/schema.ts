@@ -4,7 +4,7 @@
 //   sessions, broker_ids     broker processes, their leases and their IDs
 //   partitions               each partition's leader epoch (set by the metadata) and offsets (set by the log)
 //   batches, objects ...     the records
-//   writers, journal         fencing tokens and unmaterialized commits
+//   writers, journal         fencing tokens, and recent commits that are not yet in `batches`
 //
 // During a rolling upgrade, old and new versions share the schema. The first upgraded process applies the
 // missing migrations while older ones are running. Each migration therefore declares `needs`, the minimum
@@ -21,8 +21,9 @@
 // - A released migration is never changed.
 // - Statements list their columns, because a newer version may have added some.
 
-// The journal tables. A commit of many partitions writes one `journal` row and advances `writers.turn`, the
-// writer's fencing token. Materialization later moves many commits into `batches` and updates `partitions`.
+// The journal tables. A writer is a broker process that leads partitions. A commit of many partitions writes
+// one `journal` row and advances `writers.turn`, the writer's fencing token. A later step, called
+// materialization, moves many commits into `batches` and updates `partitions`.
 //
 // The token also advances when a partition is taken from the writer or changes epoch. A commit that presents
 // the current token has therefore seen every change to its partitions. See `FencedSequencer`.
@@ -30,9 +31,10 @@
 // Invariants:
 // - Rows are locked in this order: `writers`, `journal`, `partitions`, each by ID.
 // - `writers` rows are never deleted, and tokens only increase. A paused process would otherwise recreate its
-//   row with a token lower than those that it and its followers have seen.
-// - Fencing advances a token by a random amount. After a failover to a standby that lacked some commits,
-//   their tokens do not recur, so the writer's next commit detects the loss.
+//   row with a token lower than the tokens that it and the readers of its journal have seen.
+// - Fencing advances a token by a random amount. If PostgreSQL fails over to a standby that lacks some
+//   commits, the tokens of those commits are not issued again. The writer's next commit therefore detects the
+//   loss.
 /** The SQL expression for a writer's token after it is fenced. */
 export const FENCED_TOKEN = 'turn + 1 + floor(random() * 1e9)::bigint';
 
@@ -107,7 +109,7 @@ const OWNERSHIP_SCHEMA = `
 `;
 
 export interface Migration {
-  /** Contiguous, starting at 1. */
+  /** The schema version after this migration. Versions are contiguous, starting at 1. */
   readonly version: number;
   readonly name: string;
   /** The minimum schema version that a process must support after this migration. Never decreases. */
@@ -116,7 +118,10 @@ export interface Migration {
   readonly sql: string;
 }
 
-/** From this version on, processes serve health requests and can read bound checksums. */
+/**
+ * From this schema version on, processes serve health requests and can read checksums that incorporate the
+ * object ID.
+ */
 export const HEALTH_VERSION = 9;
 
 export const MIGRATIONS: readonly Migration[] = [
@@ -308,7 +313,8 @@ export const MIGRATIONS: readonly Migration[] = [
   {
     version: HEALTH_VERSION,
     name: 'health requests, and checksums that are bound to their object',
-    // `lockOutOlder` raises this to HEALTH_VERSION before the first bound checksum is written.
+    // `lockOutOlder` raises this to HEALTH_VERSION before the first checksum that incorporates an object ID
+    // is written.
     needs: 6,
     sql: `
       alter table sessions
@@ -320,7 +326,8 @@ export const MIGRATIONS: readonly Migration[] = [
   {
     version: 10,
     name: 'bucket ownership',
-    // Until the last older process has stopped, it deletes without a grace period or proof of ownership.
+    // Older processes may keep running. Until the last one has stopped, they delete objects without a grace
+    // period or proof of bucket ownership.
     needs: 6,
     sql: OWNERSHIP_SCHEMA,
   },

@@ -1,16 +1,23 @@
 // The clock of a cluster process: PostgreSQL's wall clock, extrapolated with the local monotonic clock.
 //
-// The whole broker runs on it, not only deletion. A broker whose own clock is behind would otherwise write
-// old commit and append timestamps, and a healthy broker would expire that data early after a failover.
+// The whole broker uses this clock, not only the code that deletes expired data. A broker whose own clock is
+// slow would otherwise write commit and append timestamps that are too old, and a healthy broker would expire
+// that data early after a failover.
 //
 // Invariants: now() differs from PostgreSQL's clock by at most the last round trip plus AGREEMENT_MS,
 // whatever the local wall clock does.
 import type { Clock, Timer } from '@moldau/runtime';
 import type { Logger } from '../../observability/logger.ts';
 
-/** Within this distance the local wall clock is used, because it has no network jitter. */
+/**
+ * If the two clocks differ by at most this much, the local wall clock is used, because it has no network
+ * jitter.
+ */
 const AGREEMENT_MS = 100;
-/** A warning is logged at this skew. The skew is considered resolved below half of it. */
+/**
+ * A warning is logged once the skew reaches this value. The skew counts as resolved when it falls below half
+ * of this value.
+ */
 const SKEW_WARNING_MS = 5000;
 const SKEW_REMINDER_MS = 600_000;
 

@@ -10,7 +10,7 @@
 import type { Clock, Timer } from '@moldau/runtime';
 import type { Logger } from '../../observability/logger.ts';
 
-/** Further jumps are merged into the newest hold. */
+/** The maximum number of holds. Further jumps are merged into the newest hold. */
 const MAX_HOLDS = 64;
 
 export interface JumpLimits {
@@ -23,7 +23,7 @@ export interface JumpLimits {
 interface Hold {
   /** Size of the jump, in milliseconds. */
   readonly lagMs: number;
-  /** Running time until the jump is accepted, in milliseconds. */
+  /** How much longer the broker must run until the jump is accepted, in milliseconds. */
   readonly remainingMs: number;
 }
 

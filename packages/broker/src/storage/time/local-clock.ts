@@ -1,4 +1,5 @@
-// The clock of a single node: a JumpGuard whose state survives restarts in `<data>/clock.json`.
+// The clock of a single node. It is a JumpGuard, which delays time-based deletion after a forward jump of the
+// wall clock. Its state (the checkpoint) survives restarts in `<data>/clock.json`.
 //
 // A long downtime and a clock that is wrong after a reboot look the same, so both delay deletion.
 //
@@ -14,7 +15,10 @@ import {
 import type { Logger } from '../../observability/logger.ts';
 import { JumpGuard, type ClockCheckpoint, type JumpLimits } from './jump-guard.ts';
 
-/** Often enough that a crash and a quick restart stay below the threshold. */
+/**
+ * How often the checkpoint is saved within the jump threshold. It must be recent enough that a crash and a
+ * quick restart do not look like a clock jump.
+ */
 const SAVES_PER_THRESHOLD = 6;
 
 export interface LocalClockOptions {

@@ -25,7 +25,7 @@ export class ClusterFixture {
   readonly maintenance: SimulatedMaintenance;
   readonly faults = databaseFaults();
   cleaner: Partial<CleanerConfig> = {};
-  /** See `ObjectIdAllocatorDeps.mayBind`. Applies to processes that start later. */
+  /** See `ObjectIdAllocatorDeps.supportsIdChecksums`. Applies to processes that start later. */
   mayBind: (() => Promise<boolean>) | undefined;
   readonly objects: SimulatedObjectStore;
   readonly #config: Partial<ClusterLogConfig>;

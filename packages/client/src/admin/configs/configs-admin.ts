@@ -76,7 +76,7 @@ export interface ConfigsAdmin {
   readonly alter: OneOrMany<ConfigChange, void, AlterConfigsOptions, ConfigResource>;
   /**
    * Lists the resources that have configs (KIP-1142). `types` defaults to all types. Requires Kafka 4.1, or
-   * 3.7 for only `client-metrics`.
+   * Kafka 3.7 if `types` contains only `client-metrics`.
    *
    * @throws KafkaError CLUSTER_AUTHORIZATION_FAILED or UNSUPPORTED_BY_BROKER
    */

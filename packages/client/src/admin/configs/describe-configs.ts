@@ -15,8 +15,6 @@ import type { CallOptions } from '../core/call-options.ts';
 import { executeBatch } from '../core/executor.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 
-// Config resources and their routing.
-
 /** The protocol value of each resource type. */
 const RESOURCE_TYPE_IDS = {
   topic: 2,
@@ -59,8 +57,8 @@ export function resourceTypeFromId(number: number): ConfigResourceType | undefin
 }
 
 /**
- * Routes a request for the configs or loggers of a specific broker to that broker, and all others to any
- * broker.
+ * Returns the broker to send a request about this resource to. The configs and loggers of a specific broker
+ * must be requested from that broker. Any broker can serve the other resources.
  *
  * @throws KafkaError INVALID_ARGUMENT
  */
@@ -83,7 +81,7 @@ export function formatResource({ type, name }: ConfigResource): string {
 
 /** The level at which a config value is set. */
 type ConfigSource = (typeof SOURCES)[number];
-/** Indexed by the protocol value. */
+/** The config sources, indexed by their protocol value. */
 const SOURCES = [
   'unknown',
   'topic',
@@ -112,7 +110,7 @@ const CONFIG_TYPES = [
 
 export interface ConfigEntry {
   readonly name: string;
-  /** Null if the config is unset or sensitive. */
+  /** The config value, or null if the config is unset or sensitive. */
   readonly value: string | null;
   readonly source: ConfigSource;
   /** Whether the value is Kafka's built-in default. */
@@ -141,7 +139,7 @@ export interface DescribeConfigsOptions extends CallOptions {
 }
 
 const describeConfigsApi = { request: describeConfigsRequest, response: describeConfigsResponse };
-/** The first version with types and documentation (KIP-569, Kafka 2.6). */
+/** The first DescribeConfigs version that returns types and documentation (KIP-569, Kafka 2.6). */
 const DOCUMENTATION_MIN_VERSION = 3;
 
 export function describeConfigs(

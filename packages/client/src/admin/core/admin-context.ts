@@ -2,7 +2,7 @@
 
 import type { ApiCodecs, BrokerResponse, Cluster, RequestOptions, Target } from '../../cluster/cluster.ts';
 
-/** For this many milliseconds after we create a topic, UNKNOWN_TOPIC_OR_PARTITION is retried. */
+/** How long UNKNOWN_TOPIC_OR_PARTITION is retried for a topic after this client created it. */
 const NEW_TOPIC_GRACE_MS = 10_000;
 /** The maximum number of recently created topics to track. */
 const MAX_NEW_TOPICS = 1_000;

@@ -9,7 +9,7 @@ export interface CallOptions {
   readonly timeout?: number;
 }
 
-/** In milliseconds. Matches `default.api.timeout.ms` of the Java client. */
+/** The default timeout of a call, in milliseconds. Matches `default.api.timeout.ms` of the Java client. */
 const DEFAULT_CALL_TIMEOUT = 60_000;
 
 /** The deadline of one call. */

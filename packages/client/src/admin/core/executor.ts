@@ -258,7 +258,7 @@ function toItemResult<Item, Value>(
 }
 
 /**
- * Removes the dump of the internal request object from Kafka's authorization errors, as in `Request
+ * Removes the internal request object that Kafka prints in its authorization errors, such as `Request
  * Request(processor=1, …) needs DESCRIBE permission.`
  */
 function stripRequestDump(message: string | null): string | null {
@@ -273,8 +273,8 @@ const KEY_TYPE: Readonly<Record<CoordinatorType, number>> = { group: 0, transact
 const BATCHED_FIND_COORDINATOR = 4;
 
 /**
- * Routes each item to the leader of its partition. An unknown topic or a partition without a leader gives an
- * error.
+ * Routes each item to the leader of its partition. An item fails if its topic is unknown or its partition has
+ * no leader.
  */
 export function routeToLeaders<Item>(
   context: AdminContext,
@@ -309,8 +309,9 @@ export function unknownTopic(context: AdminContext, topic: string): { errorCode:
 }
 
 /**
- * Routes each item to its coordinator. From Kafka 3.0, several keys are resolved in one request, so that
- * items with the same coordinator can be batched. A single key uses the coordinator cache.
+ * Routes each item to its coordinator. With Kafka 3.0 or later, one FindCoordinator request resolves all
+ * keys, so that items with the same coordinator can be batched. For a single item, the coordinator cache is
+ * used instead.
  */
 export function routeToCoordinators<Item>(
   context: AdminContext,
@@ -370,8 +371,8 @@ export async function fetchBrokerIds(
 const metadataApi = { request: metadataRequest, response: metadataResponse };
 
 /**
- * Sends a request to each broker. A broker that stays unreachable until the timeout gets its own error
- * result.
+ * Sends a request to each broker, and returns a result per broker. If a broker stays unreachable until the
+ * timeout, only its result is an error.
  */
 export async function executeOnBrokers<Value>(
   context: AdminContext,

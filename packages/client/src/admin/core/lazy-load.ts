@@ -1,5 +1,5 @@
-// Loads groups of admin APIs on first use. There are about fifty APIs, each with its own codec, and most
-// applications use few or none.
+// Loads each set of admin methods (topics, configs and so on) on first use. There are about fifty admin APIs,
+// each with its own codec, and most applications use few or none.
 //
 // Invariants:
 // - All wrapped methods return promises, so callers cannot observe the lazy loading.

@@ -1,5 +1,6 @@
-// Lists and describes groups of any type. Not all brokers can report the type of a group in advance. So we
-// try each describe API that the coordinator supports, and move on after GROUP_ID_NOT_FOUND:
+// Lists and describes groups of any type. Each type has its own describe API, and not all brokers can report
+// a group's type in advance. We therefore try each API that the coordinator supports, and move on to the next
+// one after GROUP_ID_NOT_FOUND:
 //
 //   ConsumerGroupDescribe --> ShareGroupDescribe --> StreamsGroupDescribe --> DescribeGroups
 //   (KIP-848)                 (KIP-932)              (KIP-1071)               (classic)
@@ -62,9 +63,12 @@ export interface ListedGroup {
   readonly group: string;
   /** The group state, for example `Stable`, `Empty` or `PreparingRebalance`. Undefined before Kafka 2.6. */
   readonly state: string | undefined;
-  /** Undefined before Kafka 3.7, where all groups are classic. */
+  /** The group type. Undefined before Kafka 3.7, where all groups are classic. */
   readonly type: GroupType | undefined;
-  /** For example `consumer` or `connect`. Empty for a group that only has committed offsets. */
+  /**
+   * The protocol type, for example `consumer` or `connect`. Empty for a group that only has committed
+   * offsets.
+   */
   readonly protocolType: string;
   /** The broker ID of the coordinator. */
   readonly coordinator: number;
@@ -127,7 +131,7 @@ interface GroupMember {
   readonly clientId: string;
   readonly clientHost: string;
   readonly rack: string | undefined;
-  /** Undefined in classic groups. */
+  /** The member epoch. Undefined in classic groups. */
   readonly memberEpoch: number | undefined;
   readonly subscribedTopics: readonly string[];
   readonly subscribedPattern: string | undefined;
@@ -316,7 +320,7 @@ function describeShare(group: DescribedShareGroup): GroupDescription {
   };
 }
 
-/** Reports each task as a partition whose topic is the subtopology ID. */
+/** Describes a streams group. Each task is reported as a partition whose topic is the subtopology ID. */
 function describeStreams(group: DescribedStreamsGroup): GroupDescription {
   const tasks = (
     ids: readonly { subtopologyId: string; partitions: readonly number[] }[],

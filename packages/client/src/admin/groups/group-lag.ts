@@ -1,8 +1,8 @@
-// Computes consumer lag from committed offsets and end offsets. For any number of groups, it takes one
-// OffsetFetch per coordinator and two ListOffsets per leader.
+// Computes consumer lag from committed offsets and end offsets. For any number of groups, this needs one
+// OffsetFetch request per coordinator and two ListOffsets requests per leader.
 //
-// OffsetFetch does not distinguish an unknown group from a group without offsets, so we describe such groups
-// to check that they exist.
+// OffsetFetch does not distinguish an unknown group from a group without offsets. If a group has no offsets,
+// we describe it to check that it exists.
 
 import { ErrorCode } from '@moldau/protocol';
 
@@ -41,7 +41,10 @@ export interface GroupLag {
 }
 
 export interface LagOptions extends CallOptions {
-  /** Defaults to `read_committed`, which measures lag up to the last stable offset. */
+  /**
+   * The isolation level that determines `end`. Defaults to `read_committed`, which measures lag up to the
+   * last stable offset.
+   */
   readonly isolation?: 'read_committed' | 'read_uncommitted';
   /**
    * The topics to report, even if they have no committed offsets. Defaults to the topics with committed

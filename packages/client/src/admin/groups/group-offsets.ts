@@ -58,7 +58,7 @@ export interface CommittedOffsetsOptions extends CallOptions {
 
 const offsetFetchApi = { request: offsetFetchRequest, response: offsetFetchResponse };
 const BATCHED_FETCH_MIN_VERSION = 8;
-/** The last version that uses topic names instead of topic IDs. */
+/** The last OffsetFetch version that uses topic names instead of topic IDs. */
 const FETCH_BY_NAME_MAX_VERSION = 9;
 const REQUIRE_STABLE_MIN_VERSION = 7;
 
@@ -163,8 +163,8 @@ function toOffsetsOutcome(
   const offsets: CommittedOffset[] = [];
   for (const { name, partitions } of topics) {
     for (const partition of partitions) {
-      // Skip partitions whose topic is deleted or not authorized. An unstable partition makes the entire
-      // group retry.
+      // If a partition has a pending transactional commit, the fetch is retried for the entire group.
+      // Partitions whose topic is deleted or not authorized are skipped.
       if (partition.errorCode === ErrorCode.UNSTABLE_OFFSET_COMMIT) return { errorCode: partition.errorCode };
       if (partition.errorCode !== 0 || partition.committedOffset < 0) continue;
       offsets.push({
@@ -183,7 +183,8 @@ function toOffsetsOutcome(
   };
 }
 
-// OffsetCommit from outside the group. Kafka allows it only while the group has no members.
+// Sets offsets with an OffsetCommit request from a client that is not a group member. Kafka allows this only
+// while the group has no members.
 
 export interface OffsetToSet extends TopicPartition {
   /** The offset of the next record to read. */
@@ -194,7 +195,7 @@ export interface OffsetToSet extends TopicPartition {
 }
 
 const offsetCommitApi = { request: offsetCommitRequest, response: offsetCommitResponse };
-/** The last version that uses topic names instead of topic IDs. */
+/** The last OffsetCommit version that uses topic names instead of topic IDs. */
 const COMMIT_BY_NAME_MAX_VERSION = 9;
 const GROUP_NOT_EMPTY_HINT =
   'Offsets can be set only while the group has no members. Stop its consumers first.';

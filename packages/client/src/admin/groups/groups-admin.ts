@@ -207,7 +207,8 @@ export interface GroupsAdmin {
    */
   readonly delete: OneOrMany<string, void, CallOptions>;
   /**
-   * Returns the committed offsets. Partitions without one are omitted, and an unknown group has none.
+   * Returns the committed offsets of groups. Partitions without a committed offset are omitted. For an
+   * unknown group, the list is empty.
    *
    * Per-group errors: GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND (not a consumer group),
    * UNSTABLE_OFFSET_COMMIT (after the timeout).

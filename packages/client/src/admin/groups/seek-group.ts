@@ -1,8 +1,8 @@
 // Resets the offsets of a group, like `--reset-offsets` of kafka-consumer-groups and kafka-share-groups. It
-// computes a plan and then commits it, unless this is a dry run.
+// computes the new offsets and then commits them, unless this is a dry run.
 //
-// As in Kafka, a target outside the log is clamped to its start or end. For a share group, the reset moves
-// the share partition start offsets.
+// As in Kafka, a target offset outside the log is clamped to the log's start or end. For a share group, the
+// reset changes the start offsets of its share partitions.
 
 import { ErrorCode } from '@moldau/protocol';
 import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
@@ -232,7 +232,10 @@ function targetOffset(
   return offsetByTime < 0 ? end : offsetByTime;
 }
 
-/** Returns undefined if the group does not exist yet. The commit then creates it. */
+/**
+ * Describes the group, or returns undefined if it does not exist yet. Committing the new offsets then creates
+ * it.
+ */
 async function findGroup(
   context: AdminContext,
   group: string,

@@ -29,8 +29,8 @@ export interface ShareGroupOffset extends TopicPartition {
   readonly startOffset: number;
   readonly leaderEpoch: number;
   /**
-   * The number of unprocessed records from the start offset to the end. Undefined if it is unknown, and
-   * before Kafka 4.2.
+   * The number of unprocessed records from the start offset to the end of the partition. Undefined if the
+   * broker does not report it, which is always the case before Kafka 4.2.
    */
   readonly lag: number | undefined;
 }

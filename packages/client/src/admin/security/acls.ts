@@ -50,9 +50,9 @@ export interface Acl {
    * `kafka-cluster`.
    */
   readonly resourceName: string;
-  /** Defaults to `literal`. */
+  /** The pattern type, which says how `resourceName` is matched. Defaults to `literal`. */
   readonly pattern?: 'literal' | 'prefixed';
-  /** For example `User:alice` or `User:*`. */
+  /** The principal that the ACL applies to, for example `User:alice` or `User:*`. */
   readonly principal: string;
   /** The IP address of the client. Defaults to `*`, which matches any address. */
   readonly host?: string;
@@ -64,7 +64,10 @@ export interface Acl {
 export interface AclFilter {
   readonly resourceType?: AclResourceType;
   readonly resourceName?: string;
-  /** `match` selects all ACLs that apply to the named resource: literal, prefixed and wildcard. */
+  /**
+   * The pattern type. `match` selects all ACLs that apply to the named resource: literal, prefixed and
+   * wildcard.
+   */
   readonly pattern?: 'literal' | 'prefixed' | 'match';
   readonly principal?: string;
   readonly host?: string;

@@ -62,13 +62,13 @@ interface CreateTokenOptions extends CallOptions {
 export interface TokensAdmin {
   create(options?: CreateTokenOptions): Promise<DelegationToken>;
   /**
-   * Renews a token for `for` milliseconds from now, or for the broker's default period. Returns the new
-   * expiry time in ms since the Unix epoch.
+   * Renews a token. It is then valid for `options.for` milliseconds from now, or for the broker's default
+   * period. Returns the new expiry time in ms since the Unix epoch.
    */
   renew(hmac: Uint8Array, options?: CallOptions & { readonly for?: number }): Promise<number>;
   /**
-   * Expires a token in `in` milliseconds, or immediately by default. Returns the expiry time in ms since the
-   * Unix epoch.
+   * Expires a token after `options.in` milliseconds, or immediately by default. Returns the expiry time in ms
+   * since the Unix epoch.
    */
   expire(hmac: Uint8Array, options?: CallOptions & { readonly in?: number }): Promise<number>;
   /**

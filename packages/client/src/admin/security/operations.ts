@@ -1,7 +1,7 @@
 // ACL operations and their protocol values. An ACL has one operation. Describe responses have a bit set of
 // the operations that the caller may perform (KIP-430).
 
-/** Indexed by the protocol value. */
+/** The operation names, indexed by their protocol value. */
 export const OPERATIONS = [
   'unknown',
   'any',

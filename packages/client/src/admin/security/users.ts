@@ -43,9 +43,9 @@ interface ScramUser {
 interface UserToSet {
   readonly user: string;
   readonly password: string;
-  /** Defaults to `SCRAM-SHA-512`. */
+  /** The SCRAM mechanism. Defaults to `SCRAM-SHA-512`. */
   readonly mechanism?: ScramMechanism;
-  /** From 4,096 (the default) to 16,384. */
+  /** The SCRAM iteration count, from 4,096 (the default) to 16,384. */
   readonly iterations?: number;
 }
 
@@ -91,7 +91,7 @@ export function usersAdmin(context: AdminContext): UsersAdmin {
         'any',
         async (target, request) => {
           // Both an empty list and null select all users. We send an empty list, because Kafka 4.3 never
-          // responds to null if the caller is not authorized.
+          // responds to a request with null if the caller is not authorized.
           const message = newDescribeUserScramCredentialsRequest({ users: [] });
           const response = (await context.request(target, describeApi, message, request)).message;
           if (response.errorCode !== 0)

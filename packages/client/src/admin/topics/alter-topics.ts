@@ -92,7 +92,7 @@ export function addPartitions(
 // DeleteTopics, by name or by topic ID (KIP-516).
 
 const deleteTopicsApi = { request: deleteTopicsRequest, response: deleteTopicsResponse };
-/** The first version with topic IDs (Kafka 2.8). */
+/** The first DeleteTopics version that accepts topic IDs (Kafka 2.8). */
 const DELETE_BY_ID_MIN_VERSION = 6;
 
 /**

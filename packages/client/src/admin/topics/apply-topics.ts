@@ -20,10 +20,12 @@ export interface ApplyOptions extends CallOptions {
 }
 
 /**
- * Executes the plan and returns its steps. If any step is rejected, throws INVALID_ARGUMENT without changing
- * anything, unless this is a dry run.
+ * Computes the plan, executes it and returns its steps. If the plan has a `rejected` step, throws
+ * INVALID_ARGUMENT without changing anything. A dry run only returns the plan, including any `rejected`
+ * steps.
  *
- * @throws KafkaError if a step fails. Earlier steps stay applied, and repeating the call resumes from there.
+ * @throws KafkaError if a step fails. Earlier steps stay applied, and repeating the call executes the
+ *   remaining ones.
  */
 export async function applyTopics(
   context: AdminContext,

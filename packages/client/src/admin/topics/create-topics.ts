@@ -29,7 +29,7 @@ function usesDefaults(topic: CreatableTopic): boolean {
 }
 
 /**
- * Fills in the missing values from the configs of the controller.
+ * Fills in missing partition counts and replication factors from the controller's configs.
  *
  * @throws KafkaError UNSUPPORTED_BY_BROKER if those configs cannot be read
  */
@@ -74,9 +74,9 @@ function defaultsUnavailableError(cause?: KafkaError): KafkaError {
 
 export interface NewTopic {
   readonly topic: TopicName;
-  /** Defaults to the broker's `num.partitions`. */
+  /** The number of partitions. Defaults to the broker's `num.partitions`. */
   readonly partitions?: number;
-  /** Defaults to the broker's `default.replication.factor`. */
+  /** The number of replicas of each partition. Defaults to the broker's `default.replication.factor`. */
   readonly replicationFactor?: number;
   /**
    * The broker IDs of the replicas of each partition, with the preferred leader first. Cannot be combined
@@ -100,15 +100,15 @@ export interface CreatedTopic {
   /** The topic ID. Undefined before Kafka 2.8 and with `validateOnly`. */
   readonly id: string | undefined;
   /**
-   * The number of partitions. It is -1 if the default was used and the caller may not describe the configs of
-   * the topic.
+   * The number of partitions. It is -1 if the broker's default was used and the caller is not authorized to
+   * describe the topic's configs.
    */
   readonly partitions: number;
   readonly replicationFactor: number;
 }
 
 const createTopicsApi = { request: createTopicsRequest, response: createTopicsResponse };
-/** The first version in which -1 selects the broker's default (KIP-464, Kafka 2.4). */
+/** The first CreateTopics version in which -1 selects the broker's default (KIP-464, Kafka 2.4). */
 const BROKER_DEFAULTS_MIN_VERSION = 4;
 
 /**

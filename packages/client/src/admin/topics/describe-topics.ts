@@ -1,7 +1,7 @@
 // Describes topics with the newest suitable API:
 //
-//   by name   DescribeTopicPartitions (KIP-966, Kafka 3.8), which is paginated. Metadata on older brokers
-//   by ID     Metadata version 12 (KIP-516, Kafka 3.1)
+// - By name: DescribeTopicPartitions (KIP-966, Kafka 3.8), which is paginated, or Metadata on older brokers.
+// - By ID: Metadata version 12 (KIP-516, Kafka 3.1).
 
 import { ErrorCode, isZeroUuid, uuidFromString, uuidToString } from '@moldau/protocol';
 import {
@@ -225,8 +225,8 @@ async function fetchMetadata(
     allowAutoTopicCreation: false,
     includeTopicAuthorizedOperations,
   });
-  // Before version 4, a Metadata request may auto-create the topic. All brokers since Kafka 2.1 support
-  // version 7.
+  // Before version 4, a Metadata request cannot disable topic auto-creation. Requiring version 4 is safe,
+  // because all brokers since Kafka 2.1 support version 7.
   const minVersion = includeTopicAuthorizedOperations ? METADATA_OPERATIONS_MIN_VERSION : 4;
   return (await context.request(target, metadataApi, message, { minVersion, ...request })).message.topics;
 }

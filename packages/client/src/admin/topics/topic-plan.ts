@@ -10,7 +10,10 @@ import type { ConfigValue } from './create-topics.ts';
 
 export interface DeclaredTopic {
   readonly topic: string;
-  /** If omitted, an existing topic keeps its count and a new topic gets the broker's default. */
+  /**
+   * The number of partitions. If omitted, an existing topic keeps its count and a new topic gets the broker's
+   * default.
+   */
   readonly partitions?: number;
   readonly replicationFactor?: number;
   /** Topic configs. Null resets a config to its default. */
@@ -121,8 +124,8 @@ function replicaSteps(
 }
 
 /**
- * Resizes a replica list. It keeps the first replicas, so the preferred leader stays, and adds the brokers
- * with the fewest replicas.
+ * Resizes a replica list. The first replicas are kept, so the preferred leader does not change. New replicas
+ * go to the brokers that host the fewest replicas of this topic.
  */
 function resizeReplicas(
   current: readonly number[],

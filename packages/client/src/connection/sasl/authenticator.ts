@@ -62,7 +62,9 @@ function plain(username: string, password: string): SaslExchange {
   };
 }
 
-/** No known mechanism needs more round trips. */
+/**
+ * The maximum number of messages that the client sends in one SASL exchange. No known mechanism needs more.
+ */
 const MAX_MESSAGES = 5;
 /** A token is refreshed when it expires within this many ms. */
 const TOKEN_REFRESH_MARGIN_MS = 60_000;

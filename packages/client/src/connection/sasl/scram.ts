@@ -79,17 +79,20 @@ function malformed(reason: string): KafkaError {
   return clientError('PROTOCOL_ERROR', `malformed SCRAM message from the broker: ${reason}`);
 }
 
-/** Loaded lazily, because it uses 3 MB and most clients do not need it. */
+/** Loads `node:crypto` lazily, because it uses 3 MB of memory and most clients do not need it. */
 const crypto = (): typeof Crypto => process.getBuiltinModule('node:crypto');
 
 export type ScramHash = 'sha256' | 'sha512';
 
-/** The minimum required by RFC 7677 and Kafka. */
+/** The lowest iteration count that the client accepts. RFC 7677 and Kafka require this minimum. */
 const MIN_ITERATIONS = 4_096;
-/** About one second of work. Kafka allows at most 16,384. */
+/**
+ * The highest iteration count that the client accepts, which takes about one second to compute. Kafka allows
+ * at most 16,384.
+ */
 const MAX_ITERATIONS = 1_000_000;
 const NONCE_BYTES = 24;
-/** `n,,` in base64: no channel binding. */
+/** The channel binding value: `n,,` in base64, which means no channel binding. */
 const CHANNEL = 'biws';
 
 export interface ScramOptions {
@@ -115,7 +118,11 @@ export class SaltedPasswordCache {
   }
 }
 
-/** @param passwords a cache that is used only for this password */
+/**
+ * Starts a SCRAM exchange.
+ * @param passwords the cache of salted passwords. Its keys omit the password, so do not share it between
+ *   passwords.
+ */
 export function scram(
   hash: ScramHash,
   { username, password, delegationToken }: ScramOptions,

@@ -1,5 +1,6 @@
 // Implements RecordSource over the partition buffers. Readable partitions wait in a round-robin queue. A poll
-// reads one slice from the first partition and requeues it if it has more.
+// reads one slice (a run of consecutive records) from the first partition, and requeues the partition if it
+// has more records.
 //
 // Invariants:
 // - Every pollable partition is in the queue.
@@ -77,7 +78,8 @@ export class BufferedSource implements RecordSource {
       partition.queued = true;
       this.#queue.push(partition);
     }
-    // Wake waiters even if it was already queued, because single-partition readers bypass the queue.
+    // Wake waiters even if the partition was already queued, because single-partition readers bypass the
+    // queue.
     this.#wake();
   }
 
@@ -239,8 +241,8 @@ export class BufferedSource implements RecordSource {
         if (error instanceof DeserializationError && this.#hooks.shouldSkip(error)) {
           const hadUnprocessed = partition.hasUnprocessed;
           const next = partition.skip(error);
-          // If earlier records are still in progress, the skipped one is marked done together with later
-          // ones.
+          // If earlier records are still being processed, the skipped record is marked done together with
+          // later records.
           if (next !== undefined && !hadUnprocessed) partition.done(next);
           if (next !== undefined) continue;
         }
@@ -276,7 +278,10 @@ export class BufferedSource implements RecordSource {
     });
   }
 
-  /** Wakes every eligible waiter, because the first one may have been aborted and take nothing. */
+  /**
+   * Wakes every waiter that could read now. Waking only one is not enough, because it may have been aborted
+   * and read nothing.
+   */
   #wake(): void {
     if (this.#waiters.size === 0) return;
     for (const waiter of this.#waiters) {

@@ -1,4 +1,5 @@
-// Tracks a loop's progress through one polled slice of records.
+// Tracks the progress of an application's `for await` loop through one slice, which is the run of consecutive
+// records that one poll returned.
 //
 //     slice    r0 r1 r2 │   r3    │ r4 r5 r6
 //              processed  current   undelivered
@@ -23,7 +24,7 @@ export class Delivery {
   /** The deliverable records of `#slice`. `deliveredCount` of them have been delivered. */
   records: readonly FetchedRecord[] = NONE;
   deliveredCount = 0;
-  /** The offset after the current record, if the slice was interrupted. */
+  /** The offset after the current record, if interrupt() returned the rest of the slice to the buffer. */
   #interruptedAt: number | undefined;
   /** Whether the slice was delivered as one batch. */
   #deliveredAsBatch = false;
@@ -66,7 +67,7 @@ export class Delivery {
     return undefined;
   }
 
-  /** Records that the slice was delivered as one batch. */
+  /** Notes that the whole slice was delivered as one batch. */
   markBatchDelivered(): void {
     this.#deliveredAsBatch = true;
   }
@@ -132,7 +133,10 @@ export class Delivery {
     this.#unsubscribe();
   }
 
-  /** Returns whether the slice may be delivered. If not, its valid records go back to the buffer. */
+  /**
+   * Returns whether the slice may be delivered. If not, its records go back to the buffer, unless a seek or
+   * revocation has invalidated them.
+   */
   #isDeliverable(slice: PolledSlice): boolean {
     if (!slice.partition.valid) return false;
     const { paused, revoking } = slice.partition.assigned;

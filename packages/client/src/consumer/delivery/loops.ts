@@ -1,4 +1,4 @@
-// The iterators behind `for await (const record of consumer)` and `consumer.batches()`. They are hand-written
+// The iterators for `for await (const record of consumer)` and `consumer.batches()`. They are hand-written
 // because an async generator costs three times as much per record.
 //
 // A record counts as processed when the next one is requested. If the loop exits, its last record is
@@ -11,7 +11,7 @@ import type { FetchedRecord } from '../fetch/fetched-record.ts';
 import type { PolledSlice } from './buffered-source.ts';
 import type { Delivery } from './delivery.ts';
 
-/** Number of records decoded per poll. Larger values are not faster. */
+/** The maximum number of records in a slice, which is what one poll decodes. Larger values are not faster. */
 const SLICE_RECORDS = 256;
 
 export interface LoopOptions {
@@ -100,7 +100,10 @@ export class RecordLoop implements AsyncIterableIterator<FetchedRecord, undefine
     this.#options.onEnd();
   }
 
-  /** Drops the rest of the slice on abort, so that the loop stops without processing it. */
+  /**
+   * On abort, returns the undelivered records of the slice to the buffer, so that the loop stops without
+   * processing them.
+   */
   readonly #interrupt = (): void => {
     const partition = this.#delivery.slice?.partition.assigned;
     if (partition !== undefined) this.#delivery.interrupt(partition);
@@ -126,7 +129,10 @@ export class RecordLoop implements AsyncIterableIterator<FetchedRecord, undefine
 // The iterator behind `consumer.batches()`. A batch counts as processed when the next one is requested. If
 // the loop exits, its last batch is redelivered.
 
-/** Consecutive records of one partition. For several topics it is a union discriminated by `topic`. */
+/**
+ * Consecutive records of one partition. If the consumer reads several topics, this type is a union
+ * discriminated by `topic`.
+ */
 export type RecordBatch<R extends ConsumerRecord = ConsumerRecord> = R extends ConsumerRecord
   ? TopicRecordBatch<R>
   : never;
@@ -140,7 +146,7 @@ interface TopicRecordBatch<R extends ConsumerRecord> {
   readonly nextOffset: number;
   /** The partition's high watermark at fetch time. */
   readonly highWatermark: number;
-  /** Aborted on revocation or seek. The batch is then no longer committed. */
+  /** Aborted on revocation or seek. The batch's offsets are then not committed. */
   readonly signal: AbortSignal;
 }
 

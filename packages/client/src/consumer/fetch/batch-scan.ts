@@ -9,11 +9,11 @@ import {
   RECORD_BATCH_OVERHEAD,
 } from '@moldau/protocol/records';
 
-/** The complete batches at the start of a fetched chunk. */
+/** The complete batches at the start of the bytes that were fetched for one partition. */
 export interface CompleteBatches {
   /**
-   * Byte position after the last complete batch. After an invalid length it is the end of the chunk, so that
-   * reading reports the corruption.
+   * Byte position after the last complete batch. If a batch has an invalid length, this is the end of the
+   * fetched bytes instead, so that the corruption is reported when they are read.
    */
   readonly end: number;
   /** The offset after the last complete batch, or undefined if there is none. */

@@ -5,8 +5,8 @@
 //          responses and           in-flight
 //          decompressed batches    fetches
 //
-// A response counts in full until its last chunk is released, because any chunk keeps the whole buffer in
-// memory.
+// A chunk is one partition's part of a response. A response counts in full until its last chunk is released,
+// because any chunk keeps the whole response buffer in memory.
 //
 // Invariants: a fetch is always allowed when nothing is used or reserved, so a record larger than the limit
 // can still be read.
@@ -71,7 +71,7 @@ export class ResponseBuffer {
     this.#refCount++;
   }
 
-  /** Drops a reference. The last one returns the bytes to the budget. */
+  /** Drops a reference. Dropping the last reference returns the bytes to the budget. */
   release(): void {
     assert(this.#refCount > 0, 'a response buffer was released more often than retained');
     if (--this.#refCount === 0) this.#budget.release(this.#bytes);

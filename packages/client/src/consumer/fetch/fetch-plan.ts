@@ -3,8 +3,8 @@
 // A partition is included if it has a valid position, has buffer space and is not backing off. A partition
 // with a full buffer joins a later fetch.
 //
-// Invariants: each partition has its own allowance of the byte budget, so slow partitions with full buffers
-// never block the others.
+// Invariant: each partition has its own allowance, which is its portion of the consumer's byte budget. Slow
+// partitions with full buffers therefore never block the others.
 
 import { ZERO_UUID } from '@moldau/protocol';
 
@@ -15,7 +15,7 @@ import type { PartitionToFetch } from './fetch-session.ts';
 export interface BrokerPlan {
   readonly requested: Map<string, PartitionToFetch>;
   readonly partitions: Map<string, AssignedPartition>;
-  /** Partitions with a full buffer that their reader is currently draining. */
+  /** Partitions whose buffer is full but is being read, so that it should have space soon. */
   draining: AssignedPartition[];
   /** Whether all topics have ids. */
   withIds: boolean;
@@ -31,11 +31,15 @@ export interface FetchPlan {
 
 /** Minimum allowance of a partition, regardless of the partition count. */
 const MIN_ALLOWANCE_BYTES = 8 * 1024;
-/** Chunks that a partition may hold: one being read and one waiting. */
+/**
+ * The number of chunks that a partition may hold: one being read and one waiting. A chunk is the partition's
+ * part of one Fetch response.
+ */
 const CHUNKS_PER_PARTITION = 2;
 /**
- * A chunk may retain at most this multiple of its own size. It is slightly above 2 because two chunks of one
- * response are never exactly equal.
+ * A chunk keeps its whole response in memory. If the response is more than this many times larger than the
+ * chunk, the chunk is copied instead. The ratio is slightly above 2, so that a response with two chunks of
+ * roughly equal size needs no copy.
  */
 export const MAX_RETENTION_RATIO = 2.5;
 

@@ -1,9 +1,9 @@
 // Handles Fetch responses: adds records to the partition buffers and reacts to partition errors.
 //
 // Invariants:
-// - Buffered bytes are charged to the budget before the next fetch is sent.
-// - A chunk that is a small fraction of its response is copied, so a slow partition does not keep other
-//   partitions' records in memory.
+// - Buffered bytes are charged to the consumer's byte budget before the next fetch is sent.
+// - A partition's part of a response (a chunk) is copied if it is a small fraction of the response. Otherwise
+//   a slow partition would keep other partitions' records in memory.
 
 import { backoff, fixedJitter, type JitterSource } from '@moldau/primitives';
 import { ErrorCode, uuidToString } from '@moldau/protocol';
@@ -91,7 +91,10 @@ const PREFERRED_REPLICA_TTL_MS = 300_000;
 
 export class FetchResponseHandler {
   readonly #cluster: Cluster;
-  /** Shared by all partitions, so that those that failed together are retried in one request. */
+  /**
+   * The backoff jitter. All partitions share it, so that those that failed together are retried in one
+   * request.
+   */
   readonly #jitter: JitterSource;
   readonly #options: FetchResponseOptions;
   readonly #partitions: ReadonlyMap<string, AssignedPartition>;
@@ -137,7 +140,8 @@ export class FetchResponseHandler {
         // Skip a partition that was revoked and reassigned since the request.
         if (partition === undefined || partition !== plan.partitions.get(key)) continue;
         if (partition.closed || positionVersions.get(key) !== partition.positionVersion) continue;
-        // Skip a partition whose leader has changed. The new leader returns the records if it has them.
+        // Skip a partition whose position is being validated after a leader change. Its records are fetched
+        // again from the new leader.
         if (partition.state.phase !== 'ready') continue;
         this.#handlePartition(broker, partition, data, message, responseBuffer, total);
       }
@@ -231,15 +235,16 @@ export class FetchResponseHandler {
           all.length * 2,
           1024 * 1024,
         );
-      // The full size was already requested. Back off to avoid a busy loop.
+      // The full batch size was already requested, and the batch is still truncated. Back off to avoid a busy
+      // loop.
       if (partition.oversizedBatchBytes === before)
         this.#backOff(partition, toFetchError(partition, ErrorCode.CORRUPT_MESSAGE, undefined));
       return;
     }
     partition.oversizedBatchBytes = 0;
     if (nextOffset === undefined) {
-      // The batch is corrupt, which the reader will report. Back off, because every fetch returns it again
-      // until a seek.
+      // The batch is corrupt, which is reported when the application reads it. Back off, because every fetch
+      // returns the same batch until the application seeks past it.
       this.#backOff(partition, toFetchError(partition, ErrorCode.CORRUPT_MESSAGE, undefined));
       if (partition.buffer.retainedBytes > 0) return;
     }
@@ -263,8 +268,8 @@ export class FetchResponseHandler {
       highWatermark: data.highWatermark,
     });
     partition.fetchOffset = next;
-    // Use the last batch's epoch. If the response spans a leader change, the first batch's epoch ends before
-    // the position, which would look like truncation.
+    // Use the last batch's leader epoch. If the response spans a leader change, the first batch's epoch ends
+    // before the fetch offset. Validating the position with that epoch would wrongly detect log truncation.
     partition.offsetEpoch = Math.max(partition.offsetEpoch, leaderEpoch);
     if (fetchChannel.hasSubscribers) this.#publish(partition, bytes, data.highWatermark);
     this.#events.onReceived(partition);

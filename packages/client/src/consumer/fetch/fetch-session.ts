@@ -43,7 +43,10 @@ export class FetchSessionHandler {
   /** The partitions in the broker's session. */
   #sent = new Map<string, PartitionToFetch>();
 
-  /** Builds the next request. `withIds` identifies topics by id (version 13 or later). */
+  /**
+   * Builds the session fields of the next request.
+   * @param withIds whether the request identifies topics by id (Fetch version 13 or later)
+   */
   next(requested: ReadonlyMap<string, PartitionToFetch>, withIds: boolean): SessionRequest {
     if (this.#epoch !== INITIAL_EPOCH && withIds !== this.#withIds) this.#epoch = INITIAL_EPOCH;
     this.#withIds = withIds;
@@ -69,8 +72,8 @@ export class FetchSessionHandler {
   }
 
   /**
-   * Handles a successful response. Session id 0 means that the broker created no session, so all requests are
-   * full.
+   * Handles a successful response. Session id 0 means that the broker created no session, so the next request
+   * is a full fetch again.
    */
   handleResponse(sessionId: number): void {
     this.#id = sessionId;

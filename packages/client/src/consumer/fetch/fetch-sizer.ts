@@ -7,8 +7,9 @@
 //     100 B records           16,384 records, 1.7 MiB
 //     256 B records or more   `fetch.maxBytes`, 4 MiB by default
 //
-// A response is also limited to two partition allowances, so that neither chunk has to be copied out. With
-// many partitions the minimum size applies instead, and chunks are copied.
+// A response is also limited to twice the number of bytes that one partition may request (its allowance).
+// Each partition's records then fill about half of the response, and need not be copied out of it. With many
+// partitions, the allowance is small. MIN_RESPONSE_BYTES then applies instead, and the records are copied.
 //
 // Invariants: the size never exceeds `max`, and is never so small that request overhead dominates.
 

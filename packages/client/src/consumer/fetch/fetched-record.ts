@@ -1,8 +1,8 @@
 // The record object that the application receives. Its fields are plain own properties, so it can be spread,
-// logged and compared. All records have the same shape, which keeps V8 fast.
+// logged and compared. All records have the same shape, which keeps property access fast in V8.
 //
-// Invariants: with copying serdes (string, JSON, numbers), a record retains no fetched bytes unless it has
-// headers that were never read.
+// Invariant: if the deserializers copy their input (string, JSON, numbers), a record does not keep the
+// fetched bytes in memory, unless it has headers that were never read.
 
 import { MAX_RECORD_HEADERS, readRecordHeaders } from '@moldau/protocol/records';
 import { CLIENT_CODES, KafkaError } from '../../errors/kafka-error.ts';
@@ -47,10 +47,11 @@ export class FetchedRecord<Name extends string = string, K = unknown, V = unknow
 // The headers of a fetched record, decoded on first use. Most applications never read most headers.
 //
 // Invariants:
-// - A RecordCursor has checked the bytes. Decoding fails only if there are more than MAX_RECORD_HEADERS.
+// - A RecordCursor has already validated the bytes. Decoding fails only if there are more than
+//   MAX_RECORD_HEADERS headers.
 // - After first use, the headers do not keep the fetched batch alive.
-// - Only short lists stay decoded, because a decoded header takes about a hundred times the memory of an
-//   empty one.
+// - The decoded headers are cached only if there are at most MAX_CACHED_HEADERS, because an empty header
+//   takes about a hundred times more memory decoded than encoded.
 
 const MAX_CACHED_HEADERS = 128;
 

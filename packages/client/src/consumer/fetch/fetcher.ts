@@ -1,20 +1,23 @@
 // Prefetches records while the application processes earlier ones. Each broker has at most one fetch in
-// flight. A fetch is sent when a partition has buffer space and the byte budget allows it.
+// flight. A fetch is sent when a partition has buffer space and the byte budget (the consumer's memory limit)
+// allows it.
 //
 //             wake()                 ┌────────── response ───────────┐
 //               v                    v                               │
 //   partitions ──> plan ──> per broker: in flight? budget? ──> Fetch (session)
 //
-// A fetch waits a few ms for a partition whose buffer is being drained. Otherwise that partition would have
-// to wait for the whole long poll.
+// A partition is draining if its buffer is full but the application is reading it. A fetch is delayed by a
+// few ms so that it can include such a partition, which would otherwise have to wait for the whole long poll.
+// If the buffer does not drain in time, the partition is marked as slow.
 //
-// When the budget is exhausted, empty partitions with a waiting reader are still fetched, exceeding it by at
-// most one batch each. The other buffers may never be read before that reader makes progress.
+// When the budget is exhausted, a partition is still fetched if its buffer is empty and a reader is waiting
+// for it. Each such partition exceeds the budget by at most one batch. Without this, the consumer could
+// deadlock, because the application may not read the other buffers until that reader gets records.
 //
 // Invariants:
 // - A response is ignored for partitions whose position changed after the request.
-// - No fetch waits for a slow, paused or held partition, or for its memory.
-// - After `close()`, only the requests that close the sessions are sent.
+// - No fetch waits for a slow, paused or backpressured partition, or for the memory that it uses.
+// - After `close()`, only the requests that close the fetch sessions are sent.
 
 import { backoff } from '@moldau/primitives';
 import { ErrorCode, errorName } from '@moldau/protocol';
@@ -70,7 +73,7 @@ interface BrokerFetchState {
 const API = { request: fetchRequest, response: fetchResponse };
 /** Maximum time that a fetch waits for draining partitions. */
 const DRAIN_WAIT_MS = 10;
-/** Cap on the broker's wait time while a partition is draining. */
+/** Cap on `fetch.max.wait.ms` while a partition with a full buffer is left out of the fetch. */
 const SHORT_MAX_WAIT_MS = 50;
 /** The last Fetch version that identifies topics by name. */
 const LAST_VERSION_WITH_NAMES = 12;
@@ -87,7 +90,10 @@ export class Fetcher {
   readonly #responseHandler: FetchResponseHandler;
   readonly #gcTrigger = new MinorGcTrigger();
   readonly #brokerStates = new Map<number, BrokerFetchState>();
-  /** Dedicated connections, so that a long poll does not delay other consumers. */
+  /**
+   * Selects this consumer's dedicated connection to each broker, so that its long polls do not delay other
+   * consumers.
+   */
   readonly #connectionKey: ConnectionKeyLease;
   readonly #closing = new AbortController();
   #wakeScheduled = false;
@@ -212,8 +218,8 @@ export class Fetcher {
   }
 
   /**
-   * Evicts the buffers of paused partitions, which could otherwise starve the rest. They are fetched again on
-   * resume. Returns whether the budget now has capacity.
+   * Evicts the buffers of paused partitions, whose memory could otherwise starve the other partitions. The
+   * evicted records are fetched again on resume. Returns whether the budget now has capacity.
    */
   #evictPaused(): boolean {
     for (const partition of this.#partitions.values()) {
@@ -272,7 +278,10 @@ export class Fetcher {
     this.wake();
   }
 
-  /** Whether a slow partition was left out with a full buffer. The long poll must then be short. */
+  /**
+   * Whether a slow partition is left out of this fetch because its buffer is full. The long poll must then be
+   * short, so that the partition can join the next fetch soon.
+   */
   #hasSlowPartition(plan: BrokerPlan): boolean {
     for (const partition of this.#partitions.values()) {
       if (
@@ -342,7 +351,7 @@ export class Fetcher {
       partition.backOff(until, brokerError(code, { topic, partition: number }));
     }
     const topics = [...new Set(partitions.map(({ topic }) => topic))];
-    // A refresh covers only tracked topics, so request these first.
+    // refreshMetadata() covers only the topics that the metadata cache tracks, so look these topics up first.
     this.#cluster
       .topics(topics, { allowMissing: true })
       .then(() => this.#cluster.refreshMetadata())

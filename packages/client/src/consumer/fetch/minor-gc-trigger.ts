@@ -5,19 +5,20 @@
 // - Small records fill the young generation, so a minor GC frees their buffer.
 // - Large records allocate few objects, so their buffers wait for a full GC.
 //
-// This class allocates short-lived garbage to make up the difference. With 10 KB records it saves a third of
-// the CPU time and 25 MB of memory, and cuts full GCs per 1.5 GB from 55 to between one and three.
+// For large records, this class allocates short-lived garbage so that the young generation fills anyway. With
+// 10 KB records, this saves a third of the CPU time and 25 MB of memory. The number of full GCs per 1.5 GB
+// fetched drops from 55 to at most three.
 //
-// Invariants: nothing is allocated when the records allocate enough. The garbage is a fraction of the bytes
-// received.
+// Invariants: no garbage is allocated if decoding the records already allocates enough. The amount of garbage
+// is a fraction of the bytes received.
 
 import type { FetchResponseSize } from './fetch-sizer.ts';
 
-/** Heap bytes per response byte at which minor collections keep up. */
+/** The heap bytes that must be allocated per response byte for minor GCs to free the responses in time. */
 const OBJECTS_PER_BYTE = 3 / 8;
 /** Heap bytes that one record allocates: the record, its value view and the iterator result. */
 const BYTES_PER_RECORD = 300;
-/** Smaller deficits accumulate until they reach this size. */
+/** The minimum amount of garbage to allocate in one go. Smaller amounts accumulate in `#deficit`. */
 const MIN_ALLOCATION_BYTES = 256 * 1024;
 /** Size of one garbage array, far below V8's large-object threshold. */
 const ARRAY_BYTES = 8 * 1024;

@@ -1,5 +1,5 @@
-// Buffers the fetched but unprocessed data of one partition, as one chunk per Fetch response. Records are
-// decoded lazily as they are read.
+// Buffers the fetched but unprocessed data of one partition. The batches from one Fetch response form a
+// chunk. Records are decoded lazily as they are read.
 //
 //     processed, freed │ read, unprocessed │ put back │ open batch ▸ unread batches │ ...
 //                      └──── chunk ────────┴──────────┴──── chunk ────────────┘ └── chunk ──┘
@@ -37,9 +37,11 @@ import { FetchedRecord, LazyHeaders, NO_HEADERS } from './fetched-record.ts';
 
 // Filters out batches of aborted transactions for `read_committed`. A fetch response lists the aborted
 // transactions in its range. A producer's batches are skipped from the transaction's first offset up to its
-// abort marker.
-//   aborted: (P, first offset 4)      offsets   1 P   4 P   6 Q   7 P   9 marker abort P   11 P
-//                                     kept      yes   no    yes   no    (never a record)    yes
+// abort marker. For example, if producer P has an aborted transaction with first offset 4:
+//
+//   offset     1     4     6     7     9              11
+//   producer   P     P     Q     P     P (marker)     P
+//   kept       yes   no    yes   no    no             yes
 //
 // Invariants: the caller passes batches, including markers, in offset order. Committed and non-transactional
 // batches are never skipped.
@@ -50,7 +52,7 @@ export interface AbortedTransaction {
 }
 
 export class AbortedTransactions {
-  /** Sorted by first offset. */
+  /** The aborted transactions, sorted by first offset. */
   readonly #sorted: AbortedTransaction[];
   #next = 0;
   readonly #open = new Set<number>();
@@ -116,7 +118,7 @@ export interface BatchBytes {
 interface PrefetchedBatch {
   readonly chunk: BatchBytes;
   readonly at: number;
-  /** Undefined while decompression is in progress. */
+  /** The cursor over the decompressed records. Undefined while decompression is in progress. */
   cursor: RecordCursor | undefined;
   failure: unknown;
 }
@@ -250,7 +252,10 @@ class CorruptBatchError extends Error {
   override readonly name = 'CorruptBatchError';
 }
 
-/** A read ends after this many record bytes, because deserializing can multiply their size by twenty. */
+/**
+ * The maximum number of record bytes that one read() decodes. Deserializing can multiply their size by
+ * twenty.
+ */
 const MAX_READ_BYTES = 4 * 1024 * 1024;
 
 export interface RecordSerdes {
@@ -272,11 +277,11 @@ export interface PartitionBufferOptions {
 
 /** The batches of one partition from one Fetch response. */
 export interface FetchedChunk {
-  /** Complete batches only. */
+  /** The batches' bytes, without any truncated batch at the end. */
   readonly bytes: Uint8Array;
   readonly nextOffset: number;
   readonly responseBuffer: ResponseBuffer;
-  /** Undefined with `read_uncommitted`. */
+  /** The filter for aborted transactions. Undefined with `read_uncommitted`. */
   readonly aborted: AbortedTransactions | undefined;
   readonly highWatermark: number;
 }
@@ -292,7 +297,9 @@ export interface ReadRecords {
 export class PartitionBuffer {
   readonly #options: PartitionBufferOptions;
   readonly #opener: BatchOpener;
-  /** The chunks before index `#reading` are fully read but not yet processed. */
+  /**
+   * The buffered chunks, in offset order. Those before index `#reading` are fully read but not yet processed.
+   */
   #chunks: FetchedChunk[] = [];
   #reading = 0;
   /** Byte position of the next batch in the current chunk. */
@@ -396,8 +403,8 @@ export class PartitionBuffer {
   }
 
   /**
-   * Reads up to `max` consecutive records. The list is empty if only markers or aborted batches were passed.
-   * Returns undefined if nothing is available.
+   * Reads up to `max` consecutive records. `records` is empty if the read only skipped transaction markers or
+   * aborted batches. Returns undefined if nothing is available.
    *
    * @throws KafkaError CORRUPT_MESSAGE, DESERIALIZATION_FAILED
    */

@@ -42,8 +42,9 @@ import { GroupOffsets } from './offset-store.ts';
 //   the group has classic members                               classic
 //   otherwise                                                   consumer
 //
-// A KIP-848 member that joins a classic group makes the brokers convert it (group.consumer.migration.policy),
-// which overrides the other clients' assignors. That requires an explicit `protocol: 'consumer'`.
+// When a KIP-848 member joins a classic group, the brokers convert the group
+// (group.consumer.migration.policy). The conversion overrides the other clients' assignors, so it happens
+// only with an explicit `protocol: 'consumer'`.
 
 /** @throws KafkaError, which may be retriable */
 async function chooseProtocol(cluster: Cluster, groupId: string): Promise<'classic' | 'consumer'> {
@@ -60,12 +61,13 @@ async function chooseProtocol(cluster: Cluster, groupId: string): Promise<'class
   if (group === undefined) return 'consumer';
   if (isCoordinatorMoved(group.errorCode)) cluster.invalidateCoordinator('group', groupId);
   if (isRetriableGroupError(group.errorCode)) throw groupError(group.errorCode, groupId, { retriable: true });
-  // An unknown group is new or uses KIP-848. Any other error surfaces when joining.
+  // A group that DescribeGroups does not know is new or uses KIP-848. Any other error surfaces when joining.
   return group.errorCode === ErrorCode.NONE && group.members.length > 0 ? 'classic' : 'consumer';
 }
 
 export { createOffsetStore } from './offset-store.ts';
 
+/** Number of consecutive failures after which the membership reports the state `stalled`. */
 const STALL_THRESHOLD = 3;
 
 /**
@@ -196,7 +198,7 @@ class GroupMembership implements Membership {
       this.#handler?.changed({ state: 'failed', error });
       return;
     }
-    // Report a timeout immediately, because it has already taken long.
+    // Report a timeout immediately, because the member has already waited a long time.
     if (failures >= STALL_THRESHOLD || error.code === 'TIMED_OUT') {
       this.#handler?.changed({
         state: 'stalled',

@@ -67,8 +67,8 @@ const LEAVE_ATTEMPT_TIMEOUT_MS = 2_000;
 const MAX_HEARTBEAT_TIMEOUT_MS = 10_000;
 
 /**
- * Request options for a heartbeat. A lost heartbeat must leave time for retries, and those must use a new
- * connection because the old one may be dead.
+ * Returns the request options for a heartbeat. The timeout is short enough to leave time for retries. A retry
+ * uses a new connection, because the old one may be dead.
  */
 export const heartbeatRequestOptions = ({ sessionTimeout }: GroupOptions): RequestOptions => ({
   timeout: Math.min(sessionTimeout / 3, MAX_HEARTBEAT_TIMEOUT_MS),
@@ -106,8 +106,8 @@ export class GroupRequests {
   }
 
   /**
-   * Sends the request that leaves the group. It retries on a new connection, because the group would
-   * otherwise wait for the session timeout. Never throws.
+   * Sends the request that leaves the group. Failures are retried on a new connection, because the group
+   * would otherwise wait for the session timeout. Never throws.
    */
   async sendLeave<Request, Response extends { readonly errorCode: number }>(
     api: ApiCodecs<Request, Response>,

@@ -2,9 +2,9 @@
 //
 //   change ──> 100 ms ──> 200 ──> 400 ──> … ──> the coordinator's interval (5 s by default)
 //
-// These members learn their assignment only from heartbeat responses, and it arrives some time after the
-// change that caused it. At the normal interval the first record would take seconds. So after each change the
-// member sends about six heartbeats at growing intervals.
+// With these protocols, a member learns its assignment only from heartbeat responses. A new assignment is
+// ready some time after the change that caused it, so at the normal interval the first record would take
+// seconds to arrive. After each change, the member therefore sends about six heartbeats at growing intervals.
 //
 // Invariants: without changes, at most one heartbeat is sent per interval.
 

@@ -1,5 +1,5 @@
-// What the members of both protocols share: the `Member` interface, the state machine runner and state
-// reporting.
+// Code shared by the classic and KIP-848 group members: the `Member` interface, the state machine runner and
+// state reporting.
 
 import type { Clock, Timer } from '@moldau/runtime';
 import type { GroupMetadata, MembershipHandler, MembershipState } from '../membership.ts';
@@ -18,7 +18,10 @@ export interface Member {
   leave(notify: boolean): Promise<void>;
 }
 
-/** Passes an ownership effect to the consumer, and calls `revoked` when a revocation completes. */
+/**
+ * Notifies the consumer that partitions were assigned, lost or must be revoked. Calls `onRevoked` when a
+ * revocation completes.
+ */
 export function applyOwnershipEffect(
   effect: OwnershipEffect,
   handler: MembershipHandler,

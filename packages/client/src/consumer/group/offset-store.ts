@@ -40,12 +40,12 @@ import { byTopicAndPartition, partitionsByTopic } from './partition-set.ts';
 
 // Builds and parses OffsetCommit and OffsetFetch for all versions.
 
-/** From this version, both APIs identify topics by id. */
+/** The first version in which both APIs identify topics by id. */
 const TOPIC_IDS_VERSION = 10;
 const GROUP_LIST_VERSION = 8;
 const REQUIRE_STABLE_VERSION = 7;
 
-/** Topic ids by name. If one is missing, the request must use a version with names. */
+/** Topic ids by name. If an id is missing, the request must use a version that identifies topics by name. */
 export type TopicIds = ReadonlyMap<string, Uint8Array>;
 
 /** A partition that has an error in the response. */
@@ -237,8 +237,8 @@ export interface OffsetStore {
 }
 
 /**
- * Equals Java's `default.api.timeout.ms`. It is long enough for a coordinator failover, regardless of
- * `requestTimeout`. Callers can stop earlier with a signal.
+ * How long a commit or an offset fetch is retried. Equals Java's `default.api.timeout.ms`, and is long enough
+ * for a coordinator failover regardless of `requestTimeout`. Callers can stop earlier with a signal.
  */
 const API_TIMEOUT_MS = 60_000;
 
@@ -252,7 +252,7 @@ export interface OffsetOwner {
    * Called when the coordinator rejects `member`. Resolves if the request should be retried with the current
    * `metadata`.
    *
-   * @throws KafkaError otherwise
+   * @throws KafkaError if the request must not be retried
    */
   onRejected(errorCode: number, member: GroupMetadata, signal: AbortSignal | undefined): Promise<void>;
 }
@@ -371,7 +371,8 @@ export class GroupOffsets implements OffsetStore {
       const { found, pending, error } = await this.tryFetchCommitted(remaining, signal);
       for (const offset of found) all.push(offset);
       if (error === undefined) return all;
-      // Keep waiting for open transactions. A topic that is still unknown at the deadline has been deleted.
+      // Open transactions are awaited without a time limit. A topic that is still unknown at the deadline has
+      // been deleted.
       if (isUnknownTopic(error.errorCode) && this.#cluster.clock.monotonic() >= deadline) throw error;
       remaining = pending;
       await this.#sleepBackoff(++failures, signal);
@@ -445,7 +446,8 @@ export class GroupOffsets implements OffsetStore {
   }
 
   /**
-   * Ensures that no topic was recreated between attempts, because the offsets would not apply to it.
+   * Checks that no topic was recreated between attempts, because the offsets would not apply to the new
+   * topic.
    *
    * @throws KafkaError UNKNOWN_TOPIC_ID
    */

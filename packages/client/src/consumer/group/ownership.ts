@@ -1,4 +1,4 @@
-// Tracks the partitions that a member owns, for both protocols.
+// Tracks the partitions that a group member owns, for both the classic protocol and KIP-848.
 //
 //   assign ──> owned ──revoke──> revoking ──revoked──> released
 //                │                  └──deadline──> lost
@@ -9,19 +9,19 @@
 //
 // Invariants:
 // - A partition gets one `assigned` effect, then either `revoke` (possibly followed by `lost`) or `lost`.
-// - It counts as owned until its revocation completes or it is lost.
+// - A partition counts as owned until its revocation completes or it is lost.
 
 import type { TopicPartition } from '../../record.ts';
 import { PartitionSet, partitionKey } from './partition-set.ts';
 
 export type OwnershipEffect =
   | { readonly type: 'assigned'; readonly partitions: readonly TopicPartition[] }
-  /** Call `revoked(revocation)` when the revocation is complete. */
+  /** Asks the consumer to release partitions. Call `revoked(revocation)` when the revocation is complete. */
   | {
       readonly type: 'revoke';
       readonly revocation: number;
       readonly partitions: readonly TopicPartition[];
-      /** Monotonic time, in ms. */
+      /** When the revocation must be complete, in monotonic ms. */
       readonly deadline: number;
     }
   | { readonly type: 'lost'; readonly partitions: readonly TopicPartition[] };

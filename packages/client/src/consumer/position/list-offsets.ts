@@ -81,8 +81,8 @@ export async function listOffsets(
 }
 
 /**
- * Sends one request to each leader and passes each response to `onFound` as it arrives, so a slow leader
- * delays no other. Returns the retriable errors by `partitionKey`.
+ * Sends one request to each leader and passes each response to `onFound` as it arrives, so a slow leader does
+ * not delay the results of the others. Returns the retriable errors by `partitionKey`.
  *
  * @throws KafkaError for a non-retriable error
  */

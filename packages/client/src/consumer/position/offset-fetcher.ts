@@ -40,7 +40,7 @@ export interface EpochEnd {
   readonly endOffset: number;
 }
 
-/** The first version that consumers may use. */
+/** The first OffsetForLeaderEpoch version that consumers may use. */
 const MIN_CONSUMER_VERSION = 3;
 const CONSUMER_REPLICA_ID = -1;
 const API = { request: offsetForLeaderEpochRequest, response: offsetForLeaderEpochResponse };
@@ -146,7 +146,10 @@ export interface PositionEvents {
 
 interface ResetQuery extends OffsetQuery {
   readonly assigned: AssignedPartition;
-  /** The final target. `at` may be a preliminary lookup. */
+  /**
+   * Where the partition should start. `at` differs from it during a preliminary lookup of the log start or
+   * end.
+   */
   readonly from: StartPoint;
   /** The partition's `positionVersion` when the request was sent. */
   readonly positionVersion: number;
@@ -154,7 +157,9 @@ interface ResetQuery extends OffsetQuery {
 
 export class OffsetFetcher {
   readonly #cluster: Cluster;
-  /** Shared by all partitions, so that those that failed together are retried in one request. */
+  /**
+   * One jitter value for all partitions, so that partitions that failed together are retried in one request.
+   */
   readonly #jitter: JitterSource;
   readonly #options: OffsetFetcherOptions;
   readonly #partitions: ReadonlyMap<string, AssignedPartition>;
@@ -282,9 +287,9 @@ export class OffsetFetcher {
         return;
       }
       const { topic, partition: number, positionVersion } = partition;
-      // For an out-of-range position, look up the log start first to learn on which side it falls. For a
-      // timestamp, look up the log end first. It is the fallback if no record matches, and looking it up
-      // afterwards could skip new records.
+      // For an out-of-range position (`lost`), look up the log start first, to learn whether the position is
+      // below or above the log. For a timestamp, look up the log end first. The log end is the fallback if no
+      // record matches, and looking it up afterwards could skip new records.
       const first =
         lost !== undefined ? 'earliest' : typeof from === 'object' && end === undefined ? 'latest' : from;
       queries.push({ topic, partition: number, at: first, assigned: partition, positionVersion, from });

@@ -55,8 +55,8 @@ export interface DeadLetter extends DeadLetterOptions {
 
 /**
  * Creates a dead-letter policy for the `onFailure` option. A record that fails all attempts or cannot be
- * deserialized is sent to `topic`, and counts as processed once that is acknowledged. Its partition is chosen
- * by key, not copied from the original.
+ * deserialized is sent to `topic`. The record counts as processed once the broker acknowledges the dead
+ * letter. The dead letter's partition is chosen by key, not copied from the original.
  */
 export function deadLetter(
   topic: string | { readonly name: string } | ((record: RawRecord) => string),
@@ -68,7 +68,10 @@ export function deadLetter(
 /** Longer error messages and stack traces are truncated to these numbers of characters. */
 const MAX_MESSAGE = 1_000;
 const MAX_STACK = 4_000;
-/** Leaves space for the added headers, so that the dead letter itself is not rejected. */
+/**
+ * Maximum number of headers copied from the original record. It leaves space for the added headers, so that
+ * the dead letter itself is not rejected.
+ */
 const MAX_COPIED_HEADERS = MAX_RECORD_HEADERS - 1024;
 
 /** Builds the dead letter for `record`. */

@@ -32,8 +32,8 @@ export class FailureHandler<R extends ConsumerRecord> {
   }
 
   /**
-   * Returns true if the record now counts as processed. Returns false if the run must stop at it, or if the
-   * task is obsolete.
+   * Applies the policy to a record. Returns true if the record now counts as processed. Returns false if the
+   * run must stop at the record, or if the task has ended or its partition's position has changed.
    *
    * @throws KafkaError if the dead letter fails with a non-retriable error
    */

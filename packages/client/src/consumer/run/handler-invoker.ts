@@ -32,8 +32,8 @@ export class HandlerCall implements ProcessingContext {
   }
 
   /**
-   * Whether the handler accessed a signal that has been aborted. An error that it throws then is not a record
-   * failure.
+   * Whether the handler accessed a signal that has been aborted. If so, an error from the handler counts as
+   * an interruption, not as a failure of the record.
    */
   get interrupted(): boolean {
     return this.#signal.observed || this.#stopSignal.observed;
@@ -81,7 +81,7 @@ export class ProcessingWatchdog<W> {
   readonly #reported = new Set<W>();
   #timer: Timer | undefined;
 
-  /** @param onOverdue called once for each call that runs longer than `after` ms */
+  /** @param onOverdue called once for each call that runs longer than `thresholdMs` */
   constructor(clock: Clock, after: number, onOverdue: (task: W, elapsed: number) => void) {
     this.#clock = clock;
     this.#after = after;
@@ -141,7 +141,10 @@ export class HandlerInvoker<R extends ConsumerRecord> {
   readonly #leave: (task: Task<RunRecord<R>>, error: KafkaError) => void;
   readonly #watchdog: ProcessingWatchdog<Task<RunRecord<R>>>;
   readonly #calls = new Map<Task<RunRecord<R>>, HandlerCall>();
-  /** The objects whose `close()` must not wait for these handlers. */
+  /**
+   * The objects that own these handlers. If a handler calls `close()` on one of them, that call does not
+   * wait.
+   */
   readonly #owners: readonly object[];
   #stopRequest: { readonly reason: unknown } | undefined;
 

@@ -2,14 +2,13 @@
 // failures.
 //
 //   source.poll ──> TaskScheduler ──start──> handler ──> finished
-//        ^              │                       └ failed ─> retry with backoff ─> onFailure: dead letter |
-//                                               skip | stop
-//        └ hold/release └─ done(prefix) ─> source.done ─> commits
+//        ^              │                       └ failed ─> retry with backoff ─> onFailure
+//        └ hold/release └─ done(offset) ─> source.done ─> commits
 //
 // When a run ends for any reason, it:
 // - stops polling, aborts each handler's `stopSignal` and waits for the handlers;
 // - aborts `signal` for the handlers that exceed `drainTimeout`;
-// - returns unprocessed records to the source and commits each partition's completed prefix.
+// - returns unprocessed records to the source and commits each partition up to its first unprocessed record.
 //
 // Invariants:
 // - A record counts as processed only if its handler returned, it was skipped by policy, or its dead letter
@@ -58,7 +57,10 @@ class ConsumerRun<R extends ConsumerRecord> {
   /** The known partitions, each with a function that removes its abort listener. */
   readonly #partitions = new Map<OwnedPartition, () => void>();
   readonly #stopping = new AbortController();
-  /** Conditions that are checked after every step. */
+  /**
+   * Callers of `#waitUntil()`. Their conditions are checked each time the scheduler's effects have been
+   * applied.
+   */
   #waiters: { readonly condition: () => boolean; readonly resolve: () => void }[] = [];
   #failure: { readonly error: unknown } | undefined;
   #shouldLeave = false;
@@ -116,7 +118,10 @@ class ConsumerRun<R extends ConsumerRecord> {
     }
   }
 
-  /** Schedules a record that failed deserialization like any other. Returns false for any other error. */
+  /**
+   * Schedules a record that failed deserialization, in order with the other records. Returns false if `error`
+   * is not a deserialization error.
+   */
   #scheduleUndecodable(error: unknown): boolean {
     if (!(error instanceof KafkaError) || error.code !== 'DESERIALIZATION_FAILED') return false;
     const skipped = this.#source.skip(error);
@@ -151,7 +156,7 @@ class ConsumerRun<R extends ConsumerRecord> {
   }
 
   async #process(task: Task<RunRecord<R>>): Promise<void> {
-    // Yield first, so that a handler never runs synchronously inside `#apply()`.
+    // Yield first, so that a handler never runs synchronously inside `#applyEffects()`.
     await Promise.resolve();
     try {
       if (task.state === 'running') await this.#attempt(task);
@@ -178,7 +183,7 @@ class ConsumerRun<R extends ConsumerRecord> {
     }
   }
 
-  /** Schedules a retry if the policy allows one. Returns whether it does. */
+  /** Schedules a retry if the policy allows one. Returns false if the policy allows none. */
   #scheduleRetry(task: Task<RunRecord<R>>, error: unknown): boolean {
     const delay = this.#policy.nextDelay(error, task.attempt);
     if (delay === undefined) return false;

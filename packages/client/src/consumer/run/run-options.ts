@@ -63,7 +63,7 @@ interface CommonRunOptions {
   readonly drainTimeout?: number;
   /** Maximum number of polled but unfinished records, across all partitions. Default: 2,000. */
   readonly maxRecords?: number;
-  /** Maximum estimated size of those records, in bytes. Default: 32 MiB. */
+  /** Maximum estimated size of the polled but unfinished records, in bytes. Default: 32 MiB. */
   readonly maxBytes?: number;
   /**
    * Maximum number of records of one partition that are polled beyond its first unfinished record. Default:
@@ -97,7 +97,7 @@ export interface RunContext {
   readonly group: string | undefined;
   readonly clock: Clock;
   readonly random: Random;
-  /** The client's cluster, so that closing the client from a handler is detected. */
+  /** The client's `Cluster`. It is used to detect that a handler is closing its own client. */
   readonly owner?: object;
   /** Provides the default dead-letter producer. Called for the first dead letter. */
   readonly deadLetters?: () => DeadLetterProducer;

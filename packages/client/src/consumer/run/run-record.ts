@@ -31,7 +31,10 @@ const RECORD_OVERHEAD = 200;
 /** Estimated memory of a deserialized object, whose size is unknown. */
 const OBJECT_ESTIMATE = 500;
 
-/** Adapts records for the scheduler. Queues are keyed by the raw key bytes, not the deserialized key. */
+/**
+ * Returns the accessors through which the scheduler reads a record's offset, size and queue. With order
+ * `key`, the queue is chosen by the raw key bytes, not by the deserialized key.
+ */
 export function runRecordTraits<R extends ConsumerRecord>(
   source: RecordSource<R>,
 ): RecordTraits<RunRecord<R>> {

@@ -1,14 +1,17 @@
 // The scheduler of `run()`, without I/O. It receives polled records and task outcomes. It emits which tasks
-// to start, which offsets are committable and which partitions to hold.
+// to start, which offsets are committable and which partitions to hold (stop polling).
 //
 //   polled ──> queues ──start──> running ──finished──> completed prefix ──done──> commits
 //
-// Order `partition` uses one queue per partition and `key` one per key. `none` uses one queue that does not
-// wait for running records. Records with a null key share a queue, so they keep their partition order.
+// The completed prefix of a partition is all of its records before the first unfinished one.
+//
+// Order `partition` uses one queue per partition. Order `key` uses one queue per key, and records with a null
+// key share a queue, so they keep their partition order. Order `none` uses one queue per partition that does
+// not wait for running records.
 //
 // Unfinished records are limited by `maxRecords` and `maxBytes`, plus one poll per partition. At the limit, a
-// partition with no unfinished record may still poll one. Stuck partitions can therefore fill the budget
-// without blocking others.
+// partition with no unfinished record may still poll one record. Stuck partitions can therefore fill the
+// budget without blocking others.
 //
 // After a seek, queued records are dropped and the results of running tasks are ignored. The new position's
 // queue waits until the old task with the same key has ended.
@@ -59,8 +62,8 @@ class CompletedPrefix<E extends PendingOffset> {
   }
 
   /**
-   * Records that only markers and compacted offsets follow, up to `nextOffset`. Returns whether `next`
-   * advanced.
+   * Skips the transaction markers and compacted offsets between the last record and `nextOffset`. Returns
+   * whether `next` advanced.
    */
   skipTo(nextOffset: number): boolean {
     const last = this.#entries.last();
@@ -114,7 +117,7 @@ type TaskState = 'ready' | 'running' | 'waiting' | 'recovering' | 'ended';
 
 export interface Task<R> {
   readonly queue: OrderedQueue<R>;
-  /** At least one record. */
+  /** The task's records. Never empty. */
   readonly entries: readonly TaskEntry<R>[];
   state: TaskState;
   /** The attempt number, starting at 1. */
@@ -366,7 +369,10 @@ export class TaskScheduler<R> {
     this.#startReadyTasks();
   }
 
-  /** Starts no more tasks for the partition. Running tasks may still finish and count. */
+  /**
+   * Starts no more tasks for the partition. Running tasks may still finish, and their offsets are then
+   * committable.
+   */
   revoke(owned: OwnedPartition): void {
     this.#closed.add(owned);
     const partition = this.#partitions.get(owned);
@@ -524,7 +530,10 @@ export class TaskScheduler<R> {
     for (const partition of this.#partitions.values()) this.#setHeld(partition);
   }
 
-  /** Holds a partition at its limit, and releases it once half of its records are finished. */
+  /**
+   * Holds a partition that has reached its record limit, and releases it once it is down to half of the
+   * limit.
+   */
   #setHeld(partition: PartitionTasks<R>): void {
     if (partition.revoking) return;
     const limit = this.#full ? 1 : this.#limits.maxRecordsPerPartition;

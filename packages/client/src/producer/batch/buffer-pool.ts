@@ -1,17 +1,17 @@
 // A bounded pool of batch buffers, like `BufferPool` in the Java client.
 //
-// Buffers of 2 KB, 8 KB, 32 KB and so on up to `batchSize` are pooled. A batch starts small and moves to the
-// next size when it is full. A larger record gets an exact buffer that is not pooled. Used and pooled bytes
-// together stay within the limit.
+// Buffers of 2 KB, 8 KB, 32 KB and so on up to `batchSize` are pooled. A batch starts with a small buffer and
+// moves to the next size when that buffer is full. A record larger than `batchSize` gets a buffer of its
+// exact size, which is not pooled. Used and pooled bytes together stay within the limit.
 //
 // Invariants: a buffer is released as `reusable` only after a response, or if it was never sent. Otherwise a
-// dying connection could still send the bytes of the next batch.
+// dying connection could send the buffer after another batch has overwritten it.
 
 const MIN_BUFFER_BYTES = 2048;
 const GROWTH_FACTOR = 4;
 
 export class BufferPool {
-  /** The limit, in bytes. */
+  /** Maximum total size of used and pooled buffers, in bytes. */
   readonly limit: number;
   readonly #sizes: number[] = [];
   readonly #free: Uint8Array[][] = [];
@@ -53,8 +53,8 @@ export class BufferPool {
   }
 
   /**
-   * Accounts for memory allocated elsewhere, such as compressor output. It may exceed the limit because it
-   * replaces a larger buffer.
+   * Accounts for memory allocated elsewhere, such as compressor output. Usage may then exceed the limit,
+   * which is acceptable because the memory replaces a larger buffer.
    */
   charge(bytes: number): void {
     this.#used += bytes;

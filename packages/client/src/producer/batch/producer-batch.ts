@@ -8,8 +8,8 @@
 //
 // Invariants:
 // - Each caller is notified exactly once.
-// - The records never change once the batch has a sequence. The sequence may change if the identity allows
-//   it.
+// - The records never change once the batch has a sequence. The sequence may change after a producer epoch
+//   bump.
 
 import { codecId, type CodecName } from '@moldau/protocol/compression';
 import {
@@ -61,7 +61,7 @@ export class RecordPromises {
   readonly #runs: PromiseRun[] = [];
   #settle: () => void = () => {};
   readonly #settled = new Promise<void>((resolve) => (this.#settle = resolve));
-  /** The run being resolved. `#resolvedInRun` counts its resolved records. */
+  /** Index of the run that is being resolved. `#resolvedInRun` counts its resolved records. */
   #run = 0;
   #resolvedInRun = 0;
   #outcome: RecordOutcome | undefined;
@@ -202,7 +202,7 @@ interface Run {
 export class ProducerBatch {
   readonly topic: string;
   readonly partition: number;
-  /** Monotonic time, in ms. */
+  /** When the batch was created, in monotonic ms. */
   readonly createdAt: number;
   readonly deadline: number;
   readonly records: RecordBatchBuffer;
@@ -232,7 +232,9 @@ export class ProducerBatch {
   #timestamps: number[] = [];
   #runs: Run[] = [];
   #promises: RecordPromises | undefined;
-  /** After a split, the promises from the parts, by record index. */
+  /**
+   * After the batch is split: each record's promise in the smaller batch that now holds it, by record index.
+   */
   #partPromises: Map<number, Promise<StoredRecord>> | undefined;
   #watchers: ((error: KafkaError | undefined) => void)[] | undefined;
 
@@ -361,7 +363,10 @@ export class ProducerBatch {
     else (this.#watchers ??= []).push(watcher);
   }
 
-  /** Transfers the callers of records `[first, first + count)` to `part`. */
+  /**
+   * Transfers the callers of records `[first, first + count)` to `part`, one of the smaller batches of a
+   * split.
+   */
   transferCallers(part: ProducerBatch, first: number, count: number): void {
     for (let at = 0; at < this.#indexes.length; at++) {
       const index = this.#indexes[at]!;
@@ -406,7 +411,7 @@ export class ProducerBatch {
     const notify = (): void => {
       for (const watcher of watchers) watcher(error);
     };
-    // Notify flushes after the promises of the records.
+    // Notify pending flushes only after the records' promises have settled.
     if (this.#promises === undefined) notify();
     else this.#promises.afterSettled(notify);
   }
@@ -423,7 +428,10 @@ export function splitBatch(batch: ProducerBatch): ProducerBatch[] {
   const parts: ProducerBatch[] = [];
   const cursor = openBatch(batch.payload!);
   let part: ProducerBatch | undefined;
-  /** Set if the part holds an oversized record. Adding more would keep the parts from ever shrinking. */
+  /**
+   * Whether the current part holds an oversized record. No record is added to such a part, or repeated splits
+   * might never make it smaller.
+   */
   let full = false;
   let first = 0;
   let index = 0;

@@ -1,5 +1,5 @@
-// Seals closed batches and releases their memory. Small batches are compressed synchronously, large ones off
-// the event loop.
+// Seals closed batches, which means building the payload to send, and releases their memory. Small batches
+// are compressed synchronously, large ones off the event loop.
 //
 //   records buffer ──compress──> a new payload; the records buffer is released
 //                  ──none──────> the payload is a view of the records buffer

@@ -72,7 +72,8 @@ export class ClusterTransport implements ProduceTransport {
     if (acks === 0) for (const { batch } of outgoing) batch.bufferPinned = true;
     let unsent = true;
     const buildRequest = (): ProduceRequest => {
-      // A batch failed while the request waited for a connection. The others are retried.
+      // A batch failed while the request waited for a connection, so the request must not be sent. The other
+      // batches are retried.
       if (outgoing.some(({ batch }) => batch.settled && !batch.uncertain)) throw expiredBeforeSendError();
       unsent = false;
       for (const { batch } of outgoing) batch.written = true;

@@ -30,7 +30,10 @@ export interface BatchResponse {
   readonly leaderEpoch: number;
 }
 
-/** A response, or the error that prevented one. `unsent` means that the request was never written. */
+/**
+ * The broker's response, or the error that prevented a response (`lost`). `unsent` means that the request was
+ * never written.
+ */
 export type BatchOutcome = BatchResponse | { readonly lost: KafkaError; readonly unsent: boolean };
 
 export type ProduceResultKind =

@@ -41,13 +41,15 @@ import {
 // Handles the outcome of a batch: complete it, retry it, split it or resequence it. The rules follow the Java
 // producer (KIP-98, KIP-360). partition-queue.ts describes the sequence states.
 //
-// - out-of-order or unknown-producer: retry if an earlier batch is outstanding, else restart sequences under
-//   a new epoch.
-// - old-epoch: the same with a new producer id, unless an earlier attempt may have been stored.
-// - failed but possibly stored: later batches decide. An acknowledgement means that it was stored,
-//   out-of-order that it was not.
+// - out-of-order or unknown-producer: retry if an earlier batch is outstanding. Otherwise, restart sequences
+//   under a new epoch.
+// - old-epoch: handled like out-of-order, but sequences restart under a new producer id. If an earlier
+//   attempt may have been stored, the batch fails instead.
+// - If a failed batch may have been stored, the response to the next batch shows whether it was. Success
+//   means that it was stored. OUT_OF_ORDER_SEQUENCE_NUMBER means that it was not.
 //
-// Invariants: a batch that may be stored is never sent with another sequence.
+// Invariants: a batch that the broker may already have written is never resent with a different sequence
+// number.
 
 export interface BatchOutcomeDeps {
   readonly clock: Clock;
@@ -86,8 +88,8 @@ export class BatchOutcomeHandler {
   }
 
   /**
-   * Fails a batch whose delivery timeout has passed. It stays queued while it is in flight, and is still
-   * retried if it may be stored and pending batches depend on its sequence.
+   * Fails a batch whose delivery timeout has passed. The batch stays queued while it is in flight. It is
+   * still retried if the broker may have written it and pending batches depend on its sequence.
    */
   expire(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError): void {
     const possiblyStored = batch.possiblyStored;
@@ -188,9 +190,12 @@ export class BatchOutcomeHandler {
   }
 
   /**
-   * Handles a rejected sequence for a batch that may already be stored. After a crash, Kafka remembers only
-   * each producer's last batch. If a later sequence is accepted, this batch is stored. Returns false if there
-   * is no sign of that.
+   * Handles a rejected sequence for a batch that the broker may already have written. After a crash, Kafka
+   * remembers only each producer's last batch. If the broker accepts a later sequence, this batch was
+   * written.
+   *
+   * Returns true if the batch was completed, retried or probed (the next batch is sent ahead of it). Returns
+   * false if the caller must resequence it.
    */
   #probeIfStored(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError): boolean {
     if (queue.hasLaterAck(batch)) {

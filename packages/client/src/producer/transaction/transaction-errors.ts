@@ -51,7 +51,10 @@ const ABORTABLE: Readonly<Record<TransactionRequestKind, ReadonlySet<number>>> =
   end: new Set([E.TRANSACTION_ABORTABLE]),
 };
 
-/** The coordinator has expired the id (transactional.id.expiration.ms), or a partition has lost its state. */
+/**
+ * Errors that mean that the coordinator has expired the producer id (transactional.id.expiration.ms), or that
+ * a partition has lost its producer state.
+ */
 const UNKNOWN_PRODUCER: ReadonlySet<number> = new Set([E.UNKNOWN_PRODUCER_ID, E.INVALID_PRODUCER_ID_MAPPING]);
 const FENCED: ReadonlySet<number> = new Set([E.INVALID_PRODUCER_EPOCH, E.PRODUCER_FENCED]);
 

@@ -1,5 +1,5 @@
-// The identity of a transactional producer, like `TransactionManager` in the Java client. It drives
-// TransactionState against the coordinators and gates the sender's batches.
+// The `ProducerIdentity` of a transactional producer, like `TransactionManager` in the Java client. It sends
+// the requests that TransactionState asks for, and decides when the sender may send a batch.
 //
 //   transaction() ──begin, commit, abort──> TransactionState <──ready, acknowledged, failed── Sender
 //                                              │  ^
@@ -27,11 +27,17 @@ import {
   type TransactionRequest,
 } from './transaction-state.ts';
 
-/** The last Produce version for protocol V1. Later ones add partitions implicitly. */
+/**
+ * The last Produce version for transaction protocol V1 (before KIP-890). Later versions add partitions
+ * implicitly.
+ */
 const LAST_V1_PRODUCE_VERSION = 11;
 const FEATURE = 'transaction.version';
 const CONCURRENT = ErrorCode.CONCURRENT_TRANSACTIONS;
-/** A short backoff in ms, because the previous transaction's markers are still being written. */
+/**
+ * The backoff in ms after CONCURRENT_TRANSACTIONS. It is short, because the coordinator only has to finish
+ * writing the previous transaction's markers.
+ */
 const CONCURRENT_BACKOFF = { initial: 5, max: 100 };
 
 export class TransactionManager implements ProducerIdentity {

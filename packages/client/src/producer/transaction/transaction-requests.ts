@@ -1,5 +1,5 @@
-// Sends the five transaction requests and interprets their responses. V1 and V2 are the transaction protocols
-// (KIP-890).
+// Sends the five transaction requests and interprets their responses. V1 is the original transaction
+// protocol, and V2 is that of KIP-890.
 //
 //   init            transaction coordinator   InitProducerId; v3+ carries the current id (KIP-360)
 //   add-partitions  transaction coordinator   AddPartitionsToTxn up to v3; later versions are for brokers
@@ -52,11 +52,12 @@ const NO_ID: IdAndEpoch = { producerId: -1, producerEpoch: -1 };
 /** The last AddPartitionsToTxn version for clients. */
 const ADD_PARTITIONS_MAX_VERSION = 3;
 /**
- * From this version a producer can bump its epoch, which fails if it has been fenced. On Kafka 2.4 and older
- * it reinitializes like a restarted application, which fences any other producer.
+ * The first InitProducerId version with which a producer can bump its own epoch. The bump fails if the
+ * producer has been fenced. On Kafka 2.4 and older, the producer instead reinitializes like a restarted
+ * application, which fences any other producer.
  */
 const INIT_WITH_ID_VERSION = 3;
-/** From this version the group coordinator validates the member. */
+/** The first TxnOffsetCommit version for which the group coordinator validates the member. */
 const COMMIT_WITH_MEMBER_VERSION = 3;
 /** The first versions of transaction protocol V2. */
 const COMMIT_V2_VERSION = 5;
@@ -72,7 +73,7 @@ export interface TransactionalId {
 
 export interface CoordinatorResult {
   readonly outcome: TransactionOutcome;
-  /** The coordinator that received the request, to invalidate it if it has moved. */
+  /** The coordinator that received the request, so that the caller can look it up again if it has moved. */
   readonly coordinator: { readonly type: CoordinatorType; readonly key: string };
   /** The producer's new id and epoch. */
   readonly id?: IdAndEpoch;
@@ -167,7 +168,9 @@ export async function sendTransactionRequest(
   }
 }
 
-/** Sends TxnOffsetCommit and removes the stored offsets from the job, even if others failed. */
+/**
+ * Sends TxnOffsetCommit and removes the offsets that were stored from `job`, even if other offsets failed.
+ */
 async function commitOffsets(
   cluster: Cluster,
   transactionalId: string,

@@ -1,13 +1,14 @@
 // The state machine of a transactional producer, without I/O. It receives application calls and responses,
 // and yields the next coordinator request, one at a time.
 //
-//            begin              InitProducerId
-//   new ────────────> starting ────────────────> open <──────────── begin ──────────────── idle
-//                        ^                        │ │ abortable                            ^  ^
-//                        │ begin, if `renew`      │ └──────────> failed ──abort──> aborting   │
-//                        └── idle                 └──commit──> committing ─── EndTxn ─────────┘
-//                                                                 │ abortable: failed
-//   any state ── fenced, unauthorized or invalid state ──> fatal
+//   new ──begin──> starting ──InitProducerId──> open
+//   idle ──begin──> open, or starting if a new epoch is needed
+//
+//   open ──commit──> committing ──EndTxn──> idle
+//   open, committing ──abortable error──> failed
+//   open, failed ──abort──> aborting ──EndTxn──> idle
+//
+//   any state ──fenced, unauthorized or invalid state──> fatal
 //
 // - Protocol V1: AddPartitionsToTxn precedes a partition's first batch, and AddOffsetsToTxn a group's
 //   offsets. The epoch stays the same. After a lost batch, the abort is followed by InitProducerId (KIP-360).
@@ -115,8 +116,8 @@ export class TransactionState {
   }
 
   /**
-   * Returns whether a batch may be sent to the partition. With V1, it otherwise queues the partition to be
-   * added.
+   * Returns whether a batch may be sent to the partition. With V1, a partition that is not yet in the
+   * transaction is queued for AddPartitionsToTxn.
    */
   mayProduce(topic: string, partition: number): boolean {
     if (this.#phase !== 'open') return false;
@@ -262,7 +263,7 @@ export class TransactionState {
     this.#added.clear();
     this.#partitionsToAdd.clear();
     this.#jobs.length = 0;
-    // `#needsNewEpoch` is kept. With V2, only a successful EndTxn clears it.
+    // Keep `#needsNewEpoch`. It is cleared when InitProducerId, or EndTxn with V2, returns a new epoch.
   }
 
   #transitionToFatal(error: KafkaError): void {

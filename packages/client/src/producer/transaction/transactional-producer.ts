@@ -20,11 +20,11 @@ import { TransactionManager } from './transaction-manager.ts';
 //                                    └ threw ──────────────────────┴──> abort <────┘ ──> throw or retry
 //
 // Invariants:
-// - It commits only if the callback returned and all its records were acknowledged.
+// - The transaction commits only if the callback returned and all its records were acknowledged.
 // - The application's errors are rethrown unchanged and are not retried.
 // - The transaction has ended when the promise settles.
-// - `close()` aborts an open transaction even if its callback hangs, because it would block `read_committed`
-//   consumers until its timeout.
+// - `close()` aborts an open transaction even if its callback hangs. The transaction would otherwise block
+//   `read_committed` consumers until it times out.
 
 /** The key and value types of a topic that is given by name. */
 type Plain = Uint8Array | string | null;
@@ -40,8 +40,8 @@ export type OffsetInTransaction = Omit<OffsetToCommit, 'leaderEpoch'> & { readon
 /** An open transaction. It is valid only until its callback returns. */
 export interface Transaction {
   /**
-   * Sends a record in the transaction. The commit waits for it even if it is not awaited. A failed send
-   * aborts the transaction even if its error is caught.
+   * Sends a record in the transaction. The commit waits for the record even if the promise is not awaited. A
+   * failed send aborts the transaction even if its error is caught.
    */
   send<T extends AnyTopic | string>(topic: T, record: RecordInTransaction<T>): Promise<StoredRecord>;
   sendMany<T extends AnyTopic | string>(
@@ -361,7 +361,8 @@ export interface TransactionalProducerOptions extends ProducerOptions {
 export interface TransactionalProducer extends AsyncDisposable {
   readonly transactionalId: string;
   /**
-   * Runs `body` in a transaction (KIP-98). Commits when it returns and aborts when it throws.
+   * Runs `body` in a transaction (KIP-98). Commits when `body` returns and aborts when it throws.
+   *
    *     await producer.transaction(async (tx) => {
    *       await tx.send(orders, { key: 'o-1', value: order });
    *       await tx.send(payments, { key: 'o-1', value: payment });
@@ -376,8 +377,8 @@ export interface TransactionalProducer extends AsyncDisposable {
   /**
    * Closes the producer. An open transaction is aborted, and its `transaction()` call rejects with CLOSED.
    *
-   * It waits at most `timeout` ms or the producer's `closeTimeout`, whichever is shorter. If the coordinator
-   * is unreachable, the transaction is aborted at its own timeout.
+   * `close()` waits at most `timeout` ms or the producer's `closeTimeout`, whichever is shorter. If the
+   * coordinator is unreachable, the transaction stays open until `transactionTimeout` expires.
    */
   close(options?: CloseOptions): Promise<void>;
 }

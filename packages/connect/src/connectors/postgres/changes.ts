@@ -1,4 +1,5 @@
-// Converts a record to a change of one table, following the rules of the Confluent and Debezium JDBC sinks.
+// Converts a record to a change of one table (a write, delete or truncate), following the rules of the
+// Confluent and Debezium JDBC sinks.
 //
 // Invariants: every field of the record becomes a column of the change, unless the configuration excludes it.
 // Every name in a change is a valid identifier that PostgreSQL does not truncate.
@@ -20,11 +21,14 @@ export interface Change {
 export interface ChangeRules {
   readonly tableName: (record: SinkRecord) => string;
   readonly keyMode: 'none' | 'kafka' | 'record_key' | 'record_value';
-  /** Names of the key fields. If empty: all fields, or KAFKA_KEY_NAMES in the mode `kafka`. */
+  /**
+   * Names of the key fields. If the list is empty, all fields are used, or KAFKA_KEY_NAMES if `keyMode` is
+   * `kafka`.
+   */
   readonly keyNames: readonly string[];
   /** The config that sets `keyNames`, for error messages. */
   readonly keyNamesConfig: string;
-  /** Whether a field of the value is written. It does not apply to key fields. */
+  /** Returns whether a field of the value is written. Key fields are always written. */
   readonly includes: (field: string, topic: string) => boolean;
   readonly deletes: boolean;
   /** Whether names are folded to lower case, as PostgreSQL does with unquoted identifiers. */
@@ -78,7 +82,7 @@ export function tableFor(record: SinkRecord, rules: ChangeRules): string {
   return table;
 }
 
-/** PostgreSQL folds only ASCII letters. */
+/** Converts a name to lower case if `foldsCase` is set. PostgreSQL folds only ASCII letters. */
 export function foldCase(name: string, { foldsCase }: Pick<ChangeRules, 'foldsCase'>): string {
   return foldsCase ? name.replaceAll(/[A-Z]+/g, (letters) => letters.toLowerCase()) : name;
 }
@@ -130,7 +134,8 @@ function keyFields(record: SinkRecord, rules: ChangeRules): readonly Field[] {
   if (keyMode === 'none') return [];
   if (keyMode === 'kafka') {
     const [topic, partition, offset] = keyNames.length === 0 ? KAFKA_KEY_NAMES : keyNames;
-    // The routed topic would give records of different topics the same key.
+    // Use the original topic. If a transform routes several topics to one name, their records could otherwise
+    // get the same key.
     return [
       [topic!, { schema: { type: 'string' }, value: record.originalTopic ?? record.topic }],
       [partition!, { schema: { type: 'int32' }, value: record.partition }],

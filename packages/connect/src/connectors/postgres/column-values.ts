@@ -1,10 +1,11 @@
-// Maps the data model to PostgreSQL: selects the type of a new column, and encodes a value for an existing
-// one.
+// Maps record schemas and values to PostgreSQL: selects the type of a new column, and encodes a value for an
+// existing column.
 //
 // PostgreSQL silently rounds or truncates in many assignments: numeric(p,s), real, timestamp(p), varchar(n),
 // money, name. Each of them is checked here, before the value is sent.
 //
-// Invariants: a value is encoded so that reading the column returns an equal value, or it is a DataError.
+// Invariants: a value is encoded so that reading the column returns an equal value. If that is impossible,
+// encoding throws a DataError.
 
 import { atField, DataError, describeValue, mismatch } from '../../data/data-error.ts';
 import {
@@ -94,7 +95,10 @@ interface Moment {
   readonly zoned: boolean;
 }
 
-/** For `date`, `timestamp` and `timestamptz`. `zone` converts between instants and wall-clock times. */
+/**
+ * Encodes a value for a `date`, `timestamp` or `timestamptz` column. `zone` converts between instants and
+ * wall-clock times.
+ */
 function encodeMoment(
   value: unknown,
   schema: DataSchema | undefined,
@@ -143,14 +147,20 @@ function toMoment(value: unknown, schema: DataSchema | undefined): Moment {
   return { nanos: parseTimestamp(text), zoned: /T.*[Z+-]/.test(text) };
 }
 
-/** Selects the earlier instant if a daylight saving change makes the wall-clock time ambiguous. */
+/**
+ * Converts a wall-clock time to an instant. Selects the earlier instant if a daylight saving change makes the
+ * time ambiguous.
+ */
 function toInstant(local: bigint, zone: TimeZone): bigint {
   for (const offset of [zone(local - NANOS_PER_DAY), zone(local + NANOS_PER_DAY)])
     if (zone(local - offset) === offset) return local - offset;
   throw new DataError('The wall-clock time does not exist in the configured time zone.');
 }
 
-/** For `time` and `timetz`. A time of day has no date, so it is never shifted by a time zone. */
+/**
+ * Encodes a value for a `time` or `timetz` column. A time of day has no date, so it is never shifted by a
+ * time zone.
+ */
 function encodeTime(value: unknown, schema: DataSchema | undefined, column: ColumnType): string {
   let nanos: bigint;
   let offset = 'Z';
@@ -228,7 +238,8 @@ export function newColumn(
 ): Column | undefined {
   const element =
     schema?.type === 'array' && schema.items !== undefined ? typeName(schema.items, instants) : 'jsonb';
-  // PostgreSQL's arrays must be rectangular, so only arrays of scalars are native.
+  // PostgreSQL's arrays must be rectangular, so only arrays of scalars get an array type. Others become
+  // jsonb.
   const array = element !== 'jsonb';
   let name: string | undefined = element;
   if (!array)
@@ -276,7 +287,10 @@ export function encodeValue({ schema, value }: Data, column: ColumnType, zone: T
   return encodeArray(value, schema, column, zone, 1);
 }
 
-/** Returns text that is equal for two encoded values if PostgreSQL compares them as equal. */
+/**
+ * Returns a comparison key for an encoded value. Two values get the same key if PostgreSQL considers them
+ * equal.
+ */
 export function comparableKey(text: string, { name, array }: ColumnType): string {
   if (array) return text;
   if (name === 'jsonb') return valueKey(parseJson(text));
@@ -370,7 +384,10 @@ function encodeScalar(
   }
 }
 
-/** A temporal value becomes its count, for the bigint columns that the JDBC sinks create for Debezium. */
+/**
+ * Converts a value to a number. A temporal value becomes its number of time units, such as days or
+ * microseconds, for the bigint columns that the JDBC sinks create for Debezium.
+ */
 function toNumber(value: unknown, schema: DataSchema | undefined): Numeric {
   if (getLogicalType(schema)?.kind === 'decimal') return decimalValue(schema!, value);
   if (getTemporalType(schema) !== undefined) return temporalCount(schema!, value);
@@ -394,7 +411,10 @@ function encodeMoney(number: Numeric): string {
   return toDigits(number);
 }
 
-/** A decimal such as 0.1 fits if the nearest float prints as the same decimal. */
+/**
+ * Encodes a value for a `float4` or `float8` column. A decimal such as 0.1 is accepted if the nearest float
+ * prints as the same decimal.
+ */
 function encodeFloat(number: Numeric, single: boolean): string {
   const double = isExactBinary(number) ? Number(number) : toDouble(number);
   if (
@@ -407,7 +427,10 @@ function encodeFloat(number: Numeric, single: boolean): string {
   return Object.is(double, -0) ? '-0' : String(double);
 }
 
-/** Returns whether a large integer such as 2^63 is a double, although the double prints other digits. */
+/**
+ * Returns whether a double represents a large integer such as 2^63 exactly, even though the double prints
+ * with different digits.
+ */
 function isExactBinary(number: Numeric): boolean {
   if (exactDouble(number) !== undefined || !Number.isInteger(Number(number))) return false;
   return decimalParts(number).scale <= 0 && BigInt(Number(number)) === toBigInt(number);

@@ -2,17 +2,22 @@
 //
 //     jdbc:postgresql://primary:5432,standby:5432/shop?currentSchema=sales&sslmode=verify-full
 //
-// Invariants: a parameter is applied, is known not to affect what is stored or how the connection is secured,
-// or is rejected. No error message contains a parameter's value, except for parameters with fixed choices.
+// Invariants:
+// - Each parameter is applied or rejected, unless it is known to affect neither the stored data nor the
+//   security of the connection.
+// - No error message contains a parameter's value, except for parameters with fixed choices.
 
 const SSL_MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'] as const;
 
 type SslMode = (typeof SSL_MODES)[number];
 
 export interface ConnectionUrl {
-  /** Tried in order. The sink writes to the first server that accepts writes. */
+  /**
+   * The servers, in the order in which they are tried. The sink writes to the first server that accepts
+   * writes.
+   */
   readonly servers: readonly { readonly host: string; readonly port: number }[];
-  /** Undefined selects the database that is named after the user. */
+  /** The database name. If undefined, PostgreSQL selects the database that is named after the user. */
   readonly database: string | undefined;
   readonly user: string | undefined;
   readonly password: string | undefined;
@@ -32,11 +37,11 @@ export interface ConnectionUrl {
     readonly keyFile: string | undefined;
     readonly keyPassword: string | undefined;
   };
-  /** Parameters that only tune the Java driver. */
+  /** The names of the parameters that are ignored because they only tune the Java driver. */
   readonly ignored: readonly string[];
 }
 
-/** Parameters that tune the Java driver's statement cache, buffers or logging. Lower case. */
+/** The lower-case names of parameters that tune the Java driver's statement cache, buffers or logging. */
 const DRIVER_TUNING = new Set([
   'assumeminserverversion',
   'autosave',
@@ -55,7 +60,7 @@ const DRIVER_TUNING = new Set([
   'rewritebatchedinserts',
   'sendbuffersize',
   'tcpnodelay',
-  // The sink always sends strings as the column's type, which is what `unspecified` requests.
+  // The sink always sends strings as the column's type, which is what `stringtype=unspecified` requests.
   'stringtype',
   // These belong to MySQL's driver. pgjdbc ignores them, and they are often left over in copied URLs.
   'autoreconnect',
@@ -167,7 +172,7 @@ class Parameters {
     return value;
   }
 
-  /** A parameter without a value, as in `?ssl`, is true. */
+  /** Consumes a boolean parameter. A parameter without a value, as in `?ssl`, is true. */
   takeBoolean(name: string): boolean | undefined {
     const value = this.take(name)?.toLowerCase();
     if (value === undefined) return undefined;
@@ -176,7 +181,7 @@ class Parameters {
     return value !== 'false';
   }
 
-  /** Returns milliseconds. */
+  /** Consumes a parameter that is given in seconds, and returns its value in milliseconds. */
   takeSeconds(name: string): number | undefined {
     const value = this.take(name);
     if (value === undefined) return undefined;

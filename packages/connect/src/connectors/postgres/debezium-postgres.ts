@@ -211,10 +211,14 @@ function changeRules(config: DebeziumConfig): ChangeRules {
   };
 }
 
-/** Returns undefined for an event that the configuration skips. */
+/**
+ * Converts a Debezium change event to a row change. Returns undefined for an event that the configuration
+ * skips.
+ */
 function eventToChange(record: SinkRecord, rules: ChangeRules, config: DebeziumConfig): Change | undefined {
   const { value, valueSchema } = record;
-  // A tombstone has no source. The delete event before it has already named the table.
+  // A tombstone has no `source` field, so it is skipped if the table name depends on that field. The
+  // preceding delete event has already deleted the row.
   if (value === null)
     return rules.deletes && !tableFormat(config).includes('${source.') ? toChange(record, rules) : undefined;
   if (valueSchema?.name?.endsWith('SchemaChangeValue') === true)

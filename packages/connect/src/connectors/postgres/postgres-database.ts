@@ -1,7 +1,9 @@
 // The connection pool of a PostgreSQL sink. It selects a server and a TLS mode as the JDBC driver does.
 //
-// Invariants: every error of the driver leaves this module classified (postgres-database.ts), and errors of
-// the caller pass through unchanged. A connection whose work failed is closed, so no transaction stays open.
+// Invariants:
+// - Every driver error passes through classifyError() before it leaves this module. Errors that the caller's
+//   code throws pass through unchanged.
+// - If the callback of use() fails, its connection is closed, so no transaction stays open.
 
 import { createPrivateKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -45,10 +47,10 @@ export function sqlState(error: unknown): string | undefined {
 }
 
 /**
- * Classifies an error of the driver.
+ * Converts a driver error to a RecordError, RetriableError or ConnectorFailure.
  *
  * @param address host, port and database, without credentials
- * @param phase no record is involved while connecting, so no error of that phase is a record's fault
+ * @param phase when the error occurred. An error during `connect` is never a RecordError.
  */
 function classifyError(error: unknown, address: string, phase: 'connect' | 'query'): Error {
   const state = sqlState(error);
@@ -86,7 +88,10 @@ function classifyError(error: unknown, address: string, phase: 'connect' | 'quer
 
 export interface DatabaseOptions {
   readonly url: ConnectionUrl;
-  /** A `user` or `password` parameter of the URL takes precedence, as in the JDBC driver. */
+  /**
+   * The user name. A `user` or `password` parameter in the URL takes precedence over these options, as in the
+   * JDBC driver.
+   */
   readonly user?: string | undefined;
   readonly password?: string | undefined;
   /** The size of the pool. Default: 10. */
@@ -215,13 +220,19 @@ export class PostgresDatabase {
   }
 }
 
-/** Called only if the server asks for a password. `classifyError` recognizes the message. */
+/**
+ * Returns the password, or throws if there is none. The driver calls this only if the server asks for a
+ * password. `classifyError` recognizes the error message.
+ */
 function requirePassword(password: string | undefined): string {
   if (password === undefined || password === '') throw new Error('the password must be a non-empty string');
   return password;
 }
 
-/** Moves the route that works to the front of `routes`. */
+/**
+ * Connects to a server through its preferred route, or else its fallback route. Moves the route that works to
+ * the front of `routes`.
+ */
 async function connectToServer(routes: Route[]): Promise<{ connection: PoolClient; address: string }> {
   const [preferred, fallback] = routes as [Route, Route?];
   try {

@@ -5,10 +5,12 @@
 //                        └──────── no DDL needed ──────────────┘          ^ only if it is still 5000
 //
 // Invariants:
-// - Rows and their offset become visible together. If two workers own a partition briefly, one succeeds.
-// - Rows are encoded for the table as the catalog describes it, and it is unchanged at commit.
-// - Every attempt starts from the records. A record is rejected at most once, and is never written
-//   afterwards.
+// - Rows and their offset become visible together. If two workers briefly own the same partition, only one of
+//   them can commit.
+// - Rows are encoded for the table definition in the catalog. The transaction commits only if that definition
+//   is unchanged.
+// - Every attempt encodes the rows again from the pending records.
+// - A record is rejected at most once, and is never written afterwards.
 
 import { isDeepStrictEqual } from 'node:util';
 import type { TopicPartition } from '@moldau/client';
@@ -47,9 +49,13 @@ export interface WriterOptions extends RowOptions {
   readonly database: Pick<PostgresDatabase, 'use'>;
   readonly offsetsTable: string;
   readonly mode: InsertMode;
-  /** Returns undefined for a record that is skipped. @throws RecordError or DataError */
+  /**
+   * Converts a record to a row change. Returns undefined for a record that is skipped.
+   *
+   * @throws RecordError or DataError
+   */
   readonly toChange: (record: SinkRecord) => Change | undefined;
-  /** The error hint that explains how to enable table creation. Undefined if it is enabled. */
+  /** The error hint that explains how to enable table creation. Undefined if table creation is enabled. */
   readonly creationHint: string | undefined;
 }
 
@@ -65,11 +71,17 @@ interface Batch {
   readonly rejected: Map<Pending, unknown>;
 }
 
-/** Another session created the same table, type or column at the same time. */
+/** SQLSTATEs which mean that another session created the same table, type or column at the same time. */
 const CREATED_CONCURRENTLY = new Set(['23505', '42P07', '42701', '42710']);
-/** A table or a column was dropped, or a column's type was changed, after the definition was read. */
+/**
+ * SQLSTATEs which mean that a table or column was dropped, or a column's type was changed, after the table
+ * definition was read.
+ */
 const DEFINITION_CHANGED = new Set(['42P01', '42703', '42804']);
-/** One round creates the table, and another adds columns if a concurrent CREATE TABLE won. */
+/**
+ * Maximum number of DDL rounds per batch. One round creates the table. If a concurrent CREATE TABLE won,
+ * another round adds the missing columns.
+ */
 const MAX_DDL_ROUNDS = 3;
 
 class PostgresWriter implements PartitionWriter {
@@ -150,7 +162,8 @@ class PostgresWriter implements PartitionWriter {
   }
 
   /**
-   * Creates tables and adds columns, outside of a transaction, until the catalog shows that none is missing.
+   * Creates missing tables and columns outside of a transaction, and repeats until the catalog has all of
+   * them. Returns the encoded batch.
    */
   async #prepare(query: Query): Promise<Batch> {
     const failed = new Map<Pending, unknown>();
@@ -195,7 +208,8 @@ class PostgresWriter implements PartitionWriter {
           throw new ConnectorFailure(`The table ${table} does not exist. ${creationHint}`);
         plans.set(table, plan);
       }
-      // There is nothing to delete, and a delete does not have the columns for a new table.
+      // A table that does not exist has no rows to delete, and a delete lacks the columns needed to create
+      // the table.
       if (action !== 'write' && plan.existing === undefined) continue;
       try {
         rows.push({ pending, row: plan.encode(pending.change) });
@@ -215,7 +229,8 @@ class PostgresWriter implements PartitionWriter {
       (part) => this.#write(query, part, batch.plans),
       ({ pending }, error) => batch.rejected.set(pending, error),
     );
-    // The writes hold locks now, so a definition that is unchanged here stays so until the commit.
+    // The writes now hold table locks, so a table definition that is unchanged here cannot change before the
+    // commit.
     for (const [table, { existing }] of batch.plans)
       if (!isDeepStrictEqual(await readTable(query, table), existing)) throw definitionChanged(table);
     for (const pending of this.#pending)
@@ -225,7 +240,10 @@ class PostgresWriter implements PartitionWriter {
     await query('commit');
   }
 
-  /** Returns false, after a rollback, if an earlier attempt was committed but its response was lost. */
+  /**
+   * Advances the partition's stored offset within the transaction. If an earlier attempt was committed but
+   * its response was lost, rolls back and returns false.
+   */
   async #advanceOffset(query: Query): Promise<boolean> {
     const where = 'where connector = $1 and topic = $2 and "partition" = $3';
     const { rowCount } = await query(`update ${this.#offsets} set next = $4 ${where} and next = $5`, [
@@ -258,7 +276,7 @@ class PostgresWriter implements PartitionWriter {
         const stale = DEFINITION_CHANGED.has(sqlState((error as Error).cause) ?? '');
         if (!stale && !(error instanceof RecordError)) throw error;
         await query('rollback to part; release part');
-        // A faulty trigger raises the same errors, and must not be retried.
+        // A faulty trigger raises the same SQLSTATEs. Retry only if the table definition really changed.
         if (stale && !isDeepStrictEqual(await readTable(query, table), existing))
           throw definitionChanged(table);
         throw error;
@@ -300,7 +318,7 @@ function definitionChanged(table: string): RetriableError {
   return new RetriableError(`The table ${table} was altered while a batch was being written.`);
 }
 
-/** Returns an error that a record caused, and rethrows any other. */
+/** Returns `error` if a record caused it, and rethrows it otherwise. */
 function requireRecordError(error: unknown): Error {
   if (error instanceof RecordError || error instanceof DataError) return error;
   throw error;

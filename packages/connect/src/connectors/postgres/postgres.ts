@@ -228,7 +228,12 @@ const TIMESTAMP_NAMES = {
   nanoseconds: 'avro.timestamp-nanos',
 };
 
-/** Applies `timestamp.fields.list` to one field. @throws DataError */
+/**
+ * Gives a field that is listed in `timestamp.fields.list` a timestamp schema, unless it already has a
+ * temporal type.
+ *
+ * @throws DataError
+ */
 function asTimestamp(data: Data, unit: keyof typeof TIMESTAMP_NAMES): Data {
   const { schema, value } = data;
   if (getTemporalType(schema) !== undefined) return data;

@@ -1,7 +1,11 @@
-// Encodes changes as rows of a table, and plans the columns that the table lacks.
+// Encodes changes (a write, delete or truncate derived from a record) as rows of a table, and plans the
+// columns that the table lacks.
 //
-// Invariants: a column is planned only for a change whose values all fit, so a record that is rejected here
-// does not alter the table. A row has every field of its change, except schemaless nulls without a column.
+// Invariants:
+// - New columns are planned only after all values of a change are encoded, so a record that is rejected here
+//   does not alter the table.
+// - A row has every field of its change, except a null field that has neither a schema nor an existing
+//   column.
 
 import { RecordError } from '../../connector.ts';
 import { DataError } from '../../data/data-error.ts';
@@ -13,19 +17,21 @@ import { type Column, quoteIdentifier, quoteTable, type TableDefinition } from '
 export interface RowOptions {
   readonly zone: TimeZone;
   readonly instants: InstantType;
-  /** The error hint that explains how to enable adding columns. Undefined if it is enabled. */
+  /** The error hint that explains how to let the sink add columns. Undefined if the sink may add columns. */
   readonly evolutionHint: string | undefined;
 }
 
 export interface Row {
   readonly table: string;
   readonly action: Change['action'];
-  /** The key columns, then the other columns. Each part is sorted. */
+  /**
+   * The names of the key columns in sorted order, followed by the names of the other columns in sorted order.
+   */
   readonly columns: readonly string[];
   readonly keyCount: number;
-  /** The input text for each column. */
+  /** The value of each column, in PostgreSQL's text input format. */
   readonly values: readonly (string | null)[];
-  /** Equal for rows with the same primary key. Undefined without a key. */
+  /** A string that is equal for rows with the same table and primary key. Undefined if the row has no key. */
   readonly identity: string | undefined;
 }
 
@@ -39,7 +45,7 @@ export class TablePlan {
   readonly added = new Map<string, Column>();
   /** The primary key of a table that must be created. Undefined until a row needs the table. */
   primaryKey: readonly string[] | undefined;
-  /** Undefined if the table does not exist. */
+  /** The table's definition in the catalog. Undefined if the table does not exist. */
   readonly existing: TableDefinition | undefined;
   readonly #options: RowOptions;
 
@@ -101,7 +107,8 @@ export class TablePlan {
 
   #encode(table: string, name: string, data: Data, column: Column, isKey: boolean): string | null {
     try {
-      // UPDATE and DELETE only compare a key. PostgreSQL itself rejects an INSERT into it.
+      // A generated key column is allowed, because UPDATE and DELETE only compare it. PostgreSQL itself
+      // rejects an INSERT into that column.
       if (column.generated && !isKey) throw new DataError('The column is generated. Exclude the field.');
       return encodeValue(data, column, this.#options.zone);
     } catch (error) {
@@ -114,13 +121,15 @@ export class TablePlan {
   }
 }
 
-// Builds the SQL statements for a batch of rows. Each column is one parameter: an array of input texts.
+// The rest of this file builds the SQL statements for a batch of rows. Each column is one parameter: an array
+// of values in text form.
 //
-//     insert into "t" ("id", "at") select c0::bigint, c1::date from unnest($1::text[], $2::text[]) as u(c0,
-//     c1)
+//     insert into "t" ("id", "at") select c0::bigint, c1::date
+//     from unnest($1::text[], $2::text[]) as u(c0, c1)
 //
-// Invariants: changes of one row take effect in the order of their records. Record data reaches SQL only as a
-// parameter or as a quoted identifier.
+// Invariants:
+// - Changes to the same row take effect in the order of their records.
+// - Record data reaches SQL only as a parameter or as a quoted identifier.
 
 export type InsertMode = 'insert' | 'upsert' | 'update';
 
@@ -129,12 +138,15 @@ export interface Statement {
   readonly values: readonly unknown[];
 }
 
-/** Groups rows that one statement can write: same table, action and columns. Groups must run in order. */
+/**
+ * Groups the rows that one statement can write, because they have the same shape (table, action and columns).
+ * The groups must be written in order.
+ */
 export function groupRows(rows: readonly Row[]): readonly (readonly Row[])[] {
   const groups: Row[][] = [];
-  /** The newest group of each shape. */
+  /** The index of the latest group for each shape. */
   const open = new Map<string, number>();
-  /** The group with the newest change of each row. */
+  /** For each primary key, the index of the group with its latest change. */
   const newest = new Map<string, number>();
   for (const row of rows) {
     if (row.action === 'truncate') open.clear();
@@ -152,7 +164,10 @@ export function groupRows(rows: readonly Row[]): readonly (readonly Row[])[] {
   return groups;
 }
 
-/** Returns undefined if there is nothing to write: an update without non-key columns. */
+/**
+ * Builds the statement that writes one group of rows. Returns undefined for an update without non-key
+ * columns, which has nothing to write.
+ */
 export function writeStatement(
   rows: readonly Row[],
   mode: InsertMode,

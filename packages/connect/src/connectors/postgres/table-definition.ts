@@ -24,14 +24,18 @@ export interface Column extends ColumnType {
 
 export interface TableDefinition {
   readonly columns: ReadonlyMap<string, Column>;
-  /** Column numbers in use. Dropped columns count towards PostgreSQL's limit. */
+  /**
+   * The number of column slots in use. It includes dropped columns, which count towards PostgreSQL's column
+   * limit.
+   */
   readonly usedSlots: number;
 }
 
 /** PostgreSQL silently truncates longer identifiers (NAMEDATALEN - 1). */
 const MAX_IDENTIFIER_BYTES = 63;
 
-// The recursion steps from a domain to its base type, and once from an array to its element type.
+// The query for a table's columns. The recursion steps from a domain to its base type, and at most once from
+// an array to its element type.
 const COLUMNS = `
 with recursive resolved as (
   select attnum, atttypid as type, atttypmod as modifier, false as is_array, 0 as depth
@@ -65,7 +69,7 @@ export async function readTable(query: Query, table: string): Promise<TableDefin
   return { columns, usedSlots: rows[0]!.slots };
 }
 
-/** Dots separate the database, schema and table, as in the JDBC sinks. */
+/** Quotes a table name for SQL. Dots separate the database, schema and table, as in the JDBC sinks. */
 export function quoteTable(table: string): string {
   return table.split('.').map(quoteIdentifier).join('.');
 }

@@ -1,12 +1,14 @@
-// Builds the items of a `_bulk` request of Elasticsearch or OpenSearch, and classifies the response to each.
+// Builds the items of an Elasticsearch or OpenSearch `_bulk` request, and classifies the response to each
+// item.
 //
 //     {"index":{"_index":"clicks","_id":"clicks+0+17","version":17,"version_type":"external_gte"}}
 //     {"page":"/books"}
 //
 // The offset is the document's version, so a request that arrives late cannot replace a newer document.
 //
-// Invariants: without keys, every record has its own id, even if several topics are routed to one index. If
-// an item can succeed later, the whole request is retried.
+// Invariants:
+// - An id that is derived from the offset is unique, even if several topics are routed to one index.
+// - If any item fails with a temporary error, the whole request is retried.
 
 import { ConnectorFailure, RecordError, RetriableError, type SinkRecord } from '../../connector.ts';
 import { isNumeric } from '../../data/exact-number.ts';
@@ -16,20 +18,28 @@ import { getField, isPlainObject } from '../../data/schema.ts';
 export interface BulkOptions {
   /** The index name. `{topic}`, `{day}` and `{month}` are replaced. */
   readonly index: string;
-  /** Index names of individual topics. */
+  /** The index names for individual topics, keyed by topic. They override `index`. */
   readonly indexes: ReadonlyMap<string, string>;
-  /** Whether the names are data streams, which are append-only and need `@timestamp`. */
+  /** Whether the index names refer to data streams, which are append-only and need `@timestamp`. */
   readonly streams: boolean;
-  /** The first of these fields that a record has becomes `@timestamp`. Fallback: the record's timestamp. */
+  /**
+   * Candidate fields for `@timestamp`. The first field that the record has is used. The fallback is the
+   * record's timestamp.
+   */
   readonly timeFields: readonly string[];
-  /** The source of ids: the record's key, its topic, partition and offset, or the search engine. */
+  /**
+   * Returns the source of a topic's document ids:
+   * - `key`: the record's key.
+   * - `offset`: the record's topic, partition and offset.
+   * - `generated`: the search engine.
+   */
   readonly ids: (topic: string) => 'key' | 'offset' | 'generated';
   /** How to handle a null key if ids come from keys. */
   readonly nullKeys: 'offset' | 'fail';
-  /** The header that holds the version. Default: the offset is the version. */
+  /** The record header that holds the document version. If undefined, the offset is the version. */
   readonly versionHeader: string | undefined;
   readonly nulls: 'delete' | 'ignore' | 'fail';
-  /** `upsert` keeps the fields of the stored document that the record lacks. */
+  /** How a document is written. `upsert` keeps the fields of the stored document that the record lacks. */
   readonly method: 'insert' | 'upsert';
 }
 
@@ -51,7 +61,11 @@ const MAX_ID_BYTES = 512;
 const MAX_INDEX_BYTES = 255;
 const INVALID_INDEX = /^$|^[-_+]|^\.\.?$|[\\/*?"<>|,#: \p{Cc}\p{Cs}]/u;
 
-/** Returns undefined if the record is skipped. @throws RecordError or DataError */
+/**
+ * Returns the bulk action for a record, or undefined if the record is skipped.
+ *
+ * @throws RecordError or DataError
+ */
 export function toAction(record: SinkRecord, options: BulkOptions): BulkAction | undefined {
   let ids = options.ids(record.topic);
   // A data stream cannot replace a document, so it would keep only the first record of each key.
@@ -98,7 +112,10 @@ function keyId({ key, keySchema }: SinkRecord): string {
   return id;
 }
 
-/** The order of a JSON object's fields is arbitrary, and must not change the id. */
+/**
+ * Sorts the fields of schemaless objects recursively. Their order is arbitrary, and must not change the
+ * document id.
+ */
 function sortFields(value: unknown, schemaless: boolean): unknown {
   if (!schemaless || isNumeric(value)) return value;
   if (Array.isArray(value)) return value.map((item) => sortFields(item, true));
@@ -138,7 +155,10 @@ function isoTimestamp(timestamp: number): string {
   return text;
 }
 
-/** Adds the field that a data stream needs. A `@timestamp` that the document already has is kept. */
+/**
+ * Adds the `@timestamp` field that a data stream needs. The value comes from the first of `timeFields` that
+ * the document has, else from the document's own `@timestamp`, else from the record's timestamp.
+ */
 export function withTimestamp(
   source: object,
   { timestamp }: SinkRecord,
@@ -175,11 +195,15 @@ interface ItemResponse {
 
 const STORED: ItemResult = { outcome: 'stored' };
 /**
- * Conditions of the cluster or the index that have a 4xx status. `validation_exception` is the shard limit.
+ * Error types that have a 4xx status but describe a temporary state of the cluster or index.
+ * `validation_exception` reports that the shard limit is reached.
  */
 const RETRIABLE_TYPES =
   /^(?:cluster_block|index_not_found|index_closed|index_create_block|validation)_exception$/;
-/** Bugs of the search engine's parser. They have status 500, but the same document always triggers them. */
+/**
+ * Error types that indicate a bug in the search engine's parser. They have status 500, but are not retried,
+ * because the same document always triggers them.
+ */
 const PARSER_CRASHES = /^(?:null_pointer|\w*index_out_of_bounds|class_cast|stack_overflow|arithmetic)_/;
 const MISCONFIGURED = /no write index|op_type of create|pipeline with id|routing is required/;
 
@@ -198,8 +222,8 @@ export function readResponse(response: unknown, sent: readonly BulkAction[]): re
         'The response to a bulk request does not match its items. Check "connection.url".',
       );
     const { status, error } = item;
-    // 404 without an error: the document to delete does not exist. 409 on create: an earlier attempt stored
-    // it.
+    // Two error statuses also count as success. A 404 without an error means that the document to delete does
+    // not exist. A 409 on create means that an earlier attempt stored the document.
     if (status < 300 || (status === 404 && error === undefined) || (status === 409 && type === 'create'))
       return STORED;
     const { type: kind = `status ${status}`, reason = '', caused_by: cause } = error ?? {};

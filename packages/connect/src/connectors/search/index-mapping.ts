@@ -4,8 +4,11 @@
 // default it truncates 0.99 to 0 in an integer field, and maps the first fraction that it sees as a 32-bit
 // float.
 //
-// Invariants: `_source` has every digit of the value. A fraction never reaches an integer field. Fields are
-// mapped only where the index leaves that to default dynamic mapping, so templates keep their effect.
+// Invariants:
+// - `_source` keeps every digit of a number.
+// - A fraction never reaches an integer field.
+// - The sink maps a field only if default dynamic mapping would otherwise apply, so templates keep their
+//   effect.
 
 import { atField, DataError, describeValue } from '../../data/data-error.ts';
 import {
@@ -37,17 +40,23 @@ export interface MappingNode {
 }
 
 export interface DocumentOptions {
-  /** Whether new fields get the types of the record's schema. Otherwise only numbers are mapped. */
+  /** Whether new fields get the types of the record's schema. If false, the sink maps only numeric fields. */
   readonly usesSchema: boolean;
-  /** Whether a map with string keys is an object. Otherwise it is an array of `{key, value}`. */
+  /**
+   * Whether a map with string keys is encoded as an object. If false, it is encoded as an array of `{key,
+   * value}`.
+   */
   readonly compactMaps: boolean;
-  /** Whether the document is merged into the stored one, which converts its numbers to doubles. */
+  /**
+   * Whether the document is merged into the stored document (an upsert). The merge converts numbers to
+   * doubles.
+   */
   readonly merged: boolean;
 }
 
 /** A field without a mapping. */
 interface NewField {
-  /** The type for it, or undefined to leave it to dynamic mapping. */
+  /** The field's mapping type, or undefined to leave the choice to dynamic mapping. */
   readonly type: string | undefined;
   readonly number: 'integer' | 'fraction' | undefined;
 }
@@ -108,14 +117,17 @@ export function mappingUpdate(documents: readonly EncodedDocument[]): MappingNod
   for (const { newFields } of documents) for (const [path, field] of newFields) addField(fields, path, field);
   const properties: Record<string, MappingNode> = {};
   for (const [path, { type }] of fields) {
-    // The same subfield as in dynamic mapping, so that strings can be sorted and aggregated.
+    // Adds the same `keyword` subfield as dynamic mapping does, so that strings can be sorted and aggregated.
     const keyword = type === 'text' ? { fields: { keyword: { type: 'keyword', ignore_above: 256 } } } : {};
     if (type !== undefined) setField(properties, path, { type, ...keyword });
   }
   return Object.keys(properties).length === 0 ? undefined : { properties };
 }
 
-/** The first value decides the type, except that a fraction widens an integer. */
+/**
+ * Records a new field. The field's first value decides its type, except that a later fraction widens an
+ * integer type.
+ */
 function addField(fields: Map<string, NewField>, path: string, field: NewField): void {
   const known = fields.get(path);
   if (known === undefined || (known.number === 'integer' && field.number === 'fraction'))
@@ -169,7 +181,8 @@ class Encoder {
     if (typeof value === 'number' && !Number.isFinite(value))
       throw new DataError(`The search engine cannot store ${value}.`);
     const integerField = INTEGER_TYPES.has(node?.type ?? '');
-    // Kafka Connect's sinks write times as integers, so their indexes have integer fields for them.
+    // Kafka Connect's sinks write times as integers, so an index that they created maps time fields as
+    // integers.
     const payload =
       integerField && getTemporalType(schema) !== undefined
         ? toPayload(undefined, temporalCount(schema!, value))
@@ -226,7 +239,10 @@ function isLong(number: Numeric): boolean {
   return typeof number === 'number' || BigInt.asIntN(64, toBigInt(number)) === toBigInt(number);
 }
 
-/** The search engine also converts numeric strings. */
+/**
+ * Whether the value is a number with a fractional part. Numeric strings count too, because the search engine
+ * converts them.
+ */
 function hasFraction(value: unknown): boolean {
   if (typeof value === 'string' || typeof value === 'number')
     return Number.isFinite(Number(value)) && !Number.isInteger(Number(value));

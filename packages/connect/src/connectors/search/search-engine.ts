@@ -36,10 +36,11 @@ export class SearchEngine {
   }
 
   /**
-   * Returns the response if the request succeeded or was rejected for its content or a missing privilege.
+   * Sends a request and returns the response. Client errors, such as invalid content or a missing privilege,
+   * are returned and not thrown.
    *
    * @throws RetriableError if the search engine is unavailable or overloaded
-   * @throws ConnectorFailure if it rejects the credentials
+   * @throws ConnectorFailure if the search engine rejects the credentials
    */
   async send({ method, path, body, signal }: SearchRequest): Promise<HttpResponse> {
     const headers: Record<string, string> = {
@@ -95,10 +96,12 @@ export function requireJson(response: HttpResponse, action: string): unknown {
   );
 }
 
-// Creates the resources that documents need in the search engine: the connector's template, indexes, data
-// streams and mappings.
-// Invariants: nothing is created before the first record, because the search engine can be unavailable at
-// startup. Mappings are never cached, because other writers and rollovers change them.
+// IndexCatalog creates the resources that documents need in the search engine: the connector's template,
+// indexes, data streams and mappings.
+//
+// Invariants:
+// - Nothing is created before the first record, because the search engine can be unavailable at startup.
+// - Mappings are never cached, because other writers and rollovers change them.
 
 export interface CatalogOptions {
   readonly connector: string;
@@ -147,7 +150,10 @@ export class IndexCatalog {
     return indexes[Object.keys(indexes).sort().at(-1) ?? '']?.mappings ?? {};
   }
 
-  /** Returns false if the search engine rejects the fields, or the user may not map fields. */
+  /**
+   * Adds fields to the mapping of an index. Returns false if the search engine rejects the fields, or if the
+   * user lacks the privilege to map fields.
+   */
   async addFields(index: string, update: MappingNode, signal: AbortSignal): Promise<boolean> {
     const path = `/${encodeURIComponent(index)}/_mapping`;
     try {

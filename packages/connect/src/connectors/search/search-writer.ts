@@ -33,7 +33,10 @@ import {
 } from './index-mapping.ts';
 import { type IndexCatalog, requireJson, type SearchEngine } from './search-engine.ts';
 
-/** The reason that a record is not stored. Each reason has its own config. */
+/**
+ * The reason that a record is not stored. For each reason, a connector config selects how the record is
+ * handled.
+ */
 export type Rejection = 'null' | 'invalid' | 'malformed' | 'conflict';
 
 export interface SearchWriterOptions {
@@ -44,7 +47,7 @@ export interface SearchWriterOptions {
   readonly maxRequestBytes: number;
   /** Whether a record replaces a document with a higher version. */
   readonly overwrites: boolean;
-  /** Rejects, logs or ignores a record. */
+  /** Handles a record that is not stored. Depending on the config, it rejects, logs or ignores the record. */
   readonly reject: (kind: Rejection, record: SinkRecord, error: Error, rejectRecord: RejectRecord) => void;
 }
 
@@ -55,7 +58,10 @@ interface Encoded {
 
 type RejectHandler = (kind: Rejection, record: SinkRecord, error: unknown) => void;
 
-/** The default of `index.mapping.depth.limit`. */
+/**
+ * The maximum number of path segments that parentPaths() considers. It is the default of
+ * `index.mapping.depth.limit`.
+ */
 const MAX_COMPARED_DEPTH = 20;
 
 export class SearchWriter implements SinkWriter {
@@ -112,8 +118,8 @@ export class SearchWriter implements SinkWriter {
     const encoded = this.#encode(actions, mapping, reject);
     const withNewFields = firstWithEachField(encoded);
     if (withNewFields.length === 0) return encoded;
-    // One document can make the update fail, for example by exceeding the field limit. Its own item then
-    // fails.
+    // One document can make the mapping update fail, for example by exceeding the field limit. That failure
+    // is ignored here, because the document's bulk item fails later.
     await bisectBatch(
       withNewFields,
       async (part) => {
@@ -151,8 +157,8 @@ export class SearchWriter implements SinkWriter {
     const results = await this.#send(items, signal);
     const failures: (readonly [Rejection, SinkRecord, Error])[] = [];
     // Offsets of different partitions are not comparable, so a higher version does not prove that the stored
-    // document is newer. If this is a replay instead, the newer record follows again and restores the
-    // document.
+    // document is newer. If the conflict comes from a replay, the newer record is replayed too and restores
+    // the document.
     const overwrites = new Map<string | undefined, BulkItem>();
     for (const [position, result] of results.entries()) {
       const item = items[position]!;
@@ -165,7 +171,8 @@ export class SearchWriter implements SinkWriter {
       // A worker that has lost the partition must not replace what the new owner has written.
       signal.throwIfAborted();
       const retries = [...overwrites.values()];
-      // A second conflict means that another partition has just written the document, so that one is newer.
+      // A second conflict is ignored. It means that another partition has just written a newer version of the
+      // document.
       for (const [position, result] of (await this.#send(retries, signal)).entries())
         if (result.outcome === 'rejected')
           failures.push(['malformed', retries[position]!.record, result.error]);
@@ -189,11 +196,12 @@ export class SearchWriter implements SinkWriter {
   }
 }
 
-/** Returns the documents that are the first to need a certain type for a field. */
+/** Returns each document that introduces a new field, or that widens a new field from long to double. */
 function firstWithEachField(encoded: readonly Encoded[]): readonly EncodedDocument[] {
   const seen = new Map<string, string | undefined>();
   const objects = new Set<string>();
-  // A field is either an object or a scalar. Mapping the later use would reject the earlier documents.
+  // A field is either an object or a scalar. If documents disagree, the first use wins. Mapping a later use
+  // would make the search engine reject the earlier documents.
   const isFree = (path: string): boolean =>
     !objects.has(path) && !parentPaths(path).some((parent) => seen.has(parent));
   return encoded.flatMap(({ document }) => {
@@ -211,15 +219,15 @@ function firstWithEachField(encoded: readonly Encoded[]): readonly EncodedDocume
   });
 }
 
-/** Returns `a` and `a.b` for `a.b.c`. The limit bounds the work for a field name with many dots. */
+/** Returns `a` and `a.b` for `a.b.c`. MAX_COMPARED_DEPTH bounds the work for a field name with many dots. */
 function parentPaths(path: string): readonly string[] {
   const names = path.split('.', MAX_COMPARED_DEPTH);
   return names.slice(1).map((_, position) => names.slice(0, position + 1).join('.'));
 }
 
 /**
- * Returns how many documents can be sent before the mapping must be read again. Dynamic mapping can make an
- * integer field for one document, and would then truncate a fraction in a later one.
+ * Returns how many documents can be sent before the mapping must be read again. Dynamic mapping can create an
+ * integer field for one document, and that field would truncate a fraction in a later document.
  */
 function safePrefix(encoded: readonly Encoded[]): number {
   const integers = new Set<string>();

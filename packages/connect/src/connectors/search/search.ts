@@ -286,7 +286,8 @@ async function readTemplate(file: string | undefined): Promise<string | undefine
     JSON.parse(template);
     return template;
   } catch (error) {
-    // The message of a syntax error quotes the file, which could be one that the user may not read.
+    // The message of a syntax error quotes the file's content, which the connector's author may not be
+    // allowed to read.
     const reason = error instanceof SyntaxError ? 'it is not valid JSON' : errorMessage(error);
     throw new ConnectorFailure(`Cannot read "template.file" ${file}: ${reason}.`);
   }

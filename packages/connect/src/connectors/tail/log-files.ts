@@ -1,12 +1,14 @@
-// Finds and opens the files that `tail` follows. Patterns look like `/var/log/nginx/*.log` or
+// Finds and opens the files that the `tail` source follows. Patterns look like `/var/log/nginx/*.log` or
 // `/srv/*/logs/access.log`.
-// A log directory is often writable by the application that logs into it, so its entries are untrusted. One
-// may be a
-// FIFO, whose open() blocks forever, or a symbolic link to a file that the application could not read itself.
+//
+// A log directory is often writable by the application that logs into it, so its entries are untrusted. An
+// entry may be a FIFO, whose open() blocks forever, or a symbolic link to a file that the application could
+// not read itself.
+//
 // Invariants:
 // - Opening never blocks, and only regular files are read.
-// - The location check applies to the file that was opened. Replacing a file with a link between the check
-//   and the open cannot bypass it.
+// - The check against the allowed directories applies to the file that was opened. Replacing a file with a
+//   link between the check and the open cannot bypass the check.
 
 import { constants } from 'node:fs';
 import { open, realpath, stat } from 'node:fs/promises';
@@ -33,7 +35,10 @@ export function patternRoot(pattern: string): string {
 }
 
 export interface LogLocations {
-  /** A file must be inside one of these after its links are resolved. Undefined follows every link. */
+  /**
+   * The directories that a file must be in after its symbolic links are resolved. If undefined, links may
+   * lead anywhere.
+   */
   readonly roots: readonly string[] | undefined;
   /** The worker's allowlist. Undefined allows every path. */
   readonly allowedPaths: readonly string[] | undefined;
@@ -60,7 +65,8 @@ export function nodeLogFiles({ roots, allowedPaths }: LogLocations): LogFiles {
         if (!checked.isFile()) throw new Error(`${path} is not a regular file.`);
         const handle = await open(real, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOFOLLOW);
         try {
-          // Linux knows the location of an open file. Elsewhere, resolving the path again narrows the race.
+          // Linux reports the real path of an open file. On other systems, resolving the path again narrows
+          // the race window.
           check(path, await realpath(process.platform === 'linux' ? `/proc/self/fd/${handle.fd}` : real));
           if (!(await handle.stat()).isFile()) throw new Error(`${path} is not a regular file.`);
         } catch (error) {
@@ -82,8 +88,8 @@ export function nodeLogFiles({ roots, allowedPaths }: LogLocations): LogFiles {
 }
 
 /**
- * Returns the paths that match the patterns, sorted. If several of them lead to one file, as `current.log`
- * and its target do, only one is returned: the file's own path if it matches.
+ * Returns the paths that match the patterns, sorted. If several paths lead to the same file, such as a link
+ * `current.log` and its target, only one is returned. The file's real path is preferred over a link.
  *
  * @param onError receives each directory that cannot be listed
  */

@@ -1,11 +1,12 @@
-// Polls all the logs that match a list of patterns.
+// Follows log files across rotation. LogFollower polls all the logs that match a list of patterns.
 //
 //     poll:   find files ──> detect rotation ──> open new files ──> read one buffer of each ──> store offsets
 //
 // Invariants:
 // - Memory is bounded by one buffer.
 // - An offset is stored after its lines, so a crash loses no line.
-// - A file that cannot be read is logged once and retried. It does not hold up the other files.
+// - If a file cannot be read, the error is logged once and the file is retried. It does not block the other
+//   files.
 
 import { createHash } from 'node:crypto';
 import { sleep } from '@moldau/primitives';
@@ -16,29 +17,32 @@ import type { SourceOffsets } from '../../source/source-offsets.ts';
 import { findFiles, type LogFile, type LogFiles } from './log-files.ts';
 import type { ConnectorLogger } from '../../connector-log.ts';
 
-// Follows one log by its path. That covers the file currently at the path, and earlier files that may have
-// unread lines.
-//     path ──> current     the file at the path, read whenever it grows
-//              rotated     files that were at the path. A program may keep writing to one after it is
-//                          renamed.
-// Rotation changes and reuses file names and inode numbers. A file is therefore identified by its mark, a
-// hash of
-// the bytes just before the read position:
-//     access.log      ......................|mark|<── position
-//     access.log.1    same mark: the same file, renamed or copied      another mark, or shorter: a different
-//                                                                      file
+// FollowedLog follows one log, which is identified by its path. A log consists of the file that is currently
+// at the path, and of earlier files that may have unread lines.
+//
+//     path ──> current   the file at the path, read whenever it grows
+//              rotated   files that were at the path; a program may still write to them
+//
+// Rotation changes and reuses file names and inode numbers. A file is therefore identified by its mark, which
+// is a hash of the bytes just before the read position:
+//
+//     access.log     ......................|mark|<── position
+//     access.log.1   same mark: the same file, renamed or copied
+//                    different mark, or too short: a different file
+//
 // After a rename, this module still has the file open. After a copy and truncation, it searches for the copy
 // in the same directory.
 //
-// Invariants: a position advances only after its lines are stored. A line is never split into several
-// records.
+// Invariants:
+// - A position advances only after its lines are stored.
+// - A line is never split into several records.
 
 export interface LogPosition {
   /** The read position, in bytes. */
   readonly position: number;
   /**
-   * The hash that identifies the file. Undefined if Kafka Connect's file source stored the position, which
-   * then applies to whichever file is at the path.
+   * The hash that identifies the file. It is undefined if Kafka Connect's file source stored the position.
+   * Such a position applies to whichever file is at the path.
    */
   readonly mark?: string | undefined;
   /** True if the position is inside a line whose remainder must be discarded. */
@@ -58,7 +62,10 @@ export interface LogReader {
   readonly buffer: Uint8Array;
   /** Resolves when these complete lines are stored. */
   readonly store: (path: string, lines: Uint8Array) => Promise<void>;
-  /** Receives the start of a line that does not fit the buffer. If it returns, the line is skipped. */
+  /**
+   * Receives the start of a line that does not fit in the buffer. The line is skipped, unless this function
+   * throws.
+   */
   readonly rejectLongLine: (path: string, start: Uint8Array) => void;
   readonly logger: ConnectorLogger;
 }
@@ -103,7 +110,7 @@ export class FollowedLog {
     };
   }
 
-  /** True if no file of this log is left. */
+  /** True if the log has neither a current file nor any rotated files left to read. */
   get isFinished(): boolean {
     return this.#current === undefined && this.#rotated.length === 0;
   }
@@ -120,7 +127,10 @@ export class FollowedLog {
     else await atPath.close();
   }
 
-  /** Step 2: opens a file that has appeared at the path. One of `logs` may have read part of it already. */
+  /**
+   * Step 2: opens a file that has appeared at the path. If the file was rotated from one of `logs`, reading
+   * resumes at that log's position.
+   */
   async openNewFile(logs: readonly FollowedLog[]): Promise<void> {
     if (this.#current !== undefined) return;
     const file = await this.#reader.files.open(this.path);
@@ -134,7 +144,7 @@ export class FollowedLog {
     }
   }
 
-  /** Step 3: reads one buffer from each file. Resolves to true if more may be available. */
+  /** Step 3: reads one buffer from each file. Resolves to true if more lines may be available. */
   async read(): Promise<boolean> {
     let hasMore = false;
     for (const tracked of this.#rotated) {
@@ -249,7 +259,7 @@ function isIdentifiable({ position, mark }: LogPosition): boolean {
   return position > 0 && mark !== undefined;
 }
 
-/** Returns an empty string if the file ends before `position`. */
+/** Returns the file's mark at `position`, or an empty string if the file ends before that position. */
 async function markAt(file: LogFile, position: number): Promise<string> {
   const bytes = new Uint8Array(Math.min(position, MARK_BYTES));
   const length = bytes.length === 0 ? 0 : await file.read(bytes, position - bytes.length);
@@ -266,7 +276,7 @@ export interface FollowerOptions {
   readonly offsets: SourceOffsets;
   /** Absolute paths or patterns. */
   readonly patterns: readonly string[];
-  /** Files that exist at startup and have no stored offset are read from their end. */
+  /** Whether files that exist at startup and have no stored offset are read from their end. */
   readonly fromEnd: boolean;
 }
 

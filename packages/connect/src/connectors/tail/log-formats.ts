@@ -1,13 +1,12 @@
 // Parses one log line. `text` is the line itself, `json` is one JSON value, and `common` and `combined` are
 // the access log formats of web servers:
 //
-//     shop.example:443 203.0.113.7, 10.0.0.1 - ann [20/Dec/2026:09:00:00 +0900] "GET / HTTP/1.1" 200 512 "-"
-//     "curl"
-//     vhost (optional) host, proxies     ident user  time                       request     status size
-//     referrer agent
+//     [vhost] host[, proxy]... ident user [time] "request" status size "referrer" "agent"
 //
-// Invariants: clients control the user, request, referrer and agent, so parsing takes linear time for any
-// line.
+//     shop:443 203.0.113.7 - ann [20/Dec/2026:09:00:00 +0900] "GET / HTTP/1.1" 200 512 "-" "curl"
+//
+// Invariant: parsing takes linear time for any line, because HTTP clients control the user, request, referrer
+// and agent fields.
 
 import { isIP } from 'node:net';
 import type { SourceRecord } from '../../connector.ts';
@@ -129,7 +128,8 @@ const ESCAPES: Readonly<Record<string, string>> = { b: '\b', n: '\n', r: '\r', t
 
 /** Decodes \" and \xEC. Escaped bytes that are not UTF-8 stay escaped, so that nothing is lost. */
 function unescape(text: string): string {
-  // The bound keeps the regular expression's stack small. It is a multiple of every UTF-8 sequence length.
+  // The repetition limit keeps the regular expression's stack small. The limit is a multiple of every UTF-8
+  // sequence length.
   return text.replaceAll(/\\(["\\bnrtv])|(?:\\x[0-9a-fA-F]{2}){1,12000}/g, (escape, letter?: string) => {
     if (letter !== undefined) return ESCAPES[letter] ?? letter;
     try {

@@ -1,6 +1,7 @@
 // The `tail` source: sends the lines of log files as they are written.
 //
-// Invariants: a line that cannot be parsed or stored follows `errors.tolerance`. It is never retried forever.
+// Invariant: a line that cannot be parsed or stored is handled according to `errors.tolerance`. It is never
+// retried forever.
 
 import { dirname, resolve } from 'node:path';
 import { canonicalPath } from '@moldau/primitives/config';
@@ -71,7 +72,10 @@ export const tail = defineSource({
 
 /** How many characters of a rejected line a message shows. */
 const MAX_SHOWN = 200;
-/** One buffer can hold a million empty lines, and a pending send takes far more memory than its line. */
+/**
+ * Maximum number of sends in flight. One buffer can hold a million empty lines, and a pending send takes far
+ * more memory than its line.
+ */
 const MAX_PENDING_SENDS = 10_000;
 
 function lineSender({
@@ -80,7 +84,8 @@ function lineSender({
   logger,
 }: SourceContext<typeof CONFIG_DEF>): Pick<LogReader, 'store' | 'rejectLongLine'> {
   const reject = (path: string, line: string, error: unknown): void => {
-    // JSON escapes the control characters with which a line could forge log entries or drive a terminal.
+    // JSON.stringify() escapes control characters, which a line could use to forge log entries or to control
+    // a terminal.
     const message = JSON.stringify(
       `${asSentence(errorMessage(error))} The line starts with: ${line.slice(0, MAX_SHOWN)}`,
     );
@@ -130,7 +135,10 @@ function lineSender({
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
-/** A line that is not UTF-8 is decoded as Latin-1, which loses no byte. */
+/**
+ * Splits bytes into lines and decodes them. A line that is not valid UTF-8 is decoded as Latin-1, which
+ * preserves every byte.
+ */
 function decodeLines(bytes: Uint8Array): readonly string[] {
   const split = (text: string): readonly string[] => text.replace(/\r?\n$/, '').split(/\r?\n/);
   try {

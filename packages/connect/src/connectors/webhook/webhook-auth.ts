@@ -1,6 +1,9 @@
-// Authenticates webhook requests, with OAuth 2.0 access tokens from the client credentials grant (RFC 6749,
-// section 4.4) or with signatures.
-// Invariants: a token is reused until the receiver rejects it. No error message contains a token or a secret.
+// Authenticates webhook requests, either with signatures or with OAuth 2.0 access tokens from the client
+// credentials grant (RFC 6749, section 4.4).
+//
+// Invariants:
+// - A token is reused until the receiver rejects it.
+// - No error message contains a token or a secret.
 
 import { createHmac } from 'node:crypto';
 import { ConnectorFailure, RetriableError } from '../../connector.ts';
@@ -11,7 +14,9 @@ export interface OAuthOptions {
   readonly clientId: string;
   readonly clientSecret: string;
   readonly scope: string | undefined;
-  /** `header` sends the credentials with basic authentication, and `url` as form parameters. */
+  /**
+   * How the client credentials are sent: with basic authentication (`header`) or as form parameters (`url`).
+   */
   readonly mode: 'header' | 'url';
   /** The field of the response that holds the token. */
   readonly tokenField: string;

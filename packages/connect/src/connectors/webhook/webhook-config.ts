@@ -1,5 +1,6 @@
-// The configs of the `webhook` sink. They are the union of Aiven's and Confluent's HTTP sink connectors. The
-// name of the URL config selects the defaults: `http.url` is Aiven's, and `http.api.url` is Confluent's.
+// The configs of the `webhook` sink. They are the union of the configs of Aiven's and Confluent's HTTP sink
+// connectors. With `http.api.url`, Confluent's defaults apply. With `http.url` and a Java class name, Aiven's
+// defaults apply.
 
 import {
   boolean,
@@ -204,7 +205,7 @@ export function batchSize(config: WebhookConfig): number {
   return config['batching.enabled'] ? config['batch.max.size'] : 1;
 }
 
-/** The HTTP client sets these itself, and fails every request that has them. */
+/** Headers that the HTTP client sets itself. It fails any request that already has one of them. */
 const CONNECTION_HEADERS = ['content-length', 'expect', 'keep-alive', 'transfer-encoding', 'upgrade'];
 
 /**
@@ -234,7 +235,10 @@ export function requestHeaders(config: WebhookConfig): Record<string, string> {
   };
 }
 
-/** Returns undefined if the configs are invalid. */
+/**
+ * Returns each pattern of `regex.patterns` with its replacement, or undefined if the `regex.*` configs are
+ * invalid.
+ */
 export function replacements(config: WebhookConfig): readonly (readonly [RegExp, string])[] | undefined {
   const separator = config['regex.separator'];
   const patterns = config['regex.patterns']?.split(separator).map(javaPattern) ?? [];
@@ -244,7 +248,10 @@ export function replacements(config: WebhookConfig): readonly (readonly [RegExp,
   return patterns.map((pattern, index) => [new RegExp(pattern!, `${pattern!.flags}g`), texts[index]!]);
 }
 
-/** Record data must not select the host, because requests carry credentials. */
+/**
+ * Defines a config for a URL with placeholders. The host cannot have a placeholder, because record data must
+ * not decide where credentials are sent.
+ */
 function urlTemplate(doc: string): ConfigKey<string> {
   return {
     ...nonEmptyString(doc),
@@ -282,9 +289,10 @@ function signingSecret(doc: string): ConfigKey<Buffer> {
   };
 }
 
-// Translates a config of Confluent's HTTP Sink V2 connector to the names of its first version.
+// The rest of this file translates the config of Confluent's HTTP Sink V2 connector to the config names of
+// V1. Only one API (`api1`) is supported.
 //
-// Invariants: an `apiN.*` config is translated or rejected, never ignored. Only one API is supported.
+// Invariant: a non-empty `apiN.*` config is translated or rejected, never ignored.
 
 export const HTTP_V2_CLASS = 'io.confluent.connect.http.sink.GenericHttpSinkConnector';
 

@@ -2,12 +2,13 @@
 //
 //     2xx                               delivered
 //     408, 425, 429, 5xx, no response   the receiver is unavailable: retried
-//     3xx, 401, 403, 404, 405, 410      a config error (404 and 410 are record errors if the URL has record
-//                                       data)
+//     3xx, 401, 403, 405                a config error
+//     404, 410                          a record error if the URL has placeholders, else a config error
 //     any other status                  a record error
-// Invariants: requests are sent in the order of the records. When a batch is retried, records whose outcome
-// is
-// known are not sent again.
+//
+// Invariants:
+// - Requests are sent in the order of the records.
+// - When a batch is retried, records whose outcome is known are not sent again.
 
 import type { Clock } from '@moldau/runtime';
 import {
@@ -28,10 +29,11 @@ import { exchange, type HttpEndpoint, type HttpResponse } from '../http-client.t
 import { type OAuthClient, signatureHeaders } from './webhook-auth.ts';
 import { batchSize, replacements, type WebhookConfig } from './webhook-config.ts';
 
-// Converts records to the URLs and bodies of webhook requests.
+// WebhookRequests converts records to the URLs and bodies of webhook requests.
 //
-// Invariants: a body has every digit and byte of its values. Record data is percent-encoded in a URL, and
-// cannot change the host or leave the configured path.
+// Invariants:
+// - A request body preserves values exactly, including every digit of a number.
+// - Record data is percent-encoded in a URL, so it cannot change the host or escape the configured path.
 
 /** One record's part of a request. */
 export interface Message {
@@ -39,7 +41,7 @@ export interface Message {
   readonly method: string;
   readonly url: string;
   readonly batchKey: string;
-  /** Undefined for a DELETE request. */
+  /** The encoded record value. Undefined for a DELETE request. */
   readonly body: Uint8Array | undefined;
 }
 
@@ -106,7 +108,7 @@ export class WebhookRequests {
     return batches;
   }
 
-  /** Returns null for a DELETE request. */
+  /** Returns the request body for a batch, or null for a DELETE request. */
   body(batch: readonly Message[]): Buffer<ArrayBuffer> | null {
     if (batch[0]!.body === undefined) return null;
     const [prefix, separator, suffix] = this.#framing;
@@ -145,7 +147,9 @@ function lookUp(name: string, { topic, key, keySchema, value, valueSchema }: Sin
   return typeof found === 'string' ? found : JSON.stringify(found);
 }
 
-/** The limit that common servers have for the entire request line. */
+/**
+ * The maximum length of one placeholder's value. Common servers apply this limit to the entire request line.
+ */
 const MAX_URL_PART_LENGTH = 8000;
 
 function urlPart(name: string, text: string | undefined): string {
@@ -177,14 +181,17 @@ class DeliveryError extends RecordError {
 }
 
 /**
- * Confluent's default for `max.retries`. It applies when a status indicates a record error but is configured
- * to be retried.
+ * The retry limit for a status that indicates a record error but is listed in `retry.on.status.codes`. It
+ * applies if `max.retries` is not set, and equals Confluent's default.
  */
 const DEFAULT_RECORD_RETRIES = 10;
 
 export class WebhookWriter implements SinkWriter {
   readonly #options: WebhookWriterOptions;
-  /** The response to a delivered record, or the error of a rejected one. Null if the record is skipped. */
+  /**
+   * The outcome of each record: the response if it was delivered, the error if it was rejected, or null if it
+   * was skipped.
+   */
   readonly #outcomes = new WeakMap<SinkRecord, HttpResponse | Error | null>();
   readonly #reported = new WeakSet<SinkRecord>();
   /** The number of failed attempts of each request, keyed by its first record. */
@@ -276,7 +283,8 @@ export class WebhookWriter implements SinkWriter {
   async #send(batch: readonly Message[], refreshToken: boolean, signal: AbortSignal): Promise<HttpResponse> {
     const { config, requests, oauth, endpoint, clock } = this.#options;
     const { record, method, url } = batch[0]!;
-    // The same records always have the same id. It has no dots, because dots separate the signed parts.
+    // The `webhook-id` is the same on every attempt for the same records. It has no dots, because dots
+    // separate the parts of the signed content.
     const topic = record.originalTopic ?? record.topic;
     const id = `${topic}+${record.partition}+${record.offset}+${batch.at(-1)!.record.offset}`.replaceAll(
       '.',

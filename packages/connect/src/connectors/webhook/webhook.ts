@@ -19,7 +19,10 @@ import {
 } from './webhook-config.ts';
 import { WebhookRequests, WebhookWriter } from './webhook-writer.ts';
 
-/** Records per call of write() if each has its own request. Offsets are committed between calls. */
+/**
+ * The lower bound for the batch size of write(), which matters when requests have few records. Offsets are
+ * committed between calls of write().
+ */
 const MIN_RECORDS_PER_WRITE = 100;
 
 export const webhook = defineSink({
@@ -57,7 +60,8 @@ export const webhook = defineSink({
   check: validateWebhookConfig,
   warnings: webhookWarnings,
   batchSize: ({ 'batch.max.size': size }) => size * Math.ceil(MIN_RECORDS_PER_WRITE / size),
-  // The writer applies max.retries to each request, because behavior.on.error decides what follows.
+  // No maxRetries here. The writer applies `max.retries` to each request itself, because `behavior.on.error`
+  // decides what happens after the last retry.
   retryPolicy: (config) => ({ initialBackoffMs: config['retry.backoff.ms'] }),
   async open({ name, config, clock, logger, produce }) {
     const requests = new WebhookRequests(config);

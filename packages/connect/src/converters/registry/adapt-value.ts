@@ -1,7 +1,9 @@
-// Adapts a value to the registered schema that it is written with. That schema can differ from the value's
-// own (`use.latest.version`), for example in the unit of a timestamp.
+// Adapts a value to the registered schema that it is written with (`target`). With `use.latest.version`, that
+// schema can differ from the value's own schema (`source`), for example in the unit of a timestamp.
 //
-// Invariants: a count is never reinterpreted in another unit. No field of the value is dropped.
+// Invariants:
+// - A numeric time value is converted to the target's unit, never copied into another unit unchanged.
+// - No field of the value is dropped.
 
 import { conform, getDefault, fromBase64, isFieldHolder, mapItems } from '../../data/conform.ts';
 import { atField, DataError, mismatch } from '../../data/data-error.ts';
@@ -36,12 +38,16 @@ export function partSource(
   return source?.type === 'json' ? JSON_VALUE : source?.[part];
 }
 
-/** Returns the default of `source` in place of null, if `replaceNull` is set and there is one. */
+/** Replaces null with the default of `source`, if `replaceNull` is set and `source` has a default. */
 export function withDefault(value: unknown, source: DataSchema | undefined, replaceNull: boolean): unknown {
   return value === null && replaceNull && source !== undefined ? (getDefault(source) ?? null) : value;
 }
 
-/** Returns a scalar in the representation of `target`. @throws DataError if that would alter it */
+/**
+ * Returns a scalar in the representation of `target`.
+ *
+ * @throws DataError if `target` cannot represent the value exactly
+ */
 export function adaptScalar(value: unknown, source: DataSchema | undefined, target: DataSchema): unknown {
   if (source === undefined || value === null || value === undefined) return conform(target, value);
   if (source.type === 'json') {
@@ -65,7 +71,7 @@ export function adaptScalar(value: unknown, source: DataSchema | undefined, targ
 /**
  * Returns the value as a struct.
  *
- * @throws DataError if it is not a struct, or has a non-null field that `names` lacks
+ * @throws DataError if the value is not a struct, or has a non-null field that is not in `names`
  */
 export function requireFields(
   value: unknown,
@@ -91,7 +97,8 @@ export function toEntries(value: unknown): readonly (readonly [unknown, unknown]
 }
 
 /**
- * Like adaptScalar(), for a value of any type. Fields that `target` lacks are kept, for the caller to reject.
+ * Like adaptScalar(), but for a value of any type. Fields that `target` lacks are kept, so that the caller
+ * can reject them.
  */
 export function adaptValue(
   input: unknown,

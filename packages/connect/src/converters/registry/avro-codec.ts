@@ -1,8 +1,10 @@
-// Decodes and encodes Avro data with the writer's schema. avro-type.ts describes the mapping to the data
-// model.
+// Decodes and encodes Avro data with the writer's schema. avro-type.ts describes how Avro types map to
+// DataSchema.
 //
-// Invariants: the decoder reserves a block's items in the ValueBudget before it reads them, because an item
-// can take no bytes at all. The encoder rejects a value that the schema cannot hold exactly.
+// Invariants:
+// - Before the decoder reads a block of items, it charges them to the ValueBudget (the limit on values
+//   decoded from one record). The input size alone is no limit, because an item can be encoded in zero bytes.
+// - The encoder rejects a value that the schema cannot hold exactly.
 
 import { conformInteger, mapItems } from '../../data/conform.ts';
 import { atField, DataError, describeValue, mismatch } from '../../data/data-error.ts';
@@ -45,10 +47,13 @@ import {
 import { expandSchema, RecordNesting } from './record-nesting.ts';
 import type { SchemaFormat } from './registry-converter.ts';
 
-// The primitives of Avro's binary encoding (Avro specification 1.12, "Binary Encoding").
+// AvroReader and AvroWriter implement the primitives of Avro's binary encoding (Avro specification 1.12,
+// "Binary Encoding").
 //
-// Invariants: the reader checks every length against the remaining input before it allocates. All 64 bits of
-// a long are kept. Malformed input is a DataError.
+// Invariants:
+// - The reader checks every length against the remaining input before it allocates.
+// - All 64 bits of a long are kept.
+// - Malformed input causes a DataError.
 
 /** A varint of this many bytes has 49 bits, so it can be accumulated in a `number`. */
 const SAFE_VARINT_BYTES = 7;
@@ -96,12 +101,19 @@ class AvroReader {
     return this.#bytes.readDoubleLE(this.#advance(8));
   }
 
-  /** Returns a view of the input. @param size the size of a `fixed`. Default: read a length prefix. */
+  /**
+   * Reads a `bytes` or `fixed` value, and returns it as a view of the input.
+   *
+   * @param size the size of a `fixed`. By default, the size is read from a length prefix.
+   */
   bytes(size = Number(this.long())): Uint8Array {
     return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + this.#advance(size), size);
   }
 
-  /** Returns the number of items in the next block of an array or map. 0 ends it. */
+  /**
+   * Returns the number of items in the next block of an array or map. A count of 0 marks the end of the array
+   * or map.
+   */
   blockCount(): number {
     const count = Number(this.long());
     // A negative count is followed by the block's size in bytes.
@@ -162,7 +174,10 @@ export class AvroWriter {
     this.#bytes[position] = value;
   }
 
-  /** Can replace the buffer, so callers must read `#bytes` afterwards. */
+  /**
+   * Reserves `length` bytes and returns their position. This can replace `#bytes`, so callers must read that
+   * field only after the call.
+   */
   #reserve(length: number): number {
     const position = this.#length;
     this.#length += length;
@@ -178,7 +193,10 @@ export class AvroWriter {
 const UUID = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i;
 
 export interface AvroOptions {
-  /** Whether the field of a named union branch has the type's full name. Default: false. */
+  /**
+   * Whether a named union branch uses the type's full name as its field name, instead of the short name.
+   * Default: false.
+   */
   readonly qualifiedUnionFields?: boolean;
   /** Whether generated schemas have `connect.*` attributes. Default: true. */
   readonly metadata?: boolean;
@@ -219,7 +237,10 @@ class Decoder {
   readonly #input: AvroReader;
   readonly #budget: ValueBudget;
   readonly #nesting: RecordNesting;
-  /** Whether the current position is inside a `json` value. */
+  /**
+   * Whether the current position is inside a value of schema type `json`, which is decoded to plain JSON
+   * values.
+   */
   #untyped = false;
 
   constructor(bytes: Uint8Array, typedDepth: number) {
@@ -335,7 +356,7 @@ class Decoder {
           return Buffer.from(bytes)
             .toString('hex')
             .replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
-        // A view costs about as much memory as four other values.
+        // A Uint8Array view costs about as much memory as four other values.
         this.#budget.reserve(4);
         if (!isDecimal(schema)) return bytes;
         const decimal = decodeDecimal(schema, bytes);
@@ -346,7 +367,7 @@ class Decoder {
   }
 }
 
-/** In every method, `source` is the value's own schema, if it has one. */
+/** Encodes a value as Avro. In every method, `source` is the value's own schema, if it has one. */
 class Encoder {
   readonly #output = new AvroWriter();
   readonly #replaceNull: boolean;

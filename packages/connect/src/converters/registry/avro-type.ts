@@ -6,8 +6,8 @@
 //     enum                          string
 //     array of MapEntry records     map
 //
-// Invariants: the parser rejects only what makes decoding impossible. Registries hold schemas with invalid
-// names, defaults and logical types, because older Java versions of Avro did not check them.
+// The parser rejects a schema only if it makes decoding impossible. Registries hold schemas with invalid
+// names, defaults and logical types, because older versions of Avro's Java library did not check them.
 
 import { conform, getDefault, hasDefault } from '../../data/conform.ts';
 import { DataError, mismatch } from '../../data/data-error.ts';
@@ -41,7 +41,7 @@ import type { RecordNesting } from './record-nesting.ts';
 const UNION_NAME = 'io.confluent.connect.avro.Union';
 const MAP_ENTRY = 'io.confluent.connect.avro.MapEntry';
 
-/** Avro's names of Kafka Connect's logical types. */
+/** Maps the names of Avro's logical types to the names of Kafka Connect's logical types. */
 const CONNECT_LOGICAL_TYPES: ReadonlyMap<string, string> = new Map([
   ['date', DATE],
   ['time-millis', TIME],
@@ -75,7 +75,10 @@ export interface AvroRecord {
   readonly kind: 'record';
   readonly name: string;
   readonly attributes: Attributes;
-  /** In schema order. A default is in Avro's JSON encoding, and is undefined if there is none. */
+  /**
+   * The fields by name, in schema order. `default` is in Avro's JSON encoding, or undefined if the field has
+   * no default.
+   */
   readonly fields: Map<string, { readonly type: AvroType; readonly default: unknown; readonly doc: unknown }>;
 }
 
@@ -100,7 +103,7 @@ export interface AvroUnion {
   readonly branches: readonly AvroType[];
   /** The index of the null branch, or -1. */
   readonly nullIndex: number;
-  /** The indexes of the other branches, by field name. */
+  /** The index of each non-null branch, keyed by the name of the struct field that represents the branch. */
   readonly members: ReadonlyMap<string, number>;
 }
 
@@ -108,12 +111,15 @@ export type AvroType = AvroScalar | AvroRecord | AvroArray | AvroMap | AvroUnion
 
 const NULL: AvroScalar = { kind: 'null', name: 'null', schema: { type: 'string', optional: true } };
 
-/** Parses schemas that can refer to the named types of those parsed before. */
+/**
+ * Parses Avro schemas. A schema can refer to named types from schemas that the same parser has parsed
+ * earlier.
+ */
 export class AvroSchemaParser {
   readonly #named = new Map<string, AvroType>();
   readonly #qualifiedUnionFields: boolean;
 
-  /** @param qualifiedUnionFields whether the field of a named branch has the type's full name */
+  /** @param qualifiedUnionFields whether a named union branch uses the type's full name as its field name */
   constructor(qualifiedUnionFields: boolean) {
     this.#qualifiedUnionFields = qualifiedUnionFields;
   }
@@ -235,8 +241,8 @@ function scalar(kind: keyof typeof PRIMITIVES, attributes: Attributes): AvroScal
   if (type === 'bytes' && logicalType === 'decimal') {
     const digits =
       Number.isSafeInteger(precision) && (precision as number) > 0 ? (precision as number) : undefined;
-    // Confluent's converter writes precision 64 if the Connect schema has none, so its parameters take
-    // priority.
+    // Confluent's converter writes precision 64 if the Connect schema has no precision. `connect.parameters`
+    // therefore takes priority over the Avro attributes.
     const described = declared.name === DECIMAL && declared.parameters?.['scale'] === String(scale);
     const schema = described
       ? declared
@@ -254,7 +260,7 @@ function scalar(kind: keyof typeof PRIMITIVES, attributes: Attributes): AvroScal
   };
 }
 
-/** Returns whether the values of a map are plain objects. */
+/** Returns whether a map has string keys. Such a map is represented as a plain object instead of a Map. */
 export function hasAvroStringKeys({ keys }: AvroMap): boolean {
   const type = keys.kind === 'union' ? onlyBranch(keys) : keys;
   return type !== undefined && 'schema' in type && type.schema.type === 'string';
@@ -317,7 +323,7 @@ export function toDataSchema(type: AvroType, nesting: RecordNesting, depth = 0):
   }
 }
 
-/** Only scalars keep their default in the DataSchema, as in the column of a table. */
+/** Returns the `default` property for a field's DataSchema. Only the defaults of scalar fields are kept. */
 function defaultPayload(type: AvroType, json: unknown): Pick<DataSchema, 'default'> {
   const only = type.kind === 'union' ? onlyBranch(type) : type;
   if (only === undefined || !('schema' in only)) return {};
@@ -325,7 +331,10 @@ function defaultPayload(type: AvroType, json: unknown): Pick<DataSchema, 'defaul
   return value === null ? {} : { default: toPayload(only.schema, value) };
 }
 
-/** Decodes a default. For a union, the first branch that fits is used. Returns undefined if it is invalid. */
+/**
+ * Decodes a default from Avro's JSON encoding. For a union, the first branch that fits is used. Returns
+ * undefined if the default is invalid.
+ */
 export function defaultValue(type: AvroType, json: unknown, depth = 0): unknown {
   if (json === undefined) return undefined;
   checkDepth(depth);
@@ -367,7 +376,8 @@ function scalarDefault({ schema, symbols }: AvroScalar, json: unknown): unknown 
   }
 }
 
-// Generates the Avro schema for a DataSchema, as Confluent's AvroConverter does. avro-type.ts is the inverse.
+// The rest of this file is the inverse mapping. It generates the Avro schema for a DataSchema, as Confluent's
+// AvroConverter does.
 
 const TYPES: Readonly<Partial<Record<SchemaType, string>>> = {
   int8: 'int',
@@ -447,7 +457,7 @@ class AvroSchemaBuilder {
     return {
       type: 'record',
       name: name.slice(dot + 1),
-      // Without the empty namespace, a nested record would inherit that of its parent.
+      // The empty namespace must be explicit, or a nested record would inherit its parent's namespace.
       namespace: dot < 0 && this.#records.size === 1 ? undefined : name.slice(0, Math.max(0, dot)),
       doc: schema.doc,
       fields: schema.fields!.map((field) => this.#field(field)),
@@ -465,7 +475,9 @@ class AvroSchemaBuilder {
   }
 }
 
-/** The original name stays in `connect.name`. */
+/**
+ * Converts one part of a dotted name to a valid Avro name. The original name is preserved in `connect.name`.
+ */
 function validName(part: string): string {
   const name = part.replaceAll(/\W/g, '_');
   return NAME.test(name) && !RESERVED_NAME.test(name) ? name : `_${name}`;

@@ -17,7 +17,7 @@ export function connectAttributes(attributes: Readonly<Record<string, unknown>>)
   };
 }
 
-/** The inverse of connectAttributes(). Undefined attributes disappear in JSON.stringify. */
+/** The inverse of connectAttributes(). Absent attributes are undefined, so JSON.stringify() omits them. */
 export function toConnectAttributes({ name, version, parameters }: Metadata): Record<string, unknown> {
   return { 'connect.version': version, 'connect.parameters': parameters, 'connect.name': name };
 }

@@ -1,8 +1,14 @@
-// Decodes and encodes JSON with a registered JSON Schema. json-schema-codec.ts describes the mapping to the
-// data model.
+// Decodes and encodes JSON with a registered JSON Schema, and maps between JSON Schema and DataSchema. The
+// mapping uses the `connect.*` attributes of Confluent's JsonSchemaConverter.
 //
-// Invariants: written values are validated. Read values are validated only on request, as in Confluent's
-// converter (`json.fail.invalid.schema`).
+// A JSON Schema allows more than a DataSchema can describe: undeclared properties, numbers of any precision,
+// and alternatives. A value without a single type gets the type `json`, and widen() adapts the DataSchema to
+// each record.
+//
+// Invariants:
+// - No property of a record and no digit of a number is dropped.
+// - Values are always validated on write. On read, they are validated only if `json.fail.invalid.schema` is
+//   set, as in Confluent's converter.
 
 import { type Schema, type SchemaDraft, Validator } from '@cfworker/json-schema';
 import { fromPayload, hasDefault } from '../../data/conform.ts';
@@ -30,19 +36,14 @@ import { expandSchema, type RecordNesting } from './record-nesting.ts';
 import type { SchemaFormat } from './registry-converter.ts';
 import type { RegisteredSchema } from './schema-registry.ts';
 
-// Maps between JSON Schema and DataSchema, with the `connect.*` attributes of Confluent's
-// JsonSchemaConverter.
-//
-// A JSON Schema allows more than a DataSchema can describe: undeclared properties, numbers of any precision,
-// and alternatives. A value without a single type becomes `json`, and widen() adapts the schema to each
-// record.
-// Invariants: no property and no digit of a record is dropped.
-
 type Node = Readonly<Record<string, unknown>>;
 
 const ANY: DataSchema = { type: 'json', optional: true };
 const MAP_PAIRS = 'moldau.map';
-/** Each change copies a struct's fields, so their number per record is bounded. */
+/**
+ * The maximum number of schema changes that widen() makes for one record. Each change copies a struct's
+ * fields.
+ */
 const MAX_WIDENINGS = 1000;
 
 /** JSON Schema's `type` and Confluent's `connect.type`, by schema type. */
@@ -97,8 +98,8 @@ class JsonSchemaReader {
   #typed(type: unknown, node: Node, recurse: (inner: unknown) => DataSchema): DataSchema {
     const { title, items, properties, additionalProperties, 'connect.type': connectType } = node;
     if (type === 'array') {
-      // Maps with non-string keys are [key, value] pairs. Confluent's converter writes { key, value } objects
-      // instead, which are read as an array of structs.
+      // This converter writes a map with non-string keys as [key, value] pairs. Confluent's converter writes
+      // { key, value } objects instead, which are read as an array of structs.
       const entry = node[MAP_PAIRS] === true && isPlainObject(items) ? items.items : undefined;
       if (!Array.isArray(entry)) return { type: 'array', items: recurse(items) };
       this.#nesting.countFields(2);
@@ -158,8 +159,9 @@ const fieldIndexes = memoizeBySchema(
 );
 
 /**
- * Returns a schema that holds `value` exactly: `schema` itself if possible, else a copy in which undeclared
- * properties are added and values of another type are `json`.
+ * Returns a schema that can represent `value` exactly. That is `schema` itself if possible. Otherwise it is a
+ * copy with added fields for undeclared properties, and with the type `json` for values that do not match
+ * their declared type.
  *
  * @throws DataError if that takes more than MAX_WIDENINGS changes
  */
@@ -208,7 +210,8 @@ const requiredNames = memoizeBySchema(({ fields = [] }) =>
 );
 
 function holds(schema: DataSchema, value: unknown): boolean {
-  // A malformed date or decimal is an error in fromPayload(). As `json`, it would lose its meaning.
+  // Keep the logical type, so that fromPayload() rejects a malformed date or decimal. Widening to `json`
+  // would lose the value's meaning.
   if (getLogicalType(schema) !== undefined && !(isDecimal(schema) && isNumeric(value))) return true;
   if (schema.type === 'double' && isNumeric(value)) return exactDouble(value) !== undefined;
   try {
@@ -220,7 +223,10 @@ function holds(schema: DataSchema, value: unknown): boolean {
   }
 }
 
-/** Returns the JSON Schema of the payloads of `schema`. Undefined attributes disappear in JSON.stringify. */
+/**
+ * Returns the JSON Schema that describes the JSON encoding of values of `schema`. Absent attributes are
+ * undefined, so JSON.stringify() omits them.
+ */
 function jsonSchemaFor(schema: DataSchema, plainDecimals: boolean): Node {
   const { name, ...metadata } = schema;
   const described = {
@@ -294,7 +300,7 @@ export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat 
         new JsonSchemaReader(references, nesting).toDataSchema(document, document),
       );
       const validate = lazyValidator(registered);
-      // Schemas that Connect did not generate describe times as text, if at all.
+      // A schema that Kafka Connect did not generate has no logical types, so times are written as text.
       const fromConnect = registered.text.includes('"connect.type"');
       return {
         read(bytes) {
@@ -318,7 +324,10 @@ export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat 
   };
 }
 
-/** Returns a function that throws a DataError if JSON text violates the schema. Most sinks never call it. */
+/**
+ * Returns a function that throws a DataError if JSON text violates the schema. The validator is built on the
+ * first call, because most sinks never validate.
+ */
 function lazyValidator({
   text,
   references,
@@ -338,7 +347,7 @@ function lazyValidator({
     );
     const error = validator.validate(instance).errors.at(-1);
     if (error === undefined) return undefined;
-    // These numbers are encoded as strings, so the validator's message would name the wrong type.
+    // NaN and the infinities are encoded as strings, so the validator's message would name the wrong type.
     const found = error.keyword === 'type' ? valueAt(instance, error.instanceLocation) : undefined;
     const hint = NON_FINITE.has(found) ? ` A JSON number cannot be ${found as string}.` : '';
     return `${error.instanceLocation}: ${error.error}${hint}`;

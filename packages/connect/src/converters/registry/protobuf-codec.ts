@@ -1,5 +1,6 @@
-// Decodes and encodes Protobuf messages with the writer's schema. protobuf-type.ts describes the mapping to
-// the data model. The message is preceded by its position in the .proto file:
+// Decodes and encodes Protobuf messages with the writer's schema. protobuf-type.ts describes how Protobuf
+// types map to DataSchema. In a record, the message is preceded by the position of its type in the .proto
+// file:
 //
 //     2, 1, 0    a count and indexes, as zigzag varints: the first message inside the second message
 //     0          the first message of the file
@@ -7,8 +8,10 @@
 // protobufjs parses the schema and reads and writes the wire types. Its generated decoders are not used: they
 // allocate without a limit, and they confuse fields named like JavaScript properties with those properties.
 //
-// Invariants: every decoded field, including absent ones, is counted in the ValueBudget. Fields that the
-// writer's schema does not define are skipped, as the Protobuf specification requires.
+// Invariants:
+// - Every decoded field, even an absent one, is charged to the ValueBudget (the limit on values decoded from
+//   one record).
+// - Fields that the writer's schema does not define are skipped, as the Protobuf specification requires.
 
 import protobuf from 'protobufjs';
 import { conform, mapItems } from '../../data/conform.ts';
@@ -148,7 +151,10 @@ class Decoder {
   readonly #budget: ValueBudget;
   readonly #nesting: RecordNesting;
   readonly #flattenUnions: boolean;
-  /** Whether the current position is inside a `json` value. */
+  /**
+   * Whether the current position is inside a value of schema type `json`, which is decoded to plain JSON
+   * values.
+   */
   #untyped = false;
 
   constructor(budget: ValueBudget, nesting: RecordNesting, flattenUnions: boolean) {
@@ -264,7 +270,10 @@ class Decoder {
     return isNullable(field) ? null : this.#value(value, undefined, depth);
   }
 
-  /** Returns the zero value if there are no occurrences. */
+  /**
+   * Decodes one value from the occurrences of its field. Returns the type's zero value if there are no
+   * occurrences.
+   */
   #value(type: ProtoValue, occurrences: readonly unknown[] | undefined, depth: number): unknown {
     if (type.kind === 'message') return this.message(type, (occurrences ?? []) as Uint8Array[], depth);
     const value = scalarValue(type, occurrences?.at(-1));
@@ -289,7 +298,9 @@ function readGroup(reader: protobuf.Reader, tag: number): Uint8Array {
   }
 }
 
-/** Converts what protobufjs has read, or returns the zero value for undefined. */
+/**
+ * Converts a scalar from protobufjs's representation. Returns the type's zero value if `raw` is undefined.
+ */
 function scalarValue({ type, schema, enumeration }: ProtoScalar, raw: unknown): unknown {
   if (enumeration !== undefined) {
     const number = (raw ?? 0) as number;
@@ -317,7 +328,10 @@ function scalarValue({ type, schema, enumeration }: ProtoScalar, raw: unknown): 
   }
 }
 
-/** In every method, `source` is the value's own schema, if it has one. */
+/**
+ * Encodes a value as Protobuf. In every method, the `source` parameter is the value's own schema, if it has
+ * one. `field.source` is different: it is the protobufjs definition of a field.
+ */
 class Encoder {
   readonly #writer: protobuf.Writer;
   readonly #flattenUnions: boolean;

@@ -14,7 +14,10 @@ import type { RegisteredSchema } from './schema-registry.ts';
 /** protobufjs silently drops a field or an enum value named `__proto__`, so it is parsed under this name. */
 const ESCAPED_PROTO = '__moldau_proto__';
 
-/** The files that protobufjs ships as text, apart from `protobuf.common`. */
+/**
+ * Matches the files that protobufjs ships as .proto text. The other well-known types are in
+ * `protobuf.common`.
+ */
 const BUNDLED =
   /^google\/(?:protobuf\/(?:api|descriptor|source_context|type)|api\/(?:annotations|http))\.proto$/;
 
@@ -30,7 +33,10 @@ const messageText = (name: string, fields: string, rest = ''): string =>
     .map((field, index) => `${field} = ${index + 1};`)
     .join(' ')} ${rest} }`;
 
-/** The wire format of the files in `google/type/` (github.com/googleapis/googleapis), by file name. */
+/**
+ * The definitions in the `google/type/` files (github.com/googleapis/googleapis), by file name. They include
+ * only what affects the wire format.
+ */
 const GOOGLE_TYPES: ReadonlyMap<string, string> = new Map(
   Object.entries({
     calendar_period: enumText(
@@ -94,8 +100,10 @@ export function originalName(name: string): string {
 }
 
 /**
- * Returns the top-level messages of a schema, in the order of its text. An import that is neither a reference
- * nor built in is skipped: such files usually define only options, and a missing type is reported by name.
+ * Returns the top-level messages of a schema, in declaration order.
+ *
+ * An import that is neither a registry reference nor built in is skipped, because such files usually define
+ * only options. If the schema needs a type from a skipped file, the error names that type.
  *
  * @throws Error from protobufjs if the schema is invalid
  */
@@ -122,7 +130,8 @@ export function parseProto({
   // Extensions of the descriptor declare options, which do not affect the data.
   root.deferred.length = 0;
   root.resolveAll();
-  // `root` also holds the messages of imported files in the same package.
+  // Parse the main file again on its own, because `root` also holds the messages of imported files in the
+  // same package.
   const mainFile = parse(text, new protobuf.Root());
   const namespace = mainFile.package === undefined ? mainFile.root : mainFile.root.define(mainFile.package);
   return nestedMessages(namespace).map(({ fullName }) => root.lookupType(fullName));
@@ -137,8 +146,9 @@ function parse(source: string, root: protobuf.Root): protobuf.IParserResult {
   return protobuf.parse(source.replaceAll(/\b__proto__\b/g, ESCAPED_PROTO), root, { keepCase: true });
 }
 
-// Generates a proto3 file for a struct schema. Fields are numbered in order, so a compatible change adds
-// fields at the end. Types that Protobuf lacks are described in `confluent.field_meta` options.
+// The rest of this file generates a proto3 file for a struct schema. Fields are numbered in order, so new
+// fields must be appended for a schema change to be compatible. Types that Protobuf lacks are described in
+// `confluent.field_meta` options.
 
 const SCALARS: Readonly<Partial<Record<SchemaType, string>>> = {
   int8: 'int32',

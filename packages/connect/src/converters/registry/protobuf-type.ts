@@ -1,14 +1,11 @@
-// Maps Protobuf messages to the data model:
+// Maps Protobuf types to DataSchema. Fields keep the order of the .proto file.
 //
-//     message                       struct; see protobuf-type.ts for the exceptions
-//     enum                          string: the name, or the number if the schema does not define it
-//     uint32, fixed32               int64
-//     uint64, fixed64               Decimal with scale 0
-//     field with presence           optional. Other absent fields have their zero value
-//     oneof                         optional fields, either in the message or in a struct named
-//                                   `<oneof>_<index>`
-//
-// Invariants: fields are in the order of the .proto file.
+//     message               struct, except for the known types below
+//     enum                  string: the name, or the number if the schema does not define it
+//     uint32, fixed32       int64
+//     uint64, fixed64       Decimal with scale 0
+//     field with presence   optional; other absent fields have their zero value
+//     oneof                 optional fields, in the message or in a struct named `<oneof>_<index>`
 
 import protobuf from 'protobufjs';
 import { DataError } from '../../data/data-error.ts';
@@ -35,24 +32,25 @@ import { type DataSchema, DATE, decimalSchema, type FieldSchema, isPlainObject }
 import { originalName } from './protobuf-schema.ts';
 import type { RecordNesting } from './record-nesting.ts';
 
-// Converts the Protobuf messages that represent a single value:
-//     google.protobuf.Timestamp                   RFC 3339 text with up to 9 fraction digits
-//     google.protobuf.Int32Value etc.             the optional scalar
-//     google.protobuf.Struct, Value, ListValue    json
-//     google.type.Date, TimeOfDay                 Date, and nanoseconds since midnight
-//     confluent.type.Decimal                      Decimal if the field declares a scale, else
-//                                                 VariableScaleDecimal
-// Invariants: a message whose fields are out of range is a DataError; it is never normalized.
+// Known types are the Protobuf messages that represent a single value:
+//
+//     google.protobuf.Timestamp                  RFC 3339 text with up to 9 fraction digits
+//     google.protobuf.Int32Value etc.            the optional scalar
+//     google.protobuf.Struct, Value, ListValue   json
+//     google.type.Date, TimeOfDay                Date, and nanoseconds since midnight
+//     confluent.type.Decimal                     Decimal, or VariableScaleDecimal if no scale is declared
+//
+// Invariant: out-of-range fields in a known type cause a DataError. They are never normalized.
 
 interface KnownType {
   readonly schema: DataSchema;
-  /** Converts the message's field values, in the order of their numbers. */
+  /** Converts the message's field values, given in field number order, to a single value. */
   decode(fields: readonly unknown[]): unknown;
   /** The inverse of decode(). */
   encode(value: unknown): readonly unknown[];
 }
 
-/** The seconds of 0001-01-01 and 9999-12-31T23:59:59, which bound a Timestamp. */
+/** The range of a Timestamp in epoch seconds: 0001-01-01T00:00:00 to 9999-12-31T23:59:59. */
 const MIN_SECONDS = -62_135_596_800n;
 const MAX_SECONDS = 253_402_300_799n;
 
@@ -84,7 +82,8 @@ const timestamp: KnownType = {
 const date: KnownType = {
   schema: { type: 'int32', name: DATE, version: 1 },
   decode(fields) {
-    // 0 marks a partial date, such as a birthday without a year. A Date cannot represent it.
+    // A field of 0 marks a partial date, such as a birthday without a year. A Date cannot represent a partial
+    // date.
     check(!fields.includes(0), 'google.type.Date', fields);
     const text = fields.map((part, index) => String(part).padStart(index === 0 ? 4 : 2, '0')).join('-');
     return temporalValue(this.schema, parseDate(text));
@@ -158,7 +157,8 @@ function decimal(parameters: ReadonlyMap<string, string>): KnownType {
       const { unscaled, scale } = decimalParts(
         fixed || !isNumeric(value) ? decimalValue(schema, value) : value,
       );
-      // Confluent's reader rounds to the precision, unless it is 0.
+      // The second field is the precision. Confluent's reader rounds the value to that precision unless it is
+      // 0.
       return [bigIntToBytes(unscaled), String(unscaled).replace('-', '').length, scale];
     },
   };
@@ -225,7 +225,7 @@ const SCALARS = {
 
 export interface ProtoScalar {
   readonly kind: 'scalar';
-  /** `int32` for an enum. */
+  /** The Protobuf scalar type. It is `int32` for an enum. */
   readonly type: keyof typeof SCALARS;
   readonly schema: DataSchema;
   readonly enumeration?: protobuf.Enum;
@@ -251,7 +251,7 @@ export interface ProtoField {
 
 export interface MessageLayout {
   readonly fields: readonly ProtoField[];
-  /** In the order of the field numbers. */
+  /** The fields keyed by field number, in ascending order. */
   readonly byNumber: ReadonlyMap<number, ProtoField>;
 }
 
@@ -362,7 +362,7 @@ function fieldSchema(field: ProtoField, schema: DataSchema): DataSchema {
   return isNullable(field) ? { ...schema, optional: true } : schema;
 }
 
-/** Returns whether a reader can tell that a singular field is absent. */
+/** Returns whether a field can be null, because a reader can distinguish its absence from its zero value. */
 export function isNullable({ source, value }: ProtoField): boolean {
   if (source.repeated || source.map || source.required) return false;
   return value.kind === 'message' || source.partOf !== null || source.hasPresence;

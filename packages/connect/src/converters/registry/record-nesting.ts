@@ -1,10 +1,12 @@
-// Decides where a typed Avro or Protobuf value turns into a `json` value. Those formats allow recursive types
-// and types whose expansion is exponential, but a DataSchema is a finite tree.
+// Limits how far nested Avro records and Protobuf messages ("records" below) are expanded into a DataSchema.
+// Those formats allow recursive types and types whose expansion is exponential, but a DataSchema is a finite
+// tree.
 //
-// A record is untyped if it is nested in a record of its own type, or if it is deeper than the schema could
-// be expanded within MAX_SCHEMA_FIELDS. Everything below an untyped record is untyped too.
+// A typed record becomes a struct, and an untyped record becomes a `json` value. A record is untyped if it is
+// nested in a record of its own type, or if expanding the schema to its depth would exceed MAX_SCHEMA_FIELDS.
+// Everything inside an untyped record is untyped too.
 //
-// Invariants: the schema builder and the decoder apply the same rule, so values always match the schema.
+// Invariant: the schema builder and the decoder apply the same rule, so values always match the schema.
 
 import { DataError } from '../../data/data-error.ts';
 import type { DataSchema } from '../../data/schema.ts';

@@ -2,15 +2,19 @@
 //
 //     magic byte 0 | schema id, int32 | the data in the schema's format
 //
-// Invariants: a record waits for the registry only if its schema is not cached. A failed request is not
-// cached.
+// Invariants:
+// - A record waits for the registry only if its schema is not cached.
+// - A failed request is not cached.
 
 import { DataError } from '../../data/data-error.ts';
 import { type Data, type DataSchema, memoizeBySchema } from '../../data/schema.ts';
 import type { Converter } from '../converter.ts';
 import type { RegisteredSchema, RegistrySchemaType, SchemaRegistry } from './schema-registry.ts';
 
-/** Decodes and encodes the data of one registered schema, without the header. Both throw DataError. */
+/**
+ * Decodes and encodes the data of one registered schema, without the magic byte and schema id. Both methods
+ * throw DataError for invalid data.
+ */
 export interface Codec {
   read(bytes: Uint8Array): Data;
   write(data: Data): Uint8Array;
@@ -26,12 +30,12 @@ export interface SchemaFormat {
 export interface RegistryOptions {
   readonly type: RegistrySchemaType;
   readonly part: 'key' | 'value';
-  /** `auto.register.schemas`. */
+  /** Whether new schemas are registered (`auto.register.schemas`). */
   readonly register: boolean;
   readonly normalize: boolean;
-  /** `use.latest.version`. */
+  /** Whether to write with the subject's latest schema (`use.latest.version`). */
   readonly latest: boolean;
-  /** `use.schema.id`. */
+  /** The id of the schema to write with, if one is configured (`use.schema.id`). */
   readonly schemaId: number | undefined;
   readonly strategy: 'topic' | 'record' | 'topic-record';
   /** The maximum number of cached schemas. Reading and writing each have a cache of this size. */
@@ -69,7 +73,8 @@ export class RegistryConverter implements Converter {
         `The record does not start with the magic byte 0 and a schema id. Check that "${this.#options.part}.converter" matches the producer's serializer.`,
       );
     const id = new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
-    // Ids are positive int32s. For any other id, a registry returns the same error as for a wrong URL.
+    // Schema ids are positive int32s. For a larger id, a registry returns the same error as for a wrong URL,
+    // which would fail the task.
     if (id >= 2 ** 31) throw new DataError(`The record has the invalid schema id ${id}.`);
     const codec = this.#readers.get(id, async () => this.#createCodec(await this.#registry.schema(id)));
     const body = bytes.subarray(HEADER_BYTES);
@@ -82,7 +87,10 @@ export class RegistryConverter implements Converter {
     return writer instanceof Promise ? writer.then((loaded) => frame(loaded, data)) : frame(writer, data);
   }
 
-  /** As in Confluent's serializers, `auto.register.schemas` takes priority if the data has a schema. */
+  /**
+   * Returns the schema to write with. As in Confluent's serializers, if the data has a schema,
+   * `auto.register.schemas` takes priority over `use.schema.id` and `use.latest.version`.
+   */
   #writerFor(schema: DataSchema | undefined, topic: string): WriterSchema | Promise<WriterSchema> {
     const { register, latest, schemaId, part } = this.#options;
     const registered = async (found: Promise<RegisteredSchema>): Promise<WriterSchema> => ({
@@ -111,7 +119,8 @@ export class RegistryConverter implements Converter {
   }
 
   /**
-   * For an unusable schema, returns a codec that rejects every record, so that the schema is fetched once.
+   * Creates the codec for a schema. If the schema is unusable, the codec rejects every record. That codec is
+   * cached too, so the schema is fetched only once.
    */
   async #createCodec(schema: RegisteredSchema): Promise<Codec> {
     const format = await this.#loadFormat();

@@ -4,7 +4,8 @@
 //     no response, 408, 429, 5xx, malformed body     RegistryUnavailableError   retried on the next URL
 //     401, 403, or an error not from a registry      ConnectorFailure           the task fails
 //     unknown id or subject, incompatible schema     DataError                  the record is rejected
-// Invariants: a record is never rejected because the registry is unavailable or misconfigured.
+//
+// Invariant: a record is never rejected because the registry is unavailable or misconfigured.
 
 import { ConnectorFailure } from '../../connector.ts';
 import { type HttpEndpoint, request } from '../../connectors/http-client.ts';
@@ -117,7 +118,8 @@ export class SchemaRegistry {
       throw new ConnectorFailure(
         `${message}. Check "basic.auth.user.info" or "bearer.auth.token", and the principal's permissions.`,
       );
-    // A registry reports an unknown subject, version or schema as 404xx. A plain 404 means an unknown path.
+    // A registry reports an unknown subject, version or schema with a five-digit `error_code` such as 40401.
+    // A plain 404 means that the URL path is wrong.
     const code = Number(body.error_code);
     if (status === 409 || status === 413 || status === 422 || (code > 40_400 && code < 40_500))
       throw new DataError(message);

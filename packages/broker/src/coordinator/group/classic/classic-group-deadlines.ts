@@ -1,10 +1,11 @@
 // Tracks the session, join and sync deadlines of classic groups.
 //
-// Sessions are stored outside the group for two reasons. A heartbeat must not copy the group, and a received
-// heartbeat stays valid even if nearby records are rolled back.
+// Session deadlines are stored here and not in the immutable group object, for two reasons. A heartbeat
+// should not have to copy the group. A heartbeat must also stay in effect when a failed write rolls the group
+// back.
 //
-// A group's entry in the queue is a lower bound. Heartbeats only move session deadlines later, so the entry
-// is recomputed when it becomes due and not on every heartbeat.
+// A group's entry in the queue is a lower bound on its next deadline. Heartbeats only move session deadlines
+// later, so the entry is recomputed when it becomes due and not on every heartbeat.
 import { PriorityQueue } from '@moldau/primitives';
 import type { ClassicGroup } from './classic-group.ts';
 import { POSTPONE_MS } from '../member-timers.ts';
@@ -70,7 +71,10 @@ export class ClassicGroupDeadlines {
     this.onGroupChanged(group);
   }
 
-  /** Postpones the group that is due so that others run first. Returns false if no group is due. */
+  /**
+   * Postpones the deadline of the group that is due, so that other groups' deadlines are handled first.
+   * Returns false if no group is due.
+   */
   postpone(nowMs: number): boolean {
     const due = this.earliest();
     if (due === undefined || due.atMs > nowMs) return false;

@@ -1,6 +1,6 @@
-// Builds one decision about a classic group. The protocol functions update a working copy of the group and
-// collect records, replies and session starts. The coordinator's state changes only when the decision is
-// executed.
+// Accumulates the effects of one request or timeout on a classic group. The protocol functions update a
+// working copy of the group, and collect the records to write, the replies to send and the sessions to
+// restart. The coordinator's state changes only later, when it applies the finished transition.
 import type { ErrorName } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../../runtime/coordinator-log.ts';
 import type { DecisionContext, Reply, ReplyId } from '../../runtime/coordinator-runtime.ts';
@@ -19,7 +19,7 @@ export interface JoinedMember {
 
 export interface JoinGroupResult {
   readonly error?: ErrorName;
-  /** Empty if the client has no valid member ID. */
+  /** The member's ID, or an empty string if the client has no valid member ID. */
   readonly memberId: string;
   readonly generationId?: number;
   readonly protocolType?: string | null;
@@ -111,12 +111,18 @@ export class ClassicGroupTransition {
     });
   }
 
-  /** Responds to the member's pending JoinGroup, if any. The caller must clear `awaitingJoin`. */
+  /**
+   * Responds to the member's pending JoinGroup. Returns false if it has none. The caller must clear
+   * `awaitingJoin`.
+   */
   replyToJoin(member: ClassicMember, response: JoinGroupResult): boolean {
     return this.#replyTo(member.awaitingJoin, response);
   }
 
-  /** Responds to the member's pending SyncGroup, if any. The caller must clear `awaitingSync`. */
+  /**
+   * Responds to the member's pending SyncGroup. Returns false if it has none. The caller must clear
+   * `awaitingSync`.
+   */
   replyToSync(member: ClassicMember, response: SyncGroupResult): boolean {
     return this.#replyTo(member.awaitingSync, response);
   }
@@ -136,8 +142,8 @@ export class ClassicGroupTransition {
   }
 
   /**
-   * Adds a record that marks the group as rebalancing. Does nothing for an Empty group, which has its own
-   * record.
+   * Adds a record that marks the group as rebalancing. Does nothing for an Empty group, which was already
+   * stored when it became Empty.
    */
   storeRebalancing(): void {
     if (this.#group.state !== 'Empty') this.records.push(rebalancingGroupRecord(this.#group));

@@ -35,7 +35,7 @@ export interface ClassicMember {
   /** The instance ID of a static member (KIP-345), or null for a dynamic member. */
   readonly groupInstanceId: string | null;
   readonly clientId: string;
-  /** In Kafka's format, for example `/127.0.0.1`. */
+  /** The client's address in Kafka's format, for example `/127.0.0.1`. */
   readonly clientHost: string;
   readonly rebalanceTimeoutMs: number;
   readonly sessionTimeoutMs: number;
@@ -88,7 +88,7 @@ export class GroupMembers {
 
   readonly size: number;
   readonly #base: ReadonlyMap<string, ClassicMember>;
-  /** An undefined value marks a removed member. */
+  /** The overlay on `#base`, by member ID. An undefined value marks a removed member. */
   readonly #changes: Changes;
   readonly #counts: Counts;
 
@@ -163,8 +163,8 @@ export class GroupMembers {
     const before = this.get(memberId);
     if (before === undefined) return this;
     const changes = new Map(this.#changes);
-    // Keep a removal marker only for members of the base. Otherwise a rejoining member would get its old
-    // position.
+    // Keep a removal marker only for members of the base. For any other member, the marker would give the
+    // member its old position in the join order if it rejoined.
     if (this.#base.has(memberId)) changes.set(memberId, undefined);
     else changes.delete(memberId);
     return this.#next(changes, this.size - 1, recount(this.#counts, before, undefined));
@@ -241,8 +241,8 @@ export type ClassicGroupState = 'Empty' | 'PreparingRebalance' | 'CompletingReba
 /** When the join phase ends. Times are monotonic milliseconds. */
 type JoinDeadline =
   /**
-   * The first rebalance of an empty group. It is extended by `delayMs` while new members keep joining, for at
-   * most `remainingMs` in total.
+   * The deadline of an empty group's first rebalance. While new members keep joining, the deadline is
+   * extended by `delayMs` at a time, for at most `remainingMs` in total.
    */
   | {
       readonly kind: 'initial';
@@ -261,8 +261,8 @@ export interface ClassicGroup {
   readonly stateTimestampMs: number;
   readonly generationId: number;
   /**
-   * For example `consumer` or `connect`. Null if the group only has committed offsets and no member has ever
-   * joined.
+   * The protocol type, for example `consumer` or `connect`. Null if the group only has committed offsets and
+   * no member has ever joined.
    */
   readonly protocolType: string | null;
   readonly protocolName: string | null;
@@ -277,7 +277,10 @@ export interface ClassicGroup {
   /** True if a member joined since the initial delay was last extended. */
   readonly newMemberAdded: boolean;
   readonly joinDeadline: JoinDeadline | undefined;
-  /** When the members in `pendingSync` are removed, in monotonic milliseconds. */
+  /**
+   * The time at which the members that are still in `pendingSync` are removed from the group, in monotonic
+   * milliseconds.
+   */
   readonly syncDeadlineMs: number | undefined;
   /** The topics that the members of a `consumer` group subscribe to. Undefined if unknown. */
   readonly subscribedTopics: PackedNames | undefined;
@@ -368,7 +371,7 @@ export function selectProtocol(group: ClassicGroup): string | undefined {
 export const memberMetadata = (member: ClassicMember, protocolName: string | null): Uint8Array =>
   member.protocols.find(({ name }) => name === protocolName)?.metadata ?? NO_ASSIGNMENT;
 
-/** Equal names and metadata, in the same order of preference. */
+/** Returns true if both lists have the same protocol names and metadata, in the same order of preference. */
 export function sameProtocols(left: readonly MemberProtocol[], right: readonly MemberProtocol[]): boolean {
   return (
     left.length === right.length &&

@@ -1,5 +1,6 @@
-// Handles JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Converts between wire versions and internal types,
-// and routes each request to the logic for its group type.
+// Handles JoinGroup, SyncGroup, Heartbeat and LeaveGroup. The `handle*` functions convert between wire
+// versions and internal types. The `decide*` functions run the logic for the group's type, and return the
+// records to write and the replies to send.
 import { ErrorCode, type ErrorName } from '@moldau/protocol';
 import {
   type HeartbeatRequest as HeartbeatMessage,
@@ -56,18 +57,18 @@ import {
 export interface ClientContext {
   readonly apiVersion: number;
   readonly clientId: string;
-  /** In Kafka's format, for example `/127.0.0.1`. */
+  /** The client's address in Kafka's format, for example `/127.0.0.1`. */
   readonly clientHost: string;
 }
 
-/** From this version on the protocol name may be null. */
+/** From this version, the protocol name may be null. */
 const NULLABLE_PROTOCOL_NAME_VERSION = 7;
 /** From this version on, SyncGroup must include the protocol type and name. */
 const SYNC_NAMES_PROTOCOL_VERSION = 5;
 /** From this version on, one LeaveGroup request can remove several members. */
 const BATCHED_LEAVE_VERSION = 3;
 
-/** The network layer reuses request buffers, so bytes that the state retains must be copied. */
+/** The network layer reuses request buffers, so bytes that the group state retains must be copied. */
 const copyBytes = (bytes: Uint8Array): Uint8Array => new Uint8Array(bytes);
 
 export async function handleJoinGroup(
@@ -146,7 +147,8 @@ export function decideJoin(
 }
 
 /**
- * An empty group retains its protocol type. The fixed size estimate per group covers this many characters.
+ * The fixed memory estimate per group covers a protocol type of up to this many characters. A longer one is
+ * checked against the memory limit, because a group retains its protocol type even when it is empty.
  */
 const TYPICAL_PROTOCOL_TYPE_LENGTH = 100;
 
@@ -249,7 +251,8 @@ export async function handleHeartbeat(
     );
   } catch (error) {
     const name = toKafkaError(error);
-    // Sessions start only after loading, so it is safe to report success.
+    // Sessions start only after the coordinator has loaded, so it is safe to report success while it is
+    // loading.
     return response(name === 'COORDINATOR_LOAD_IN_PROGRESS' ? 'NONE' : name);
   }
 }

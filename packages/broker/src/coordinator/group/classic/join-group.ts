@@ -1,11 +1,12 @@
 // Handles JoinGroup for classic groups. The behaviour depends on the IDs in the request:
 //
-// - No member ID and no instance ID: from v4, the client gets an ID and must retry with it
-//   (MEMBER_ID_REQUIRED, KIP-394). A client that disconnects in between then leaves no member that delays the
-//   rebalance. Older versions join immediately.
-// - An instance ID only: the client joins with a new member ID and replaces the previous holder of the
-//   instance ID.
-// - A member ID: a pending ID becomes a member, and an existing member rejoins.
+// - No member ID and no instance ID: from v4, the client gets a member ID and must retry with it
+//   (MEMBER_ID_REQUIRED, KIP-394). If the client disconnects before retrying, no abandoned member delays the
+//   rebalance. Clients that use older versions join immediately.
+// - An instance ID only: the client joins with a new member ID and replaces the member that held the instance
+//   ID.
+// - A member ID: a pending ID (one that was issued but not yet used) becomes a member, and an existing member
+//   rejoins.
 //
 // The response is sent immediately if no rebalance is needed, and otherwise when the join phase ends.
 import type { ErrorName } from '@moldau/protocol';
@@ -31,7 +32,7 @@ import {
   rebalanceOrCompleteJoin,
 } from './rebalance.ts';
 
-/** Keeps the member ID within the protocol's string length limit. */
+/** The maximum length of a member ID's prefix. It keeps the ID within the protocol's string length limit. */
 const MAX_PREFIX_LENGTH = 8_192;
 
 /**
@@ -56,7 +57,10 @@ export function newUuid(random: Random): string {
 /** From this version on, the response can instruct the leader to skip the assignment (KIP-814). */
 const SKIP_ASSIGNMENT_VERSION = 9;
 
-/** Replaces `holder` with the joining client, under `memberId`. */
+/**
+ * Replaces `oldMember`, which holds the instance ID, with the joining client. The client gets the ID
+ * `memberId`.
+ */
 function replaceStaticMember(
   transition: ClassicGroupTransition,
   request: JoinRequest,
@@ -158,8 +162,10 @@ export interface JoinRequest {
 export const MEMBER_ID_REQUIRED_VERSION = 4;
 
 /**
- * Adds the client to the group, or rejoins an existing member.
- * @param isNewGroup if true, the group is stored, so that it survives a restart even if no join completes
+ * Adds the client to the group, or handles the rejoin of an existing member.
+ *
+ * @param isNewGroup true if this request creates the group. The group is then stored, so that it survives a
+ *   restart even if no join completes.
  */
 export function joinGroup(
   transition: ClassicGroupTransition,
@@ -190,8 +196,8 @@ function validateJoin(transition: ClassicGroupTransition, request: JoinRequest):
 }
 
 /**
- * Whether the group has capacity for the member. During a join phase only the members that have rejoined are
- * counted, so after the limit is lowered the last ones to rejoin are rejected.
+ * Returns true if the group has capacity for the member. During a join phase, only the members that have
+ * rejoined are counted. If `group.max.size` was lowered, the last members to rejoin are therefore rejected.
  */
 function acceptsJoiningMember(group: ClassicGroup, memberId: string, maxGroupSize: number): boolean {
   if (group.state === 'Empty') return true;
@@ -289,7 +295,8 @@ function rejoinAndRebalance(
 }
 
 /**
- * Makes this request the member's pending JoinGroup. An earlier pending one fails with REBALANCE_IN_PROGRESS.
+ * Makes this request the member's pending JoinGroup. If an earlier JoinGroup is still pending, it fails with
+ * REBALANCE_IN_PROGRESS.
  */
 function awaitJoin(
   transition: ClassicGroupTransition,

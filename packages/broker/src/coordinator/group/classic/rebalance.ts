@@ -69,8 +69,8 @@ function failPendingSyncs(transition: ClassicGroupTransition): void {
 
 /**
  * Ends the join phase. Removes dynamic members that have not rejoined. Static members remain until their
- * sessions expire. If no members remain, the group is stored as Empty. Otherwise it responds to the pending
- * joins and waits for the leader's SyncGroup.
+ * sessions expire. If no members remain, the group is stored as Empty. Otherwise the coordinator responds to
+ * the pending joins and waits for the leader's SyncGroup.
  */
 function completeJoin(transition: ClassicGroupTransition): void {
   transition.update({ joinDeadline: undefined });
@@ -79,7 +79,8 @@ function completeJoin(transition: ClassicGroupTransition): void {
   );
   if (missing.length > 0) transition.remove(new Set(missing.map(({ memberId }) => memberId)));
   if (!electJoinedLeader(transition) && transition.group.members.size > 0) {
-    // Only static members remain and none has rejoined. Wait until one does or their sessions expire.
+    // Only static members remain and none has rejoined. Wait until one of them rejoins or their sessions
+    // expire.
     awaitJoins(transition);
     return;
   }
@@ -104,7 +105,7 @@ function completeJoin(transition: ClassicGroupTransition): void {
   announceGeneration(transition);
 }
 
-/** Ensures that the leader is a member that has rejoined. Returns false if no member has. */
+/** Ensures that the leader is a member that has rejoined. Returns false if no member has rejoined. */
 function electJoinedLeader(transition: ClassicGroupTransition): boolean {
   const { leaderId, members } = transition.group;
   if (leaderId === null) return false;
@@ -157,8 +158,9 @@ export function removeAndRebalance(transition: ClassicGroupTransition, memberIds
 
 /**
  * Handles all deadlines up to `context.monotonicMs`.
- * @param expiredSessions member IDs, joined or pending, whose sessions have expired. A member with a pending
- *   request is not removed, unless it is new.
+ *
+ * @param expiredSessions the member IDs, joined or pending, whose sessions have expired. A member with a
+ *   pending request is removed only if it has not completed its first join phase.
  */
 export function expireDeadlines(transition: ClassicGroupTransition, expiredSessions: Iterable<string>): void {
   const { members, pendingJoin, state } = transition.group;

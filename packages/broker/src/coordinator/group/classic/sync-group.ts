@@ -56,7 +56,7 @@ function removePendingSync(transition: ClassicGroupTransition, memberId: string)
 function awaitSync(transition: ClassicGroupTransition, memberId: string): void {
   const member = transition.group.members.get(memberId);
   if (member === undefined) return;
-  // Fail any earlier SyncGroup of this member. Its connection is probably closed.
+  // Fail any earlier SyncGroup of this member. That request's connection is probably closed.
   transition.replyToSync(member, { error: 'REBALANCE_IN_PROGRESS' });
   transition.updateMember(member, { awaitingSync: transition.context.reply });
 }
@@ -114,8 +114,8 @@ export function heartbeat(transition: ClassicGroupTransition, request: ClassicHe
 // restore the member and wait for its session to expire.
 
 /**
- * Departures from larger groups are not persisted. If all members left one by one, the bytes written would be
- * quadratic in the group size.
+ * A departure is persisted only if the group has at most this many members. Each record lists all members, so
+ * the bytes written would be quadratic in the group size if all members left one by one.
  */
 const MAX_STORED_MEMBERS = 100;
 

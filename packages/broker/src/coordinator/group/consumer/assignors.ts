@@ -1,7 +1,7 @@
 // The server-side partition assignors of consumer groups: `uniform` (the default) and `range`.
 //
-// As in Kafka 4.3, they are not rack-aware. A rack change still triggers a new assignment, because it changes
-// the topic hash.
+// As in Kafka 4.3, they are not rack-aware. A rack change still triggers a new assignment, because racks are
+// part of the topic metadata hash that the group uses to detect changes.
 import type { TargetPartitions } from '../member-partitions.ts';
 
 /**
@@ -36,7 +36,10 @@ function assignRanges(
   );
 }
 
-/** Sorts static members first, by instance ID, which is stable across restarts. */
+/**
+ * Sorts static members first, by instance ID, which is stable across restarts. Dynamic members follow, by
+ * member ID.
+ */
 function byInstanceThenId(left: MemberSubscription, right: MemberSubscription): number {
   if (left.groupInstanceId === null && right.groupInstanceId === null)
     return compare(left.memberId, right.memberId);
@@ -49,8 +52,9 @@ const compare = (left: string, right: string): number => (left < right ? -1 : le
 // The `uniform` assignor balances partition counts as far as subscriptions allow, and otherwise keeps
 // existing assignments.
 //
-// It uses water-filling, one topic at a time. Subscribers with the fewest partitions of other topics get the
-// most of this one. Rounds repeat until no partition moves.
+// It balances one topic at a time by "water-filling". The topic's partitions go to the subscribers with the
+// lowest total load first, which raises those subscribers to a common level. Rounds over all topics repeat
+// until no partition moves.
 //
 //      partitions      ~~~~~~~~~~~~~~~~   level
 //                      |    |####|    |   this topic
@@ -90,7 +94,7 @@ function assignUniformly(
       else others.push(memberLoad);
     }
   }
-  // Assign the most constrained topics, those with the fewest subscribers, first.
+  // Assign the topics with the fewest subscribers first, because they are the most constrained.
   const topics = [...subscribers].toSorted(
     ([leftId, left], [rightId, right]) => left.length - right.length || (leftId < rightId ? -1 : 1),
   );
@@ -114,10 +118,11 @@ function balanceTopic(topicId: string, topicSubscribers: readonly MemberLoad[], 
   const free = new Set(Array.from({ length: total }, (_, partition) => partition));
   for (const [at, memberLoad] of topicSubscribers.entries()) {
     const owned = memberLoad.byTopic.get(topicId) ?? new Set<number>();
-    // As in Kafka, a member above its quota keeps its lowest partitions.
+    // As in Kafka, a member that owns more partitions than its quota keeps the lowest-numbered ones.
     let kept = 0;
     for (const partition of owned) {
-      // The input can list a partition under two members while it is being moved. Only the first keeps it.
+      // The input can list a partition under two members while it is being moved. Only the first member keeps
+      // it.
       if (kept < (quotas[at] ?? 0) && free.delete(partition)) kept++;
       else {
         owned.delete(partition);
@@ -136,7 +141,11 @@ function balanceTopic(topicId: string, topicSubscribers: readonly MemberLoad[], 
   return true;
 }
 
-/** Computes each subscriber's partition count for the topic. The remainder goes to current owners first. */
+/**
+ * Computes each subscriber's quota: the number of the topic's partitions that it should own. If the
+ * partitions do not divide evenly, the remainder goes first to subscribers that already own more than their
+ * quota.
+ */
 function computeQuotas(topicId: string, topicSubscribers: readonly MemberLoad[], total: number): number[] {
   const owned = topicSubscribers.map((memberLoad) => memberLoad.byTopic.get(topicId)?.size ?? 0);
   const baseLoads = topicSubscribers.map((memberLoad, at) => memberLoad.load - (owned[at] ?? 0));
@@ -144,7 +153,8 @@ function computeQuotas(topicId: string, topicSubscribers: readonly MemberLoad[],
   let remaining = total;
   let filledCount = 1;
   let level = sorted[0] ?? 0;
-  // Raise the level to the next higher base load while enough partitions remain.
+  // A subscriber's base load is its number of partitions of other topics. Raise the level to the next higher
+  // base load while enough partitions remain.
   while (filledCount < sorted.length && remaining >= ((sorted[filledCount] ?? 0) - level) * filledCount) {
     remaining -= ((sorted[filledCount] ?? 0) - level) * filledCount;
     level = sorted[filledCount] ?? 0;

@@ -1,5 +1,6 @@
-// Turns consumer group requests into decisions on the shard's state. Finds or creates the group, runs the
-// protocol step and checks the memory limits.
+// Turns each consumer group request into a decision: the records to write, the in-memory changes to apply and
+// the replies to send. Each function finds or creates the group, runs the protocol logic and checks the
+// memory limits.
 import { type DecisionContext, respondWith } from '../../runtime/coordinator-runtime.ts';
 import type { JoinRequest } from '../classic/join-group.ts';
 import type { LeaveGroupResult, LeavingMember, SyncRequest } from '../classic/sync-group.ts';
@@ -47,9 +48,9 @@ export function decideConsumerHeartbeat(
 }
 
 /**
- * Returns the heartbeat interval. A session that expires before the next heartbeat belongs to an unresponsive
- * member. The interval is then shortened, with jitter, so that the other members receive its partitions right
- * after it expires.
+ * Returns the heartbeat interval for the response. If a session in the group will expire before the next
+ * heartbeat, its member is unresponsive. The interval is then shortened, with jitter, so that the remaining
+ * members receive that member's partitions right after its session expires.
  */
 function nextHeartbeatIntervalMs(
   { consumerGroups }: GroupMetadataManager,
@@ -100,7 +101,8 @@ export function decideClassicJoin(
   if (joined.error !== undefined) return respondWith(context, joined);
   if (!state.hasMemoryFor(transition.growth()))
     return respondWith(context, { error: MEMORY_LIMIT_ERROR.error, memberId: '' });
-  // The member may have replaced the last member of the consumer protocol.
+  // A joining static member may have replaced the last member that used the consumer protocol. The group then
+  // becomes a classic group again.
   const classic = downgrade(transition, new Set());
   if (classic !== undefined) {
     classic.reply({ ...joined, generationId: classic.group.generationId });
@@ -159,7 +161,10 @@ export function decideClassicLeave(
   return decideRemoval(transition, removed, results);
 }
 
-/** Starts a transition on the existing group or on a new one. Returns an error if neither is possible. */
+/**
+ * Starts a transition (a set of pending changes) on the existing consumer group or on a new one. Returns an
+ * error if the group neither exists nor can be created.
+ */
 function beginTransition(
   state: GroupMetadataManager,
   context: DecisionContext,

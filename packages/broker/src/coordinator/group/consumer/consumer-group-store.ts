@@ -7,7 +7,7 @@ import type { ConsumerCoordinatorConfig } from '../group-coordinator-config.ts';
 import { NO_PARTITIONS } from '../member-partitions.ts';
 import { MemberTimers, type TimerStart } from '../member-timers.ts';
 
-/** An in-memory change to a consumer group that has no record. */
+/** A change to a consumer group's in-memory state, for which no record is written to the log. */
 export interface ConsumerChange {
   readonly kind: 'consumer';
   readonly groupId: string;
@@ -94,8 +94,8 @@ export class ConsumerGroupStore {
   }
 
   /**
-   * Whether the group has checked this version of the topic metadata. False if the resulting records were
-   * rolled back.
+   * Returns true if the group has already been checked against this version of the topic metadata. Returns
+   * false if the records from that check were rolled back.
    */
   hasCheckedMetadata(groupId: string, version: object): boolean {
     const checkedMetadata = this.#checkedMetadata.get(groupId);
@@ -103,7 +103,10 @@ export class ConsumerGroupStore {
     return checkedMetadata?.version === version && checkedMetadata.groupEpoch <= groupEpoch;
   }
 
-  /** Starts the timers of members that have none, after loading or after a rollback restored them. */
+  /**
+   * Starts timers for the members that have none. Called after loading, and after a rollback, which can
+   * restore removed members.
+   */
   restoreTimers(nowMs: number, config: ConsumerCoordinatorConfig): void {
     for (const { groupId, members } of this.#groups.values()) {
       const { sessionTimeoutMs } = config.forGroup(groupId);
@@ -181,5 +184,8 @@ function applyAssignment(
   }
 }
 
-/** Creates a temporary empty group on which to decide the first member's join. */
+/**
+ * Creates a temporary empty group that stands in for a group that is not stored yet, such as when its first
+ * member joins.
+ */
 export const placeholderGroup = (groupId: string): ConsumerGroup => new ConsumerGroup(groupId, new UndoLog());

@@ -1,6 +1,6 @@
-// Builds one decision about a consumer group. The protocol functions update an overlay on the stored group
-// and collect records, replies and timers. The coordinator's state changes only when the decision is
-// executed.
+// Accumulates the effects of one request or timeout on a consumer group. The protocol functions update an
+// overlay on the stored group, and collect the records to write, the replies to send and the timers to start.
+// The coordinator's state changes only later, when it applies the finished transition.
 import type { CoordinatorRecord } from '../../runtime/coordinator-log.ts';
 import type { DecisionContext, Reply } from '../../runtime/coordinator-runtime.ts';
 import type { GroupCoordinatorConfig } from '../group-coordinator-config.ts';
@@ -43,7 +43,7 @@ export class ConsumerGroupTransition {
   readonly records: CoordinatorRecord[] = [];
   readonly replies: Reply[] = [];
   readonly timers: TimerStart[] = [];
-  /** The group before this decision. */
+  /** The stored group, without this transition's changes. */
   readonly before: ConsumerGroup;
   /** In these overlays, an undefined value marks a removed entry. */
   readonly #members = new Map<string, ConsumerMember | undefined>();
@@ -76,7 +76,7 @@ export class ConsumerGroupTransition {
     return this.#size;
   }
 
-  /** Returns the additional memory that the decision needs. */
+  /** Returns the additional memory that this transition's changes need. */
   growth(): MemoryGrowth {
     if (this.records.length === 0) return NO_GROWTH;
     const { members, targets, patterns } = this.before;
@@ -141,7 +141,10 @@ export class ConsumerGroupTransition {
     this.#put(before, member);
   }
 
-  /** Adds a current assignment record if the assignment changed. Returns true if it did. */
+  /**
+   * Updates the member and adds a current assignment record, if the assignment changed. Returns true if it
+   * changed.
+   */
   putAssignment(member: ConsumerMember): boolean {
     const before = this.member(member.memberId);
     if (before !== undefined && sameAssignment(before, member)) return false;
@@ -199,8 +202,10 @@ export class ConsumerGroupTransition {
   }
 
   /**
-   * Marks the target assignment as current for the group epoch.
-   * @param assignedAtMs 0 lets the next assignment skip the assignment interval
+   * Marks the target assignment as up to date for the current group epoch.
+   *
+   * @param assignedAtMs when the assignment was computed. Pass 0 so that the next assignment does not have to
+   *   wait for `group.consumer.assignment.interval.ms`.
    */
   markTargetCurrent(assignedAtMs = this.context.nowMs): void {
     const { groupEpoch: assignmentEpoch } = this.#epochs;

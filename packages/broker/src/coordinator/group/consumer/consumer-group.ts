@@ -10,8 +10,8 @@
 //   Reconciling   some member has not reached its target
 //   Stable        all members have reached their targets
 //
-// Each piece of state has its own record and UndoMap entry, so the cost of a change is independent of the
-// group size.
+// Each piece of state has its own record and its own entry in an UndoMap (a map that supports rollback). The
+// cost of a change is therefore independent of the group size.
 //
 // Invariant: a partition has at most one owner. A member owns its assigned partitions and those whose
 // revocation it has not yet acknowledged.
@@ -38,14 +38,17 @@ export interface GroupEpochs {
   readonly assignmentEpoch: number;
   /** When the target assignment was computed, in milliseconds since the Unix epoch. 0 if never. */
   readonly assignedAtMs: number;
-  /** True if the log has a partition metadata record written by Kafka before 4.1, which must be deleted. */
+  /**
+   * True if the log contains the obsolete partition metadata record that Kafka wrote before version 4.1. That
+   * record must be deleted.
+   */
   readonly hasTopicsRecord: boolean;
 }
 
 /** The topics that a regular expression matched. */
 export interface ResolvedPattern {
   readonly topics: readonly string[];
-  /** The metadata version that it was matched against. */
+  /** The metadata version that the regular expression was matched against. */
   readonly version: number;
   readonly resolvedAtMs: number;
 }
@@ -64,7 +67,7 @@ export class ConsumerGroup {
   readonly groupId: string;
   readonly members: UndoMap<string, ConsumerMember>;
   readonly targets: UndoMap<string, TargetPartitions>;
-  /** By regular expression. */
+  /** The matching topics, keyed by regular expression. */
   readonly patterns: UndoMap<string, ResolvedPattern>;
   readonly #epochs: UndoMap<'epochs', GroupEpochs>;
   /** The owning member's ID, by topic ID and partition. */
@@ -152,8 +155,8 @@ export class ConsumerGroup {
   #release(memberId: string, partitions: OwnedPartitions): void {
     for (const [topicId, partition] of eachPartition(partitions)) {
       const owners = this.#owners.get(topicId);
-      // Another member may already own it, if records are replayed in a different order than the changes
-      // occurred.
+      // Another member may already own the partition, if records are replayed in a different order than the
+      // changes occurred.
       if (owners?.get(partition) !== memberId) continue;
       owners.delete(partition);
       if (owners.size === 0) this.#owners.delete(topicId);

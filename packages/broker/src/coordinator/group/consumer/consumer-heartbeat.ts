@@ -37,7 +37,7 @@ import {
 /** The heartbeat interval is divided by this factor while the member is reconciling. */
 export const RECONCILING_HEARTBEAT_FACTOR = 10;
 
-/** A heartbeat that is not a leave. An undefined field is unchanged. */
+/** A heartbeat from a member that is not leaving. An undefined field means that the value is unchanged. */
 export interface ConsumerHeartbeat {
   readonly memberId: string;
   readonly memberEpoch: number;
@@ -46,7 +46,7 @@ export interface ConsumerHeartbeat {
   readonly clientId: string;
   readonly clientHost: string;
   readonly rebalanceTimeoutMs: number | undefined;
-  /** Sorted and without duplicates. */
+  /** The subscribed topic names, sorted and without duplicates. */
   readonly subscribedTopics: readonly string[] | undefined;
   readonly subscribedPattern: string | undefined;
   readonly serverAssignor: string | undefined;
@@ -56,7 +56,11 @@ export interface ConsumerHeartbeat {
   readonly matched: ReadonlyMap<string, ResolvedPattern>;
 }
 
-/** @param topicsChanged whether topic metadata may have changed since the group last checked it */
+/**
+ * Handles a heartbeat from a member that is not leaving.
+ *
+ * @param topicsChanged whether topic metadata may have changed since the group last checked it
+ */
 export function consumerHeartbeat(
   transition: ConsumerGroupTransition,
   request: ConsumerHeartbeat,
@@ -92,7 +96,7 @@ export function consumerHeartbeat(
   return {
     memberId: reconciled.memberId,
     memberEpoch: reconciled.memberEpoch,
-    // A member whose assignment is about to change heartbeats sooner.
+    // A member whose assignment is about to change gets a shorter heartbeat interval.
     heartbeatIntervalMs:
       (isReconciledTo(reconciled, transition.epochs.groupEpoch) && !isUnmatched) ||
       awaitsClassicMember(transition, reconciled)
@@ -106,8 +110,8 @@ export function consumerHeartbeat(
 }
 
 /**
- * Whether the member waits for a partition of a classic member. The coordinator cannot shorten a classic
- * member's heartbeat interval, so an online migration runs at Kafka's pace.
+ * Returns true if the member is waiting for a classic member to release a partition. A shorter heartbeat
+ * interval would not help, because the coordinator cannot make the classic member heartbeat sooner.
  */
 function awaitsClassicMember(
   transition: ConsumerGroupTransition,
@@ -121,7 +125,10 @@ function awaitsClassicMember(
   return false;
 }
 
-/** A member sends all fields when it joins or has lost a response. It then gets its full assignment. */
+/**
+ * Returns true if the request sets all fields, which a member does when it joins or has lost a response. The
+ * response then contains the member's full assignment.
+ */
 const isFullRequest = (request: ConsumerHeartbeat): boolean =>
   request.memberEpoch === 0 ||
   (request.rebalanceTimeoutMs !== undefined &&
@@ -161,7 +168,10 @@ function validateStaticHeartbeat(
   return isGroupError(found) ? found : (validateMemberEpoch(found, request) ?? found);
 }
 
-/** Returns the instance ID's holder if it has this member ID, else an error. */
+/**
+ * Returns `holder`, the member that holds the instance ID, if its member ID is `memberId`. Otherwise returns
+ * an error.
+ */
 export function validateStaticMember(
   holder: ConsumerMember | undefined,
   groupInstanceId: string,
@@ -195,7 +205,7 @@ function validateMemberEpoch(member: ConsumerMember, request: ConsumerHeartbeat)
   const { memberEpoch: receivedEpoch, reported } = request;
   // A fenced member rejoins with epoch 0 and keeps its ID.
   if (receivedEpoch === 0 || receivedEpoch === member.memberEpoch) return undefined;
-  // Accept the previous epoch, because the response with the new one may have been lost.
+  // Accept the previous epoch, because the response with the new epoch may have been lost.
   if (
     receivedEpoch === member.previousMemberEpoch &&
     receivedEpoch < member.memberEpoch &&
@@ -225,7 +235,8 @@ export function updateSubscription(
   const patternChanged = getPattern(before) !== getPattern(member);
   if (patternChanged) removeUnusedPattern(transition, getPattern(before));
   const matchesChanged = applyPatterns(transition, matched);
-  // As in Kafka, a first pattern changes the subscription only once it matches a topic.
+  // As in Kafka, when a member without a regular expression adds one, its subscription changes only once the
+  // expression matches a topic.
   const matchesNothing = (transition.pattern(getPattern(member) ?? '')?.topics.length ?? 0) === 0;
   const isPatternRelevant = patternChanged && !(getPattern(before) === undefined && matchesNothing);
   const changed = isPatternRelevant || !sameTopics(before.subscribedTopics, member.subscribedTopics);

@@ -30,7 +30,7 @@ export function findLeavingConsumer(
   return transition.member(memberId) ?? unknownMemberError(transition.groupId, memberId);
 }
 
-/** Handles a static member's temporary leave. It keeps its assignment until its session expires. */
+/** Handles a static member's temporary leave. The member keeps its assignment until its session expires. */
 export function leaveTemporarily(transition: ConsumerGroupTransition, member: ConsumerMember): void {
   transition.storeAssignment({
     ...member,
@@ -68,7 +68,11 @@ interface ConsumerState {
   readonly consumerGroups: ConsumerGroupStore;
 }
 
-/** Removes the members. Downgrades the group if only classic members remain. */
+/**
+ * Removes the members. If only classic members remain, converts the group back to a classic group.
+ *
+ * @param response the reply to the request, or undefined if the members are removed because of a timeout
+ */
 export function decideRemoval(
   transition: ConsumerGroupTransition,
   removed: ReadonlySet<string>,
@@ -81,7 +85,7 @@ export function decideRemoval(
   }
   fenceMembers(transition, removed);
   if (response !== undefined) transition.reply(response);
-  // Without a request, the cause is a timeout, so the expired timers have now been handled.
+  // If there is no response to send, a timeout caused the removal, so mark the expired timers as handled.
   return toConsumerDecision(transition, undefined, response === undefined);
 }
 
@@ -106,7 +110,10 @@ export function expireMembers(
   return decideRemoval(transition, removed);
 }
 
-/** Converts a finished transition to a decision. */
+/**
+ * Converts a finished transition to a decision: the records, in-memory changes and replies that the
+ * coordinator then applies.
+ */
 export function toConsumerDecision(
   { groupId, records, replies, timers, context }: ConsumerGroupTransition,
   checkedMetadata?: { readonly version: object; readonly groupEpoch: number },

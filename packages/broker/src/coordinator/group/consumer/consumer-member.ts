@@ -26,7 +26,7 @@ import {
 
 export type MemberState = 'STABLE' | 'UNREVOKED' | 'UNRELEASED';
 
-/** Sent by a static member that leaves temporarily and keeps its partitions. */
+/** The member epoch that a static member sends to leave temporarily and keep its partitions. */
 export const LEAVE_GROUP_STATIC_MEMBER_EPOCH = -2;
 export const LEAVE_GROUP_MEMBER_EPOCH = -1;
 
@@ -39,7 +39,7 @@ interface ClassicMemberMetadata {
 /** A member's current assignment and reconciliation state. Also used by streams groups. */
 export interface CurrentAssignment {
   readonly memberEpoch: number;
-  /** The member may still send this epoch if a response was lost. */
+  /** The epoch before `memberEpoch`. The member may still send it if a response was lost. */
   readonly previousMemberEpoch: number;
   readonly state: MemberState;
   readonly assigned: OwnedPartitions;
@@ -53,7 +53,7 @@ export interface ConsumerMember extends CurrentAssignment {
   readonly rackId: string | null;
   readonly clientId: string;
   readonly clientHost: string;
-  /** Sorted and without duplicates. */
+  /** The subscribed topic names, sorted and without duplicates. */
   readonly subscribedTopics: readonly string[];
   /** A regular expression. Empty or null if there is none. */
   readonly subscribedPattern: string | null;
@@ -143,13 +143,13 @@ export function consumerMemberBytes(member: ConsumerMember | undefined): number 
 export const patternBytes = (resolved: { readonly topics: readonly string[] } | undefined): number =>
   resolved === undefined ? 0 : textBytes(resolved);
 
-// Moves a member's current assignment towards its target, like Kafka's CurrentAssignmentBuilder. A member
-// revokes partitions before it gets new ones, and gets a partition only after its previous owner has released
-// it. Streams groups use the same logic for tasks.
+// Reconciliation moves a member's current assignment towards its target, like Kafka's
+// CurrentAssignmentBuilder. A member revokes partitions before it gets new ones, and gets a partition only
+// after its previous owner has released it. Streams groups use the same logic for tasks.
 //
 //   UNREVOKED    must revoke partitions; keeps its epoch until a later heartbeat confirms the revocation
-//   UNRELEASED   has the new epoch and all free target partitions; waits for the others
-//   STABLE       has the new epoch and its whole target
+//   UNRELEASED   has the new epoch and all unowned target partitions; waits for the rest to be released
+//   STABLE       has the new epoch and all its target partitions
 
 export interface ReconcileInput {
   readonly assignmentEpoch: number;

@@ -1,5 +1,5 @@
-// Encodes and decodes the consumer group records of `__consumer_offsets`. They use Kafka's formats, version
-// 0.
+// Encodes and decodes the consumer group records of `__consumer_offsets`. All use version 0 of Kafka's
+// formats.
 //
 //   type   key fields      value                                         contents
 //   3      group           ConsumerGroupMetadataValue                    group epoch
@@ -334,7 +334,10 @@ export function readConsumerRecord({ key: bytes, value }: CoordinatorRecord): Co
   }
 }
 
-/** Older records have no per-partition assignment epochs. They default to the member epoch. */
+/**
+ * Decodes a member's owned partitions. Older records have no per-partition assignment epochs, so the member
+ * epoch is used instead.
+ */
 const readOwned = (topics: readonly TopicPartitions[], memberEpoch: number): OwnedPartitions =>
   new Map(
     topics.map(({ topicId, partitions, assignmentEpochs }) => [

@@ -213,7 +213,7 @@ const describeMember = (
     memberType: member.classic === undefined ? 1 : 0,
   });
 
-/** Omits deleted topics. */
+/** Adds the topic name to each topic's partitions. Omits deleted topics. */
 function namedPartitions(
   topics: TopicCatalog,
   partitions: ReadonlyMap<string, { keys(): Iterable<number> }>,

@@ -1,8 +1,9 @@
-// Online migration between the classic and consumer protocols: upgrade, downgrade, and classic members of a
-// consumer group.
+// Online migration between the classic and consumer protocols. This module upgrades and downgrades groups,
+// and serves the members of a consumer group that still use the classic protocol.
 //
-// For a classic member, there is no leader and no join barrier. Each JoinGroup immediately performs one
-// reconciliation step, and Heartbeat signals when to rejoin for the next step.
+// For such a classic member, there is no group leader, and JoinGroup does not wait for the other members.
+// Each JoinGroup immediately performs one step of reconciliation towards the member's target assignment.
+// Heartbeat signals when to rejoin for the next step.
 //
 //   JoinGroup     reports the owned partitions in the subscription; the generation is the member epoch
 //   SyncGroup     returns the member's current assignment
@@ -106,7 +107,11 @@ function byTopicId(
   return ids;
 }
 
-/** @param topicsChanged whether topic metadata may have changed since the group last checked it */
+/**
+ * Handles a classic JoinGroup for a consumer group.
+ *
+ * @param topicsChanged whether topic metadata may have changed since the group last checked it
+ */
 export function classicJoin(
   transition: ConsumerGroupTransition,
   request: JoinRequest,
@@ -212,7 +217,8 @@ export function classicSync(transition: ConsumerGroupTransition, request: SyncRe
   const differs = (name: string | null, actual: string | undefined) => name !== null && name !== actual;
   if (differs(protocolType, CONSUMER_PROTOCOL_TYPE) || differs(protocolName, protocol?.name))
     return { error: 'INCONSISTENT_GROUP_PROTOCOL' };
-  // An UNREVOKED member must receive its assignment and revoke partitions before it rejoins.
+  // An UNREVOKED member is not asked to rejoin yet. It must first receive its assignment and revoke
+  // partitions.
   if (transition.epochs.assignmentEpoch > memberEpoch && state !== 'UNREVOKED') {
     scheduleJoinTimeout(transition, member);
     return { error: 'REBALANCE_IN_PROGRESS' };
@@ -258,7 +264,7 @@ const scheduleJoinTimeout = (
 // member joins. Existing members keep their assignments and continue to use the classic protocol. Pending
 // JoinGroup and SyncGroup requests fail with REBALANCE_IN_PROGRESS.
 
-/** Converts the classic group. Returns an error if it cannot be upgraded. */
+/** Converts the classic group to a consumer group. Returns an error if the group cannot be upgraded. */
 export function upgrade(transition: ConsumerGroupTransition, classic: ClassicGroup): GroupError | undefined {
   const { groupId, config } = transition;
   const upgradeError = (reason: string): GroupError =>
@@ -362,8 +368,10 @@ function* failPendingRequests(classic: ClassicGroup): Generator<Reply> {
 // Invariants: the classic group skips the rebalance only if every member already owns its target assignment.
 
 /**
- * Returns the classic group, or undefined if the group must remain a consumer group.
- * @param removed the members that leave. Empty if a classic member replaces a static member.
+ * Returns the transition that creates the classic group, or undefined if the group must remain a consumer
+ * group.
+ *
+ * @param removed the IDs of the members that are leaving. Empty if a classic member replaces a static member.
  */
 export function downgrade(
   transition: ConsumerGroupTransition,

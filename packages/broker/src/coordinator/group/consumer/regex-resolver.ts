@@ -1,12 +1,13 @@
-// Resolves the regular expressions of consumer groups to topic names, before the decision that needs them.
-// There may be a million topics, so matching yields to the event loop. As in Kafka, the engine is RE2, which
-// runs in linear time.
+// Resolves the regular expressions of consumer groups to topic names, before the coordinator handles the
+// heartbeat. There may be a million topics, so matching yields to the event loop. As in Kafka, the engine is
+// RE2, which runs in linear time.
 //
 // An expression is resolved when it is new, when topics are created or deleted, and every
 // `group.consumer.regex.refresh.interval.ms` to pick up ACL changes.
 //
-// Kafka responds first and resolves later, which costs the member another heartbeat. Moldau does that only if
-// the member also subscribes to topics by name, because clients expect those to be assigned first.
+// Kafka responds to the heartbeat first and resolves a new expression later, which costs the member another
+// heartbeat. Moldau defers resolving only if the member also subscribes to topics by name, because clients
+// expect the named topics to be assigned first.
 import type { Clock } from '@moldau/runtime';
 import type { ConsumerGroupHeartbeatRequest } from '@moldau/protocol/messages/consumer-group-heartbeat';
 import { compileBoundedPattern } from '../../../resources/bounded-pattern.ts';
@@ -25,7 +26,10 @@ const MAX_CACHED_PATTERNS = 100;
 
 /** The client on whose behalf expressions are resolved. */
 export interface PatternClient {
-  /** Whether the client has Describe permission on the topic. Other topics never match. */
+  /**
+   * Returns true if the client has DESCRIBE on the topic. Topics that the client may not describe never
+   * match.
+   */
   mayDescribe(topic: string): boolean;
   /** Yields to the event loop if the current time slice is used up. */
   pause(): Promise<void> | undefined;
@@ -36,7 +40,10 @@ const NO_MATCHES: ReadonlyMap<string, ResolvedPattern> = new Map();
 export class RegexResolver {
   readonly #topics: TopicCatalog;
   readonly #clock: Clock;
-  /** Cached matches by expression, valid for `#version`. */
+  /**
+   * The matching topic names by expression. They are valid while the catalog's `namesVersion` equals
+   * `#version`.
+   */
   readonly #matches = new Map<string, Promise<readonly string[]>>();
   #version = -1;
 

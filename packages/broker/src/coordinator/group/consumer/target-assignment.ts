@@ -105,7 +105,10 @@ export function maybeUpdateTargetAssignment(transition: ConsumerGroupTransition)
   transition.markTargetCurrent();
 }
 
-/** Returns the assignor that most members request, or the first configured one if none does. */
+/**
+ * Returns the assignor that the most members request, or the first configured assignor if no member requests
+ * one.
+ */
 export function preferredAssignor(group: {
   members(): Iterable<{ readonly serverAssignor: string | null }>;
   readonly config: { readonly consumer: { readonly assignors: readonly AssignorName[] } };

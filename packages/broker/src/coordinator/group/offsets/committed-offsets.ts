@@ -72,8 +72,8 @@ export class CommittedOffsets {
   #newPartitions(topic: string): ByPartition {
     const partitions: ByPartition = new UndoMap(this.#undo, (before, after) => {
       let delta = offsetBytes(after) - offsetBytes(before);
-      // Charge for the map with its first offset and refund it with its last. This callback runs before the
-      // change.
+      // Count the map's own size when its first offset is added, and subtract it when its last offset is
+      // removed. This callback runs before the map changes.
       if (partitions.size === 0 && after !== undefined) delta += TOPIC_BYTES + topic.length;
       if (partitions.size === 1 && before !== undefined && after === undefined)
         delta -= TOPIC_BYTES + topic.length;

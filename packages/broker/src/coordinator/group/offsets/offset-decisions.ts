@@ -1,4 +1,5 @@
-// The decisions that commit, fetch and delete a group's offsets.
+// Commits, fetches and deletes a group's offsets. These functions do not modify state. A write returns a
+// `GroupDecision`: the records to append and the responses to send.
 //
 // A member may commit only in its current generation. A commit with generation -1, from an administrator or a
 // consumer with manual assignment, is allowed only while the group is empty.
@@ -27,7 +28,7 @@ export interface CommitRequest {
   readonly generationId: number;
   /** The retention that clients before v5 may request. -1 means that the broker's retention applies. */
   readonly retentionTimeMs: number;
-  /** Only partitions that exist. */
+  /** The requested partitions, excluding those that do not exist. */
   readonly partitions: readonly CommitPartition[];
 }
 
@@ -95,8 +96,8 @@ function buildOffsetRecords(
       return 'OFFSET_METADATA_TOO_LARGE';
     const offset = toOffsetAndMetadata(partition, retentionTimeMs, context.nowMs);
     const committed = state.offsets.get(groupId, topic, index);
-    // A transactional commit replaces only the same producer's pending offset. It is stored in addition to
-    // the others.
+    // A transactional commit replaces only the same producer's pending offset. The committed offset and other
+    // producers' pending offsets stay in memory.
     const replaced =
       producer === undefined
         ? committed
@@ -164,7 +165,10 @@ export type TxnCommitRequest = Pick<
   'groupId' | 'memberId' | 'groupInstanceId' | 'generationId' | 'partitions'
 > & {
   readonly producer: TransactionalProducer;
-  /** False before version 6: those clients expect ILLEGAL_GENERATION for an unknown group (KIP-1319). */
+  /**
+   * Whether the client understands GROUP_ID_NOT_FOUND. Clients before version 6 expect ILLEGAL_GENERATION for
+   * an unknown group (KIP-1319).
+   */
   readonly acceptsGroupNotFound: boolean;
 };
 
@@ -210,9 +214,9 @@ function validateClassicTxnCommit(group: ClassicGroup, request: TxnCommitRequest
 
 // OffsetFetch returns a group's committed offsets. An unknown group has none.
 //
-// A member that is newly assigned a partition requests stable offsets (KIP-447). No offset is returned while
-// a transaction has one pending. Otherwise the member would reprocess records that the transaction is about
-// to commit.
+// A member that is newly assigned a partition requests stable offsets (KIP-447). It receives no offset while
+// an open transaction has a pending offset for that partition. Otherwise the member would reprocess records
+// that the transaction is about to commit.
 
 export interface FetchTopic {
   readonly topic: string;
@@ -226,7 +230,9 @@ export interface FetchedTopic {
   readonly partitions: readonly {
     readonly partition: number;
     readonly offset: OffsetAndMetadata | undefined;
-    /** True if a stable offset was requested and an open transaction has one pending. */
+    /**
+     * True if a stable offset was requested and an open transaction has a pending offset for the partition.
+     */
     readonly isUnstable: boolean;
   }[];
 }
@@ -314,7 +320,7 @@ export function deleteOffsets(
   return respondWith(context, response, records);
 }
 
-/** `id` is base64url. */
+/** A topic that was deleted. `id` is the topic ID in base64url. */
 export interface DeletedTopic {
   readonly name: string;
   readonly id: string;

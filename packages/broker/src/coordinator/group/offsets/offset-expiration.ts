@@ -27,7 +27,8 @@ export interface ExpirableOffsets {
 }
 
 /**
- * Returns tombstones for the offsets and groups that have expired by `nowMs`. The tombstones are independent.
+ * Returns tombstones for the offsets and groups that have expired by `nowMs`. The tombstones need not be
+ * written atomically.
  */
 export function expireOffsets(state: ExpirableOffsets, nowMs: number): CoordinatorRecord[] {
   const records: CoordinatorRecord[] = [];

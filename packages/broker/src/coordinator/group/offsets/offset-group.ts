@@ -20,7 +20,8 @@ interface CommittingMember {
   /** True if the member uses the classic protocol. */
   readonly isClassic: boolean;
   /**
-   * Returns the epoch at which the partition was assigned to the member, or undefined if it does not own it.
+   * Returns the epoch at which the partition was assigned to the member, or undefined if the member does not
+   * own the partition.
    */
   assignmentEpoch(partition: Partition): number | undefined;
 }
@@ -106,7 +107,8 @@ export function validateOffsetCommit(
 }
 
 /**
- * A null `memberId` with `memberEpoch` -1 identifies a client that is not a member, such as an admin client.
+ * Checks that the member may fetch offsets. A null `memberId` with `memberEpoch` -1 identifies a client that
+ * is not a member, such as an admin client, and is always accepted.
  */
 export function validateOffsetFetch(
   group: OffsetGroup,

@@ -220,7 +220,7 @@ async function fetchAllGroupOffsets(
       topic,
     );
   });
-  // A deleted topic has no ID, so it cannot be listed.
+  // A deleted topic has no ID, so a response that identifies topics by ID must omit it.
   return newOffsetFetchResponseGroup({
     groupId,
     topics: byId ? topics.filter(({ topicId }) => !isZeroUuid(topicId)) : topics,

@@ -28,7 +28,7 @@ const transactionBytes = (open: OpenTransaction | undefined): number =>
 
 export class TransactionalOffsets {
   readonly #undo: UndoLog;
-  /** By producer id. */
+  /** The open transactions, by producer ID. */
   readonly #open: UndoMap<number, OpenTransaction>;
   /**
    * The producers with pending offsets, by group ID. Each value is the group ID again, so that all producers
@@ -51,7 +51,9 @@ export class TransactionalOffsets {
     return this.#bytes;
   }
 
-  /** Whether the producer has an open transaction with this epoch in this partition. */
+  /**
+   * Whether the producer has an open transaction with this epoch in this partition of `__consumer_offsets`.
+   */
   isOpen({ producerId, producerEpoch }: TransactionalProducer): boolean {
     return this.#open.get(producerId)?.producerEpoch === producerEpoch;
   }
@@ -148,7 +150,8 @@ export class TransactionalOffsets {
   }
 }
 
-// Tracks verifications in progress for transactional offset commits.
+// Tracks verifications for transactional offset commits. A verification asks the transaction coordinator
+// whether this partition of `__consumer_offsets` is part of the transaction (KIP-890).
 //
 // A marker appended between the transaction coordinator's response and the commit invalidates the
 // verification. Otherwise the commit would open a hanging transaction.

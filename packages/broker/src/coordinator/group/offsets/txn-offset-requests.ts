@@ -26,11 +26,14 @@ import { type CommitResult, commitTransactionalOffsets, type TxnCommitRequest } 
 
 /** From this version on, the broker adds the partition to the transaction (KIP-890). */
 const ADDS_PARTITION_VERSION = 5;
-/** Older clients cannot handle COORDINATOR_LOAD_IN_PROGRESS in this response. */
+/** The first version whose clients can handle COORDINATOR_LOAD_IN_PROGRESS in this response. */
 const LOADING_VERSION = 2;
-/** Older clients cannot handle TRANSACTION_ABORTABLE. */
+/** The first version whose clients can handle TRANSACTION_ABORTABLE. */
 const ABORTABLE_VERSION = 4;
-/** KIP-1319: topics are identified by id, and clients handle STALE_MEMBER_EPOCH and GROUP_ID_NOT_FOUND. */
+/**
+ * From this version on, topics are identified by ID, and clients handle STALE_MEMBER_EPOCH and
+ * GROUP_ID_NOT_FOUND (KIP-1319).
+ */
 const TOPIC_IDS_VERSION = 6;
 
 export async function handleTxnOffsetCommit(
@@ -76,7 +79,10 @@ function errorForVersion(apiVersion: number, error: ErrorName): ErrorName {
   return error;
 }
 
-/** Returns one error for all partitions, or one per partition. */
+/**
+ * Verifies the transaction if necessary and commits the offsets. Returns one error for all partitions, or one
+ * per partition.
+ */
 async function commit(
   shards: GroupShards,
   verifier: PartitionVerifier,
@@ -123,7 +129,7 @@ const decide = (
     mayCommit(state) ? commitTransactionalOffsets(state, context, request) : respondWith(context, undefined),
   );
 
-/** Every ErrorCode has a name. */
+/** The cast is safe because every ErrorCode has a name. */
 const toErrorName = (code: ErrorCode): ErrorName => errorName(code) as ErrorName;
 
 /** Maps a retriable verification failure to an error that clients of all versions retry. */

@@ -4,23 +4,26 @@ import type { ErrorCode } from '@moldau/protocol';
 import type { SharePartitionId } from '../../share/share-records.ts';
 
 export interface InitializeStateRequest extends SharePartitionId {
-  /** Increases each time the group initializes the partition. */
+  /** An epoch that increases each time the group initializes the partition. */
   readonly stateEpoch: number;
-  /** -1 means that the group's `share.auto.offset.reset` applies. */
+  /**
+   * The offset at which the group starts reading. -1 means that the group's `share.auto.offset.reset`
+   * applies.
+   */
   readonly startOffset: number;
 }
 
 export interface ShareStateSummary {
   readonly errorCode: ErrorCode;
   readonly stateEpoch: number;
-  /** -1 if the group has not fetched from the partition yet. */
+  /** The share partition's start offset, or -1 if the group has not fetched from the partition yet. */
   readonly startOffset: number;
   readonly leaderEpoch: number;
-  /** The number of records after `startOffset` whose delivery is complete. */
+  /** The number of records at or after `startOffset` whose delivery is complete. */
   readonly deliveryCompleteCount: number;
 }
 
-/** The methods never reject. A timeout is returned as an error code. */
+/** Accesses share partition state. The methods never reject. A timeout is returned as an error code. */
 export interface Persister {
   initializeState(request: InitializeStateRequest): Promise<ErrorCode>;
   deleteState(id: SharePartitionId): Promise<ErrorCode>;

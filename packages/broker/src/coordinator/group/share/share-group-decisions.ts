@@ -1,4 +1,5 @@
-// Turns share group requests and timeouts into decisions on the shard's state.
+// Turns share group requests and timeouts into decisions. A decision lists the records to append, the
+// in-memory changes to apply and the responses to send. These functions only read the coordinator's state.
 import { type DecisionContext, respondWith } from '../../runtime/coordinator-runtime.ts';
 import type { GroupChange, GroupDecision, GroupStateView } from '../group-decision.ts';
 import {
@@ -180,8 +181,8 @@ export function expireShareMembers(
 }
 
 /**
- * Marks topics of an empty group as being deleted, or all topics if `topicIds` is undefined. Responds with
- * the affected partitions or an error.
+ * Marks the given topics of an empty group as being deleted. If `topicIds` is undefined, it marks all of the
+ * group's topics. Responds with the affected partitions or an error.
  */
 export function decideDeleteStateStart(
   state: GroupStateView,

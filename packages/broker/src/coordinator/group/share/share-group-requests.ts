@@ -123,8 +123,8 @@ async function runHeartbeat(
 }
 
 /**
- * Returns the partitions that the share coordinator initialized. The others are retried on the next
- * heartbeat.
+ * Asks the share coordinator to initialize the partitions, and returns those that succeeded. The others are
+ * retried on the next heartbeat.
  */
 async function initializePartitions(
   persister: Persister,
@@ -259,8 +259,8 @@ async function describeGroup(
   let group: ShareGroup | undefined;
   try {
     group = await shards.decide(groupId, (state, context) => {
-      // Treat an unknown group as one without state. Do the same for another group type if the request names
-      // topics.
+      // Treat an unknown group as a share group without offsets. If the request names topics, treat a group
+      // of another type that way too.
       const unknown =
         requested === null && isOtherGroupType(state, groupId) ? undefined : newShareGroup(groupId);
       return respondWith(context, state.shareGroups.get(groupId) ?? unknown);
@@ -303,8 +303,9 @@ async function describePartition(
     persister.readSummary(id),
     persister.getEndOffset(id.topicId, id.partition),
   ]);
-  // Kafka stores no start offset before the first acknowledgement, and reports -1. We store it at the first
-  // fetch, so that a restart skips no records. We report it once there is lag that an operator should see.
+  // Kafka stores no start offset before the first acknowledgement, and reports -1. We store the start offset
+  // at the first fetch, so that a restart skips no records. Before the first acknowledgement we also report
+  // -1, unless there is lag that an operator should see.
   const isUnused = deliveryCompleteCount < 0 && end !== undefined && end <= startOffset;
   const isKnown = end !== undefined && startOffset >= 0 && !isUnused;
   return newDescribeShareGroupOffsetsResponsePartition({

@@ -63,10 +63,10 @@ export interface ShareMember {
   readonly rackId: string | null;
   readonly clientId: string;
   readonly clientHost: string;
-  /** Sorted and without duplicates. */
+  /** The names of the subscribed topics, sorted and without duplicates. */
   readonly subscribedTopics: readonly string[];
   readonly memberEpoch: number;
-  /** The member may still send this epoch if a response was lost. */
+  /** The member's epoch before `memberEpoch`. The member may still send it if a response was lost. */
   readonly previousMemberEpoch: number;
   readonly assigned: TargetPartitions;
 }

@@ -69,7 +69,7 @@ export function assignShares(
     return leastLoaded !== undefined;
   };
   for (const load of loads) while (load.memberCount < membersPerPartition && assignToLeastLoaded(load));
-  // A member can still be empty, because the others kept all partitions or subscriptions differ.
+  // A member may still have no partition, because the other members kept them all or subscriptions differ.
   for (const member of members.filter((candidate) => assignedCount(candidate) === 0)) {
     let leastLoaded: PartitionLoad | undefined;
     for (const load of loads)
@@ -82,12 +82,12 @@ export function assignShares(
 
 export interface ShareHeartbeat {
   readonly memberId: string;
-  /** 0 when the member joins. */
+  /** The epoch that the member sent, or 0 if it is joining. */
   readonly memberEpoch: number;
   readonly rackId: string | undefined;
   readonly clientId: string;
   readonly clientHost: string;
-  /** Undefined if unchanged. */
+  /** The names of the subscribed topics, or undefined if unchanged. */
   readonly subscribedTopics: readonly string[] | undefined;
 }
 
@@ -95,7 +95,7 @@ export interface ShareHeartbeat {
 export interface ShareGroupContext {
   readonly nowMs: number;
   readonly topics: TopicCatalog;
-  /** `group.share.max.size` */
+  /** The maximum number of members (`group.share.max.size`). */
   readonly maxSize: number;
   readonly assignmentIntervalMs: number;
 }
@@ -103,7 +103,7 @@ export interface ShareGroupContext {
 export interface ShareGroupUpdate {
   readonly group: ShareGroup;
   readonly member: ShareMember;
-  /** Undefined if the assignment is unchanged. */
+  /** The assignment to send to the member, or undefined if it is unchanged. */
   readonly assigned: TargetPartitions | undefined;
   /** Subscribed partitions that must be initialized before they can be assigned. */
   readonly uninitialized: ShareTopics;

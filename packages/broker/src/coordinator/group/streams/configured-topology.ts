@@ -18,7 +18,10 @@ import { status, type Status, type Topology } from './streams-group.ts';
 /** Returns a topic's partition count, or undefined if the topic does not exist. */
 type PartitionCountLookup = (topic: string) => number | undefined;
 
-/** @param existing must know all source topics */
+/**
+ * Returns the partition count of each internal topic.
+ * @param existingCount returns the partition count of an existing topic. All source topics must exist.
+ */
 function computeInternalPartitions(
   topology: Topology,
   existing: PartitionCountLookup,
@@ -50,7 +53,10 @@ function computeInternalPartitions(
   return resolved;
 }
 
-/** Avoids `Math.max(...)`, because the array may exceed the limit on call arguments. */
+/**
+ * Returns the largest count, or 0 if there is none. It avoids `Math.max(...counts)`, because the array may
+ * exceed the limit on call arguments.
+ */
 const largest = (counts: readonly number[]): number => counts.reduce((max, count) => Math.max(max, count), 0);
 
 const invalid = (text: string): GroupError => groupError('STREAMS_INVALID_TOPOLOGY', text);
@@ -82,8 +88,8 @@ function repartitionTopics(
 }
 
 /**
- * Derives the counts of repartition sink topics from each subtopology's inputs. Kafka loops over all
- * subtopologies repeatedly and resolves each as soon as one of its inputs is known. A priority queue
+ * Derives the partition counts of repartition sink topics from each subtopology's inputs. Kafka loops over
+ * all subtopologies repeatedly and resolves each as soon as one of its inputs is known. A priority queue
  * reproduces that order but visits each subtopology once, which avoids quadratic time.
  */
 function resolveSinks(
@@ -124,7 +130,11 @@ function resolveSinks(
   }
 }
 
-/** @param isFixed for each repartition topic, whether the application sets its partition count */
+/**
+ * Returns the partition count that the co-partitioned topics must share, or a status if their counts
+ * conflict.
+ * @param isFixed for each repartition topic, whether the application sets its partition count
+ */
 function enforceCopartitioning(
   topics: readonly string[],
   isFixed: ReadonlyMap<string, boolean>,
@@ -156,26 +166,29 @@ function describeMismatch(topics: readonly string[], partitionCount: (topic: str
 export interface InternalTopic {
   readonly name: string;
   readonly partitions: number;
-  /** 0 selects the broker's default. */
+  /** The replication factor, or 0 for the broker's default. */
   readonly replicationFactor: number;
   readonly topicConfigs: readonly { readonly key: string; readonly value: string }[];
 }
 
 export interface Subtopology {
   readonly tasks: number;
-  /** Only stateful subtopologies get standby tasks. */
+  /** Whether the subtopology has changelog topics. Only stateful subtopologies get standby tasks. */
   readonly isStateful: boolean;
 }
 
 export interface ConfiguredTopology {
   /** Hash of the metadata of all topics that the topology uses. */
   readonly metadataHash: bigint;
-  /** Sorted by subtopology ID. Undefined if source topics are missing or partition counts conflict. */
+  /**
+   * The subtopologies, keyed and sorted by ID. Undefined if source topics are missing or partition counts
+   * conflict.
+   */
   readonly subtopologies: ReadonlyMap<string, Subtopology> | undefined;
   /** Partition counts of the source topics and internal topics. */
   readonly partitions: ReadonlyMap<string, number>;
   readonly missing: readonly InternalTopic[];
-  /** Set if tasks cannot be assigned yet. */
+  /** The reason why tasks cannot be assigned yet, or undefined if they can. */
   readonly notReadyStatus: Status | undefined;
 }
 
@@ -185,7 +198,10 @@ export interface ConfiguredTopology {
  */
 const MAX_TASKS = 20_000;
 
-/** Every heartbeat needs the result, so it is cached until the topic metadata changes. */
+/**
+ * Caches the result of `configureTopology` until the topic metadata changes, because every heartbeat needs
+ * it.
+ */
 const CONFIGURED_CACHE = new WeakMap<
   Topology,
   { readonly version: object; readonly configured: Configured }

@@ -1,4 +1,5 @@
-// Turns streams group requests and timeouts into decisions on the shard's state.
+// Turns streams group requests and timeouts into decisions. A decision lists the records to append, the
+// in-memory changes to apply and the responses to send. These functions only read the coordinator's state.
 import { type DecisionContext, respondWith } from '../../runtime/coordinator-runtime.ts';
 import { LEAVE_GROUP_STATIC_MEMBER_EPOCH } from '../consumer/consumer-member.ts';
 import type { GroupChange, GroupDecision, GroupStateView } from '../group-decision.ts';
@@ -58,7 +59,10 @@ export function listEndpointTasks(group: StreamsGroup, configured: ConfiguredTop
   }));
 }
 
-/** @param topicsRead the input topics, by subtopology ID */
+/**
+ * Returns the input partitions of the member's tasks with the given role.
+ * @param topicsRead the input topics, by subtopology ID
+ */
 function hostedPartitions(
   topicsRead: ReadonlyMap<string, readonly string[]>,
   { partitions }: ConfiguredTopology,
@@ -70,7 +74,8 @@ function hostedPartitions(
     if (role !== taskRole) return [];
     const sorted = [...tasks.keys()].toSorted((a, b) => a - b);
     return (topicsRead.get(subtopologyId) ?? []).map((topic) => {
-      // A topic with fewer partitions has none for the highest tasks.
+      // Task N reads partition N. A topic with fewer partitions than tasks has no partition for the last
+      // tasks.
       const count = partitions.get(topic) ?? 0;
       const end = sorted.findIndex((task) => task >= count);
       return { topic, partitions: sorted.slice(0, end < 0 ? undefined : end) };
@@ -87,10 +92,10 @@ export interface StreamsHeartbeatResult {
   /** Whether the member should upload the topology description. */
   readonly requestsDescription: boolean;
   readonly statuses: readonly Status[];
-  /** Undefined if unchanged. */
+  /** The tasks assigned to the member, or undefined if they are unchanged. */
   readonly assigned: StreamsMember['assigned'] | undefined;
   readonly endpointEpoch: number;
-  /** Undefined if the member already has the current endpoints. */
+  /** The partitions hosted at each endpoint, or undefined if the member already has the current list. */
   readonly endpoints: readonly EndpointTasks[] | undefined;
   /** Internal topics that must be created before tasks can be assigned. */
   readonly missing: readonly InternalTopic[];
@@ -268,7 +273,7 @@ export function expireStreamsTimers(
   }
   const removed = expired.flatMap(({ memberId, kind }) => {
     const member = before.members.get(memberId);
-    // An absent static member has released the tasks that it was revoking.
+    // A static member that has left temporarily has already released the tasks that it was revoking.
     const isRevoking =
       member?.state === 'UNREVOKED' && member.memberEpoch !== LEAVE_GROUP_STATIC_MEMBER_EPOCH;
     return member !== undefined && (kind === 'session' || isRevoking) ? [memberId] : [];

@@ -181,7 +181,10 @@ function listTasksWithEpochs(tasks: OwnedPartitions): OwnedLists {
   };
 }
 
-/** Older records have no per-task assignment epochs. They default to the member epoch. */
+/**
+ * Decodes a member's tasks with their assignment epochs. Older records have no such epochs, so the member
+ * epoch is used instead.
+ */
 function readOwned(lists: OwnedLists, memberEpoch: number): OwnedPartitions {
   const epochs = new Map(
     lists.activeTasks.map(({ subtopologyId, partitions, assignmentEpochs }) => [
@@ -295,7 +298,7 @@ export const newStreamsGroupStore = (undo: UndoLog): StreamsGroupStore =>
 
 /** Ratio of heap size to serialized size. A string can double in size and also has object overhead. */
 const EXPANSION = 4;
-/** Estimated size of an object and its arrays, which may be only three bytes when serialized. */
+/** Estimated heap size of an object and its arrays. Its serialized form may be as small as three bytes. */
 const OBJECT_BYTES = 200;
 const SIZE_CACHE = new WeakMap<Topology | ReportedOffsets, number>();
 

@@ -99,10 +99,10 @@ export interface StreamsMember extends CurrentAssignment {
   readonly clientHost: string;
   readonly rebalanceTimeoutMs: number;
   readonly topologyEpoch: number;
-  /** Members of the same process share their local state stores. */
+  /** The ID of the member's process. Members of the same process share their local state stores. */
   readonly processId: string;
   readonly userEndpoint: Endpoint | null;
-  /** Sorted by key. */
+  /** The member's `client.tag.*` values, sorted by key. */
   readonly clientTags: readonly { readonly key: string; readonly value: string }[];
 }
 
@@ -123,21 +123,24 @@ export interface StreamsGroup extends ModernGroup<StreamsMember> {
   readonly topology: Topology | undefined;
   /** The epoch of the topology whose topics were last found valid, or -1 if they are invalid. */
   readonly validatedTopologyEpoch: number;
-  /** The standby count used for the target assignment. A change triggers a new assignment. */
+  /** The number of standby replicas used for the target assignment. A change triggers a new assignment. */
   readonly standbyReplicas: number | undefined;
   /** `streams.rack.aware.assignment.tags` as of the group epoch, joined by commas. */
   readonly rackAwareTags: string;
-  /** Not persisted. By member id. */
+  /** The task offsets that each member last reported, by member ID. Not persisted. */
   readonly reportedOffsets: ReadonlyMap<string, ReportedOffsets>;
-  /** Not persisted. After a failover, the coordinator requests it again. */
+  /**
+   * The uploaded topology description. Not persisted, so the coordinator requests it again after a failover.
+   */
   readonly description: StoredDescription | undefined;
-  /** Not persisted. When the coordinator last requested the description, in monotonic ms. */
+  /** When the coordinator last requested the description, in monotonic milliseconds. Not persisted. */
   readonly descriptionRequestedAtMs: number;
   /**
-   * Not persisted. Incremented whenever a member's endpoint changes, or the tasks of a member that has one.
+   * The version of the mapping from endpoints to tasks. It increases when a member's endpoint changes, and
+   * when the tasks of a member with an endpoint change. Not persisted.
    */
   readonly endpointEpoch: number;
-  /** Not persisted. The member that requested a shutdown of the whole application. */
+  /** The ID of the member that requested a shutdown of the whole application. Not persisted. */
   readonly shutdownRequestedBy: string | undefined;
 }
 

@@ -96,7 +96,8 @@ function withRejoinedInstance(
 
 /** Marks a member as temporarily absent. The tasks that it was revoking are released. */
 export function withAbsentMember(group: StreamsGroup, member: StreamsMember): StreamsGroup {
-  // The successor starts at epoch 0 and must be able to commit offsets for these tasks.
+  // The member that rejoins with this instance ID starts at epoch 0 and must be able to commit offsets for
+  // these tasks.
   const assigned = resetAssignmentEpochs(member.assigned);
   const absent = {
     ...member,
@@ -120,7 +121,8 @@ export function withAbsentMember(group: StreamsGroup, member: StreamsMember): St
 const inRole = (role: TaskRole, key: string): string => taskKey(role, readTaskKey(key).subtopologyId);
 
 /**
- * @param stored the group before this heartbeat, which shows the tasks that members hold
+ * Returns the member after one reconciliation step.
+ * @param stored the group as it was before this heartbeat, used to find the tasks that members hold
  * @param reported the tasks that the member reports as owned, if the request includes them
  * @param isDelayed true during the initial rebalance delay, when no tasks are assigned
  */
@@ -171,8 +173,9 @@ function reconcileTasks(
 }
 
 /**
- * Returns whether the member must wait for a task: the task is active anywhere, or the member's process holds
- * it in any role. The member's own assigned tasks do not block their other roles.
+ * Returns a predicate for whether the member must wait for a task. It must wait for an active task that is
+ * active elsewhere, and for any task that its process holds in any role. A task assigned to the member itself
+ * does not block a change of its role.
  */
 function takenTasks(
   { members }: StreamsGroup,
@@ -195,10 +198,10 @@ function takenTasks(
   return (key, partition) => hasPartition(taken, key, partition);
 }
 
-/** A heartbeat that is not a leave. An undefined field is unchanged. */
+/** A heartbeat of a member that is joining or staying in the group. An undefined field is unchanged. */
 export interface StreamsHeartbeat {
   readonly memberId: string;
-  /** 0 when the member joins. */
+  /** The epoch that the member sent, or 0 if it is joining. */
   readonly memberEpoch: number;
   readonly instanceId: string | undefined;
   /** The epoch of the endpoint information that the member has. */
@@ -225,7 +228,7 @@ export interface StreamsHeartbeat {
 export interface StreamsGroupContext {
   readonly nowMs: number;
   readonly topics: TopicCatalog;
-  /** `group.streams.max.size` */
+  /** The maximum number of members (`group.streams.max.size`). */
   readonly maxSize: number;
   readonly assignmentIntervalMs: number;
   readonly standbyReplicas: number;
@@ -244,7 +247,7 @@ export interface StreamsGroupUpdate {
   readonly topology: ConfiguredTopology;
 }
 
-/** Older clients do not know the status MISSING_CLIENT_TAGS. */
+/** The first heartbeat version whose clients know the status MISSING_CLIENT_TAGS. */
 const MISSING_TAGS_VERSION = 1;
 
 export function streamsHeartbeat(
@@ -325,7 +328,7 @@ function withReportedOffsets(group: StreamsGroup, request: StreamsHeartbeat): St
   return { ...group, reportedOffsets };
 }
 
-/** A static member that returns with another host, client id or endpoint must not cause a rebalance. */
+/** Whether a change to a static member requires a rebalance. A new host, client ID or endpoint does not. */
 const affectsAssignment = (before: StreamsMember, after: StreamsMember): boolean =>
   before.topologyEpoch !== after.topologyEpoch ||
   before.rackId !== after.rackId ||
@@ -401,7 +404,7 @@ function resolveTopology(
   return groupError('INVALID_REQUEST', 'Topology updates are not supported yet.');
 }
 
-/** Ignores the order of subtopologies. */
+/** Compares two topologies, ignoring the order of their subtopologies. */
 const isSameTopology = (left: Topology, right: Topology): boolean => {
   const byId = ({ subtopologies }: Topology) =>
     new Map(subtopologies.map((subtopology) => [subtopology.subtopologyId, subtopology]));

@@ -297,7 +297,8 @@ function describe(state: GroupMetadataManager, groupId: string, withDescription:
 }
 
 /**
- * Once the topology is validated, includes the partition counts that the broker computed for internal topics.
+ * Builds the topology for the response. Once the topology is validated, the result includes the partition
+ * counts that the broker computed for internal topics.
  */
 function describeTopology(
   topology: Topology,

@@ -12,11 +12,14 @@ import type { TargetPartitions } from '../member-partitions.ts';
 import type { Subtopology } from './configured-topology.ts';
 import { readTaskKey, taskKey, type TaskOffset, type TaskRole } from './streams-group.ts';
 
-// Tracks the load of members and processes during task assignment. Load is balanced by process first, because
-// a process's members share disk and memory, and then by member. Min-heaps find the least loaded among
-// thousands.
+// Tracks the load of members and processes during task assignment. Load is balanced first across processes,
+// because a process's members share disk and memory, and then across members. There may be thousands of each,
+// so min-heaps find the least loaded one.
 
-/** Per-task state is stored in the object and not in maps, because there may be many thousands of tasks. */
+/**
+ * A task and its assignment state. The state is stored here and not in separate maps, because there may be
+ * many thousands of tasks.
+ */
 interface Task {
   readonly subtopologyId: string;
   /** The subtopology's index in ID order. */
@@ -40,6 +43,7 @@ interface Process {
   load: number;
 }
 
+/** A group member, with the tasks assigned to it so far. */
 interface Worker {
   readonly process: Process;
   readonly tasks: Map<string, Set<number>>;
@@ -120,6 +124,7 @@ export interface AssignableMember {
 }
 
 /**
+ * Computes the target assignment, by member ID.
  * @param standbyReplicas standbys per stateful task. Fewer are assigned if there are not enough processes.
  */
 export function assignTasks(
@@ -182,7 +187,10 @@ function createTasks(subtopologies: ReadonlyMap<string, Subtopology>): ReadonlyM
   );
 }
 
-/** This order tends to put the same partition of different subtopologies on the same member. */
+/**
+ * Sorts by partition first, which tends to put the same partition of different subtopologies on the same
+ * member.
+ */
 const byPartition = (left: Task, right: Task): number =>
   left.partition - right.partition || left.rank - right.rank;
 
@@ -207,8 +215,9 @@ function recordPreviousOwners(
 }
 
 /**
- * Adds members that report local state of a task to its standby candidates. Current standbys come first.
- * Within each of the two classes, the member with the highest offset comes first.
+ * Adds the members that report local state for a task to that task's standby candidates. Current standbys
+ * come before the added members. Within each of these two sets, the member with the highest offset comes
+ * first.
  */
 function rankByLocalState(
   members: readonly AssignableMember[],

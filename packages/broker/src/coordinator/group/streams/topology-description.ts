@@ -1,6 +1,6 @@
 // Topology descriptions of streams groups (KIP-1331): the processor graph that `Topology.describe()` prints.
 //
-// Kafka hands descriptions to a plugin. Moldau implements the one that Kafka ships, which keeps them in
+// Kafka hands descriptions to a plugin. Moldau behaves like Kafka's built-in plugin, which keeps them in
 // memory. The coordinator requests the description in a heartbeat response, a member uploads it with
 // StreamsGroupTopologyDescriptionUpdate, and StreamsGroupDescribe returns it.
 //

@@ -1,10 +1,15 @@
-// Compacts one partition in the cluster engine. Builds a key map from the dirty rows, then rewrites all rows
-// up to that point without the superseded records. The local engine does the same with segments.
+// Compacts one partition in the cluster engine. The log is stored as rows of the PostgreSQL table `batches`,
+// each of which covers consecutive batches. A span is the metadata of one row, and a row with level 2 is
+// already compacted (clean).
+//
+// Compaction builds a key map from the dirty rows. It then rewrites all rows up to the last mapped one,
+// without the superseded records. The local engine does the same with segments.
 //
 //   | clean ... | dirty, fits the key map | dirty, next run | uncleanable |
 //   ^------------- rewritten -------------^
 //
-// Rows are uncleanable if they hold open transactions or recent records, or are not covered by a snapshot.
+// Rows are uncleanable if they hold open transactions or recent records, or are not covered by a producer
+// snapshot.
 //
 // Invariants:
 // - Only offsets below a saved producer snapshot are compacted, so a new leader never has to replay them.
@@ -66,7 +71,7 @@ class CompactedRow {
     this.length += batch.length;
   }
 
-  /** Records that all surviving batches of the span have been added. */
+  /** Records that all surviving batches of one source row have been added. */
   finishSpan({ nextOffset, length, level }: Span): void {
     this.nextOffset = nextOffset;
     this.lengthBefore += length;
@@ -121,8 +126,8 @@ export interface CompactableRows extends OwnedPartition {
   readonly firstOffset: number;
   readonly openedMs: number;
   /**
-   * Offsets from here on may belong to an open transaction or are not covered by a snapshot. They are not
-   * compacted.
+   * The end of the range that may be compacted. Later offsets may belong to an open transaction, or are not
+   * covered by a producer snapshot.
    */
   readonly compactableEnd: number;
   readonly aborted: AbortedTransactions;
@@ -138,8 +143,9 @@ const MAX_SPANS = 100_000;
 /** To fit the keys of a single row, the key map may grow to this multiple of its configured size. */
 const MAX_GROWTH = 8;
 /**
- * A merge can replace rows while they are being compacted. Both run on timers, so without immediate retries
- * they could collide every time.
+ * The maximum number of attempts per compaction. The background merge of small rows can replace rows while
+ * they are being compacted. Both jobs run on timers, so without immediate retries they could collide every
+ * time.
  */
 const ATTEMPTS = 3;
 
@@ -187,7 +193,10 @@ export async function findCleanableRows(
 /** Thrown to stop a compaction when the log is closed or compaction is disabled. */
 class CompactionAbortedError extends Error {}
 
-/** @throws LogError, DatabaseError or ObjectStoreError. The log is then unchanged or partially compacted. */
+/**
+ * Compacts the log's cleanable rows.
+ * @throws LogError, DatabaseError or ObjectStoreError. The log is then unchanged or partially compacted.
+ */
 export async function compactRows(
   deps: CompactionDeps,
   log: CompactableRows,
@@ -255,7 +264,8 @@ class RowCompaction {
       mappedTo: upTo,
       endOffset: upTo,
       nowMs: this.#nowMs,
-      // A delete horizon is a timestamp, so it counts from the real wall clock even while deletion lags.
+      // After a forward clock jump, deletion uses a clock that lags the wall clock by `expiryLagMs`. A delete
+      // horizon is a wall-clock timestamp, so add the lag to count from the real time.
       deleteRetentionMs:
         Math.max(0, this.#log.config.deleteRetentionMs) + (this.#deps.clock.expiryLagMs?.() ?? 0),
       lastOfProducer: (producerId: number) => this.#log.lastOfProducer(producerId),
@@ -267,8 +277,8 @@ class RowCompaction {
   }
 
   /**
-   * Maps the keys of as many complete rows as fit. A row is either clean or dirty as a whole, and a tombstone
-   * must not be removed before the records that it deletes.
+   * Builds the key map from as many complete rows as fit. Only complete rows are used, because a row is
+   * marked clean or dirty as a whole. A tombstone must not be removed before the records that it deletes.
    * @throws LogError `NO_SPACE`
    */
   async #buildKeyMap(
@@ -298,7 +308,8 @@ class RowCompaction {
   }
 
   /**
-   * Adds the keys from `from` on to the map. Returns the offset at which the map filled up, or `endOffset`.
+   * Adds the keys of the records at or after `from` to the map. Returns the offset at which the map filled
+   * up, or `endOffset`.
    */
   async #fillKeyMap(keys: KeyMap, from: number, endOffset: number): Promise<number> {
     const outcomes = new TransactionOutcomes(await this.#log.aborted.find(from, endOffset));
@@ -351,7 +362,8 @@ class RowCompaction {
   }
 
   /**
-   * Retries until the outcome is known, because it determines which aborted transactions consumers are sent.
+   * Replaces the old rows in PostgreSQL. Retries until the outcome is known, because the outcome determines
+   * which aborted transactions must be reported to consumers.
    */
   async #replaceInTables(row: CompactedRow, object: string | undefined): Promise<boolean> {
     const { maintenance, sequencer, database } = this.#deps;

@@ -1,11 +1,13 @@
-// The garbage collector. It removes the rows of deleted topics, and objects that were never committed or that
-// no row references any more. Every broker process runs it periodically; concurrent runs are harmless.
+// The garbage collector of the cluster engine. It removes the PostgreSQL rows of deleted topics. It also
+// deletes objects from the bucket that were never committed, or that no row references any more. Every broker
+// process runs it periodically. Concurrent runs are harmless.
 //
 // Invariants:
-//   - This is the only code that deletes record objects.
-//   - An object is deleted only after it has been marked for the whole grace period, by PostgreSQL's clock.
-//     Every backup that is younger than the grace period therefore references only objects that exist.
-//   - Each batch of deletions is authorized after it was selected.
+// - This is the only code that deletes objects that hold records.
+// - An object is deleted only after it has been marked for deletion for the whole grace period, by
+//   PostgreSQL's clock. Every database backup that is younger than the grace period therefore references only
+//   objects that exist.
+// - Each batch of deletions is authorized by `DeletionPolicy.authorize` after the objects have been selected.
 import { expiryNow, type Clock, type ObjectStore, type Random, type Timer } from '@moldau/runtime';
 
 import type { StorageLogger } from '../../partition-log.ts';
@@ -13,23 +15,29 @@ import { objectKey } from '../object-ids.ts';
 import type { GcLimits, Maintenance } from './maintenance.ts';
 
 export interface DeletionPolicy {
-  /** How long an unreferenced object is kept for backups, in ms. Read before each run. */
+  /**
+   * Returns how long an unreferenced object is kept for the sake of database backups, in ms. Called before
+   * each run.
+   */
   graceMs(): number;
   /** Proves that the database owns the bucket. Returns the ids of the objects that may be deleted. */
   authorize(candidates: readonly string[]): Promise<readonly string[]>;
 }
 
-/** No grace period and no proof of ownership, for simulations that have only one database. */
+/** A policy with no grace period and no proof of ownership, for simulations that have only one database. */
 export const UNGUARDED_DELETION: DeletionPolicy = { graceMs: () => 0, authorize: async (ids) => ids };
 
 export interface GarbageCollectorOptions {
   readonly clock: Clock;
   readonly random: Random;
-  /** A dead broker's journal entries may concern only deleted topics, which no leader materializes. */
+  /**
+   * Moves the commits that dead brokers left in the journal (the table that receives all commits first) into
+   * per-partition rows. New leaders normally do this, but commits for deleted topics have no leader.
+   */
   readonly materializer: { materializeAbandoned(): Promise<void> };
   readonly maintenance: Maintenance;
   readonly objects: ObjectStore;
-  /** Without it, objects are marked but never deleted. */
+  /** Controls when objects may be deleted. If it is undefined, objects are marked but never deleted. */
   readonly deletion: DeletionPolicy | undefined;
   readonly logger: StorageLogger | undefined;
   readonly config: GcLimits & { readonly gcIntervalMs: number };
@@ -74,12 +82,14 @@ export class GarbageCollector {
     // Reads that are in flight need their own, shorter grace period even if backups need none.
     const limits = { ...config, graceMs: Math.max(config.graceMs, deletion.graceMs()) };
     while (!this.#stopped) {
-      // A forward jump of PostgreSQL's clock must not shorten the grace period. Adding the lag to the period
-      // is not enough, because the query can see a jump before this process does.
+      // A forward jump of PostgreSQL's clock must not shorten the grace period, so also pass this process's
+      // expiry time, which ignores such jumps. Extending the period by the size of the jump is not enough,
+      // because the query can see a jump before this process does.
       const candidates = await maintenance.listDeletable(limits, expiryNow(clock));
       const authorized = candidates.length === 0 ? [] : await deletion.authorize(candidates);
       if (authorized.length === 0) return;
-      // Winning the bucket can restart the grace period of a candidate.
+      // Check the candidates again. If authorization made this database the owner of the bucket, their grace
+      // period may have restarted.
       const stillDue = new Set(await maintenance.listDeletable(limits, expiryNow(clock)));
       const deletable = authorized.filter((id) => stillDue.has(id));
       if (deletable.length === 0) return;

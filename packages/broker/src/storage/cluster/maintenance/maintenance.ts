@@ -1,6 +1,9 @@
-// The database interface for background maintenance: merging, compaction and garbage collection.
+// The database interface for background maintenance: merging small rows, compaction and garbage collection. A
+// row of the `batches` table covers consecutive batches of one partition. Its bytes are either stored in the
+// row ("inline") or in an object in object storage.
 //
-// Object states ('doomed' means marked for deletion):
+// The `objects` table tracks the state of each object. An 'intent' is the reservation of an object ID before
+// its upload. 'doomed' means marked for deletion.
 //
 //   'intent' --never committed--> 'doomed' --deleted--> 'removed' --deleted again an hour later--> no row
 //   'used'   --unreferenced-----> 'doomed'
@@ -8,14 +11,14 @@
 // Invariants:
 // - Rows are replaced atomically, and only by the partition's leader. A merged row never replaces a compacted
 //   row.
-// - An object is marked for deletion only when no commit can reference it: either its intent is revoked, or
-//   all rows that referenced it are deleted. References are created only by the commit that consumes the
-//   intent.
-// - A reader that found a row just before it was deleted has a grace period to read the object.
+// - An object is marked for deletion only when no commit can reference it. Either its intent has expired, or
+//   all rows that referenced it are deleted. References are created only by the commit that changes 'intent'
+//   to 'used'.
+// - A reader that found a row just before the row was deleted has a grace period to read the object.
 import { type Database, DatabaseError, type Statement } from '../../postgres/database.ts';
 import type { OwnedPartition, RowLevel, RowLocation, Span } from '../sequencer/sequencer.ts';
 
-/** How many merged rows before the first unmerged row `listUnmerged` returns. */
+/** The number of already merged rows that `listUnmerged` returns before the first unmerged row. */
 export const MERGED_LOOKBACK = 16;
 /** The maximum number of rows per partition that `listUnmerged` returns. */
 export const MAX_UNMERGED = 1000;
@@ -51,7 +54,9 @@ export interface Maintenance {
   markRemoved(objects: readonly string[], limits: GcLimits): Promise<void>;
   /** Deletes up to `maxRows` rows of deleted topics. Returns false if there were none. */
   purge(maxRows: number): Promise<boolean>;
-  /** Returns the partitions of deleted topics that have no rows. An in-flight merge may still add one. */
+  /**
+   * Returns the log IDs of deleted partitions that have no rows left. An in-flight merge may still add a row.
+   */
   listPurged(): Promise<readonly number[]>;
   /** Drops deleted partitions that have stayed empty. */
   dropPartitions(partitions: readonly number[]): Promise<void>;
@@ -69,28 +74,32 @@ export interface Replacement {
   readonly inline: readonly Uint8Array[];
   /** The reserved object that holds the other rows, if any. */
   readonly object: string | undefined;
-  /** For compaction, which covers a single partition: the abort markers that consumers still need. */
+  /**
+   * The offsets of the abort markers that consumers still need. Set only by compaction, which covers a single
+   * partition.
+   */
   readonly abortMarkers?: readonly number[];
 }
 
 export interface ReplacingRow extends OwnedPartition, Span, RowLocation {
-  /** The expected number of existing rows in its offset range. */
+  /** The expected number of existing rows in this row's offset range. */
   readonly replaces: number;
   readonly parts: Uint8Array | undefined;
 }
 
 /**
+ * The result of `Maintenance.replace`:
  * - `done`: the rows were replaced, except in partitions whose leader has changed.
  * - `lost`: the object has no valid intent or the rows have changed. Nothing was replaced.
  */
 export type ReplaceOutcome = 'done' | 'lost';
 
 export interface GcLimits {
-  /** An intent is revoked at this age. */
+  /** An object that is still uncommitted this long after its reservation is marked for deletion. */
   readonly intentMs: number;
   /** The minimum age before an unreferenced object is marked, and before a marked object is deleted. */
   readonly graceMs: number;
-  /** A deleted object is deleted again after this time. */
+  /** A deleted object is deleted again after this time, in case an upload was still in flight. */
   readonly redeleteMs: number;
 }
 
@@ -128,12 +137,15 @@ const INLINE_BYTES: Statement = {
 };
 
 /**
- * Builds a statement that replaces rows. If the number of old rows is not as expected, it divides by zero and
- * rolls back.
+ * Builds a statement that replaces rows. If the number of old rows is not as expected, the statement
+ * deliberately divides by zero, which rolls it back.
  *
- * Per new row: $1 log ID, $2 leader epoch, $3 base offset, $4 next offset, $5 number of rows replaced, $6 max
- * timestamp, $7 object, $8 position, $9 length, $10 and $11 position and length of its part index in $14
- * (null length if none), $15 level. Shared: $12 all objects, $13 the inline bytes.
+ * Arrays with one element per new row: $1 log ID, $2 leader epoch, $3 base offset, $4 next offset, $5 number
+ * of rows replaced, $6 max timestamp, $7 object, $8 position, $9 length, $10 and $11 position and length of
+ * the row's sparse index in $14 (null length if it has none), $15 level.
+ *
+ * Shared by all rows: $12 all objects, $13 the inline bytes, $14 the concatenated sparse indexes
+ * (row-parts.ts).
  */
 function buildReplaceSql(lock: string, extraClauses: string): string {
   return `
@@ -173,14 +185,14 @@ function buildReplaceSql(lock: string, extraClauses: string): string {
 }
 
 /**
- * A merge does not change the batches, so it is safe under any leader if the old rows still exist. Its weak
- * lock does not block commits.
+ * A merge does not change the batches, so it stays correct even if leadership moves while it runs, provided
+ * that the old rows still exist. It therefore takes only a `key share` lock, which does not block commits.
  */
 const MERGE: Statement = { name: 'log_merge', text: buildReplaceSql('key share', '') };
 
 /**
- * Compaction changes the batches and the aborted transactions that consumers need, so it must run on the
- * leader. $16 surviving abort markers.
+ * Compaction changes the batches and the aborted transactions that consumers need, so it takes a stronger
+ * lock that holds off leader changes. $16: the offsets of the surviving abort markers.
  */
 const COMPACT: Statement = {
   name: 'log_compact',
@@ -199,8 +211,9 @@ const COMPACT: Statement = {
 };
 
 /**
- * Marks objects for deletion. $1 and $2: minimum ages in ms of intents and used objects. References to an
- * object are created by the commit that marks it as used, so none can appear later.
+ * Marks objects for deletion. $1: the minimum age of intents, in ms. $2: the minimum age of used objects, in
+ * ms. All references to an object are created by the commit that marks it as used, so no reference can appear
+ * later.
  */
 const MARK_FOR_DELETION: Statement = {
   name: 'log_doom',
@@ -221,7 +234,7 @@ const MARK_FOR_DELETION: Statement = {
     select count(*) as count from doomed`,
 };
 
-/** $1 and $2: minimum ages, in ms. $3: the caller's time, in ms since the Unix epoch. */
+/** $1: `graceMs`. $2: `redeleteMs`. $3: the caller's time, in ms since the Unix epoch. */
 const LIST_DELETABLE: Statement = {
   name: 'log_doomed',
   text: `
@@ -233,8 +246,8 @@ const LIST_DELETABLE: Statement = {
 };
 
 /**
- * $1 object IDs, $2 minimum time since the first removal, in ms. The age check keeps a late or repeated
- * statement safe.
+ * $1: object IDs. $2: the minimum time since the first deletion, in ms. That check prevents a late or
+ * repeated statement from being counted as the second deletion.
  */
 const MARK_REMOVED: Statement = {
   name: 'log_removed',

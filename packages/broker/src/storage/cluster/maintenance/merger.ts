@@ -1,13 +1,16 @@
-// Merges the many small rows that commits create into a few large rows per partition, in the background.
+// Merges the many small rows that commits create into a few large rows per partition, in the background. A
+// row of the PostgreSQL table `batches` covers consecutive batches of one partition. Its bytes are either
+// stored in the row ("inline") or in object storage. Its level is 0 when it is new, 1 when merged and 2 when
+// compacted.
 //
 //   before:  object a: [p1][p2][p3]   object b: [p1][p3]   inline: [p2][p2]
 //   after:   one object: [p1 p1][p2 p2 p2][p3 p3], with one row per partition
 //
-// An active partition is merged once it has enough small rows. An idle partition is merged with fewer,
-// because they would otherwise stay scattered forever.
+// An active partition is merged once it has enough small rows. An idle partition is merged with fewer rows,
+// because its rows would otherwise stay scattered forever.
 //
-// Input is read per object, not per row. A crash leaves the log unchanged, plus an orphaned object for the
-// garbage collector.
+// Input is read with one request per range of an object, not one per row. A crash leaves the log unchanged.
+// At worst it leaves an orphaned object, which the garbage collector removes.
 //
 // Invariants:
 // - Memory use is limited to one merge: `mergedMaxBytes` plus the gaps read between rows.
@@ -23,9 +26,9 @@ import { RowPartsBuilder } from '../row-parts.ts';
 import { fetchVerifiedRow } from '../stored-batches.ts';
 import { type Maintenance, MAX_UNMERGED, type ReplacingRow, type UnmergedRow } from './maintenance.ts';
 
-// Chooses the rows of a partition to merge. A merge takes the small rows from recent commits, plus each
-// preceding merged row that is no larger than everything selected after it. Data is therefore rewritten only
-// when its row at least doubles, and a partition has few rows that are not full.
+// Selecting the rows to merge: a merge takes the small rows from recent commits. It also takes each preceding
+// merged row that is no larger than the total selected so far. Data is therefore rewritten only when its row
+// at least doubles in size, and a partition has only a few rows below the maximum size.
 //
 //   [32 MB][32 MB][ 9 MB ][2 MB][30 KB][1][1][1][1][1]...     1 = a row from one commit
 //                               ^------ merged into one ----^
@@ -47,7 +50,7 @@ type Rows = readonly UnmergedRow[];
 
 /**
  * Returns the next rows of one partition to merge, or undefined if there are none.
- * @param rows in offset order, so merged rows come first
+ * @param rows the partition's rows in offset order, so merged rows come first
  * @param isIdle true if the partition is no longer being written, so waiting for more rows is pointless
  */
 export function rowsToMerge(rows: Rows, limits: MergeLimits, isIdle = false): Rows | undefined {
@@ -72,8 +75,8 @@ function fittingFrom(rows: Rows, from: number, { mergedMaxBytes }: MergeLimits):
 }
 
 /**
- * Chooses from a run that will never reach `mergeMinRows`. Large rows stay, but inline rows between them must
- * be moved out of PostgreSQL.
+ * Chooses from consecutive rows whose number will never reach `mergeMinRows`. Large rows are left as they
+ * are, but the inline rows between them must be moved out of PostgreSQL.
  */
 function chooseFromShortRun(
   rows: Rows,
@@ -100,7 +103,9 @@ function includeEarlierRows(earlier: Rows, chosen: Rows, { mergedMaxBytes }: Mer
 
 const totalRowBytes = (rows: Rows): number => rows.reduce((sum, { length }) => sum + length, 0);
 
-/** Splits `runs` into consecutive groups of at most `maxBytes`. A larger run forms its own group. */
+/**
+ * Splits `items` into consecutive groups of at most `maxBytes`. An item larger than that forms its own group.
+ */
 export function packBySize<Item extends { readonly length: number }>(
   runs: readonly Item[],
   maxBytes: number,
@@ -118,13 +123,16 @@ export function packBySize<Item extends { readonly length: number }>(
   return packs;
 }
 
-// Reads the input rows of a merge from PostgreSQL and object storage. Nearby rows of one object share a
-// request.
+// `readSources` reads the input rows of a merge from PostgreSQL and object storage. Rows that are close
+// together in one object are read with one request.
 
 /** Reading through a gap of up to this size is cheaper than another request. */
 const GAP_BYTES = 128 * 1024;
 const READ_CONCURRENCY = 4;
-/** A PostgreSQL response is parsed without yielding. Keeping it small lets commits run between responses. */
+/**
+ * The maximum number of inline bytes per query. Parsing a PostgreSQL response blocks the event loop, so small
+ * responses let commits run in between.
+ */
 const INLINE_BYTES_PER_QUERY = 512 * 1024;
 
 interface Range {
@@ -188,13 +196,13 @@ export interface MergeMember {
   readonly inactive: boolean;
   /** An estimate of the rows committed since the last merge. */
   unmergedRows: number;
-  /** Bytes committed since the last idle merge. */
+  /** The number of bytes committed since the partition was last merged for being idle. */
   bytesSinceIdleMerge: number;
 }
 
 export interface MergerDeps {
   readonly clock: Clock;
-  /** The journal is materialized before each merge run. */
+  /** Moves recent commits from the journal table into per-partition rows. Called before each merge pass. */
   readonly materializer: { materializeInBackground(): Promise<void>; stop(): void };
   readonly maintenance: Maintenance;
   readonly objects: ObjectStore;
@@ -207,7 +215,10 @@ export interface MergerDeps {
 const PARTITIONS_PER_QUERY = 100;
 /** Limits the rounds per group of partitions, so that busy partitions cannot starve the others. */
 const MAX_ROUNDS = 100;
-/** A partition with fewer new bytes is treated as low-traffic rather than idle. */
+/**
+ * A partition counts as idle only if at least this many bytes were committed since its last idle merge.
+ * Otherwise a low-traffic partition would be merged after every pause.
+ */
 const IDLE_MIN_BYTES = 128 * 1024;
 
 /** The rows of one partition that are merged into one row. */
@@ -221,9 +232,9 @@ export class Merger {
   readonly #deps: MergerDeps;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
-  /** Each partition's `bytesSinceIdleMerge` at the previous run. */
+  /** Each partition's `bytesSinceIdleMerge` at the previous call of `run`. */
   readonly #lastSeenBytes = new WeakMap<MergeMember, number>();
-  /** Rows before this offset are no longer considered for merging. */
+  /** For each partition, the offset before which rows are no longer considered for merging. */
   readonly #skipBefore = new WeakMap<MergeMember, number>();
   #stopped = false;
   /** The number of rows eliminated, for tests and metrics. */
@@ -298,7 +309,10 @@ export class Merger {
     }
   }
 
-  /** `revisit` lists the partitions that may have more rows to merge. */
+  /**
+   * Selects the rows to merge in each partition. `revisit` lists the partitions that may have more rows to
+   * merge.
+   */
   async #plan(
     members: readonly MergeMember[],
     areIdle: boolean,
@@ -324,8 +338,8 @@ export class Merger {
   }
 
   /**
-   * Skips runs that contain a missing or corrupt row. Otherwise all later inline rows would pile up in
-   * PostgreSQL.
+   * Merges the runs, skipping those that contain a missing or corrupt row. If such a run blocked its
+   * partition, all later inline rows would pile up in PostgreSQL.
    */
   async #mergeIntactRuns(runs: readonly MergeRun[]): Promise<void> {
     if (this.#stopped) return;

@@ -1,16 +1,26 @@
-// Ensures that only one database owns a bucket prefix. Every broker process runs one BucketOwnership. See
-// docs/internals/bucket-ownership.md for the protocol and its safety argument.
+// Ensures that only one database owns a bucket prefix, so that a copy of the database cannot delete the
+// owner's objects. Every broker process runs one BucketOwnership. See docs/internals/bucket-ownership.md for
+// the protocol and its safety argument.
+//
+// The owner regularly advances a counter, the generation, in both the database and the bucket:
 //
 //   1. prepare   database: store a random token for generation g + 1
 //   2. create    bucket:   write generation g + 1 with that token, unless it exists
 //   3. confirm   database: if the bucket's head has that token, move to g + 1
 //
-// The head is the highest generation in the bucket. Any broker can finish an advance that another broker
-// began.
+// Terms:
+// - Head: the highest generation in the bucket. A token "wins" if the head contains it. Any broker can finish
+//   an advance that another broker began.
+// - Server instance: one run of a PostgreSQL server. A restart, a failover or a copy is a new instance.
+// - Probation: the time for which a new instance watches the head, to check that no other database advances
+//   it.
+// - Vouch: a broker confirms that an instance has all data that this broker acknowledged.
+// - Block: store in the database that brokers must not use it.
+// - Takeover: `moldau cluster takeover`, with which an operator makes a database the owner.
 //
 // Invariants:
-// - An object is deleted only after winning a generation. The winning token must have been stored by the
-//   statement that found the object marked for deletion.
+// - An object is deleted only after this process has won a generation. The winning token must have been
+//   stored by the same statement that found the object marked for deletion.
 // - A server instance that did not write the head advances only after the head has been unchanged for
 //   PROBATION_INTERVALS, or if the head records that no broker was running.
 // - The bucket is read before the database, so a race cannot make the database appear older than the head.
@@ -29,35 +39,47 @@ import {
   type OwnershipTables,
 } from './ownership-tables.ts';
 
-/** How often per interval a broker reads the database's state. */
+/** How many times per `intervalMs` a broker reads the database's state. */
 const POLLS_PER_INTERVAL = 6;
-/** A live owner advances once per interval, so this allows for two advances that fail. */
+/**
+ * The length of the probation, in intervals. A live owner advances once per interval, so this allows for two
+ * failed advances.
+ */
 const PROBATION_INTERVALS = 3;
 /** Attempts to win a generation against the other brokers of the same database. */
 const ADVANCE_ATTEMPTS = 20;
 const BLOCK_ATTEMPTS = 5;
-/** On average, a generation lists the log ends of at most this many partitions. */
+/**
+ * Limits the size of generations. With more partitions than this, only some generations list the log end
+ * offsets, so that the average stays at about this many partitions per generation.
+ */
 const ENDS_PER_GENERATION = 5000;
 const MAX_ENDS_GAP = 32;
 /** How long shutdown waits for the last advance, in ms. */
 const CLOSE_TIMEOUT_MS = 1500;
 
-/** Guards that a simulation removes, to show that its checker finds the resulting loss. */
+/** Safety checks that a simulation can disable, to prove that its checker detects the resulting data loss. */
 export interface DisabledGuards {
-  /** Deletion relies on the last check instead of winning a new generation. */
+  /** If true, objects are deleted without winning a new generation first. */
   readonly deletionProof?: boolean;
   readonly probation?: boolean;
   readonly databaseIdentity?: boolean;
-  /** A running broker does not compare what it acknowledged with a new server. */
+  /**
+   * If true, a running broker does not check that a new server instance has the offsets that the broker
+   * acknowledged.
+   */
   readonly acknowledged?: boolean;
-  /** The promotion of an asynchronous standby is accepted without surviving brokers. */
+  /**
+   * If true, a promoted asynchronous standby is accepted even if some brokers did not survive to vouch for
+   * it.
+   */
   readonly survivorCheck?: boolean;
 }
 
 export interface BucketOwnershipOptions {
   readonly tables: OwnershipTables;
   readonly generations: Generations;
-  /** Used in messages. */
+  /** The name of the database, for error messages. */
   readonly databaseName: string;
   readonly clock: Clock;
   readonly random: Random;
@@ -74,7 +96,7 @@ export interface RunningBroker {
   /** The committed end offsets of the partitions that this process leads. */
   acknowledged(): readonly LogEnd[];
   topicName(topicId: string): string | undefined;
-  /** Called at most once. The process must exit. */
+  /** Reports that the database must not be used any more. Called at most once. The process must exit. */
   onFatal(reason: Error): void;
 }
 
@@ -87,9 +109,12 @@ interface Inspection {
 
 interface Probation {
   readonly instance: string;
-  /** The sessions at the start of the probation that have not vouched for this instance. */
+  /** The broker sessions that existed when the probation began and have not yet vouched for this instance. */
   readonly unconfirmed: Set<string>;
-  /** The head being watched, and since when, in monotonic ms. Undefined after a failed request. */
+  /**
+   * The head's generation, and the monotonic time since which it has been unchanged. Undefined after a failed
+   * request.
+   */
   watched: { readonly generation: number; readonly sinceMs: number } | undefined;
 }
 
@@ -97,9 +122,9 @@ export class BucketOwnership {
   readonly #options: BucketOwnershipOptions;
   readonly #disabled: DisabledGuards;
   #broker: RunningBroker | undefined;
-  /** The last takeover as of the first read. */
+  /** The generation of the last takeover, as of this process's first read of the database. */
   #takeover: number | undefined;
-  /** The server instance that is known to have everything that this process acknowledged. */
+  /** The server instance that is known to have all data that this process acknowledged. */
   #verifiedInstance: string | undefined;
   #probation: Probation | undefined;
   /** The database's generation, and when this process first saw it, in monotonic ms. */
@@ -130,7 +155,8 @@ export class BucketOwnership {
   }
 
   /**
-   * Resolves when the database is blocked, so that no broker that writes to the bucket can join it.
+   * Checks that the database is a copy, and then blocks it, so that no broker that writes to the bucket can
+   * start on it.
    *
    * @throws OwnershipError `owner` or `takeover`, DatabaseError, ObjectStoreError (rejects)
    */
@@ -161,7 +187,7 @@ export class BucketOwnership {
   }
 
   /**
-   * Returns the objects that may be deleted now: none during probation.
+   * Returns the candidates that may be deleted now. During probation, the result is empty.
    *
    * @param candidates ids of objects whose grace period has ended
    * @throws OwnershipError, DatabaseError, ObjectStoreError (rejects)
@@ -194,7 +220,10 @@ export class BucketOwnership {
     }
   }
 
-  /** Stops advancing. A last generation makes every backup taken before the shutdown recognizably stale. */
+  /**
+   * Stops advancing. Writes one last generation, so that every backup taken before the shutdown is
+   * recognizably stale.
+   */
   async close(): Promise<void> {
     const wasRunning = !this.#stopped && this.#timer !== undefined;
     this.#stopped = true;
@@ -202,7 +231,8 @@ export class BucketOwnership {
     if (!wasRunning) return;
     let limit: Timer | undefined;
     await Promise.race([
-      // If this fails, the next startup on another server instance only has to wait for the probation.
+      // A failure is harmless. If the next startup is on another server instance, it just has to wait for the
+      // probation.
       this.#winGeneration([], true).catch(() => undefined),
       new Promise<void>((resolve) => (limit = this.#options.clock.setTimer(CLOSE_TIMEOUT_MS, resolve))),
     ]);
@@ -227,7 +257,10 @@ export class BucketOwnership {
     });
   }
 
-  /** Requests to the bucket run in the background, so that a slow bucket does not delay the next poll. */
+  /**
+   * Reads the database's state, and starts an advance if one is due. The advance runs in the background, so
+   * that a slow bucket does not delay the next poll.
+   */
   async #poll(): Promise<void> {
     const { clock, intervalMs } = this.#options;
     const { generation } = await this.#readState();
@@ -267,7 +300,7 @@ export class BucketOwnership {
     return undefined;
   }
 
-  /** One attempt. Returns the deletable candidates if this call's own token won. */
+  /** Makes one attempt to advance. Returns the deletable candidates if this call's own token won. */
   async #advance(
     { state, head }: Inspection,
     candidates: readonly string[],
@@ -317,13 +350,14 @@ export class BucketOwnership {
         else return { state, head, mayAdvance: await this.#hasPassedProbation(state, head) };
       }
     } catch (error) {
-      // The outage may have stopped a live owner too, so the time watched so far proves nothing.
+      // Restart the probation. The outage may have stopped a live owner too, so an unchanged head proves
+      // nothing.
       if (this.#probation !== undefined) this.#probation.watched = undefined;
       throw error;
     }
   }
 
-  /** Reads the state, and rejects if this process must not continue with it. */
+  /** Reads the database's ownership state. Rejects if this process must stop using the database. */
   async #readState(): Promise<OwnershipState> {
     const { tables } = this.#options;
     const state = await tables.read();
@@ -334,7 +368,8 @@ export class BucketOwnership {
     const expected = this.#disabled.acknowledged ? [] : (this.#broker?.acknowledged() ?? []);
     if (expected.length > 0) {
       const stored = highestEnds(await tables.logEnds(true));
-      // A partition without a row was deleted, or its creation was lost. The metadata log detects the latter.
+      // Ignore partitions that the database lacks. Such a partition was either deleted, or its creation was
+      // lost, which the metadata log detects separately.
       if (expected.some((end) => end.endOffset > (stored.get(partitionKey(end))?.endOffset ?? Infinity)))
         throw await this.#block(state, 'lost');
     }
@@ -347,8 +382,9 @@ export class BucketOwnership {
   }
 
   /**
-   * A physical copy is indistinguishable from its original after a restart or failover. The only evidence is
-   * whether the original still advances, so a new server instance watches the bucket first.
+   * Returns true if this server instance may advance. A physical copy is indistinguishable from the original
+   * database after a restart or failover. The only evidence is whether the original still advances, so a new
+   * server instance watches the bucket first.
    */
   async #hasPassedProbation(state: OwnershipState, head: Generation): Promise<boolean> {
     const { tables, clock, logger } = this.#options;
@@ -371,14 +407,18 @@ export class BucketOwnership {
     if (probation.watched?.generation !== head.generation)
       probation.watched = { generation: head.generation, sinceMs: clock.monotonic() };
     if (clock.monotonic() - probation.watched.sinceMs < waitMs) return false;
-    // Only a broker knows what it acknowledged after the last generation.
+    // An asynchronous standby may lack commits made after the last generation. Only the brokers know what
+    // they acknowledged since then, so all of them must have vouched.
     const mayHaveLost = timeline !== head.server.timeline && !head.server.synchronous;
     if (mayHaveLost && probation.unconfirmed.size > 0 && !this.#disabled.survivorCheck)
       throw await this.#block(state, 'unproven');
     return true;
   }
 
-  /** Stores the reason, so that it outlives this process and its data directory. Returns the error. */
+  /**
+   * Blocks the database and returns the matching error. The reason is stored in the database, so that it
+   * outlives this process and its data directory.
+   */
   async #block(state: OwnershipState, reason: BlockReason): Promise<OwnershipError> {
     await this.#options.tables.block(state, reason, this.#broker?.acknowledged() ?? []);
     return this.#error(reason);
@@ -386,7 +426,8 @@ export class BucketOwnership {
 
   #onFailure(error: unknown): void {
     if (this.#stopped) return;
-    // A bucket that lacks generations only stops deletions. The records in it are still served.
+    // 'bucket-behind' (the bucket lacks generations) is not fatal. It only suspends deletions, and the
+    // bucket's records are still served.
     if (error instanceof OwnershipError && error.code !== 'bucket-behind') {
       this.#stopped = true;
       this.#broker?.onFatal(error);

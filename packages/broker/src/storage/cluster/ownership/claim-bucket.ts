@@ -1,11 +1,15 @@
-// The bucket's side of a takeover: what the database lacks, and the generation that fences the old owner.
-// recovery/takeover.ts adds the changes to the metadata.
+// Implements the bucket's part of `moldau cluster takeover`, which makes a database (such as a restored
+// backup) the owner of a bucket. `assessTakeover` finds the acknowledged offsets that the database lacks, and
+// `claimBucket` fences the old owner. recovery/takeover.ts makes the matching metadata changes.
+//
+// Ownership is decided by generations: numbered objects in the bucket, of which the owner regularly writes
+// the next one. The highest generation is called the head (see generations.ts).
 import { ObjectStoreError, type Random } from '@moldau/runtime';
 import { newToken } from './bucket-ownership.ts';
 import { isWrittenBy, type Generation, type Generations } from './generations.ts';
 import { highestEnds, type LogEnd, type OwnershipState, type OwnershipTables } from './ownership-tables.ts';
 
-/** A live owner advances every few seconds, so it cannot win this many races in a row. */
+/** A live owner writes a generation only every few seconds, so it cannot win this many races in a row. */
 const CLAIM_ATTEMPTS = 20;
 
 /** Offsets that were acknowledged and are not in the database. */
@@ -15,7 +19,7 @@ export interface LostRange {
   readonly partition: number;
   /** The database's log end offset. Undefined if the database does not have the partition. */
   readonly fromOffset: number | undefined;
-  /** The highest log end offset known. The true one may be higher. */
+  /** The highest known log end offset of the old cluster. The actual end offset may have been higher. */
   readonly toOffset: number;
 }
 
@@ -24,14 +28,17 @@ export interface TakeoverAssessment {
   readonly head: Generation | undefined;
   /** True if brokers can use the database as it is. */
   readonly isOwner: boolean;
-  /** True only if the old cluster was shut down and the database has everything up to that shutdown. */
+  /** True only if the old cluster was shut down and the database has all data up to that shutdown. */
   readonly isLossless: boolean;
   readonly lost: readonly LostRange[];
   /** The highest end offsets and leader epochs of the old cluster, by partitionKey(). */
   readonly known: ReadonlyMap<string, LogEnd>;
 }
 
-/** Changes nothing. @throws DatabaseError, ObjectStoreError (rejects) */
+/**
+ * Reports what a takeover would lose, without changing anything.
+ * @throws DatabaseError or ObjectStoreError
+ */
 export async function assessTakeover(
   tables: OwnershipTables,
   generations: Generations,
@@ -62,8 +69,9 @@ export async function assessTakeover(
 }
 
 /**
- * Writes a generation above the head, which fences every other database. The caller has blocked the database,
- * and passes the result to `finishTakeover`. After a crash in between, the takeover is simply repeated.
+ * Writes a generation above the head, which fences every other database. The caller must first block the
+ * database, so that no broker starts on it, and must pass the result to `finishTakeover`. If the process
+ * crashes between these steps, the takeover can simply be repeated.
  *
  * @throws DatabaseError, ObjectStoreError (rejects)
  */

@@ -1,9 +1,10 @@
-// The bucket's side of ownership: a sequence of generation objects.
+// Stores in the bucket which database owns it. The owner regularly writes the next of a sequence of numbered
+// objects, called generations. Each generation holds a random token that the owning database also stores.
 //
 //   owner/<store id>/<generation, 16 digits>      gzip-compressed JSON of a Generation
 //
-// Each object is created with If-None-Match, so one writer wins each generation. The checksum of gzip and the
-// ids inside the object expose a corrupt or swapped response.
+// Each object is created with If-None-Match, so only one writer wins each generation. A corrupt or swapped
+// response is detected by gzip's checksum and by the IDs inside the object.
 //
 // Invariants:
 //   - Only the head (the highest generation) decides ownership. A successful create() proves nothing, because
@@ -15,7 +16,7 @@ import type { LogEnd, OwnershipState, ServerIdentity } from './ownership-tables.
 
 /**
  * The number of generations that pruning keeps. It must exceed the longest gap between generations that list
- * the log ends.
+ * the log end offsets (`ends`).
  */
 const KEPT_GENERATIONS = 64;
 /** Pruning waits for this many surplus generations and deletes them in one request. */
@@ -26,28 +27,38 @@ const PAGE_KEYS = 1000;
 
 export interface Generation {
   readonly generation: number;
-  /** Random. The database that stores the same token owns the bucket prefix. */
+  /** A random value. The database that stores the same token owns the bucket prefix. */
   readonly token: string;
-  /** The server that stored the token. */
+  /** The PostgreSQL server that stored the token. */
   readonly server: ServerIdentity;
   /** How often the owner advances the generation while a broker runs, in ms. */
   readonly intervalMs: number;
-  /** True if no broker had a session. A broker writes a later generation before it serves clients. */
+  /**
+   * True if no broker was registered in the database. A broker writes a later generation before it serves
+   * clients.
+   */
   readonly idle: boolean;
   /** When the token was stored, in ms since the Unix epoch, by PostgreSQL's clock. */
   readonly preparedAtMs?: number | undefined;
   /**
-   * Set in the first generation of a server instance, to the previous generation's `preparedAtMs`. Objects
-   * marked since then may have been marked by a copy while its original still owned the bucket.
+   * The previous generation's `preparedAtMs`. Set only in the first generation after PostgreSQL restarted,
+   * failed over or was copied. Objects that were marked for deletion since that time may have been marked by
+   * a copy, while the original database still owned the bucket.
    */
   readonly unownedSinceMs?: number | undefined;
-  /** Lower bounds of the log end offsets. A cluster with many partitions omits them from most generations. */
+  /**
+   * Lower bounds of the partitions' log end offsets. A cluster with many partitions omits them from most
+   * generations.
+   */
   readonly ends?: readonly LogEnd[] | undefined;
-  /** The next generation that should list the log ends. */
+  /** The number of the next generation that should list the log end offsets. */
   readonly endsDue: number;
 }
 
-/** Returns true if the database wrote `head`, even if it crashed before recording the win. */
+/**
+ * Returns true if the database wrote `head`, even if the writer crashed before confirming that generation in
+ * the database.
+ */
 export function isWrittenBy(head: Generation, state: OwnershipState): boolean {
   if (head.generation === state.generation) return head.token === state.token;
   return head.generation === state.generation + 1 && head.token === state.nextToken;
@@ -71,13 +82,16 @@ export class Generations {
     return this.#objects.name;
   }
 
-  /** Returns undefined if no generation has been written. */
+  /** Returns the highest generation, or undefined if no generation has been written. */
   async head(): Promise<Generation | undefined> {
     const key = (await this.#list()).at(-1);
     return key === undefined ? undefined : this.#read(key);
   }
 
-  /** Writes the generation unless it exists. Call head() to learn who owns the prefix. */
+  /**
+   * Writes the generation unless it already exists. Call head() afterwards to learn which database owns the
+   * prefix.
+   */
   async create(generation: Generation): Promise<void> {
     const key = this.#prefix + String(generation.generation).padStart(DIGITS, '0');
     const body = gzipSync(JSON.stringify({ storeId: this.#storeId, ...generation }), { level: 1 });
@@ -88,7 +102,7 @@ export class Generations {
     }
   }
 
-  /** The log ends of the newest generation that lists them. */
+  /** Returns the log end offsets from the newest generation that lists them. */
   async lastEnds(): Promise<readonly LogEnd[]> {
     for (const key of (await this.#list()).toReversed()) {
       const { ends } = await this.#read(key);
@@ -97,7 +111,7 @@ export class Generations {
     return [];
   }
 
-  /** Deletes the oldest generations of the last listing. */
+  /** Deletes the oldest generations that the last listing found. */
   async prune(): Promise<void> {
     if (this.#listed.length < KEPT_GENERATIONS + PRUNE_BATCH) return;
     await this.#objects.remove(this.#listed.slice(0, -KEPT_GENERATIONS));
@@ -124,7 +138,8 @@ export class Generations {
     } catch (error) {
       cause = error;
     }
-    // A bad response says nothing about ownership, so it must not fence the cluster.
+    // Report a corrupt response as a temporary error. It says nothing about ownership, so it must not stop
+    // the cluster.
     throw new ObjectStoreError('UNAVAILABLE', `${this.#objects.name} returned corrupt content for ${key}.`, {
       cause,
     });

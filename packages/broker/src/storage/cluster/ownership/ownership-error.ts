@@ -2,11 +2,13 @@
 import type { BlockReason } from './ownership-tables.ts';
 
 /**
- * - a BlockReason     the database is blocked until a takeover
- * - `bucket-behind`   the bucket lacks a generation that the database has won
- * - `superseded`      the database went through a takeover while this broker ran
- * - `owner`           read-only mode was requested on the database that owns the prefix
- * - `empty`           read-only mode was requested on a database without a cluster
+ * Why a database cannot be used with a bucket. A takeover (`moldau cluster takeover`) makes a database the
+ * bucket's owner.
+ * - Any BlockReason: brokers must not use the database until a takeover.
+ * - `bucket-behind`: the bucket lacks an ownership object (under `owner/`) that the database has written.
+ * - `superseded`: the database went through a takeover while this broker was running.
+ * - `owner`: read-only mode was requested on the database that owns the prefix.
+ * - `empty`: read-only mode was requested on a database without a cluster.
  */
 export type OwnershipErrorCode = BlockReason | 'bucket-behind' | 'superseded' | 'owner' | 'empty';
 
@@ -48,7 +50,7 @@ const CHOICES =
   'For a drill, start with --read-only, which never changes the bucket. To make this database the owner, ' +
   'run "moldau cluster takeover", which shows what is lost and fences the old cluster.';
 
-/** The cause and the remedy, in full sentences. */
+/** Returns the cause of the error and the remedy, in full sentences. */
 export function explainOwnership(code: OwnershipErrorCode): string {
   return ['superseded', 'owner', 'empty'].includes(code) ? CAUSES[code] : `${CAUSES[code]} ${CHOICES}`;
 }

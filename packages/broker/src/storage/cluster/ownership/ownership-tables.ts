@@ -1,13 +1,23 @@
-// The database interface of the bucket ownership protocol. Implemented by PostgresOwnership and
-// SimulatedDatabase.
+// The database interface of the bucket ownership protocol (bucket-ownership.ts). Implemented by
+// PostgresOwnership and SimulatedDatabase.
+//
+// The owner regularly advances a counter, the generation, by storing the same random token in the database
+// and in the bucket. A takeover (`moldau cluster takeover`) makes another database the owner. Brokers must
+// not start on a database that is "blocked".
 //
 // Invariants: every method is atomic. A method that writes resolves only once the write is durable.
 
 /** Distinguishes a database from its copies. */
 export interface ServerIdentity {
-  /** Differs in a logical copy (pg_dump, logical replication). A physical copy has the same value. */
+  /**
+   * Identifies the database. A logical copy (pg_dump, logical replication) has a different value. A physical
+   * copy has the same value.
+   */
   readonly database: string;
-  /** Differs in every copy, in a promoted standby, and after a restart of the server. */
+  /**
+   * Identifies one run of the server. The value differs in every copy, in a promoted standby, and after a
+   * restart.
+   */
   readonly instance: string;
   /** PostgreSQL's timeline. It changes when a standby is promoted, and with point-in-time recovery. */
   readonly timeline: number;
@@ -36,7 +46,7 @@ export interface OwnershipState {
   /** The generation written by the last takeover, or 0. */
   readonly takeover: number;
   readonly blocked: BlockReason | null;
-  /** The server that responded. */
+  /** The PostgreSQL server that returned this state. */
   readonly server: ServerIdentity;
 }
 
@@ -51,9 +61,9 @@ export interface LogEnd {
 }
 
 export interface PreparedAdvance {
-  /** The caller's token, or that of an advance that began earlier. */
+  /** The token for the next generation: the caller's, or that of an advance that began earlier. */
   readonly token: string;
-  /** The candidates that this database has marked for deletion. */
+  /** The IDs of the candidate objects that this database has marked for deletion. */
   readonly deletable: readonly string[];
   /** True if no broker has a session. */
   readonly idle: boolean;
@@ -65,8 +75,9 @@ export interface PreparedAdvance {
 export interface OwnershipTables {
   read(): Promise<OwnershipState>;
   /**
-   * Stores `token` as the next token, unless there is one already. Returns undefined, and does nothing, if
-   * the database is blocked or if its generation or server instance is no longer that of `seen`.
+   * Stores `token` as the token for the next generation, unless one is stored already. Does nothing and
+   * returns undefined if the database is blocked, or if its generation or server instance differs from
+   * `seen`.
    *
    * @param candidates ids of objects that the caller wants to delete
    */
@@ -78,27 +89,36 @@ export interface OwnershipTables {
   /**
    * Moves from `generation - 1` to `generation`, if the next token is `token`.
    *
-   * @param unownedSinceMs if set, the move restarts the grace period of the objects marked since that time
+   * @param unownedSinceMs if set, the grace period restarts for all objects that were marked for deletion
+   *   since that time
    */
   confirmGeneration(generation: number, token: string, unownedSinceMs?: number): Promise<void>;
   /**
-   * Blocks the database and records `acknowledged`. An earlier reason is kept. Does nothing if the server
-   * instance or the last takeover is no longer that of `seen`.
+   * Blocks the database and records the end offsets that the caller has `acknowledged`. If the database is
+   * already blocked, the earlier reason is kept. Does nothing if the server instance or the last takeover
+   * differs from `seen`.
    */
   block(seen: OwnershipState, reason: BlockReason, acknowledged: readonly LogEnd[]): Promise<void>;
   /** The highest offsets that `block` has recorded since the last takeover. */
   acknowledgedEnds(): Promise<readonly LogEnd[]>;
   /**
-   * The end offsets of all partitions that are not deleted.
+   * Returns the end offsets of all partitions that are not deleted.
    *
-   * @param exact false leaves out the journal, which is cheaper and a few seconds out of date
+   * @param exact if false, the journal (the table that holds the newest commits) is not read. That is
+   *   cheaper, but the result can be a few seconds out of date.
    */
   logEnds(exact: boolean): Promise<readonly LogEnd[]>;
-  /** Records that the server instance of `seen` has everything that the session's broker acknowledged. */
+  /**
+   * Records that the broker with this session ID has verified the server instance of `seen`: the instance has
+   * all data that the broker acknowledged.
+   */
   vouch(seen: OwnershipState, session: string): Promise<void>;
-  /** By session id: whether the session has vouched for this server instance. */
+  /** Returns, for each broker session ID, whether that broker has called `vouch` for this server instance. */
   sessions(): Promise<ReadonlyMap<string, boolean>>;
-  /** Adopts the generation, unblocks the database, and restarts the grace period of marked objects. */
+  /**
+   * Makes `generation` the current generation and unblocks the database. Restarts the grace period of objects
+   * that are marked for deletion.
+   */
   finishTakeover(generation: number, token: string): Promise<void>;
 }
 

@@ -1,7 +1,8 @@
-// OwnershipTables in PostgreSQL.
+// The PostgreSQL implementation of OwnershipTables. See ownership-tables.ts for the terms and for what each
+// statement does.
 //
-// Invariants: a statement that acts on an earlier read also checks the server instance. With several hosts in
-// the URL, two statements of one process can reach different servers.
+// Invariant: a statement that acts on an earlier read also checks that it runs on the same server instance.
+// With several hosts in the URL, two statements of one process can reach different servers.
 import type { Queries, Statement } from '../../postgres/database.ts';
 import { decodeEntries } from '../sequencer/journal.ts';
 import type {
@@ -13,12 +14,18 @@ import type {
   ServerIdentity,
 } from './ownership-tables.ts';
 
-/** The start time has microseconds. The epoch keeps the text independent of the session's time zone. */
+/**
+ * Identifies a server instance by its start time, which has microsecond precision. Converting the time to
+ * Unix epoch seconds keeps the text independent of the session's time zone.
+ */
 const INSTANCE = `extract(epoch from pg_postmaster_start_time())::text`;
-/** Queries over all partitions may take longer than the default limit. */
+/** The timeout for queries over all partitions, which may take longer than the default timeout. */
 const SCAN_TIMEOUT_MS = 60_000;
 
-/** A restore from a dump creates the table again, so its OID changes even in the same database. */
+/**
+ * The database identity includes the OID of the `ownership` table. Restoring a dump recreates the table, so
+ * the identity changes even if the dump is restored into the same database.
+ */
 const READ: Statement = {
   name: 'ownership_read',
   text: `
@@ -32,8 +39,9 @@ const READ: Statement = {
 };
 
 /**
- * $1 generation, $2 instance, $3 token, $4 candidates. It updates the row even if a token is there: only the
- * response to a write proves that a synchronous standby has that token.
+ * $1 generation, $2 instance, $3 token, $4 IDs of the objects to delete. The statement updates the row even
+ * if `next_token` is already set, because only the response to a write proves that a synchronous standby has
+ * that token.
  */
 const PREPARE: Statement = {
   name: 'ownership_prepare',
@@ -81,7 +89,10 @@ const ACKNOWLEDGED: Statement = {
     from acknowledged_ends`,
 };
 
-/** $1 whether to read the journal. One statement, so that no commit moves out of the journal unseen. */
+/**
+ * $1: whether to also read the journal, the table that holds the newest commits. Both tables are read in one
+ * statement, so a commit that is being moved from the journal to its partitions cannot be missed.
+ */
 const LOG_ENDS: Statement = {
   name: 'ownership_log_ends',
   limitMs: SCAN_TIMEOUT_MS,
@@ -100,7 +111,10 @@ const SESSIONS: Statement = {
   text: `select id, vouched_instance is not distinct from ${INSTANCE} as vouched from sessions`,
 };
 
-/** Backups of the old cluster may still reference objects that this database marked long ago. */
+/**
+ * Also restarts the grace period of objects that are marked for deletion, because backups of the old cluster
+ * may still reference objects that this database marked long ago.
+ */
 const FINISH_TAKEOVER: Statement = {
   name: '',
   limitMs: SCAN_TIMEOUT_MS,

@@ -1,4 +1,8 @@
-// One process's sequencer. It caches the epoch, claim and end offset of the partitions that it holds, and
+// The Sequencer of one process, which commits its batches to PostgreSQL. In PostgreSQL, each process is a
+// "writer" with one fencing token. Each partition also has a claim, which is a counter that invalidates
+// earlier commit attempts for that partition.
+//
+// The sequencer caches the leader epoch, claim and end offset of the partitions that the process leads, and
 // checks commits against that cache. PostgreSQL checks only the writer's fencing token, so committing 1,000
 // partitions costs little more than committing 10.
 //
@@ -10,12 +14,13 @@
 //                 v
 //             all commits are rejected until `claim` refreshes the cache
 //
-// The journal is materialized periodically, and before a read that needs its entries.
+// The journal is a table with one entry per commit. Its entries are materialized, that is, moved into
+// per-partition rows of `batches`. This happens periodically, and before a read that needs the entries.
 //
 // Invariants:
-// - Any change to a partition that this process holds advances its fencing token in the same transaction. The
-//   cache is therefore valid as long as commits succeed.
-// - A response older than the last claim is never cached.
+// - Any change to a partition that this process leads advances the process's fencing token in the same
+//   transaction. The cache is therefore valid as long as commits succeed.
+// - A response that is older than the last `claim` call is never cached.
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import { DatabaseError } from '../../postgres/database.ts';
 import { DEFAULT_CLUSTER_LOG_CONFIG } from '../config.ts';
@@ -42,15 +47,18 @@ import type {
   StoredRow,
 } from './sequencer.ts';
 
-// Gives followers (KIP-392) access to commits that are still only in another writer's journal. The entries
-// are read in place. Materializing them many times a second would double the write load of that writer's
-// partitions.
+// FollowedJournal serves follower fetching (KIP-392). It reads another writer's commits directly from the
+// journal, before they are materialized. Materializing them many times a second would double the write load
+// of that writer's partitions.
 //
-//   materialized rows ...... next offset | [token 7: 10 to 12] [token 9: 13] ...
-//                                          tracked here: location, and bytes until first read
+//   materialized rows ...... next offset | [token 7: offsets 10 to 12] [token 9: offset 13] ...
+//                                          journal rows, which this class tracks
+//
+// The class keeps the location of each journal row, and its prefetched bytes until the row is first read.
 //
 // Invariants:
-// - Each poll reads the rows and the journal from the same snapshot, so there is no gap between them.
+// - Each poll reads the rows and the journal from the same database snapshot, so there is no gap between
+//   them.
 // - An end offset is reported only once it is as durable as an acknowledged write.
 
 /** The number of bytes to prefetch per poll, across all partitions. The rest is fetched on demand. */
@@ -75,12 +83,13 @@ export class FollowedJournal {
   }
 
   /**
-   * Returns the current offset range of each partition. Always pass all followed partitions. Deleted
-   * partitions are omitted from the result.
+   * Returns the current offset range of each partition. Always pass every partition that this process serves
+   * as a follower. Deleted partitions are omitted from the result.
    * @throws DatabaseError
    */
   async poll(logIds: readonly number[]): Promise<ReadonlyMap<number, OffsetRange>> {
-    // Commits seen earlier may contain rows of a partition that was not followed at the time.
+    // If a partition was added, read the whole journal again. Commits seen earlier may contain rows of that
+    // partition.
     const isNew = logIds.some((logId) => !this.#rows.has(logId));
     const fencingTokens = new Map(isNew ? [] : this.#fencingTokens);
     const { materialized, commits } = await this.#tables.follow(logIds, fencingTokens);
@@ -131,16 +140,16 @@ export class FollowedJournal {
       length += row.length;
       return isWanted;
     });
-    // The read cache keeps the bytes from now on. Detach them before the await, so that no other reader gets
-    // them.
+    // From now on, the read cache holds the bytes. Remove them from the rows before the await, so that no
+    // other reader gets the same buffers.
     const known = selected.map((row) => {
       const { bytes } = row;
       row.bytes = undefined;
       return bytes;
     });
     const unread = selected.filter((_, i) => known[i] === undefined);
-    // For rows in objects, only check that the journal entry still exists. If not, the object may have been
-    // replaced.
+    // For rows whose bytes are in object storage, only check that the journal entry still exists. If it is
+    // gone, the object may have been replaced.
     const ranges = await this.#readJournalBytes(
       unread.map((row) => (row.object === undefined ? row : { ...row, length: 0 })),
     );
@@ -163,14 +172,14 @@ export class FencedSequencer implements Sequencer {
   readonly #tables: SequencerTables;
   readonly #writer: string;
   readonly #held = new Map<number, CachedPartition>();
-  /** Undefined while the token is unknown. */
+  /** This writer's current fencing token, or undefined while it is unknown. */
   #fencingToken: number | undefined;
-  /** The fencing token at the last claim. */
+  /** The fencing token at the last `claim` call. */
   #claimedAt = -1;
   readonly #followed: FollowedJournal;
   readonly materializer: JournalMaterializer;
 
-  /** @param writer a new, unique ID */
+  /** @param writer a new, unique ID for this process */
   constructor(
     tables: SequencerTables,
     writer: string,
@@ -261,7 +270,10 @@ export class FencedSequencer implements Sequencer {
     return { lostObjects: [], rejected };
   }
 
-  /** Returns the log IDs of the heads that do not match the cached state. */
+  /**
+   * Returns the log IDs of the partitions whose leader epoch, claim or base offset in the commit does not
+   * match the cache.
+   */
   #findRejected(heads: readonly CommitHead[]): number[] {
     const rejected: number[] = [];
     for (const { logId, leaderEpoch, claim, baseOffset } of heads) {

@@ -1,10 +1,12 @@
-// The journal format. Each commit writes one journal row, with an entry for each run of batches and the
-// inline bytes. The materializer later turns these into rows of `batches`.
+// The format of the journal, a PostgreSQL table that receives one record per commit. The record lists the
+// commit's rows, each of which covers consecutive batches of one partition. It also holds the inline bytes,
+// which are the batches that were not uploaded to object storage. Materialization later moves the rows into
+// the per-partition table `batches`.
 //
-// An entry has 36 bytes, big-endian:
+// Each row is encoded in 36 bytes, big-endian:
 //
-//   log ID u32 | base offset f64 | offset count u32 | max timestamp f64 | object u32 | position u32 | length
-//   u32
+//   log ID u32 | base offset f64 | offset count u32 | max timestamp f64 |
+//   object u32 | position u32 | length u32
 //
 // `object` is a 1-based index into the commit's objects. 0 means that the bytes are inline.
 import { RowPartsBuilder } from '../row-parts.ts';
@@ -28,7 +30,7 @@ export interface JournalCommit extends JournalPosition {
   readonly rows: readonly CommitRow[];
 }
 
-/** One complete commit. */
+/** One complete commit, including its inline bytes. */
 export interface JournalEntry extends JournalCommit {
   /** The concatenated bytes of the inline rows. */
   readonly bytes: Uint8Array;
@@ -50,7 +52,10 @@ export function encodeEntries(rows: readonly CommitRow[], objects: readonly stri
   return bytes;
 }
 
-/** @param wanted the log IDs to decode. Default: all. */
+/**
+ * Decodes the rows of one commit.
+ * @param wantedLogIds if given, only the rows of these logs are returned
+ */
 export function decodeEntries(
   entries: Uint8Array,
   objects: readonly string[],
@@ -92,37 +97,44 @@ export function toStoredRow(row: CommitRow, bytes: Uint8Array | undefined): Stor
   };
 }
 
-// Plans a materialization, which combines many journal entries into a few rows.
+// The code below plans a materialization, which combines many commits into a few rows.
 //
-//   commit 7   [p1: ab][p2: x][p3: in object o]         p1   [ab cd]         consecutive inline data forms a
-//                                                                            run
+//   commit 7   [p1: ab][p2: x][p3: in object o]         p1   [ab cd]
 //   commit 8   [p1: cd]       [p3: in object q]  --->   p2   [x y]
-//   commit 9           [p2: y]                          p3   [in o][in q]    rows in objects are unchanged
+//   commit 9           [p2: y]                          p3   [in o][in q]
 //
-// The bytes of a run are stored inline in its row. Alternatively, all large runs share one new object.
+// Consecutive inline rows of a partition are combined into one "run". Rows in objects are unchanged. The
+// bytes of a run are stored inline in its new row, unless the large runs are uploaded together as one new
+// object.
 
 /** The size limit of an inline row, which is always read in full. */
 const INLINE_ROW_BYTES = 256 * 1024;
 
-/** `baseOffset` is the partition's expected end offset, and `nextOffset` is its new end offset. */
+/**
+ * The change to one partition. `baseOffset` is the partition's expected end offset, and `nextOffset` is its
+ * new end offset.
+ */
 interface MaterializedHead extends Pick<CommitHead, 'logId' | 'baseOffset' | 'nextOffset' | 'length'> {
   /** The total number of offsets in the rows. Equals `nextOffset - baseOffset` if there are no gaps. */
   readonly offsets: number;
 }
 
 interface MaterializedRow extends CommitRow {
-  /** The encoded part index. See `RowPartsBuilder`. */
+  /** The encoded sparse index of a large row. See `RowPartsBuilder`. */
   readonly parts: Uint8Array | undefined;
 }
 
 export interface Materialization {
   /** The journal entries to replace: at least one, all from the same writer, in fencing token order. */
   readonly positions: readonly JournalPosition[];
-  /** Sorted by log ID. */
+  /** One element per partition, sorted by log ID. */
   readonly heads: readonly MaterializedHead[];
   readonly rows: readonly MaterializedRow[];
   readonly inline: readonly Uint8Array[];
-  /** The object written for this materialization, if any. Its intent must still be valid. */
+  /**
+   * The ID of the object written for this materialization, if any. The reservation of that ID must still be
+   * valid.
+   */
   readonly object: string | undefined;
 }
 
@@ -131,7 +143,7 @@ export interface JournalRun {
   nextOffset: number;
   length: number;
   readonly parts: RowPartsBuilder;
-  /** Empty if the bytes are in an object. */
+  /** The inline bytes of the run. Empty if the bytes are in an object. */
   readonly buffers: Uint8Array[];
 }
 
@@ -170,7 +182,10 @@ export function selectLargeRuns(runs: readonly JournalRun[], inlineMaxBytes: num
   return runs.filter(({ first, length }) => first.object === undefined && length > inlineMaxBytes);
 }
 
-/** @param uploaded an object that holds the bytes of the runs in `bulk`, in that order */
+/**
+ * Builds the materialization that replaces `entries` with one row per run.
+ * @param uploaded the ID of a new object, and the runs (`bulk`) whose bytes it holds, in order
+ */
 export function planMaterialization(
   entries: readonly JournalPosition[],
   runs: readonly JournalRun[],

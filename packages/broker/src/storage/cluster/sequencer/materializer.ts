@@ -1,13 +1,15 @@
-// Materializes journal entries into rows of `batches`. This process's own entries come from memory. Entries
-// of other writers are read back from PostgreSQL.
+// Materializes the journal. Each commit first becomes one entry in the PostgreSQL table `journal`.
+// Materializing moves such entries into per-partition rows of the table `batches`. This process's own entries
+// are taken from memory. Entries of other writers (processes) are read back from PostgreSQL.
 //
-// Small or urgent materializations send the bytes inline in one statement. Large background ones first upload
-// an object, and fall back to inline if the upload fails. With an object, PostgreSQL writes the bytes only
-// once and never has to return them for a merge.
+// A small or urgent materialization is done inline, which means that one SQL statement stores the bytes in
+// the rows. A large background materialization first uploads the bytes to object storage, and falls back to
+// inline if the upload fails. With an upload, PostgreSQL writes the bytes only once, to the journal. It also
+// never has to return them when rows are merged later.
 //
 // Invariants:
-// - No reader waits for that upload. A reader that needs the rows materializes them inline, and the object
-//   becomes garbage.
+// - No reader waits for that upload. A reader that needs the rows materializes them inline, and the uploaded
+//   object is left to the garbage collector.
 // - Entries are dropped from memory only after they have left the journal.
 import { Mutex } from '@moldau/primitives';
 import { ObjectStoreError } from '@moldau/runtime';
@@ -24,14 +26,20 @@ import {
 } from './journal.ts';
 import type { SequencerTables } from './sequencer-tables.ts';
 
-/** The overhead charged per row. Object rows cost more because they cannot be combined. */
+/**
+ * The bytes that each row adds to the pending total, on top of its inline bytes. A row in object storage
+ * counts for more, because it cannot be combined with other rows.
+ */
 const INLINE_ROW_OVERHEAD = 100;
 const OBJECT_ROW_OVERHEAD = 1000;
-/** Commits wait at this multiple of `materializeBytes`: one part being materialized and two parts queued. */
+/**
+ * Commits wait once the pending entries reach this multiple of `materializeBytes`. New commits can therefore
+ * continue while a materialization is running.
+ */
 const FULL_FACTOR = 3;
 /**
- * After a wasted upload, this many materializations skip the upload. Either the store is slow or readers need
- * the rows constantly.
+ * After a wasted upload, this many materializations skip the upload. An upload is wasted if its entries were
+ * materialized inline in the meantime, because object storage is slow or readers constantly need the rows.
  */
 const UPLOADS_TO_SKIP = 8;
 
@@ -53,14 +61,14 @@ export class JournalMaterializer {
   readonly #mutex = new Mutex();
   /** This process's unmaterialized commits, oldest first. */
   #entries: JournalEntry[] = [];
-  /** By log ID: the first unmaterialized offset. */
+  /** The first unmaterialized offset of each partition, by log ID. */
   readonly #firstOffsets = new Map<number, number>();
   #bytes = 0;
   #materializeInBackground: Promise<void> | undefined;
   #uploadsToSkip = 0;
   #stopped = false;
   #abandonUpload: (() => void) | undefined;
-  /** The journal ends at the last call of `materializeAbandoned`. */
+  /** The position of each writer's last journal entry, as of the previous call of `materializeAbandoned`. */
   #seenEnds: readonly JournalPosition[] = [];
   /** Set if the database contradicts this process's commits. The process must stop. */
   failure: LogError | undefined;
@@ -78,7 +86,7 @@ export class JournalMaterializer {
   /** Tracks a commit of this process. */
   track(entry: JournalEntry): void {
     this.#addEntry(entry);
-    // A failure is retried later, at the latest by the next read.
+    // Ignore a failure here. The materialization is retried later, at the latest by the next read.
     if (this.#bytes >= this.#options.config.materializeBytes && this.#materializeInBackground === undefined)
       this.materializeInBackground().catch(() => {});
   }
@@ -100,8 +108,8 @@ export class JournalMaterializer {
   }
 
   /**
-   * Like `materializeOwn`, but uploads an object if there is enough data. Joins a run that is already in
-   * progress.
+   * Like `materializeOwn`, but uploads an object if there is enough data. If a background materialization is
+   * already in progress, returns its promise.
    */
   materializeInBackground(): Promise<void> {
     this.#materializeInBackground ??= this.#materializeViaObject().finally(() => {
@@ -119,8 +127,8 @@ export class JournalMaterializer {
   }
 
   /**
-   * Materializes the entries that were already in the journal at the previous call. A live writer
-   * materializes its own entries sooner and more cheaply.
+   * Materializes the entries of dead writers, which are the entries that were already in the journal at the
+   * previous call. A live writer materializes its own entries sooner and more cheaply.
    */
   async materializeAbandoned(): Promise<void> {
     for (const last of this.#seenEnds) await this.materializeUpTo(last);
@@ -175,7 +183,10 @@ export class JournalMaterializer {
     });
   }
 
-  /** `materialization` must cover a prefix of `#entries`. */
+  /**
+   * Applies a materialization of this process's entries, and drops them from memory. `materialization` must
+   * cover a prefix of `#entries`.
+   */
   async #applyOwn(materialization: Materialization): Promise<void> {
     const { positions } = materialization;
     try {
@@ -200,7 +211,10 @@ export class JournalMaterializer {
     }
   }
 
-  /** Returns false if nothing was changed. */
+  /**
+   * Applies the materialization in PostgreSQL. Returns false, with nothing changed, if the entries or the new
+   * object have changed concurrently.
+   */
   async #apply(materialization: Materialization): Promise<boolean> {
     const outcome = await this.#tables.materialize(materialization);
     if (outcome !== 'broken') return outcome === 'done';

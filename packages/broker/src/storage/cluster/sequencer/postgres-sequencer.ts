@@ -1,13 +1,15 @@
-// The PostgreSQL implementation of the sequencer's tables. Each operation is a single statement in its own
-// transaction.
+// The PostgreSQL implementation of SequencerTables. See sequencer-tables.ts for the terms (writer, journal,
+// claim), and statements.ts for the SQL. Each operation is a single statement in its own transaction. The
+// `turn` column holds a writer's fencing token.
 //
 // Invariants:
 // - Rows are locked in the order documented with the journal schema, so statements of different processes
 //   cannot deadlock.
 // - Conditions are checked on locked rows. For other rows, a statement sees only the snapshot from when it
 //   started.
-// - A statement whose result decides a partition's state also writes to that partition. The response to a
-//   write waits for the standby. A plain read could return data that is lost in a failover.
+// - A statement whose result determines a partition's state also writes to that partition, because PostgreSQL
+//   responds to a write only once the standby has it. A plain read could return data that is later lost in a
+//   failover.
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import type { EpochEntry } from '../../leader-epoch-cache.ts';
 import type { Database, Queries, SqlValue } from '../../postgres/database.ts';
@@ -67,7 +69,7 @@ import {
   SPANS,
 } from './statements.ts';
 
-// Decodes the result rows of the statements that open or describe partitions.
+// A result row of the statements that open or describe partitions.
 
 interface OpenedRow {
   readonly topic_id: string;
@@ -129,7 +131,7 @@ function parseEpochs(text: string): EpochEntry[] {
 
 interface ClaimRow {
   readonly turn: number;
-  /** Null if the writer holds no partitions. */
+  /** The log ID, or null if the writer holds no partitions. */
   readonly id: number | null;
   readonly leader_epoch: number;
   readonly claim: number;
@@ -142,7 +144,7 @@ interface JournalRow {
   /** Space-separated object IDs. */
   readonly objects: string;
   readonly entries: Uint8Array;
-  /** Base64-encoded. */
+  /** The batch bytes that the commit stored in PostgreSQL, base64-encoded. */
   readonly bytes: string;
 }
 
@@ -157,12 +159,15 @@ interface SpanRow {
 interface BatchesRow extends SpanRow {
   readonly object_id: string | null;
   readonly position: number;
-  /** Base64-encoded. */
+  /** The batches, base64-encoded. Null if they are in object storage. */
   readonly bytes: string | null;
   readonly parts: Uint8Array | null;
 }
 
-/** Either the materialized offset range of a partition, or a journal commit. */
+/**
+ * A result row of FOLLOW. It holds either the offset range of a partition's rows in `batches`, or a commit
+ * that is still in the journal.
+ */
 type FollowedRow =
   | {
       readonly writer: null;
@@ -175,7 +180,7 @@ type FollowedRow =
       readonly turn: number;
       /** Space-separated object IDs. */
       readonly objects: string;
-      /** Base64-encoded. */
+      /** The commit's rows (see `encodeEntries`), base64-encoded. */
       readonly entries: string;
     };
 

@@ -1,8 +1,11 @@
 // The storage interface under FencedSequencer, implemented by PostgreSQL and by an in-memory simulation.
 //
 // - A writer is one run of a broker process. Its fencing token (the `turn` column) advances with each commit.
-//   It also advances when one of its partitions is taken over, changes epoch or is deleted.
-// - The journal holds commits that have not been materialized yet. Row queries do not see them.
+//   The token also advances when one of the writer's partitions moves to another writer, changes leader epoch
+//   or is deleted.
+// - A claim is a per-partition counter. Renewing it invalidates earlier commit attempts for that partition.
+// - The journal is the table that receives each commit as one entry. Materializing an entry moves it into
+//   per-partition rows of the table `batches`. Until then, queries for rows do not see the commit.
 //
 // Invariants:
 // - A commit has no effect unless it presents the writer's current fencing token.
@@ -25,8 +28,8 @@ import type {
 
 export interface SequencerTables extends Omit<Sequencer, 'open' | 'claim' | 'commit' | 'follow'> {
   /**
-   * Assigns the partitions to this writer and fences their previous writers. Returns false if there were no
-   * previous writers, which means that nothing was ever committed.
+   * Assigns the partitions to this writer and fences their previous writers. Returns false if none of the
+   * partitions had a writer before, which means that nothing was ever committed to them.
    */
   assign(writer: string, requested: readonly PartitionToOpen[]): Promise<boolean>;
   /** Claims partitions that are assigned to this writer and returns their state. */
@@ -59,11 +62,12 @@ export interface SequencerTables extends Omit<Sequencer, 'open' | 'claim' | 'com
 export interface FollowResult {
   /** The offset range of each partition's materialized rows. Deleted partitions are omitted. */
   readonly materialized: ReadonlyMap<number, OffsetRange>;
-  /** In fencing token order, with only the rows of the requested partitions. */
+  /** The new commits, in fencing token order. They contain only the rows of the requested partitions. */
   readonly commits: readonly JournalCommit[];
 }
 
 /**
+ * The result of `materialize`:
  * - `done`: success. Rows of deleted partitions were skipped.
  * - `changed`: another process has materialized some of the entries, or the new object was marked for
  *   deletion.
@@ -90,12 +94,15 @@ export interface HeldPartition extends OwnedPartition {
 export interface JournalWrite {
   readonly rows: readonly CommitRow[];
   readonly objects: readonly string[];
-  /** The concatenated bytes of the inline rows. */
+  /** The concatenated bytes of the rows that are stored in PostgreSQL instead of in an object. */
   readonly bytes: Uint8Array;
 }
 
 export interface JournalWriteResult {
-  /** False if nothing was committed, because the fencing token is stale or objects were lost. */
+  /**
+   * False if nothing was committed. Either the fencing token is stale, or the reservations of the object IDs
+   * in `lostObjects` are no longer valid.
+   */
   readonly done: boolean;
   readonly lostObjects: readonly string[];
 }

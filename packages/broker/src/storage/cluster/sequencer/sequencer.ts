@@ -1,21 +1,27 @@
 // The sequencer decides which batches are committed, in which order, and which process may append.
-// FencedSequencer implements it on PostgreSQL or on simulated tables. Both pass the same tests.
+// FencedSequencer implements this interface on PostgreSQL or on simulated tables. Both variants pass the same
+// tests.
+//
+// Committed batches are stored as rows. A row covers consecutive batches of one partition. Its bytes are
+// either stored in PostgreSQL ("inline") or in an object in object storage.
 //
 // A commit succeeds only if these three values of the partition still match:
 // - the leader epoch, which the metadata increments on a leader change;
-// - the claim, which is incremented when the partition is opened or when a commit's outcome is unknown;
+// - the claim, a fencing counter that is incremented when the partition is opened or when a commit's outcome
+//   is unknown;
 // - the next offset.
 //
-// An object goes through these states. 'doomed' means marked for deletion.
+// An object goes through these states. An 'intent' is the reservation of an object ID before its upload.
+// 'doomed' means marked for deletion.
 //
 //   'intent' --commit--> 'used' --unreferenced--> 'doomed' --> deleted
 //       \--expired or abandoned-----------------> 'doomed'
 //
 // Invariants:
 // - A commit checks all its conditions within its own transaction, and is atomic per partition.
-// - Once a claim returns, no earlier commit can still succeed. The end offset that it reports is final.
+// - Once `claim` returns, no earlier commit can still succeed. The end offset that `claim` reports is final.
 // - Every result is durable across a PostgreSQL failover.
-// - Only the commit that consumes an object's intent creates rows that reference the object.
+// - Only the commit that changes an object from 'intent' to 'used' creates rows that reference the object.
 //
 // All methods may reject with DatabaseError.
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
@@ -33,15 +39,14 @@ export interface Sequencer {
    */
   describe(requested: readonly PartitionToFollow[]): Promise<readonly (FollowedPartition | undefined)[]>;
   /**
-   * Returns the current offset range of each partition, by log ID. Deleted partitions are omitted. Always
-   * pass all followed partitions. Calls must not overlap.
+   * Polls partitions that other processes lead, for follower fetching. Returns the current offset range of
+   * each partition, by log ID. Deleted partitions are omitted. Every call must pass all partitions that this
+   * process polls, and calls must not overlap.
    */
   follow(logIds: readonly number[]): Promise<ReadonlyMap<number, OffsetRange>>;
   /** Returns true if the partition is still in this leader epoch. */
   isLeader(partition: OwnedPartition): Promise<boolean>;
-  /**
-   * Renews the claims and returns them by log ID. Partitions that now belong to another writer are omitted.
-   */
+  /** Renews the claims and returns them by log ID. Partitions that another process now leads are omitted. */
   claim(requested: readonly OwnedPartition[]): Promise<ReadonlyMap<number, Claim>>;
   /** Registers an intent for each object ID. IDs that are already registered are unchanged. */
   reserve(objects: readonly string[]): Promise<void>;
@@ -69,9 +74,9 @@ export interface Sequencer {
   ): Promise<readonly AbortedTransaction[]>;
   /** Returns rows without their bytes, starting with the row that contains `offset`. */
   spans(partition: number, offset: number, maxRows: number): Promise<readonly Span[]>;
-  /** Returns the first row from `offset` on whose max timestamp is at least `timestamp`. */
+  /** Returns the first row at or after `offset` whose max timestamp is at least `timestamp`. */
   findByTimestamp(partition: number, offset: number, timestamp: number): Promise<Span | undefined>;
-  /** Returns the first row from `offset` on that has the largest max timestamp. */
+  /** Among the rows at or after `offset`, returns the first one that has the largest max timestamp. */
   findMaxTimestamp(partition: number, offset: number): Promise<Span | undefined>;
   /**
    * Advances the log start offset and deletes the rows below it. The start offset never decreases. Returns
@@ -84,16 +89,20 @@ export interface Sequencer {
 interface Extent {
   readonly baseOffset: number;
   readonly nextOffset: number;
-  /** -1 when no record has a timestamp. */
+  /** The largest record timestamp, or -1 if no record has a timestamp. */
   readonly maxTimestamp: number;
   readonly length: number;
 }
 
+/** The metadata of a row, without its bytes or their location. */
 export interface Span extends Extent {
   readonly level: RowLevel;
 }
 
-/** 0: as committed. 1: merged. 2: compacted, so offsets may be missing anywhere in the row. */
+/**
+ * How a row was produced. 0: by a commit. 1: by merging smaller rows. 2: by compaction, so offsets may be
+ * missing anywhere in the row.
+ */
 export type RowLevel = 0 | 1 | 2;
 
 export interface MoveStartResult {
@@ -103,7 +112,7 @@ export interface MoveStartResult {
 }
 
 export interface PartitionToFollow {
-  /** As in PartitionId. */
+  /** The topic ID, in the same form as `PartitionId.topicId`. */
   readonly topicId: string;
   readonly partition: number;
 }
@@ -140,7 +149,7 @@ export interface OpenedPartition extends Claim, FollowedPartition {}
 export interface Snapshot {
   readonly logId: number;
   readonly offset: number;
-  /** The observer's producer state, or undefined if it has none. */
+  /** The encoded producer state, or undefined if there are no producers. */
   readonly content: Uint8Array | undefined;
   readonly epochs: readonly EpochEntry[];
 }
@@ -151,9 +160,9 @@ export interface SnapshotToSave extends Snapshot {
 }
 
 export interface CommitGroup {
-  /** One per partition, sorted by log ID. */
+  /** A summary of the commit for each partition, sorted by log ID. */
   readonly heads: readonly CommitHead[];
-  /** The rows of each partition cover its head's offset range without gaps. */
+  /** The new rows. Those of each partition cover the offset range of its element in `heads`, without gaps. */
   readonly rows: readonly CommitRow[];
   /** The bytes of the inline rows. */
   readonly inline: readonly Uint8Array[];
@@ -185,20 +194,20 @@ export interface CommitOutcome {
   readonly lostObjects: readonly string[];
   /**
    * Log IDs of the partitions that were rejected because their epoch, claim or offset did not match. All
-   * others were committed.
+   * other partitions were committed.
    */
   readonly rejected: readonly number[];
 }
 
 export interface RowLimits {
   readonly maxRows: number;
-  /** The result ends with the row that reaches this total size. */
+  /** A soft size limit. The last row returned is the one that brings the total size to `maxBytes` or more. */
   readonly maxBytes: number;
 }
 
 export interface StoredRow extends Span, RowLocation {
   /** The batches, or undefined if they are in an object. */
   readonly bytes: Uint8Array | undefined;
-  /** The encoded part index of a large row. See `RowPartsBuilder`. */
+  /** The encoded sparse index of a large row. See `RowPartsBuilder`. */
   readonly parts: Uint8Array | undefined;
 }

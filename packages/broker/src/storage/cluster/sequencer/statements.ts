@@ -1,15 +1,20 @@
 // The SQL statements of the PostgreSQL sequencer. Parameters are arrays, so one prepared statement serves any
-// number of partitions. The `turn` column holds a writer's fencing token.
+// number of partitions.
 //
-// Invariants: no statement joins the journal with a list, or two long lists with each other. The journal can
+// A writer is one run of a broker process, and the `turn` column holds its fencing token. Each commit becomes
+// one row of the `journal` table. Materialization later moves it into per-partition rows of `batches`.
+// "Inline" bytes are batches that are stored in PostgreSQL instead of in object storage.
+//
+// Invariant: no statement joins the journal with a list, or two long lists with each other. The journal can
 // grow from zero to thousands of rows in a moment, and with stale statistics the planner would choose a
-// quadratic nested loop. `(x in (select ...)) is true` always uses a hash table.
+// quadratic nested loop. The statements use `(x in (select ...)) is true` instead, which always uses a hash
+// table.
 import type { Statement } from '../../postgres/database.ts';
 import { FENCED_TOKEN } from '../../postgres/schema.ts';
 
 /**
- * A connection can die silently. After this timeout, the writer resolves the commit's outcome on another
- * connection.
+ * The timeout of a commit. It is needed because a connection can die silently. After the timeout, the writer
+ * determines the commit's outcome on another connection.
  */
 const COMMIT_TIMEOUT_MS = 5_000;
 
@@ -178,8 +183,8 @@ export const JOURNAL_ENDS: Statement = {
 };
 
 /**
- * $1 writer, $2 last fencing token to return, $3 size limit. Each entry is charged an extra 1 KB for the time
- * needed to materialize it.
+ * $1 writer, $2 last fencing token to return, $3 size limit. Each encoded row of a commit counts as an extra
+ * 1 KB towards the limit, to account for the time needed to materialize it.
  */
 export const JOURNAL: Statement = {
   name: 'log_journal',
@@ -199,10 +204,11 @@ const JOURNAL_RANGE =
   'writer = $1::uuid and turn between ($2::bigint[])[1] and ($2::bigint[])[cardinality($2::bigint[])]';
 
 /**
+ * Moves journal entries into `batches`.
  * - $1 writer, $2 the fencing tokens of the entries to materialize, in order.
  * - Per partition: $3 log ID, $4 base offset, $5 next offset, $6 offset count, $7 size.
  * - Per row: $8 log ID, $9 base offset, $10 next offset, $11 max timestamp, $12 object, $13 position, $14
- *   length, $16 part index in hex.
+ *   length, $16 sparse index in hex (row-parts.ts).
  * - $15 inline bytes, $17 the new object, if any.
  */
 export const MATERIALIZE: Statement = {
@@ -275,13 +281,14 @@ export const ROWS: Statement = {
 };
 
 /**
+ * Saves producer snapshots and aborted transactions.
  * - Per snapshot: $1 log ID, $2 offset, $3 epochs, $4 and $5 position and length of its content in $6 (null
  *   length if none).
  * - Per aborted transaction: $7 log ID, $8 marker offset, $9 first offset, $10 producer ID, $11 last stable
  *   offset.
  *
- * Aborted transactions below the existing snapshot are skipped. They were saved with it, and compaction may
- * have removed them since.
+ * Aborted transactions below the existing snapshot are skipped. They were saved with that snapshot, and
+ * compaction may have removed them since.
  */
 export const SAVE_SNAPSHOTS: Statement = {
   name: 'log_snapshots',
@@ -346,9 +353,9 @@ export const FIND_MAX_TIMESTAMP: Statement = {
 };
 
 /**
- * $1 log ID, $2 leader epoch, $3 new start offset. Deletes leftover rows even if the start offset is
- * unchanged. Aborted transactions are deleted one call later, because a fetch that has just read their
- * records still needs them.
+ * $1 log ID, $2 leader epoch, $3 new start offset. Deletes any rows below the start offset, even if the start
+ * offset is unchanged. Aborted transactions are deleted only by the following call, because a fetch that has
+ * just read their records still needs them.
  */
 export const MOVE_START: Statement = {
   name: 'log_move_start',

@@ -1,18 +1,19 @@
-// Compacts one log of the local engine. Builds a key map from the dirty segments, then rewrites all segments
-// up to that point without the superseded records. If the keys do not fit in the map, it makes further
-// passes.
+// Compacts one log of the local engine. Builds a key map (key to latest offset) from the dirty segments, then
+// rewrites all segments up to the last mapped offset without the superseded records. If the keys do not fit
+// in the map, it makes further passes.
 //
 //   log      | clean ...... | dirty, fits the map | dirty, does not fit | uncleanable |
 //   pass 1     rewritten      mapped, rewritten
 //   pass 2     rewritten ...................        mapped, rewritten
 //
-// Before the first swap, a checkpoint records that these segments are complete and may have offset gaps. WAL
-// recovery then no longer depends on them.
+// Each rewritten segment is swapped in for the segments that it replaces. Before the first swap, a checkpoint
+// records that these segments are complete and may have offset gaps. Recovery from the write-ahead log then
+// no longer depends on them.
 //
 // Invariants:
-// - Memory use is the key map, a few blocks and one batch.
+// - Memory use is limited to the key map, a few I/O buffers and one batch.
 // - The log can be read, appended to, truncated from the start and closed during compaction.
-// - Output that is not swapped in leaves the log unchanged.
+// - A rewritten segment has no effect on the log until it is swapped in.
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@moldau/protocol/records';
 import { DiskError } from '@moldau/runtime';
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
@@ -49,7 +50,7 @@ export interface CleanableRange {
   readonly endOffset: number;
   readonly cleanBytes: number;
   readonly cleanableBytes: number;
-  /** From 0 to 1. An empty log has 0. */
+  /** The dirty ratio, from 0 to 1. It is 0 for an empty log. */
   readonly ratio: number;
   readonly isDue: boolean;
 }
@@ -107,9 +108,10 @@ async function isTooRecent(log: LogState, segment: Segment, nowMs: number): Prom
   return (timestamp >= 0 ? timestamp : log.openedMs) > nowMs - lag;
 }
 
-// Writes the surviving batches of one or more segments to a `.log.cleaned` file, in large blocks.
+// CleanedSegmentWriter writes the surviving batches of one or more segments to a `.log.cleaned` file, in
+// large blocks.
 //
-// Invariants: once `finish` resolves, the file contents are durable. The directory entries are not yet.
+// Invariants: once `finish` resolves, the file contents are durable. The directory has not been synced yet.
 
 const BLOCK_BYTES = 1024 * 1024;
 /** The maximum number of buffers per write (IOV_MAX). */
@@ -172,7 +174,10 @@ class CleanedSegmentWriter {
     segment.dropIndexes();
   }
 
-  /** Deletes the unused files. If that fails, the next directory scan deletes them. */
+  /**
+   * Deletes the files of a segment that will not be swapped in. If that fails, the next directory scan
+   * deletes them.
+   */
   async remove(): Promise<void> {
     await this.segment.destroy().catch(() => {});
   }
@@ -184,7 +189,10 @@ class CleanedSegmentWriter {
     this.#used = 0;
   }
 
-  /** A full disk only aborts the compaction. Any other write error fails the engine. */
+  /**
+   * Runs a write and classifies its error. A full disk only aborts the compaction. Any other error fails the
+   * engine.
+   */
   async #guarded(work: () => Promise<void>): Promise<void> {
     try {
       await work();
@@ -196,10 +204,12 @@ class CleanedSegmentWriter {
   }
 }
 
-// Decides whether compaction appends a segment to the current output segment, which avoids many small files.
+// `mayJoin` decides whether compaction appends a source segment to the current output segment. Merging avoids
+// many small files.
 //
-// A segment joins if it would fit even uncompacted, because its compacted size is known only after reading
-// it. Kafka uses the uncompacted sizes of all segments, so it merges them one round later.
+// A source segment is appended only if it would fit even uncompacted, because its compacted size is known
+// only after reading it. Kafka also counts the earlier segments of the group at their uncompacted size, so it
+// merges them one compaction later.
 //
 // Invariants: a merged segment respects the segment and index size limits, and its relative offsets fit in 31
 // bits.
@@ -233,7 +243,10 @@ export function mayJoin(
   );
 }
 
-/** An upper bound, because each entry covers more than `index.interval.bytes`. */
+/**
+ * Returns an upper bound on the size of a segment's offset index. Each entry covers more than
+ * `index.interval.bytes` of the segment.
+ */
 function indexBytes(size: number, limits: SegmentLimits): number {
   return Math.ceil(size / Math.max(1, limits.indexIntervalBytes)) * OFFSET_INDEX_ENTRY_BYTES;
 }
@@ -324,7 +337,8 @@ class LogCompaction {
         mappedTo,
         endOffset,
         nowMs: this.#nowMs,
-        // A delete horizon is a timestamp, so it counts from the real wall clock even while deletion lags.
+        // The delete horizon is a wall-clock timestamp. `nowMs` may lag behind the wall clock, so add that
+        // lag.
         deleteRetentionMs:
           Math.max(0, log.config.deleteRetentionMs) + (log.context.clock.expiryLagMs?.() ?? 0),
         lastOfProducer: (producerId) => log.lastOfProducer(producerId),
@@ -369,7 +383,8 @@ class LogCompaction {
   }
 
   /**
-   * Adds the keys from `from` on to the map. Returns the offset at which the map filled up, or `endOffset`.
+   * Adds the keys at or after offset `from` to the map. Returns the offset at which the map filled up, or
+   * `endOffset`.
    */
   async #fillKeyMap(keys: KeyMap, from: number, endOffset: number): Promise<number> {
     const log = this.#log;

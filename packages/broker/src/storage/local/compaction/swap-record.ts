@@ -1,8 +1,7 @@
 // The `.swap` file makes the replacement of segments by their compacted version atomic across crashes.
 //
 //   00000000000000000000.log.cleaned, .index.cleaned ...   the new segment, synced
-//   00000000000000000000.swap                              { "base": 0, "end": 3000, "bytes": 700, "files":
-//                                                          [...] }
+//   00000000000000000000.swap                              JSON with base, end, bytes and files
 //   00000000000000000000.log, ...1000.log, ...2000.log     the old segments, with base offsets in [base, end)
 //
 // If there is no swap file, recovery keeps the old segments and deletes the `.cleaned` files. Otherwise it
@@ -10,8 +9,8 @@
 //
 // Invariants:
 // - The swap file is durable before any old file is touched.
-// - It is deleted only after all renames are durable.
-// - If a `.cleaned` file that it lists is missing, that file has already been renamed.
+// - The swap file is deleted only after all renames are durable.
+// - If the swap file lists a file whose `.cleaned` version is missing, that file has already been renamed.
 import { type Disk, readFileIfExists } from '@moldau/runtime';
 
 import { LogError } from '../../partition-log.ts';

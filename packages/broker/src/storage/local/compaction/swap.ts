@@ -24,11 +24,14 @@ import { encodeSwapRecord, swapRecordPath } from './swap-record.ts';
 /** 'begun' means that the swap file may be on disk. */
 export type SwapOutcome = 'not begun' | 'begun' | 'done';
 
-/** Makes the names unique, because old files of several swaps can await deletion. */
+/**
+ * The N in `.N.deleted`. It keeps the names unique, because old files of several swaps can await deletion.
+ */
 let retiredNumber = 0;
 
 /**
- * Does nothing if any of the replaced segments has left the log.
+ * Replaces the segments in `replaced` with `cleaned`. Does nothing if any of them is no longer part of the
+ * log.
  * @param aborted the entries of the cleaned segment's `.txnindex`
  * @param onProgress called with 'begun' and then with 'done'
  * @throws DiskError `NO_SPACE` if the swap has not begun, or LogError `FAILED`
@@ -55,7 +58,8 @@ export async function swapIn(
     before += segment.written.size;
     log.context.cache.invalidate(segment);
   }
-  // Drop cached copies, which may contain aborted records whose index entries were just removed.
+  // Evict the in-memory copies of the replaced batches. They may contain aborted records whose `.txnindex`
+  // entries were just removed.
   log.context.memory.released(log.tail.evictTo(log.tail.writtenBelow(end)), 0);
   log.resized(cleaned.written.size - before);
   scheduleDeletion(log, replaced);

@@ -4,9 +4,10 @@
 //   markers:  ... files only ... | ... files and memory ... | ... memory only ...
 //                            recentFrom                   stored
 //
-// Entries are made durable before the producer snapshot that the next replay starts from, so replay rebuilds
-// any missing entries. File entries at or after the replay's start offset are truncated on first use, because
-// the replay has recreated the valid ones.
+// Opening a log replays the batches after the latest producer snapshot. Entries are made durable before that
+// snapshot is, so the replay rebuilds any missing entries. On first use, the files are reconciled with the
+// replay: entries at or after its start offset are truncated, because the replay has recreated the valid
+// ones.
 //
 // Invariants:
 // - Every abort marker that is visible to consumers has an entry.
@@ -27,11 +28,10 @@ import type { Segment } from '../segment/segment.ts';
 import { countAborted, walkAborted, writeAborted } from '../segment/transaction-index.ts';
 import type { SegmentList } from './segment-list.ts';
 
-// Rebuilds a missing or corrupt transaction index from the log. A transaction may have started in any earlier
-// segment, so the scan starts at the oldest segment. This is slow but rare.
-
 /**
- * Returns the aborted transactions whose markers are in `segment` and below `endOffset`.
+ * Returns the aborted transactions whose markers are in `segment` and below `endOffset`. Used to rebuild a
+ * missing or corrupt transaction index. A transaction may have started in any earlier segment, so the scan
+ * starts at the oldest segment. This is slow but rare.
  * @throws LogError `CORRUPT` if the log itself is corrupt
  */
 async function scanAborted(
@@ -82,7 +82,7 @@ export class AbortedTransactions {
   /** The partition's I/O mutex. */
   readonly #io: Mutex;
   readonly #logger: StorageLogger | undefined;
-  /** All entries with markers from `#recentFrom` on, in marker order. */
+  /** All entries whose markers are at or after `#recentFrom`, in marker order. */
   #recent: AbortedTransaction[] = [];
   #recentFrom = 0;
   /** The number of entries at the front of `#recent` that are in files. */
@@ -92,8 +92,8 @@ export class AbortedTransactions {
   /** The value of `#newest` at the last checkpoint. */
   readonly #expected: AbortedMark | undefined;
   /**
-   * The checkpoint covers the indexes up to this offset. Entries covered by a newer snapshot were also
-   * synced.
+   * The offset of the checkpoint's producer snapshot. Index entries below it are durable. If a newer snapshot
+   * exists, the entries below that snapshot were also synced.
    */
   readonly #checkpointed: number;
   #replayedFrom = 0;
@@ -113,7 +113,7 @@ export class AbortedTransactions {
     this.#checkpointed = checkpoint.snapshot?.offset ?? 0;
   }
 
-  /** The newest index, for the checkpoint. */
+  /** The newest segment that has an index, with its entry count. Stored in the checkpoint. */
   get mark(): AbortedMark | undefined {
     return this.#reconciled ? this.#newest : this.#expected;
   }
@@ -135,7 +135,7 @@ export class AbortedTransactions {
       this.#recent.pop();
   }
 
-  /** Reconciles the files with the replay. Call this before compaction replaces any of them. */
+  /** Reconciles the index files with the replay. Call this before compaction replaces any of these files. */
   ensureReconciled(): Promise<void> {
     return this.#reconciled ? Promise.resolve() : this.#io.run(() => this.#reconcile());
   }

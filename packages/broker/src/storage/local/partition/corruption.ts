@@ -1,9 +1,9 @@
 // Handles partitions whose files are missing or corrupt. Such a partition goes offline and rejects reads and
 // appends. Other partitions are unaffected.
 //
-// Its batches that are only in the WAL or in memory are saved to `<topic>-<partition>/<base offset>.kept`, in
-// segment format, so that the WAL can be freed. `moldau doctor --repair` rebuilds the log from these files
-// and the intact parts of the segments.
+// Batches of an offline partition that exist only in the write-ahead log (WAL) or in memory are saved to
+// `<topic>-<partition>/<base offset>.kept`, in segment format, so that the WAL can be freed. `moldau doctor
+// --repair` rebuilds the log from these files and the intact parts of the segments.
 //
 // Invariants: every acknowledged batch is in a segment, in a `.kept` file or still in the WAL.
 import { DiskError, replaceFileAtomically } from '@moldau/runtime';
@@ -39,7 +39,7 @@ export async function runUnlessOffline<T>(log: LogState, work: () => Promise<T>)
 
 /**
  * Writes the durable, unflushed batches to a `.kept` file.
- * @throws DiskError, which is safe to retry
+ * @throws DiskError, after which the call can safely be retried
  */
 async function writeKeptFile({ tail, directory, context, removed }: LogState): Promise<void> {
   const upTo = tail.durable;

@@ -6,7 +6,7 @@
 //
 // Invariants:
 // - Only `committed` advances `durableEndOffset`.
-// - A flush writes only batches that are already durable in the WAL.
+// - A flush writes only batches that are already durable in the write-ahead log (WAL).
 import { batchLastOffset } from '@moldau/protocol/records';
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import type { CompactableLog, Dirtiness } from '../../compaction/compactor.ts';
@@ -36,10 +36,6 @@ import { findByTimestamp, findMaxTimestamp, readLog } from './partition-reader.t
 import { PartitionWriter, syncPartition } from './partition-writer.ts';
 import { dropSegments, findRetentionStart, hasSegmentBelowStart } from './retention.ts';
 
-// Decides when to roll a segment. As in Kafka, the triggers are size, age, a full index and relative offset
-// overflow. Unlike Kafka, a log with many segments does not roll small ones. Otherwise a client could create
-// one file per batch through its timestamps or topic config.
-
 const MAX_RELATIVE_OFFSET = 0x7fffffff;
 
 /** Once a log has this many segments, SMALL_SEGMENT_BYTES applies. */
@@ -47,7 +43,11 @@ export const MANY_SEGMENTS = 1000;
 /** The minimum segment size in a log with many segments. */
 const SMALL_SEGMENT_BYTES = 64 * 1024;
 
-/** Returns true if the `arriving` batches must start a new segment. */
+/**
+ * Returns true if the `arriving` batches must start a new segment. As in Kafka, the triggers are size, age, a
+ * full index and relative offset overflow. Unlike Kafka, a log with many segments does not roll a small
+ * segment. Otherwise a client could create one file per batch through its timestamps or topic config.
+ */
 function shouldRoll(log: LogState, arriving: readonly AppendedBatch[]): boolean {
   const { config } = log;
   const segment = log.segments.active!;
@@ -81,7 +81,10 @@ function segmentAgeMs(log: LogState, firstTimestamp: number, timestamp: number):
   return firstTimestamp >= 0 ? timestamp - firstTimestamp : log.context.clock.now() - log.openedMs;
 }
 
-/** Spreads out the rolls of segments that started together. Deterministic for each segment. */
+/**
+ * Returns the jitter in milliseconds that spreads out the rolls of segments that started together. It is
+ * deterministic for each segment.
+ */
 function jitter(segment: Segment, config: LogConfig): number {
   const range = Math.min(config.segmentJitterMs, maxSegmentAgeMs(config));
   if (range <= 0) return 0;
@@ -250,7 +253,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
         `Cannot delete records of ${directory} before offset ${offset}: the log end offset is ${durableEndOffset}.`,
       );
     await this.#moveStart(offset);
-    // The store has already been notified of a failure. The next retention check retries the deletion.
+    // If the deletion fails, the store has already been notified, and the next retention check retries it.
     this.#dropBelowStart().catch(() => {});
   }
 
@@ -271,8 +274,8 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
   }
 
   /**
-   * Deletes the segments below the start offset and returns their number. First waits for a checkpoint that
-   * no longer refers to them.
+   * Deletes the segments below the start offset and returns how many were deleted. First waits for a
+   * checkpoint that no longer refers to them.
    */
   async #dropBelowStart(): Promise<number> {
     const { state } = this;
@@ -302,7 +305,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
 
   /**
    * Writes the durable batches to the segments.
-   * @throws DiskError, which loses nothing and is safe to retry
+   * @throws DiskError. No data is lost, and the call can be retried.
    */
   flush(): Promise<void> {
     return this.#withIoLock(() => this.#writer.flush());
@@ -361,10 +364,11 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
   }
 }
 
-// Rebuilds an observer's state when a log is opened: restores the newest usable snapshot and replays the
-// batches after it.
-
-/** @throws LogError `CORRUPT` or `IO` */
+/**
+ * Rebuilds an observer's state when a log is opened. Restores the newest usable snapshot and replays the
+ * batches after it.
+ * @throws LogError `CORRUPT` or `IO`
+ */
 export async function replayInto(log: LogState, observer: LogObserver): Promise<void> {
   const from = await restore(log, observer);
   log.aborted.beginReplay(from);
@@ -382,7 +386,7 @@ export async function replayInto(log: LogState, observer: LogObserver): Promise<
   }
 }
 
-/** Returns the offset from which batches have to be replayed. */
+/** Restores the newest usable snapshot. Returns the offset from which batches have to be replayed. */
 async function restore(log: LogState, observer: LogObserver): Promise<number> {
   const newest = log.snapshots.newest;
   if (newest !== undefined && !newest.stored) {

@@ -70,7 +70,7 @@ export class CompactionProgress {
 }
 
 // The log start offset: its durable value, a pending value for the next commit, and the callers that wait for
-// it.
+// the pending value to become durable.
 //
 // Invariants: the offset never decreases, and advances only to a value that is durable.
 
@@ -198,7 +198,9 @@ export class SnapshotFiles {
     return readFileIfExists(this.#disk, `${this.#directory}/${offsetName(offset)}.snapshot`);
   }
 
-  /** Deletes all but the newest snapshots, and any above the log end offset. */
+  /**
+   * Deletes all snapshots above the log end offset, and all but the newest `KEPT_SNAPSHOTS` of the others.
+   */
   async prune(endOffset: number): Promise<void> {
     let kept = 0;
     for (const offset of await this.list()) {
@@ -232,9 +234,15 @@ export class LogState {
 
   /** The partition's entry for the next checkpoint. Everything it describes is durable. */
   checkpoint: PartitionCheckpoint;
-  /** The first WAL frame that is not yet durable in the segments, or 0 if there is none. */
+  /**
+   * The sequence number of the first write-ahead log (WAL) frame whose data is not yet durable in the
+   * segments, or 0 if there is none.
+   */
   dirtyFrom = 0;
-  /** The first WAL frame since the last sync began, or 0 if there is none. */
+  /**
+   * The first WAL frame that changed this log after the last sync began, or 0 if there is none. It becomes
+   * `dirtyFrom` when that sync completes.
+   */
   dirtyAfter = 0;
   /** Base offsets of the segments that have no batches on disk yet. */
   readonly newSegments = new Set<number>();
@@ -245,7 +253,7 @@ export class LogState {
   closed = false;
   /** True once the partition is being removed and must do no more file I/O. */
   removed = false;
-  /** Set if the partition is offline. */
+  /** The reason that the partition is offline, or undefined if it is online. */
   offlineError: LogError | undefined;
 
   constructor(context: LogContext, member: LogMember, checkpoint: PartitionCheckpoint, config: LogConfig) {
@@ -286,7 +294,7 @@ export class LogState {
     return Math.min(this.observer?.stableEndOffset() ?? 0, this.durableEndOffset);
   }
 
-  /** The reason that appends are rejected, if they are. */
+  /** The error with which appends are rejected, or undefined if they are accepted. */
   get appendError(): LogError | undefined {
     if (!this.closed) return this.context.appendError();
     return this.offlineError ?? new LogError('CLOSED', `The log ${this.directory} is closed.`);

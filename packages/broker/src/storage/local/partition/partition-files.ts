@@ -1,4 +1,4 @@
-// File and directory names of a partition. They follow Kafka's.
+// File and directory names of a partition. They follow Kafka's layout.
 //
 //   <topic>-<partition>/
 //     00000000000000000000.log .index .timeindex     a segment, named after its base offset

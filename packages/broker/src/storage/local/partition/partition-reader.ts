@@ -41,8 +41,8 @@ async function readOrTakeOffline(log: LogState, offset: number, limits: ReadLimi
   } catch (error) {
     if (!isCorruption(error)) throw readError(log, error);
   }
-  // Only an operator can bring the partition back online. Retry under the I/O mutex first, to rule out a race
-  // with a file rename.
+  // Once offline, the partition stays offline until an operator repairs it. So first retry the read under the
+  // I/O mutex, to rule out a race with a file rename.
   return log.io.run(async () => {
     if (log.offlineError !== undefined) throw log.offlineError;
     try {
@@ -50,8 +50,8 @@ async function readOrTakeOffline(log: LogState, offset: number, limits: ReadLimi
     } catch (error) {
       if (!isCorruption(error) || log.closed) throw readError(log, error);
       const offlineError = log.takeOffline(error);
-      // Record the offline state in a checkpoint, because startup does not read old segments. The store is
-      // notified if that fails.
+      // Record the offline state in a checkpoint, because startup does not read old segments and would miss
+      // the corruption. If the checkpoint fails, the store is notified.
       log.markDirty();
       log.context.awaitCheckpoint(log.member).catch(() => {});
       throw offlineError;
@@ -116,8 +116,8 @@ async function readKnownSegments(
 }
 
 /**
- * A gap in an uncompacted log means that a segment file is missing. Reading past it would silently skip
- * records.
+ * Throws `CORRUPT` for a gap in an uncompacted log, which means that a segment file is missing. Reading past
+ * the gap would silently skip records.
  */
 function throwOnGap(log: LogState, offset: number, next: Segment): void {
   if (offset < log.startOffset || log.closed) return;
@@ -131,8 +131,8 @@ function throwOnGap(log: LogState, offset: number, next: Segment): void {
 // decodes the batch to find the record.
 
 /**
- * Returns the first batch at or after the log start and `fromOffset` that has a record with at least this
- * timestamp.
+ * Returns the first batch, at or after both the log start offset and `fromOffset`, that has a record whose
+ * timestamp is at least `timestamp`.
  */
 export async function findByTimestamp(
   log: LogState,
@@ -183,8 +183,8 @@ export async function findMaxTimestamp(log: LogState, fromOffset: number): Promi
 }
 
 /**
- * Returns the segment's largest timestamp from `startOffset` on, or undefined if compaction has replaced the
- * segment.
+ * Returns the segment's largest timestamp at or after `startOffset`, or undefined if compaction has replaced
+ * the segment.
  */
 async function findLargestTimestamp(
   segment: Segment,
@@ -214,7 +214,7 @@ function unflushedBatches(log: LogState): AppendedBatch[] {
   const batches: AppendedBatch[] = [];
   for (let i = log.tail.written; i < log.tail.durable; i++) {
     const batch = log.tail.at(i);
-    // Never released, because the caller decodes the batch at an unknown later time.
+    // This reference is never released, because the caller decodes the batch at an unknown later time.
     batch.memory?.retain();
     batches.push(batch);
   }

@@ -1,6 +1,6 @@
 // Writes one partition's batches to its segments.
 //
-// - A flush writes batches that are already durable in the WAL, in large, unsynced writes.
+// - A flush writes batches that are already durable in the write-ahead log (WAL), in large, unsynced writes.
 // - A direct write stores and syncs a large commit in the segment instead of the WAL. It takes effect only
 //   when the whole group commit succeeds.
 //
@@ -20,7 +20,9 @@ import { encodePartitionMetadata, EPOCHS_FILE, METADATA_FILE } from './partition
 
 /** The maximum number of buffers per write (IOV_MAX). */
 const FLUSH_BATCHES = 1024;
-/** A direct write is not used for more batches than this, including the unflushed ones. */
+/**
+ * The maximum number of batches in a direct write, including earlier batches that have not been flushed yet.
+ */
 const DIRECT_BATCHES = 4096;
 /** The size of one flush write. It may be exceeded by one batch. */
 const FLUSH_BYTES = 8 * 1024 * 1024;
@@ -86,7 +88,8 @@ export class PartitionWriter {
     const first = tail.at(Math.min(tail.written, from));
     if (first.baseOffset < segment.baseOffset || tail.end - tail.written > DIRECT_BATCHES) return undefined;
     if (!segment.entryDurable || !this.directoryDurable) {
-      // Files are created only for durable batches, and these could still be discarded.
+      // A direct write needs a segment file that is already durable. The file cannot be created for these
+      // batches, because they could still be discarded.
       this.#requestCheckpoint();
       return undefined;
     }
@@ -184,22 +187,22 @@ function buildCheckpointEntry(log: LogState): Omit<PartitionCheckpoint, 'snapsho
   };
 }
 
-// Syncs one partition so that a checkpoint can rely on it. Flushes the tail, truncates uncommitted bytes,
-// stores the leader epochs, aborted transactions and producer snapshots, and fsyncs the files and the
-// directory.
+// The following functions sync one partition so that a checkpoint can rely on it. They flush the in-memory
+// batches, truncate uncommitted bytes, store the leader epochs, aborted transactions and producer snapshots,
+// and fsync the files and the directory.
 //
 // Invariants:
 // - The caller holds the log's I/O mutex.
-// - Everything that `state.checkpoint` describes is durable.
-// - Commits made during the sync stay dirty (`dirtyFrom`).
+// - Everything that `log.checkpoint` describes is durable.
+// - If a commit happens during the sync, the log stays dirty (see `dirtyFrom`).
 
 /**
- * Concurrent fsyncs cost little more than one. This is the size of the thread pool, less one thread for
- * commits.
+ * The number of concurrent fsyncs: the size of the thread pool, less one thread for commits. Concurrent
+ * fsyncs cost little more than one.
  */
 const SYNC_CONCURRENCY = 3;
 
-/** @throws DiskError, which loses nothing and is safe to retry */
+/** @throws DiskError. No data is lost, and the call can be retried. */
 export async function syncPartition(log: LogState, writer: PartitionWriter): Promise<void> {
   if (log.removed) return;
   log.dirtyAfter = 0;
@@ -226,8 +229,8 @@ async function syncSegments(log: LogState, writer: PartitionWriter): Promise<voi
 }
 
 /**
- * Syncs the data flushed before the partition went offline. It is in no `.kept` file and is about to leave
- * the WAL.
+ * Syncs the data that was flushed before the partition went offline. The WAL is about to drop its copy of
+ * this data, and the `.kept` files of an offline partition hold only unflushed batches.
  */
 async function syncOfflineSegments({ segments, directory, context }: LogState): Promise<void> {
   const ignoreCorruption = (error: unknown): void => {

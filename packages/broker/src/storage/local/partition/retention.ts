@@ -16,7 +16,10 @@ export async function findRetentionStart(log: LogState, nowMs: number): Promise<
   return log.config.deletes ? Math.max(await startBySize(log), await startByTime(log, nowMs)) : 0;
 }
 
-/** The oldest segments are deleted while the rest of the log is at least `retention.bytes`. */
+/**
+ * Returns the start offset that `retention.bytes` allows. The oldest segments are deleted as long as the rest
+ * of the log still has at least that size.
+ */
 async function startBySize(log: LogState): Promise<number> {
   const { retentionBytes } = log.config;
   if (retentionBytes < 0) return 0;
@@ -28,8 +31,9 @@ async function startBySize(log: LogState): Promise<number> {
 }
 
 /**
- * A segment expires once its largest timestamp is older than `retention.ms`. As in Kafka, a future timestamp
- * keeps its segment. A segment without timestamps uses the time when the log was opened.
+ * Returns the start offset that `retention.ms` allows. A segment expires once its largest timestamp is older
+ * than that. As in Kafka, a timestamp in the future prevents the deletion of its segment. A segment without
+ * timestamps uses the time when the log was opened.
  */
 async function startByTime(log: LogState, nowMs: number): Promise<number> {
   const { retentionMs } = log.config;
@@ -55,7 +59,8 @@ async function endOfDeletablePrefix(
     // A segment emptied by compaction is deleted with its predecessors.
     if (size === 0 ? next === undefined : !(await isDeletable(segment))) break;
     const end = next?.baseOffset ?? log.endOffset;
-    // Delete only durable data that was evaluated. The active segment may have grown during the await.
+    // Delete only data that is durable and that `isDeletable` has seen. The active segment may have grown
+    // during the await.
     if (end > log.durableEndOffset || segment.planned.size !== size) break;
     if (next === undefined) log.sealActive();
     start = end;

@@ -101,7 +101,10 @@ export class SegmentList {
     );
   }
 
-  /** Recomputes each segment's planned state after batches were discarded. */
+  /**
+   * Recomputes each segment's `planned` state, which includes unflushed batches, after batches were
+   * discarded.
+   */
   replan(tail: Tail, indexIntervalBytes: number): void {
     for (const segment of this.#segments) segment.planned = new SegmentProgress(segment.written);
     for (let i = tail.written; i < tail.end; i++) {
@@ -139,7 +142,8 @@ export class SegmentList {
     await forEachConcurrent(await disk.list(this.directory), SCAN_CONCURRENCY, async (entry) => {
       const parsed = parseOffsetName(entry.name);
       if (parsed === undefined) return;
-      // Check this per file and as late as possible, because a new segment may start during the scan.
+      // Check whether the segment is known for each file and as late as possible, because a new segment may
+      // start during the scan.
       const known = this.find(parsed.offset)?.baseOffset === parsed.offset;
       if (parsed.suffix.endsWith('.deleted')) {
         await disk.remove(`${this.directory}/${entry.name}`);

@@ -7,7 +7,10 @@
 //   descriptors. If that sync fails, the next `sync` throws the error.
 import type { Disk, DiskFile } from '@moldau/runtime';
 
-/** Syncing several files concurrently costs little more than syncing one. */
+/**
+ * The number of dirty files that are evicted together. Syncing several files concurrently costs little more
+ * than syncing one.
+ */
 const DIRTY_EVICTION_BATCH = 16;
 
 export class FilePool {
@@ -28,7 +31,10 @@ export class FilePool {
     this.#max = Math.max(1, max);
   }
 
-  /** Acquires a slot. Returns undefined if one was free, or else a promise that resolves once one is. */
+  /**
+   * Acquires a slot for one open file. Returns undefined if a slot was free. Otherwise returns a promise that
+   * resolves once the slot is acquired.
+   */
   acquire(): Promise<void> | undefined {
     if (this.#usedSlots < this.#max) {
       this.#usedSlots += 1;
@@ -94,7 +100,7 @@ export class FilePool {
 }
 
 export class PooledFile {
-  /** Updated by `moveTo`. An open descriptor stays valid. */
+  /** The current path, updated by `moveTo`. An open descriptor stays valid across a rename. */
   path: string;
   /** True if there are unsynced writes. */
   dirty = false;

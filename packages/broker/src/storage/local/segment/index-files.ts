@@ -1,4 +1,5 @@
-// The sparse offset index of a segment, in Kafka's `.index` format. It has one entry every few kilobytes.
+// The sparse offset index of a segment, in Kafka's `.index` format. It has one entry for every few kilobytes
+// of the log.
 //
 //   int32  last offset of the batch, relative to the segment's base offset
 //   int32  position of the batch in the .log file
@@ -132,7 +133,8 @@ export class TimeIndex {
   }
 
   /**
-   * Returns the relative offset at which to start a search. All batches up to it are older than `timestamp`.
+   * Returns the relative offset at which to start a search. All batches up to that offset are older than
+   * `timestamp`.
    */
   lookup(timestamp: number): number {
     let low = 0;

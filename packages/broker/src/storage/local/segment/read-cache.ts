@@ -1,5 +1,5 @@
-// Loads chunks from segments into a ChunkCache. A sequential consumer finds its next batches there without a
-// system call, and the following chunk is prefetched.
+// Loads chunks (runs of consecutive batches) from segments into a ChunkCache. A sequential consumer finds its
+// next batches there without a system call, and the following chunk is prefetched.
 //
 // Invariants:
 // - A chunk holds complete, verified batches of one segment.
@@ -14,11 +14,6 @@ import type { LocalLogConfig } from '../config.ts';
 import { corruptFileError, type ScanPosition } from './segment-scan.ts';
 import type { Segment } from './segment.ts';
 
-// Reads a chunk of verified batches from a segment.
-//
-// Invariants: only verified batches are returned. The CRC does not cover the base offset, so that is checked
-// against the previous batch or the index.
-
 export interface SegmentChunk extends BatchChunk {
   readonly segment: Segment;
   /** The file position after the last batch. */
@@ -28,8 +23,11 @@ export interface SegmentChunk extends BatchChunk {
 type ReadConfig = Pick<LocalLogConfig, 'readAheadBytes' | 'verifyReads'>;
 
 /**
- * Reads from `from` until it has a chunk that starts with the batch containing `offset`, or with the first
- * batch after a compaction gap. Returns undefined if the segment ends first.
+ * Reads the segment, starting at position `from`, until it has a chunk that starts with the batch containing
+ * `offset`, or with the first batch after a compaction gap. Returns undefined if the segment ends first.
+ *
+ * Only verified batches are returned. The CRC does not cover the base offset, so the base offset is checked
+ * against the previous batch or the index.
  * @throws DiskError, or LogError `CORRUPT`
  */
 async function readChunk(

@@ -44,7 +44,9 @@ export class SegmentIndexes {
   #offsets: OffsetIndex | undefined;
   #times: TimeIndex | undefined;
   #loading: Promise<void> | undefined;
-  /** The number of entries in the index files. */
+  /**
+   * The number of entries already in the `.index` file. `#storedTimes` is the same count for `.timeindex`.
+   */
   #storedOffsets = 0;
   #storedTimes = 0;
 
@@ -75,7 +77,7 @@ export class SegmentIndexes {
     return this.#toScanPosition(this.#offsets?.lookup(offset - this.#segment.baseOffset));
   }
 
-  /** Returns where to start scanning for the first batch at or after `timestamp`. */
+  /** Returns where to start scanning for the first batch whose max timestamp is at least `timestamp`. */
   async locateTime(timestamp: number): Promise<ScanPosition> {
     await this.load();
     return this.#toScanPosition(this.#offsets?.lookup(this.#times?.lookup(timestamp) ?? 0));
@@ -181,7 +183,8 @@ export class SegmentIndexes {
       this.#storedOffsets = offsetIndex.count;
       this.#storedTimes = timeIndex.count;
       await this.#indexFrom(this.#toScanPosition(offsetIndex.last));
-      // The files are not synced, so a power failure may have truncated only the time index.
+      // The index files are not synced, so after a power failure the time index may be shorter than the
+      // offset index.
       if (maxTimestampUnknown) await this.#findLargestFrom(timeIndex.last?.relativeOffset ?? 0);
     } catch (error) {
       if (!(error instanceof LogError) || offsetIndex.count === 0) throw error;
@@ -189,7 +192,10 @@ export class SegmentIndexes {
     }
   }
 
-  /** Scans from an indexed batch, or from the start, to the end and adds the missing entries. */
+  /**
+   * Scans from `from`, which is an indexed batch or the start of the file, to the end of the segment. Adds
+   * the missing index entries.
+   */
   async #indexFrom(from: ScanPosition): Promise<void> {
     const timeIndex = this.#times!;
     const progress = new SegmentProgress();

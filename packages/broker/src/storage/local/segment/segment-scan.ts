@@ -10,7 +10,10 @@ export interface ScannedSegment {
   readonly baseOffset: number;
   readonly log: PooledFile;
   readonly written: { readonly size: number };
-  /** Returns true if a batch may start at `offset` when the previous batch ended at `expected`. */
+  /**
+   * Returns true if a batch may start at `offset`, given that `expected` is the offset after the previous
+   * batch.
+   */
   follows(expected: number | undefined, offset: number): boolean;
 }
 
@@ -18,8 +21,8 @@ export interface ScannedSegment {
 export interface ScanPosition {
   readonly position: number;
   /**
-   * The batch's last offset according to the index, used to detect a corrupt index. Undefined if not from the
-   * index.
+   * The batch's last offset according to the index, used to detect a corrupt index. Undefined if this
+   * position did not come from the index.
    */
   readonly lastOffset: number | undefined;
   /** The batch's expected base offset, if known. */

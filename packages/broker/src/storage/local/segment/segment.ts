@@ -5,7 +5,8 @@
 //
 // Invariants:
 // - Bytes below `written.size` never change.
-// - Bytes after it are ignored, and are truncated before the process first writes to the segment.
+// - Bytes beyond `written.size` are ignored, and are truncated before the process first writes to the
+//   segment.
 import type { Disk } from '@moldau/runtime';
 import { RECORD_BATCH_OVERHEAD, batchMaxTimestamp } from '@moldau/protocol/records';
 
@@ -40,7 +41,10 @@ export class Segment {
   dirty = false;
   /** True once the segment accepts no more batches and its index files are complete. */
   finished = false;
-  /** Set during recovery, when later WAL frames may still refer to the trailing bytes. */
+  /**
+   * If true, bytes beyond `written.size` are not truncated yet. Set during recovery, because write-ahead log
+   * entries that are still to be replayed may refer to those bytes.
+   */
   trimLater = false;
   /** True once the file's directory entry is durable. */
   entryDurable: boolean;
@@ -103,7 +107,7 @@ export class Segment {
 
   /**
    * Appends batches to the file.
-   * @throws DiskError, which leaves only uncommitted trailing bytes
+   * @throws DiskError. A failed write can leave bytes beyond `written.size`, which are ignored.
    */
   async write(batches: readonly AppendedBatch[], indexIntervalBytes: number): Promise<void> {
     await this.prepareToWrite();
@@ -260,8 +264,8 @@ export class Segment {
   }
 
   /**
-   * Returns true if a batch may start at `offset` when the previous batch ended at `expected`. Only compacted
-   * segments may have gaps.
+   * Returns true if a batch may start at `offset`, given that `expected` is the offset after the previous
+   * batch. Only compacted segments may have gaps.
    */
   follows(expected: number | undefined, offset: number): boolean {
     return expected === undefined || offset === expected || (this.compacted && offset > expected);

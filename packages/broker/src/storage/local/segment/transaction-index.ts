@@ -54,7 +54,8 @@ export function decodeAborted(
   return plausible ? entry : undefined;
 }
 
-// Reads and writes a segment's `.txnindex` file in blocks. Its size is unbounded, so it is never cached.
+// The following functions read and write a segment's `.txnindex` file in blocks. The file's size is
+// unbounded, so it is never cached.
 //
 // Invariants: an invalid entry is reported, never skipped. Skipping it would make aborted records appear
 // committed.

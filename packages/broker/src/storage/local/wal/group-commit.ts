@@ -1,5 +1,7 @@
-// Group commit for the local engine. One durable write of one WAL frame commits the pending batches of all
-// partitions. Batches appended during the write join the next commit.
+// Group commit for the local engine. The pending batches of all partitions are committed with one durable
+// write of one frame to the write-ahead log (WAL). Batches appended during the write join the next commit. A
+// large commit for few partitions uses direct writes instead: the batches go straight to their segments, and
+// the frame records only their location.
 //
 // Invariants:
 // - Only one group is in flight at a time, so each frame proves that all earlier frames were durable.
@@ -28,12 +30,13 @@ export interface CommitMember extends WalPartition {
   /** Returns true if a new segment starts at this offset. */
   beginsSegment(offset: number): boolean;
   /**
-   * Called when frame `sequence` has made the batches below tail index `upTo`, and the start offset, durable.
+   * Called when frame `sequence` is durable. The frame covers the batches below index `upTo` of `tail` (the
+   * partition's in-memory batches), and the log start offset `start` if one is given.
    */
   committed(upTo: number, start: number | undefined, sequence: number): void;
   /**
-   * Returns where a direct write would put the batches from tail index `from` on. Returns undefined if they
-   * and the earlier unflushed batches cannot go to one segment.
+   * Returns where a direct write would put the batches at or after tail index `from`. Returns undefined if
+   * these batches and the earlier unflushed ones cannot go to one segment.
    */
   directTarget(from: number): DirectTarget | undefined;
   /**
@@ -86,7 +89,7 @@ export class GroupCommit {
   #durableSequence: number;
   #idleMark: Timer | undefined;
   #waiters: (() => void)[] = [];
-  /** Called first when a commit fails, so that the store can handle the error. */
+  /** Called when a commit fails, before any waiter is woken, so that the store can handle the error. */
   onFailure: (error: unknown) => void = () => {};
   /** Called after each successful commit. */
   onCommitted: () => void = () => {};
@@ -117,7 +120,9 @@ export class GroupCommit {
     this.#schedule();
   }
 
-  /** Resolves when the in-flight commit succeeds or fails, or the next one if none is in flight. */
+  /**
+   * Resolves when the in-flight commit succeeds or fails. If none is in flight, waits for the next commit.
+   */
   next(): Promise<void> {
     return new Promise((resolve) => this.#waiters.push(resolve));
   }
@@ -198,7 +203,7 @@ export class GroupCommit {
       const upTo = tail.end;
       for (let i = from; i < upTo; i++) bytes += tail.at(i).bytes.length;
       tail.taken = upTo;
-      // Each partition has up to two sections: batches and start offset.
+      // Each partition has up to two sections in the frame: one for its batches and one for its start offset.
       maxFrameBytes += 2 * sectionBytesBound(member.id, 0) + (upTo - from) * 28;
       entries.push({ member, from, upTo, start: member.pendingStart, target: undefined });
     }
@@ -287,8 +292,8 @@ export class GroupCommit {
   }
 
   /**
-   * Schedules an empty frame for when the WAL becomes idle. Recovery can then distinguish corruption of the
-   * last frame from a torn write.
+   * Schedules the idle mark, an empty frame that is written once the WAL is idle. Recovery can then
+   * distinguish corruption of the last commit from a torn write.
    */
   #scheduleIdleMark(): void {
     if (this.#config.durability !== 'fsync') return;

@@ -1,12 +1,12 @@
-// Manages the WAL files. They are preallocated, filled in sequence, and reused once a checkpoint has made
-// their content obsolete.
+// Manages the files of the write-ahead log (WAL). They are preallocated, filled in sequence with frames (one
+// per group commit), and reused once a checkpoint has made their content obsolete.
 //
 //            prepare                 seal                     release (a checkpoint)
 //     free ----------> next --> current --> sealed, sealed, ... --------> free
 //      ^ a new file is allocated if none is free
 //
 // Invariants:
-// - A reused file gets an epoch that no file has had before.
+// - A reused file gets an epoch that no file has had before, so that its old frames are recognized as stale.
 // - A sealed file is unchanged until `release` declares all of its frames obsolete.
 // - The sealed and current files total at most `walMaxBytes`. Beyond that, commits wait for a checkpoint.
 import { type Disk, type DiskFile, makeDurableDirectory } from '@moldau/runtime';
@@ -71,14 +71,14 @@ export class WalFiles {
     return bytes;
   }
 
-  /** The last frame in the sealed files, or 0 if there are none. */
+  /** The sequence number of the last frame in the sealed files, or 0 if no file is sealed. */
   get sealedUpTo(): number {
     return this.#sealed.at(-1)?.lastSequence ?? 0;
   }
 
   /**
-   * Returns the epoch of the oldest file that holds frames from `sequence` on. Files with older epochs are
-   * obsolete.
+   * Returns the epoch of the oldest file that holds frames at or after `sequence`. Files with older epochs
+   * are obsolete.
    */
   epochFloor(sequence: number): number {
     const oldest = this.#sealed.find((file) => file.lastSequence >= sequence) ?? this.#current;
@@ -197,8 +197,8 @@ export class WalFiles {
   }
 
   /**
-   * Creates the WAL directory on first use, by a commit or a checkpoint. This also syncs the directory
-   * entries left by the previous process, above all the checkpoint.
+   * Creates the WAL directory when the first commit or checkpoint needs it. This also makes the directory
+   * entries left by the previous process durable, most importantly that of the checkpoint file.
    */
   ensureDirectory(): Promise<void> {
     this.#directoryCreated ??= makeDurableDirectory(this.#disk, this.#directory).catch((error: unknown) => {

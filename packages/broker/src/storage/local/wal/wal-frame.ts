@@ -1,4 +1,6 @@
-// The WAL frame format. A frame holds one group commit, for all of its partitions.
+// The frame format of the write-ahead log (WAL). A frame holds one group commit, for all of its partitions.
+// Frames identify a partition by a short WAL number. A partition's definition maps that number to its topic
+// and partition index.
 //
 //    0  uint32   magic "MWF1"
 //    4  uint32   CRC-32C of the header from byte 8 to its end
@@ -23,9 +25,9 @@
 //         kind 3:  uint64 segment base offset, uint64 position, then as kind 1, but with no bytes in the body
 //   then  the body, then zeros up to the next multiple of 4,096
 //
-// The header's CRC covers the section table. Each batch's own CRC, which must match the table, covers its
-// bytes from the attributes on. The 21 bytes before the attributes are compared with the table field by
-// field. Every byte is therefore protected without a second checksum pass.
+// The header's CRC covers the sections. Each batch's own CRC, which must match its entry in the section,
+// covers the batch from the attributes to the end. The 21 bytes before the attributes are compared with the
+// entry field by field. Every byte is therefore protected without a second checksum pass.
 //
 // All numbers are big-endian. Frames start at multiples of 4,096, so writing a frame never touches another
 // frame's disk sector, and a scan can resynchronize after a corrupt frame.
@@ -141,7 +143,10 @@ export class FrameWriter {
     this.#beginBatches();
   }
 
-  /** Starts a section of directly written batches. Call `batchInSegment` for each. */
+  /**
+   * Starts a section for batches that are written directly to a segment instead of the WAL. Call
+   * `batchInSegment` for each batch.
+   */
   segmentBatches(partition: WalPartition, segmentBase: number, position: number): void {
     this.#section(KIND_SEGMENT, partition);
     this.#ensureCapacity(16);

@@ -1,4 +1,5 @@
-// Scans the WAL at startup and yields, in order, every frame that the checkpoint does not cover.
+// Scans the write-ahead log (WAL) at startup. Passes every frame (one group commit) that the checkpoint does
+// not cover to `onFrame`, in order.
 //
 // Each frame records which earlier frames were durable when it was written. If a frame is invalid and no
 // later frame confirms it as durable, it is a torn write and is ignored. Otherwise it is corruption, and
@@ -45,12 +46,12 @@ export function matchesFrameEntry(bytes: Uint8Array, at: number, entry: FrameBat
   );
 }
 
-// Copies a corrupt file to `quarantine/<directory>-<name>` in the store's directory before any repair. An
-// existing copy is kept.
-
 const COPY_BYTES = 1024 * 1024;
 
 /**
+ * Copies a corrupt file to `quarantine/<directory>-<name>` in the store's directory, before any repair. An
+ * existing copy is kept.
+ *
  * Returns the path of the copy. If copying fails, returns the original path with a note, so that the
  * corruption is still reported.
  */
@@ -88,7 +89,7 @@ export interface ScannedFrame {
   readonly header: FrameHeader;
   /** The concatenated batches. The scan does not reuse this buffer. */
   readonly body: Uint8Array;
-  /** Maps the frame's WAL numbers to partitions. */
+  /** Maps the numbers by which the frame refers to partitions to their IDs. */
   readonly partitions: ReadonlyMap<number, PartitionId>;
 }
 
@@ -97,11 +98,14 @@ export interface WalScanOptions {
   /** The store's directory, which contains `quarantine/`. */
   readonly storeDirectory: string;
   readonly walDirectory: string;
-  /** The first sequence that is still needed. */
+  /** The sequence number of the first frame that is still needed. */
   readonly fromSequence: number;
   /** Files with an older epoch are obsolete. */
   readonly fromEpoch: number;
-  /** Verifies a direct write against its segment. Returns a description of the problem, or undefined. */
+  /**
+   * Verifies a direct write (batches that bypassed the WAL) against its segment. Returns a description of the
+   * problem, or undefined.
+   */
   readonly checkSegment: (
     section: SegmentSection,
     id: PartitionId | undefined,
@@ -234,7 +238,7 @@ class WalScan {
     return this.#failure !== undefined;
   }
 
-  /** Passes on the frames of one file. Returns the position of the first invalid frame. */
+  /** Passes the frames of one file to `onFrame`. Returns the position of the first invalid frame. */
   async #scanFile(file: ScannedFile): Promise<number> {
     const partitions = new Map<number, PartitionId>();
     let position = 0;

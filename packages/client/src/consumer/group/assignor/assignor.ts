@@ -1,5 +1,6 @@
-// The interface of classic-protocol partition assignors. The built-in ones produce the same results as their
-// Java namesakes, so an assignment survives a leader change between Java and this client.
+// The interface of classic-protocol partition assignors. The built-in ones produce the same results as the
+// Java assignors of the same name. An assignment therefore stays the same when group leadership moves between
+// a Java client and this client.
 //
 // Invariants:
 // - Every partition of a subscribed topic goes to exactly one of its subscribers. A cooperative assignor may
@@ -37,7 +38,8 @@ export interface Assignor {
    */
   readonly cooperative: boolean;
   /**
-   * Whether leaders from other libraries may assign partitions of topics that a member did not subscribe to.
+   * Set if a group leader from another client library may use this assignor to assign partitions of topics
+   * that a member did not subscribe to. The member then ignores those partitions instead of rejoining.
    */
   readonly ignoresSubscriptions?: boolean;
   /** Returns the user data for the member's subscription. */
@@ -45,7 +47,7 @@ export interface Assignor {
   assign(topics: GroupTopics, members: readonly MemberSubscription[]): GroupAssignment;
 }
 
-/** An asynchronous assignor, used for custom assignors. */
+/** An assignor that computes its result asynchronously. Custom assignors are wrapped in this interface. */
 export interface AsyncAssignor extends Omit<Assignor, 'assign'> {
   /** @throws KafkaError */
   assignAsync(topics: GroupTopics, members: readonly MemberSubscription[]): Promise<GroupAssignment>;

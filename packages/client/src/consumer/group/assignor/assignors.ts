@@ -11,8 +11,9 @@ const ASSIGNORS = {
   'cooperative-sticky': cooperativeStickyAssignor,
   range: rangeAssignor,
   roundrobin: roundRobinAssignor,
-  // KafkaJS's round-robin assignor has its own name, which lets its members share a group with this client. A
-  // KafkaJS leader assigns its own topics to all members, regardless of their subscriptions.
+  // KafkaJS uses this protocol name for its round-robin assignor. Supporting the name lets KafkaJS members
+  // share a group with this client. A KafkaJS leader assigns the topics of its own subscription to all
+  // members, regardless of their subscriptions.
   RoundRobinAssigner: { ...roundRobinAssignor, name: 'RoundRobinAssigner', ignoresSubscriptions: true },
 } as const;
 

@@ -2,8 +2,8 @@
 // partition that changes owner stays unassigned until its old owner has revoked it, and is assigned in a
 // second rebalance.
 //
-// Subscriptions carry the owned partitions and their generation. Before KIP-792 the generation was an int32
-// in the user data, which is still written for older leaders.
+// Subscriptions carry the owned partitions and their generation. Before KIP-792, the generation was an int32
+// in the user data. We still write it there for older group leaders.
 
 import assert from 'node:assert/strict';
 import type { TopicPartition } from '../../../record.ts';
@@ -108,7 +108,10 @@ class MemberRacks {
 // contested, and both must revoke it before it is assigned.
 
 interface PreviousOwners {
-  /** Existing partitions by member id, in the order of `members`. */
+  /**
+   * The partitions that each member owned and that still exist, by member id. Members are in the order of
+   * `members`.
+   */
   readonly owned: ReadonlyMap<string, TopicPartition[]>;
   readonly contested: PartitionSet;
 }
@@ -267,7 +270,9 @@ class MixedSticky {
 
 interface StickyAssignment {
   readonly assignment: GroupAssignment;
-  /** Partitions that another member may still own. They stay unassigned until the next rebalance. */
+  /**
+   * Partitions that another member may still own. The caller leaves them unassigned until the next rebalance.
+   */
   readonly moving: PartitionSet;
 }
 
@@ -347,7 +352,10 @@ class UniformSticky {
     }
   }
 
-  /** Uses up one extra slot. After the last one, members at `#minQuota` are full. */
+  /**
+   * Records that one more member has reached `#maxQuota`. Once no more members may reach it, those at
+   * `#minQuota` get no further partitions.
+   */
   #takeExtra(): void {
     this.#extras--;
     if (this.#extras === 0) this.#atMinQuota = [];
@@ -504,7 +512,10 @@ function encodeGeneration(generation: number): Uint8Array {
   return bytes;
 }
 
-/** Returns -1 if the user data holds no generation. It may come from another client and be arbitrary. */
+/**
+ * Reads the generation from the user data, or returns -1 if there is none. The user data may come from
+ * another client library and contain anything.
+ */
 function decodeGeneration(userData: Uint8Array | null): number {
   if (userData === null || userData.length < 4) return -1;
   return Math.max(-1, new DataView(userData.buffer, userData.byteOffset, userData.length).getInt32(0));

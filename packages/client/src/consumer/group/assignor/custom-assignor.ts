@@ -1,7 +1,11 @@
 // Adapts an application's assignor (Java: `partition.assignment.strategy`) to the internal interface.
 //
-// Invariants: a result that assigns a partition twice, or to a member that does not subscribe to its topic,
-// is rejected with a descriptive error.
+// Invariant: a result that assigns a partition twice, or to a member that does not subscribe to its topic, is
+// rejected with a descriptive error.
+//
+// This validation runs only when this client is the group leader. A leader from another client library may
+// skip it. The adapter therefore sets `ignoresSubscriptions`, which makes a member drop assigned partitions
+// of topics that it did not subscribe to.
 
 import { clientError, type KafkaError } from '../../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../../record.ts';
@@ -23,7 +27,7 @@ export interface SubscribedMember {
  * the same name.
  */
 export interface CustomAssignor {
-  /** The protocol name sent in JoinGroup. Members written in other languages must use the same one. */
+  /** The protocol name sent in JoinGroup. Members that use other client libraries must send the same name. */
   readonly name: string;
   /** Data that this member sends to the group leader, such as a weight or a zone. */
   readonly userData?: Uint8Array;

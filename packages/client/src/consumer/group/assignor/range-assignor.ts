@@ -1,6 +1,6 @@
 // The `range` assignor. It splits each topic into consecutive ranges, one per subscriber. If the split is
-// uneven, the first members get one extra partition. Topics with equal partition counts are therefore
-// co-partitioned.
+// uneven, the first members get one extra partition. For topics with equal partition counts and the same
+// subscribers (co-partitioned topics), the same partition number therefore goes to the same member.
 //
 // With racks (KIP-881), a first pass assigns partitions to members in a replica's rack, up to each member's
 // quota. Co-partitioned topics are assigned together in this pass. The remaining partitions are assigned

@@ -1,19 +1,16 @@
-// The state machine of a classic-protocol group member. It maps inputs and the time to effects, and performs
-// no I/O.
+// The state machine of a classic-protocol group member. It receives inputs and the current time, and returns
+// effects (actions for the caller to perform). It performs no I/O itself.
 //
-//               ┌───────────────────────────── retry with backoff ───────────────────────────────┐
-//               v                                                                                │
-//   idle ──> joining ──response──> (leader: finding topics) ──> syncing ──response──> stable     │
-//               ^                                                   │                   │        │
-//               │                                                   └───── error ───────┼────────┘
-//               │                                                                       │ rebalance, or
-//               changed
-//               └─────────── revoked ─────────── revoking <─────────────────────────────┘ subscription or
-//               topics
+//               ┌──────────── error: retry with backoff ────────────┐
+//               v                                                   │
+//   idle ──> joining ──response──> (leader: finding topics) ──> syncing ──response──> stable
+//               ^                                                                       │
+//               └── revoked ── revoking <── rebalance, or changed subscription or topics┘
 //
-// An eager member revokes everything before it joins. A cooperative member revokes only unsubscribed topics
-// before joining. After the sync it revokes the partitions it no longer has and rejoins. JoinRetry decides
-// when JoinGroup and SyncGroup are resent.
+// An eager member revokes all its partitions before it joins. Before joining, a cooperative member revokes
+// only the partitions of topics that it no longer subscribes to. After SyncGroup, it revokes the partitions
+// that are missing from its new assignment, and rejoins. JoinRetry decides when JoinGroup and SyncGroup are
+// resent.
 //
 // Heartbeats are sent in every state while the member has a generation, even while a JoinGroup is pending.
 // All partitions are lost `sessionTimeout` after the last acknowledged heartbeat was sent, because the
@@ -25,8 +22,8 @@
 //
 // Invariants:
 // - An owned partition is reported in the next JoinGroup, revoked before it, or lost.
-// - A response applies only to its own attempt. A heartbeat response applies only to its member id and
-//   generation.
+// - A JoinGroup or SyncGroup response applies only to the attempt that sent the request. A heartbeat response
+//   applies only to the member id and generation of its request.
 // - `failed` and `left` are final.
 
 import { ErrorCode } from '@moldau/protocol';
@@ -55,7 +52,8 @@ import { classifyJoinError, JoinRetry } from './join-retry.ts';
 // The inputs and effects of the ClassicMember state machine.
 
 /**
- * An input. `attempt` and `sentAt` come from the request's effect. Responses to earlier attempts are ignored.
+ * An input to the state machine. `attempt` is copied from the effect that caused the request, and `sentAt` is
+ * the time at which the request was sent. Responses to earlier attempts are ignored.
  */
 export type ClassicInput =
   | { readonly type: 'start'; readonly topics: readonly string[] }
@@ -100,7 +98,7 @@ export type ClassicInput =
       readonly memberId: string;
       readonly generation: number;
     }
-  /** `notify` says whether to send LeaveGroup. */
+  /** The consumer is closing. `notify` says whether to send LeaveGroup. */
   | { readonly type: 'leave'; readonly notify: boolean };
 
 export type ClassicEffect =
@@ -167,7 +165,7 @@ type Phase =
   | 'left'
   | 'failed';
 
-/** Consecutive failures after which the state is `stalled`. */
+/** The number of consecutive join failures after which the state is `stalled`. */
 const STALL_THRESHOLD = 3;
 
 export class ClassicMember {
@@ -225,8 +223,8 @@ export class ClassicMember {
   }
 
   /**
-   * Monotonic time at which owned partitions are lost. A coordinator that has no JoinGroup by then removes
-   * the member, despite its heartbeats.
+   * Monotonic time at which owned partitions are lost. If the coordinator has not received this member's
+   * JoinGroup by then, it removes the member, even if heartbeats arrive.
    */
   get #ownershipDeadline(): number {
     const isJoining = this.#phase === 'joining' || this.#phase === 'waiting' || this.#phase === 'syncing';
@@ -251,7 +249,8 @@ export class ClassicMember {
         this.#rejoin(this.#reason);
         break;
       case 'subscribe':
-        // A JoinGroup in flight has the old topics. The member rejoins once that assignment is applied.
+        // A JoinGroup in flight carries the old topics. In that case, the member rejoins after it has applied
+        // the resulting assignment.
         if (this.#topics.set(input.topics) && this.#phase === 'stable')
           this.#rejoin('the subscription has changed');
         break;
@@ -444,7 +443,8 @@ export class ClassicMember {
       this.#fail(groupError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, this.#options.groupId, { fatal: true }));
       return;
     }
-    // Rejoining would yield the same assignment forever. Ignore unsubscribed partitions, as KafkaJS does.
+    // If the leader's assignor ignores subscriptions, rejoining would yield the same assignment forever. Drop
+    // the partitions of unsubscribed topics instead, as KafkaJS does.
     const partitions =
       this.#assignor.ignoresSubscriptions === true
         ? received.filter((partition) => this.#topics.has(partition))
@@ -488,8 +488,8 @@ export class ClassicMember {
 
   #handleRequestFailure(error: KafkaError): void {
     if (!error.retriable) {
-      // A leader that cannot assign leaves, so that the other members need not wait for its session to
-      // expire.
+      // If the leader cannot compute the assignment, it leaves the group, so that the other members need not
+      // wait for its session to expire.
       if (this.#phase === 'finding topics') this.#sendLeave();
       this.#fail(error);
     }
@@ -510,14 +510,14 @@ export class ClassicMember {
         this.#applyAssignment();
         break;
       case ErrorCode.REBALANCE_IN_PROGRESS: {
-        // Brokers before Kafka 2.3 also return this between JoinGroup and SyncGroup. It signals a new
+        // Brokers before Kafka 2.3 also return this code between JoinGroup and SyncGroup. It signals a new
         // rebalance only if the member was already stable.
         const wasStable = this.#phase === 'stable';
         this.#session.confirm(sentAt, false);
         this.#applyAssignment();
         if (wasStable) this.#rejoin('the group is rebalancing');
-        // The coordinator completes pending SyncGroup requests when a new rebalance starts, so a response is
-        // overdue.
+        // The coordinator responds to pending SyncGroup requests when a new rebalance starts, so this
+        // member's response should have arrived by now.
         else if (this.#phase === 'syncing' && this.#synced === undefined)
           this.#joinRetry.markOverdue(this.#now);
         break;

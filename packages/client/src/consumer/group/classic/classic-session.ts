@@ -1,11 +1,11 @@
 // Schedules a classic member's heartbeats and tracks when its session expires.
 //
-//   begin (JoinGroup response) ──> unconfirmed ──heartbeat response──> confirmed until sentAt + session
-//   timeout
+// A JoinGroup response begins an unconfirmed session. Each acknowledged heartbeat confirms the session and
+// extends it to the heartbeat's send time plus the session timeout.
 //
 // Invariants:
-// - The local session never outlasts the coordinator's. Only an acknowledged heartbeat extends it, measured
-//   from its send time.
+// - The member never considers its session alive for longer than the coordinator does. Only an acknowledged
+//   heartbeat extends the session.
 // - At most one heartbeat is in flight.
 
 export class ClassicSession {
@@ -29,7 +29,10 @@ export class ClassicSession {
     return this.#confirmed;
   }
 
-  /** Send time of the last request that saw no rebalance. Any current rebalance started later. */
+  /**
+   * Send time of the last request whose response reported no rebalance. Any rebalance in progress started
+   * after this time.
+   */
   get lastStableAt(): number {
     return this.#lastStableAt;
   }
@@ -44,7 +47,8 @@ export class ClassicSession {
 
   /** Starts a generation whose JoinGroup was sent at `joinedAt`. The first heartbeat is due immediately. */
   begin(joinedAt: number, now: number): void {
-    // A new member owns nothing yet, so its timeout can start now. An existing member keeps its deadline.
+    // A new member owns no partitions yet, so its session timeout can start now. An existing member keeps its
+    // current expiry time.
     if (!this.#open) this.#confirmedAt = now;
     this.#open = true;
     this.#confirmed = false;

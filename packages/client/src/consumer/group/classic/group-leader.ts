@@ -1,5 +1,5 @@
-// The group leader's state for one generation: the members' subscriptions and the partition counts that it
-// assigned. Only the leader detects partition changes and triggers a rebalance for them.
+// The group leader's state for one generation: the members' subscriptions, and the partition counts on which
+// the assignment was based. Only the leader detects partition changes and triggers a rebalance for them.
 
 import assert from 'node:assert/strict';
 
@@ -18,8 +18,8 @@ import { decodeSubscription } from './subscription-codec.ts';
 export class GroupLeader {
   readonly #members: readonly MemberSubscription[];
   /**
-   * Set for a returning static leader (KIP-814). The coordinator keeps its assignment, and the leader only
-   * watches the topics.
+   * Set if the leader is a static member that has rejoined (KIP-814). The coordinator keeps the group's
+   * existing assignment, and the leader only watches the topics.
    */
   readonly #skipAssignment: boolean;
   #sizes: ReadonlyMap<string, number> | undefined;
@@ -50,7 +50,10 @@ export class GroupLeader {
       : await assignor.assignAsync(topics, this.#members);
   }
 
-  /** @param customAssignment the result of `assignAsync` */
+  /**
+   * Returns the partitions to assign to each member, or an empty list if the assignment is skipped.
+   * @param customAssignment the result of `assignAsync`
+   */
   assign(
     assignor: Assignor | AsyncAssignor,
     topics: GroupTopics,

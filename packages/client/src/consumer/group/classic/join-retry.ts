@@ -7,9 +7,9 @@
 //            │         v retriable error
 //            └──── backing off
 //
-// The coordinator delays both responses until all members have sent their requests, so a slow response is
-// normal. But a dead connection would block the whole group. Resending on a new connection is harmless,
-// because the coordinator responds to a duplicate with the group's current state.
+// The coordinator delays JoinGroup and SyncGroup responses while it waits for other members, so a slow
+// response is normal. But waiting on a dead connection would block the whole group. Resending on a new
+// connection is harmless, because the coordinator responds to a duplicate with the group's current state.
 //
 // Invariants:
 // - Only the response to the latest attempt is used.
@@ -18,7 +18,10 @@
 import { ErrorCode } from '@moldau/protocol';
 import { isRetriableGroupError } from '../group-requests.ts';
 
-/** Longer than group.initial.rebalance.delay.ms (3 s by default), which delays every new group. */
+/**
+ * The delay before the first resend. It exceeds group.initial.rebalance.delay.ms (3 s by default), which
+ * delays the first rebalance of every new group.
+ */
 const INITIAL_RESEND_MS = 4_000;
 const MAX_RESEND_MS = 30_000;
 
@@ -33,7 +36,9 @@ export class JoinRetry {
   #resendAt = Infinity;
   #overdue = false;
   #failures = 0;
-  /** Failures since the coordinator's last response of any kind. This determines the backoff. */
+  /**
+   * The number of failures since the coordinator last responded to a heartbeat. It determines the backoff.
+   */
   #backoffFailures = 0;
   #reason = '';
 
@@ -56,7 +61,10 @@ export class JoinRetry {
     return Math.min(this.#sendAt, this.#resendAt);
   }
 
-  /** Whether the group has moved on although the response has not arrived. */
+  /**
+   * Whether a heartbeat has shown that the coordinator already responded, although the response has not
+   * arrived.
+   */
   get overdue(): boolean {
     return this.#overdue;
   }
@@ -99,7 +107,10 @@ export class JoinRetry {
     this.#sendAt = now + this.#backoff(++this.#backoffFailures);
   }
 
-  /** Shortens the wait because the group has moved on. The response is either in transit or lost. */
+  /**
+   * Shortens the wait for the response, because a heartbeat has shown that the coordinator already responded.
+   * The response is either in transit or lost.
+   */
   markOverdue(now: number): void {
     if (this.#resendAt === Infinity || this.#overdue) return;
     this.#overdue = true;
@@ -128,7 +139,7 @@ export class JoinRetry {
 export interface JoinErrorAction {
   readonly resets: 'id' | 'generation' | 'nothing';
   readonly rejoins: 'immediately' | 'later' | 'never';
-  /** The reason for the next JoinGroup. Undefined keeps the previous one. */
+  /** The `reason` to send in the next JoinGroup. If undefined, the previous reason is kept. */
   readonly reason?: string;
 }
 

@@ -22,8 +22,8 @@ import type { Ownership } from '../ownership.ts';
 import { type ClassicEffect, type ClassicInput, ClassicMember } from './classic-member.ts';
 
 /**
- * How often the leader requests the group's topics. This keeps them cached and detects missing ones that were
- * created.
+ * How often the group leader requests metadata for the group's topics. This keeps the metadata cached and
+ * detects when a missing topic is created.
  */
 const WATCH_INTERVAL_MS = 30_000;
 
@@ -35,7 +35,7 @@ const STATIC_SYNC_VERSION = 3;
  * From this JoinGroup version, a member without an id gets one immediately and must rejoin with it (KIP-394).
  */
 const MEMBER_ID_REQUIRED_VERSION = 4;
-/** Timeout of that first JoinGroup, which the coordinator does not delay. */
+/** Timeout of the JoinGroup that only obtains a member id. The coordinator responds to it immediately. */
 const MEMBER_ID_TIMEOUT_MS = 4_000;
 
 export class RunningClassicMember implements Member {
@@ -236,7 +236,8 @@ export class RunningClassicMember implements Member {
   }
 
   /**
-   * Reads only cached metadata. Requesting a missing topic here would publish a new image and loop forever.
+   * Passes the cached metadata of the watched topics to the state machine. It must not request a missing
+   * topic, because the response would trigger `onImage`, which calls this method again.
    */
   #checkWatchedTopics(): void {
     const { attempt, topics: names } = this.#watched;

@@ -21,7 +21,8 @@ import type { MemberSubscription } from '../assignor/assignor.ts';
 import { partitionsByTopic } from '../partition-set.ts';
 
 /**
- * Includes owned partitions, their generation and the rack. Older clients ignore the fields they do not know.
+ * The subscription version that this client writes. It includes owned partitions, their generation and the
+ * rack. Older clients ignore the fields they do not know.
  */
 const SUBSCRIPTION_VERSION = 3;
 /** The version that the Java client writes. Versions 1 to 3 have the same layout. */

@@ -57,7 +57,7 @@ export type ConsumerMemberInput =
       readonly memberId: string;
       readonly generation: number;
     }
-  /** `notify` says whether to send the leave heartbeat. */
+  /** The member stops. It sends the leave heartbeat only if `notify` is true. */
   | { readonly type: 'leave'; readonly notify: boolean };
 
 export type ConsumerMemberEffect =
@@ -80,6 +80,7 @@ const JOIN = 0;
 const LEAVE = -1;
 const LEAVE_STATIC = -2;
 
+/** Number of consecutive failed heartbeats after which the member reports the state `stalled`. */
 const STALL_THRESHOLD = 3;
 
 /** Maps between topic names and ids, using the latest metadata. */
@@ -101,7 +102,10 @@ export class ConsumerProtocolMember {
   readonly #backoff: (failures: number) => number;
   #phase: 'idle' | 'joining' | 'member' | 'left' | 'failed' = 'idle';
   #topics: readonly string[] = [];
-  /** The member id from the coordinator (version 0). Version 1 uses the client-generated `#memberId`. */
+  /**
+   * The member id that the coordinator assigned (ConsumerGroupHeartbeat v0). Version 1 uses the
+   * client-generated `#memberId`.
+   */
   #assignedMemberId: string | undefined;
   #epoch = JOIN;
   #everMember = false;
@@ -300,7 +304,7 @@ export class ConsumerProtocolMember {
         break;
       case ErrorCode.UNRELEASED_INSTANCE_ID:
       case ErrorCode.TOPIC_AUTHORIZATION_FAILED:
-        // These clear when the other member's session expires or when the ACL is granted.
+        // These errors end when the other member with this instance id expires, or when the ACL is granted.
         this.#stallError = error;
         this.#retryHeartbeat(error);
         break;
@@ -418,7 +422,10 @@ export class ConsumerProtocolMember {
     this.#setState({ state: 'left' });
   }
 
-  /** Brokers have the API since Kafka 3.7, but the protocol must be enabled as a cluster feature. */
+  /**
+   * Creates the error for brokers that have the API (since Kafka 3.7) but have not enabled the protocol as a
+   * cluster feature.
+   */
   #disabledError(cause: KafkaError): KafkaError {
     return clientError('UNSUPPORTED_BY_BROKER', 'the consumer protocol is disabled on the brokers', {
       group: this.#options.groupId,
