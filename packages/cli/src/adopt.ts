@@ -51,8 +51,8 @@ export function addAdopt(program: Command): void {
     .option('--dry-run', 'read and validate everything without writing')
     .option(
       '--topic <name>',
-      'adopt only these topics (* is a wildcard); may be repeated. The internal group and ' +
-        'transaction topics are always included',
+      'adopt only these topics (* is a wildcard); may be repeated. This filter does not apply to the ' +
+        'internal group and transaction topics (see --without-groups)',
       collect,
     )
     .option('--without-groups', 'skip committed offsets and transaction state')
@@ -78,8 +78,8 @@ async function run(options: AdoptCommandOptions): Promise<void> {
       withoutGroups: options.withoutGroups === true,
       allowMissing: options.allowMissing === true,
       allowGaps: options.allowGaps === true,
-      onProgress: (now) => {
-        if (progress.due) progress.draw(formatProgress(now));
+      onProgress: (state) => {
+        if (progress.due) progress.draw(formatProgress(state));
       },
     });
     progress.clear();
@@ -113,11 +113,11 @@ function reportText(report: AdoptReport, data: string, dryRun: boolean): string 
   const table = renderTable({ columns, rows });
   const notices = report.notices.map((notice) => `note: ${notice}\n`).join('');
   const groups = `${report.groups} groups with committed offsets\n`;
-  const end = dryRun
+  const closingText = dryRun
     ? 'This was a dry run: nothing was written.\n'
     : `Adopted into ${data}. Start it with "moldau serve --data ${data}". Pass Kafka's ` +
       'server.properties with --config to keep its retention configs; otherwise the defaults apply.\n';
-  return `${table}${groups}${notices}${end}`;
+  return `${table}${groups}${notices}${closingText}`;
 }
 
 function formatProgress({ partition, bytes, totalBytes }: AdoptProgress): string {

@@ -21,27 +21,34 @@ interface DumpLogOptions {
 }
 
 export function addDumpLog(program: Command): void {
-  const others = ['transactionLogDecoder', 'clusterMetadataDecoder', 'shareGroupStateDecoder', 'plain'];
+  const otherDecoders = [
+    'transactionLogDecoder',
+    'clusterMetadataDecoder',
+    'shareGroupStateDecoder',
+    'plain',
+  ];
   program
     .command('dump-log')
     .description(`print Kafka or Moldau log files and report corruption: ${SUPPORTED_FILE_NAMES}`)
     .argument('<files...>', 'files to print; they must keep the names that the broker gave them')
     .option('--print-data-log', 'print records as well as batch headers')
     .option('--json', 'print one JSON object per line')
-    .addOption(new Option('--offsets-decoder', 'decode records as __consumer_offsets').conflicts(others))
+    .addOption(
+      new Option('--offsets-decoder', 'decode records as __consumer_offsets').conflicts(otherDecoders),
+    )
     .addOption(
       new Option('--transaction-log-decoder', 'decode records as __transaction_state').conflicts(
-        others.slice(1),
+        otherDecoders.slice(1),
       ),
     )
     .addOption(
       new Option('--cluster-metadata-decoder', 'decode records as __cluster_metadata').conflicts(
-        others.slice(2),
+        otherDecoders.slice(2),
       ),
     )
     .addOption(
       new Option('--share-group-state-decoder', 'decode records as __share_group_state').conflicts(
-        others.slice(3),
+        otherDecoders.slice(3),
       ),
     )
     .option('--plain', 'print raw keys and values, even if the directory name identifies an internal topic')
@@ -58,23 +65,23 @@ async function run(files: readonly string[], options: DumpLogOptions): Promise<v
   let errorCount = 0;
   for (const file of files) {
     try {
-      const found = await dumpFile(resolve(file), {
+      const corruptRegions = await dumpFile(resolve(file), {
         disk,
         decoder,
         records: options.printDataLog === true || (decoder !== undefined && decoder !== 'none'),
         sink: (row) => output.write(`${format(row)}\n`),
       });
       await output.flush();
-      if (found === undefined) {
+      if (corruptRegions === undefined) {
         process.stderr.write(
           `moldau: ${file}: unrecognized file name. Supported files: ${SUPPORTED_FILE_NAMES}.\n`,
         );
-      } else if (found > 0) {
+      } else if (corruptRegions > 0) {
         process.stderr.write(
-          `moldau: ${file}: ${found} corrupt region(s); see the lines that start with "corruption".\n`,
+          `moldau: ${file}: ${corruptRegions} corrupt region(s); see the lines that start with "corruption".\n`,
         );
       }
-      errorCount += found ?? 1;
+      errorCount += corruptRegions ?? 1;
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       await output.flush();

@@ -13,7 +13,7 @@ test('rejects a mistyped URL without creating a directory or printing the passwo
   t.after(() => rmSync(cwd, { recursive: true, force: true }));
   const command = [MAIN, 'migrate', '--from', 'data', '--to', 'postgre://me:secret@db/data'];
   const { status, stderr } = spawnSync(process.execPath, command, { cwd, encoding: 'utf8' });
-  assert.match(stderr, /neither a directory nor a PostgreSQL/);
+  assert.match(stderr, /is a URL, but not a PostgreSQL URL/);
   assert.doesNotMatch(stderr, /secret/);
   assert.deepEqual([status, readdirSync(cwd)], [2, []]);
 });

@@ -76,7 +76,7 @@ async function resolveLocation(
   // Reject any other URL. Otherwise it would become a directory name, password included.
   if (ANY_URL.test(location))
     throw usageFailure(
-      '--from or --to is a URL, but neither a directory nor a PostgreSQL URL.',
+      '--from or --to is a URL, but not a PostgreSQL URL.',
       'A cluster is specified as postgres://user@host/database.',
     );
   const { localStorageEngine } = await import('@moldau/broker/local-storage');

@@ -186,7 +186,9 @@ async function serve(options: ServeOptions): Promise<void> {
   const userConfig = readConfig(options, logger);
   const location = userConfig && resolveLocation(options, userConfig);
   const secured =
-    options.secure === true && location && (await secure(options, location, userConfig, clock, logger));
+    options.secure === true &&
+    location &&
+    (await prepareSecureMode(options, location, userConfig, clock, logger));
   const config = secured ? readConfig(options, logger, secured.config) : userConfig;
   if (config === undefined || location === undefined || (options.secure === true && !secured)) {
     process.exitCode = 2;
@@ -240,7 +242,7 @@ async function serve(options: ServeOptions): Promise<void> {
 }
 
 /** Prepares --secure mode. Prints the reason and returns undefined if the configs conflict with it. */
-async function secure(
+async function prepareSecureMode(
   options: ServeOptions,
   location: BrokerLocation,
   userConfig: BrokerConfig,

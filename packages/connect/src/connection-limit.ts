@@ -32,12 +32,12 @@ export function limitConnections(server: Server, maxConnections: number): void {
   };
 
   const evict = (): void => {
-    let victim: { address: string; port: number; socket: Socket; held: number } | undefined;
+    let victim: { address: string; port: number; socket: Socket; connectionCount: number } | undefined;
     for (const [address, connections] of byAddress) {
-      if (victim !== undefined && connections.size <= victim.held) continue;
+      if (victim !== undefined && connections.size <= victim.connectionCount) continue;
       const waiting = connections.entries().find(([, { request }]) => request?.complete !== true);
       if (waiting !== undefined)
-        victim = { address, port: waiting[0], socket: waiting[1].socket, held: connections.size };
+        victim = { address, port: waiting[0], socket: waiting[1].socket, connectionCount: connections.size };
     }
     // The connection that was just accepted is waiting, so there is always a victim.
     remove(victim!.address, victim!.port, victim!.socket);

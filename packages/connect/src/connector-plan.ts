@@ -178,11 +178,11 @@ export async function planConnectors(
     const definition = await findConnector(config['connector.class'], options.directory, options.plugins);
     if (typeof definition === 'string') errors.push(`${name}: ${definition}`);
     else {
-      const plan = (access: ConnectorAccess, found: string[]): PlannedSink | PlannedSource =>
-        planConnector(name, definition, config, access, found);
-      const found: string[] = [];
-      planned.push(plan(options.access, found));
-      errors.push(...withoutResolvedValues(found, name, config, options.access, plan));
+      const plan = (access: ConnectorAccess, connectorErrors: string[]): PlannedSink | PlannedSource =>
+        planConnector(name, definition, config, access, connectorErrors);
+      const connectorErrors: string[] = [];
+      planned.push(plan(options.access, connectorErrors));
+      errors.push(...withoutResolvedValues(connectorErrors, name, config, options.access, plan));
     }
   }
   if (errors.length > 0) throw new ConfigError(errors);
@@ -209,17 +209,17 @@ function withoutResolvedValues(
       return [name, masked] as const;
     }),
   );
-  const safe: string[] = [];
-  plan({ ...access, providers }, safe);
-  const hidden = errors.map((error) => {
-    if (safe.includes(error)) return error;
+  const maskedErrors: string[] = [];
+  plan({ ...access, providers }, maskedErrors);
+  const safeErrors = errors.map((error) => {
+    if (maskedErrors.includes(error)) return error;
     const name = Object.keys(config).find((item) => error.startsWith(`${connector}: "${item}"`));
     return (
       `${connector}: "${name ?? names[0]}" is not valid. The reason is hidden because it could reveal the value of ` +
       'a placeholder. To see it, run "moldau connect run --check" on the worker\'s machine.'
     );
   });
-  return [...new Set(hidden)];
+  return [...new Set(safeErrors)];
 }
 
 /** Returns the definitions of all configs that a connector accepts, including the common ones. */
@@ -235,15 +235,17 @@ function planConnector(
   errors: string[],
 ): PlannedSink | PlannedSource {
   const isSink = definition.kind === 'sink';
-  const foreign = isSink ? separateVendorConfigs(definition, resolveConfigAliases(original)) : undefined;
-  const raw = foreign?.remaining ?? original;
+  const vendorConfigs = isSink
+    ? separateVendorConfigs(definition, resolveConfigAliases(original))
+    : undefined;
+  const raw = vendorConfigs?.remaining ?? original;
   const initialErrorCount = errors.length;
-  errors.push(...(foreign?.errors ?? []).map((error) => `${name}: ${error}`));
+  errors.push(...(vendorConfigs?.errors ?? []).map((error) => `${name}: ${error}`));
   const ignoredConfigs = {
     ...runtimeConfigNames(definition.kind),
     ...definition.ignoredConfigs,
   };
-  const warnings = [...(foreign?.warnings ?? [])];
+  const warnings = [...(vendorConfigs?.warnings ?? [])];
   const warn = (warning: string): void => void warnings.push(warning);
   const warnUnknown = hasAlias(definition, raw['connector.class']) ? warn : undefined;
   const checkPaths = (config: ConfigDef, values: ParsedConfig<ConfigDef>): readonly string[] =>

@@ -37,7 +37,8 @@ export interface ConversionConfig extends TransformAliases {
 
 export type PlannedConversion = (clock: Clock) => Conversion;
 
-const SECTIONS = /^(?:(?:transforms|predicates|(?:key|value|header)\.converter)\.|header\.converter$)/;
+const CONVERSION_CONFIG_NAME =
+  /^(?:(?:transforms|predicates|(?:key|value|header)\.converter)\.|header\.converter$)/;
 
 /**
  * The accepted values of `header.converter`. Headers are always passed through as bytes, which gives the same
@@ -51,7 +52,7 @@ const HEADER_CONVERTERS = [
 
 /** Returns the configs that planConversion() does not check. */
 export function omitConversionConfigs(raw: RawConfig): RawConfig {
-  return Object.fromEntries(Object.entries(raw).filter(([name]) => !SECTIONS.test(name)));
+  return Object.fromEntries(Object.entries(raw).filter(([name]) => !CONVERSION_CONFIG_NAME.test(name)));
 }
 
 /**
@@ -81,11 +82,11 @@ function planConverter(
 ): (clock: Clock) => Converter | undefined {
   const prefix = `${part}.converter.`;
   if (name === undefined) {
-    reportSection(prefix, `"${part}.converter" is not set`, raw, options, errors);
+    reportIgnoredPrefix(prefix, `"${part}.converter" is not set`, raw, options, errors);
     return () => undefined;
   }
   const found = CONVERTERS.find(
-    (item) => item.name === name || item.classes.some((full) => isClass(name, full)),
+    (item) => item.name === name || item.classes.some((className) => isClass(name, className)),
   );
   if (found === undefined) {
     const names = CONVERTERS.map((item) => item.name);
@@ -111,10 +112,10 @@ function checkHeaderConverter(raw: RawConfig, options: ValidationOptions, errors
     errors.push(
       `${options.connector}: "header.converter" is "${name}", which is not supported. Headers are passed on as bytes; remove it or use SimpleHeaderConverter, StringConverter or ByteArrayConverter.`,
     );
-  reportSection('header.converter.', 'headers are passed on as bytes', raw, options, errors);
+  reportIgnoredPrefix('header.converter.', 'headers are passed on as bytes', raw, options, errors);
 }
 
-function reportSection(
+function reportIgnoredPrefix(
   prefix: string,
   reason: string,
   raw: RawConfig,

@@ -195,11 +195,11 @@ async function openSource(
       const topic = record.topic ?? common.topic;
       if (topic === undefined)
         throw new TypeError('The record has no topic. Set one on the record, or set the "topic" config.');
-      const sent = await serializeRecord(record, topic, pipeline);
-      if (sent === undefined) return undefined;
-      const stored = await producer().send(sent.topic, sent.record);
+      const serialized = await serializeRecord(record, topic, pipeline);
+      if (serialized === undefined) return undefined;
+      const stored = await producer().send(serialized.topic, serialized.record);
       records++;
-      topics.add(sent.topic);
+      topics.add(serialized.topic);
       return stored;
     },
   });
@@ -218,9 +218,9 @@ async function openSource(
       resolve();
     },
     drainActiveTopics: () => {
-      const taken = [...topics];
+      const drained = [...topics];
       topics.clear();
-      return taken;
+      return drained;
     },
     status: () => ({
       name,

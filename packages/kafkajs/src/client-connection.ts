@@ -97,11 +97,9 @@ export class ClientConnection {
   }
 }
 
-async function resolveConnectOptions(
-  linkOptions: ClientConnectionOptions,
-): ReturnType<typeof toConnectOptions> {
+async function resolveConnectOptions(options: ClientConnectionOptions): ReturnType<typeof toConnectOptions> {
   try {
-    return await toConnectOptions(linkOptions.config, linkOptions);
+    return await toConnectOptions(options.config, options);
   } catch (error) {
     if (error instanceof KafkaJSError) throw error;
     throw new KafkaJSNonRetriableError(

@@ -35,11 +35,11 @@ export function asKafkaJSError(error: unknown): unknown {
     return new KafkaJSProtocolError(toProtocolErrorInit(error), { cause: error });
   switch (code) {
     case 'CONNECTION_FAILED': {
-      const reason = findSystemCode(error);
+      const systemCode = findSystemCode(error);
       return new KafkaJSConnectionError(message, {
         cause: error,
         ...(broker === undefined ? {} : { broker }),
-        ...(reason === undefined ? {} : { code: reason }),
+        ...(systemCode === undefined ? {} : { code: systemCode }),
       });
     }
     case 'TIMED_OUT':

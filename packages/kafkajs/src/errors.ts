@@ -48,10 +48,10 @@ export class KafkaJSProtocolError extends KafkaJSError {
   readonly code: number;
 
   constructor(error: ErrorOrText, metadata: KafkaJSErrorMetadata = {}) {
-    const from = error as { readonly type?: string; readonly code?: number; readonly retriable?: boolean };
-    super(error, { ...metadata, retriable: metadata.retriable ?? from.retriable ?? true });
-    this.type = from.type ?? 'UNKNOWN';
-    this.code = from.code ?? -1;
+    const source = error as { readonly type?: string; readonly code?: number; readonly retriable?: boolean };
+    super(error, { ...metadata, retriable: metadata.retriable ?? source.retriable ?? true });
+    this.type = source.type ?? 'UNKNOWN';
+    this.code = source.code ?? -1;
   }
 }
 

@@ -57,24 +57,25 @@ export async function describeGroup(client: Client, group: string): Promise<Grou
       newDescribeGroupsRequest({ groups: [group] }),
       { maxVersion: MAX_VERSION },
     );
-    const found = message.groups[0]!;
-    if (found.errorCode === 0) {
+    const described = message.groups[0]!;
+    if (described.errorCode === 0) {
       return {
         errorCode: 0,
-        groupId: found.groupId,
-        members: found.members.map((member) => ({
+        groupId: described.groupId,
+        members: described.members.map((member) => ({
           memberId: member.memberId,
           clientId: member.clientId,
           clientHost: member.clientHost,
           memberMetadata: asBuffer(member.memberMetadata) as Buffer,
           memberAssignment: asBuffer(member.memberAssignment) as Buffer,
         })),
-        protocol: found.protocolData,
-        protocolType: found.protocolType,
-        state: found.groupState as ConsumerGroupState,
+        protocol: described.protocolData,
+        protocolType: described.protocolType,
+        state: described.groupState as ConsumerGroupState,
       } as GroupDescription;
     }
-    if (!isRetriable(found.errorCode) || attempt === MAX_ATTEMPTS) throw createProtocolError(found.errorCode);
+    if (!isRetriable(described.errorCode) || attempt === MAX_ATTEMPTS)
+      throw createProtocolError(described.errorCode);
     client.cluster.invalidateCoordinator('group', group);
     await new Promise((resolve) => setTimeout(resolve, RETRY_BACKOFF_MS));
   }

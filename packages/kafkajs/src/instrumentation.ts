@@ -27,7 +27,7 @@ let lastId = 0;
 
 export class Instrumentation {
   readonly #names: ReadonlySet<string>;
-  readonly #keys: string;
+  readonly #validNamesText: string;
   readonly #logger: Logger;
   readonly #listeners = new Map<string, Set<Listener>>();
   /** Called when an event gets its first listener or loses its last one. */
@@ -35,7 +35,7 @@ export class Instrumentation {
 
   constructor(names: Readonly<Record<string, string>>, ownerName: string, logger: Logger) {
     this.#names = new Set(Object.values(names));
-    this.#keys = Object.keys(names)
+    this.#validNamesText = Object.keys(names)
       .map((key) => `${ownerName}.events.${key}`)
       .join(', ');
     this.#logger = logger;
@@ -44,7 +44,7 @@ export class Instrumentation {
   /** @throws KafkaJSNonRetriableError if the event name is unknown */
   on(name: string, listener: Listener): () => void {
     if (!this.#names.has(name))
-      throw new KafkaJSNonRetriableError(`Event name should be one of ${this.#keys}`);
+      throw new KafkaJSNonRetriableError(`Event name should be one of ${this.#validNamesText}`);
     let listeners = this.#listeners.get(name);
     if (listeners === undefined) this.#listeners.set(name, (listeners = new Set()));
     // Wrap the listener, so that registering the same function twice creates two registrations.
@@ -220,7 +220,7 @@ export class NetworkEvents {
   readonly #instrumentation: Instrumentation;
   readonly #names: NetworkEventNames;
   readonly #clientId: string;
-  readonly #extra: ReadonlySet<string>;
+  readonly #eventNames: ReadonlySet<string>;
   readonly #onEnd: (request: CompletedRequest) => void;
   readonly #onStart: ((context: RequestContext) => void) | undefined;
   #started = false;
@@ -234,7 +234,7 @@ export class NetworkEvents {
     instrumentation: Instrumentation,
     names: NetworkEventNames,
     clientId: string,
-    extra: {
+    customEvents: {
       readonly names: readonly string[];
       readonly onEnd: (request: CompletedRequest) => void;
       readonly onStart: (context: RequestContext) => void;
@@ -243,9 +243,9 @@ export class NetworkEvents {
     this.#instrumentation = instrumentation;
     this.#names = names;
     this.#clientId = clientId;
-    this.#extra = new Set([...extra.names, names.REQUEST, names.REQUEST_TIMEOUT]);
-    this.#onEnd = extra.onEnd;
-    this.#onStart = extra.onStart;
+    this.#eventNames = new Set([...customEvents.names, names.REQUEST, names.REQUEST_TIMEOUT]);
+    this.#onEnd = customEvents.onEnd;
+    this.#onStart = customEvents.onStart;
     instrumentation.onListenersChanged = () => this.#updateSubscription();
   }
 
@@ -260,8 +260,9 @@ export class NetworkEvents {
   }
 
   #updateSubscription(): void {
-    const wanted = this.#started && [...this.#extra].some((name) => this.#instrumentation.has(name));
-    if (wanted) {
+    const shouldSubscribe =
+      this.#started && [...this.#eventNames].some((name) => this.#instrumentation.has(name));
+    if (shouldSubscribe) {
       this.#stop ??= watchRequests(this.#clientId, (request) => this.#onRequest(request), this.#onStart);
     } else {
       this.#stop?.();

@@ -88,7 +88,7 @@ function checkBrokers(brokers: unknown): asserts brokers is string[] {
  */
 export async function toConnectOptions(
   config: KafkaConfig,
-  extra: {
+  options: {
     readonly metadataMaxAge?: number | undefined;
     readonly retry?: RetryOptions | undefined;
     readonly logger: Logger;
@@ -96,12 +96,12 @@ export async function toConnectOptions(
 ): Promise<ConnectOptions> {
   const brokers = typeof config.brokers === 'function' ? await config.brokers() : config.brokers;
   checkBrokers(brokers);
-  const retry = resolveRetryPolicy(config.retry, extra.retry);
+  const retry = resolveRetryPolicy(config.retry, options.retry);
   const backoff = {
     initial: Math.min(retry.initialRetryTime, 1_000),
     max: Math.min(Math.max(retry.initialRetryTime, retry.maxRetryTime), 1_000),
   };
-  const sasl = toSaslOptions(config.sasl, extra.logger);
+  const sasl = toSaslOptions(config.sasl, options.logger);
   const { connectionTimeout = DEFAULT_CONNECTION_TIMEOUT } = config;
   const timeout =
     connectionTimeout +
@@ -117,7 +117,7 @@ export async function toConnectOptions(
     reconnectBackoff: backoff,
     ...(sasl === undefined ? {} : { sasl }),
     ...toTransportOptions(config),
-    ...(extra.metadataMaxAge === undefined ? {} : { metadataMaxAge: extra.metadataMaxAge }),
+    ...(options.metadataMaxAge === undefined ? {} : { metadataMaxAge: options.metadataMaxAge }),
   };
 }
 

@@ -232,10 +232,10 @@ class Instrumentation {
       [conventions.DESTINATION]: processed.topic,
       [conventions.PARTITION]: String(processed.partition),
     };
-    const sender = propagation.extract(ROOT_CONTEXT, processed.headers, headerGetter);
-    const senderSpan = trace.getSpanContext(sender);
-    const asChild = this.#options.process !== 'link' && senderSpan !== undefined;
-    const parent = asChild ? trace.setSpanContext(context.active(), senderSpan) : context.active();
+    const producerContext = propagation.extract(ROOT_CONTEXT, processed.headers, headerGetter);
+    const producerSpan = trace.getSpanContext(producerContext);
+    const asChild = this.#options.process !== 'link' && producerSpan !== undefined;
+    const parent = asChild ? trace.setSpanContext(context.active(), producerSpan) : context.active();
     const span = this.#tracer.startSpan(
       `process ${processed.topic}`,
       {
@@ -245,7 +245,7 @@ class Instrumentation {
           ...this.#messageAttributes(processed),
           [conventions.OFFSET]: processed.offset,
         },
-        links: senderSpan === undefined || asChild ? [] : [{ context: senderSpan }],
+        links: producerSpan === undefined || asChild ? [] : [{ context: producerSpan }],
       },
       parent,
     );

@@ -10,7 +10,7 @@ import { basename, dirname, isAbsolute, join, relative, sep } from 'node:path';
 const MAX_LINKS = 40;
 
 /** Returns the absolute path that the operating system would open or create for `path`. */
-export function canonicalPath(path: string, links = 0): string {
+export function canonicalPath(path: string, linksFollowed = 0): string {
   const missing: string[] = [];
   // path.resolve() would remove `link/..` textually, but the kernel follows the link first.
   for (
@@ -18,19 +18,21 @@ export function canonicalPath(path: string, links = 0): string {
     ;
     current = dirname(current)
   ) {
-    const real = attempt(() => realpathSync.native(current));
+    const real = tryRead(() => realpathSync.native(current));
     if (real !== undefined) {
       const joined = join(real, ...missing);
       // A `..` after a missing component, as in `missing/../link`, can lead back to a path that exists. That
       // path may contain links, so resolve it again.
-      return missing.includes('..') && links < MAX_LINKS ? canonicalPath(joined, links + 1) : joined;
+      return missing.includes('..') && linksFollowed < MAX_LINKS
+        ? canonicalPath(joined, linksFollowed + 1)
+        : joined;
     }
     if (dirname(current) === current) return join(current, ...missing);
     // Creating a file through a dangling link creates the link's target.
-    const target = links < MAX_LINKS ? attempt(() => readlinkSync(current)) : undefined;
+    const target = linksFollowed < MAX_LINKS ? tryRead(() => readlinkSync(current)) : undefined;
     if (target !== undefined) {
       const start = isAbsolute(target) ? [target] : [dirname(current), target];
-      return canonicalPath([...start, ...missing].join(sep), links + 1);
+      return canonicalPath([...start, ...missing].join(sep), linksFollowed + 1);
     }
     missing.unshift(basename(current));
   }
@@ -40,12 +42,12 @@ export function canonicalPath(path: string, links = 0): string {
 export function isAllowedPath(path: string, allowed: readonly string[]): boolean {
   const canonical = canonicalPath(path);
   return allowed.some((directory) => {
-    const rest = relative(canonicalPath(directory), canonical);
-    return rest !== '..' && !rest.startsWith(`..${sep}`) && !isAbsolute(rest);
+    const relativePath = relative(canonicalPath(directory), canonical);
+    return relativePath !== '..' && !relativePath.startsWith(`..${sep}`) && !isAbsolute(relativePath);
   });
 }
 
-function attempt(read: () => string): string | undefined {
+function tryRead(read: () => string): string | undefined {
   try {
     return read();
   } catch {

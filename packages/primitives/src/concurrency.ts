@@ -32,26 +32,26 @@ export class Mutex {
 
 /** One mutex per key. A key uses memory only while it has tasks. */
 export class KeyedMutex<Key> {
-  readonly #busy = new Map<Key, Mutex>();
+  readonly #mutexes = new Map<Key, Mutex>();
 
   run<T>(key: Key, work: () => T | Promise<T>): Promise<T> {
-    const mutex = this.#busy.get(key) ?? new Mutex();
-    this.#busy.set(key, mutex);
+    const mutex = this.#mutexes.get(key) ?? new Mutex();
+    this.#mutexes.set(key, mutex);
     const result = mutex.run(work);
     const idle = mutex.idle();
-    void idle.then(() => mutex.idle() === idle && this.#busy.delete(key));
+    void idle.then(() => mutex.idle() === idle && this.#mutexes.delete(key));
     return result;
   }
 
   /** The keys that have a running or queued task. */
   keys(): Iterable<Key> {
-    return this.#busy.keys();
+    return this.#mutexes.keys();
   }
 
   /** Resolves when the tasks queued so far for `key`, or for all keys, have succeeded or failed. */
   async idle(key?: Key): Promise<void> {
-    if (key !== undefined) await this.#busy.get(key)?.idle();
-    else await Promise.all([...this.#busy.values()].map((mutex) => mutex.idle()));
+    if (key !== undefined) await this.#mutexes.get(key)?.idle();
+    else await Promise.all([...this.#mutexes.values()].map((mutex) => mutex.idle()));
   }
 }
 

@@ -148,18 +148,18 @@ export function providersFromConfig(
       return config.get(key)?.trim() || undefined;
     };
     const className = read('class') ?? name;
-    const kind = PROVIDER_CLASSES.get(className);
-    if (kind === undefined)
+    const providerType = PROVIDER_CLASSES.get(className);
+    if (providerType === undefined)
       fail(
         `Cannot create config provider "${name}" from class "${className}". Set config.providers.${name}.class ` +
           "to Kafka's EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider.",
       );
-    if (kind === 'env') {
+    if (providerType === 'env') {
       const pattern = read('param.allowlist.pattern');
       providers.set(name, envProvider(environment, pattern === undefined ? undefined : namePattern(pattern)));
     } else {
       const paths = read('param.allowed.paths');
-      const create = kind === 'file' ? fileProvider : directoryProvider;
+      const create = providerType === 'file' ? fileProvider : directoryProvider;
       providers.set(name, create(paths === undefined ? undefined : splitList(paths)));
     }
   }

@@ -41,17 +41,17 @@ export function parseProperties(text: string): ParsedProperties {
 
 /** Joins continued lines, and drops comments, empty lines and leading whitespace. */
 function* logicalLines(text: string): Generator<{ content: string; line: number }> {
-  const natural = text.replace(/^\uFEFF/, '').split(/\r\n|\r|\n/);
+  const physicalLines = text.replace(/^\uFEFF/, '').split(/\r\n|\r|\n/);
   let index = 0;
-  while (index < natural.length) {
+  while (index < physicalLines.length) {
     const line = index + 1;
-    let content = trimLeadingWhitespace(natural[index] as string);
+    let content = trimLeadingWhitespace(physicalLines[index] as string);
     index += 1;
     if (content === '' || content.startsWith('#') || content.startsWith('!')) {
       continue;
     }
     while (isContinued(content)) {
-      content = content.slice(0, -1) + trimLeadingWhitespace(natural[index] ?? '');
+      content = content.slice(0, -1) + trimLeadingWhitespace(physicalLines[index] ?? '');
       index += 1;
     }
     if (content !== '') {
@@ -83,13 +83,13 @@ function endOfKey(content: string): number {
 const ESCAPES: Readonly<Record<string, string>> = { t: '\t', n: '\n', r: '\r', f: '\f' };
 
 function unescape(text: string, onBadEscape: (escape: string) => void): string {
-  return text.replace(/\\(u[\da-fA-F]{4}|[^]|$)/g, (all, escape: string, index: number) => {
+  return text.replace(/\\(u[\da-fA-F]{4}|[^]|$)/g, (match, escape: string, index: number) => {
     if (escape.length === 5) {
       return String.fromCharCode(Number.parseInt(escape.slice(1), 16));
     }
     if (escape === 'u') {
       onBadEscape(text.slice(index, index + 6));
-      return all;
+      return match;
     }
     return ESCAPES[escape] ?? escape;
   });

@@ -48,7 +48,7 @@ export function defineCodec<T>(
   read: (reader: Reader, version: number) => T,
   write: (writer: Writer, message: T, version: number) => void,
 ): Codec<T> {
-  const supported = `versions ${lowestVersion} to ${highestVersion} are supported`;
+  const supportedVersionsText = `versions ${lowestVersion} to ${highestVersion} are supported`;
   return {
     name,
     apiKey,
@@ -58,7 +58,7 @@ export function defineCodec<T>(
     decode(reader, version) {
       try {
         if (!(version >= lowestVersion && version <= highestVersion)) {
-          throw new DecodeError('', supported, reader.position);
+          throw new DecodeError('', supportedVersionsText, reader.position);
         }
         return read(reader, version);
       } catch (error) {
@@ -67,7 +67,8 @@ export function defineCodec<T>(
     },
     encode(writer, message, version) {
       try {
-        if (!(version >= lowestVersion && version <= highestVersion)) throw new EncodeError('', supported);
+        if (!(version >= lowestVersion && version <= highestVersion))
+          throw new EncodeError('', supportedVersionsText);
         write(writer, message, version);
       } catch (error) {
         throw withMessageName(error, name, version);
@@ -88,8 +89,11 @@ export function notInVersion(field: string): EncodeError {
  * For generated code: counts the unknown tagged fields. Throws if a tag is duplicated or belongs to a known
  * field.
  */
-export function countUnknownTags(fields: readonly UnknownTaggedField[], known: readonly number[]): number {
-  const tags = new Set(known);
+export function countUnknownTags(
+  fields: readonly UnknownTaggedField[],
+  knownTags: readonly number[],
+): number {
+  const tags = new Set(knownTags);
   for (const { tag } of fields) {
     if (tags.has(tag))
       throw new EncodeError('unknownTaggedFields', `tag ${tag} is a known field or occurs twice`);

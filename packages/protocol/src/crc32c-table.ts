@@ -23,8 +23,8 @@ function buildTables(): Int32Array {
     for (let byte = 0; byte < 256; byte += 2 * bit) result[byte + bit] = result[byte]! ^ crc;
   }
   for (let index = 256; index < result.length; index++) {
-    const before = result[index - 256]!;
-    result[index] = (before >>> 8) ^ result[before & 0xff]!;
+    const previousEntry = result[index - 256]!;
+    result[index] = (previousEntry >>> 8) ^ result[previousEntry & 0xff]!;
   }
   return result;
 }

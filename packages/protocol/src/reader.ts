@@ -93,28 +93,28 @@ export class Reader {
 
   int8(field: string): number {
     const at = this.position;
-    if (at >= this.end) throw this.#truncated(field, 1);
+    if (at >= this.end) throw this.#truncatedError(field, 1);
     this.position = at + 1;
     return (this.bytes[at]! << 24) >> 24;
   }
 
   int16(field: string): number {
     const at = this.position;
-    if (at + 2 > this.end) throw this.#truncated(field, 2);
+    if (at + 2 > this.end) throw this.#truncatedError(field, 2);
     this.position = at + 2;
     return (((this.bytes[at]! << 8) | this.bytes[at + 1]!) << 16) >> 16;
   }
 
   uint16(field: string): number {
     const at = this.position;
-    if (at + 2 > this.end) throw this.#truncated(field, 2);
+    if (at + 2 > this.end) throw this.#truncatedError(field, 2);
     this.position = at + 2;
     return (this.bytes[at]! << 8) | this.bytes[at + 1]!;
   }
 
   int32(field: string): number {
     const at = this.position;
-    if (at + 4 > this.end) throw this.#truncated(field, 4);
+    if (at + 4 > this.end) throw this.#truncatedError(field, 4);
     this.position = at + 4;
     const bytes = this.bytes;
     return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!;
@@ -127,7 +127,7 @@ export class Reader {
   /** Reads an int64 and clamps it to the safe integer range, so that any value from a peer can be handled. */
   int64(field: string): number {
     const at = this.position;
-    if (at + 8 > this.end) throw this.#truncated(field, 8);
+    if (at + 8 > this.end) throw this.#truncatedError(field, 8);
     this.position = at + 8;
     const bytes = this.bytes;
     const high = (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!;
@@ -145,7 +145,7 @@ export class Reader {
 
   float64(field: string): number {
     const at = this.position;
-    if (at + 8 > this.end) throw this.#truncated(field, 8);
+    if (at + 8 > this.end) throw this.#truncatedError(field, 8);
     this.position = at + 8;
     return new DataView(this.bytes.buffer, this.bytes.byteOffset + at, 8).getFloat64(0);
   }
@@ -169,19 +169,19 @@ export class Reader {
 
   string(field: string): string {
     const length = this.int16(field);
-    if (length < 0) throw this.#isNull(field, 2);
+    if (length < 0) throw this.#unexpectedNullError(field, 2);
     return this.#text(length, field);
   }
 
   nullableString(field: string): string | null {
     const length = this.int16(field);
-    if (length < 0) return length === -1 ? null : this.#negative(field, length, 2);
+    if (length < 0) return length === -1 ? null : this.#throwInvalidLength(field, length, 2);
     return this.#text(length, field);
   }
 
   compactString(field: string): string {
     const length = this.uvarint(field) - 1;
-    if (length < 0) throw this.#isNull(field, 1);
+    if (length < 0) throw this.#unexpectedNullError(field, 1);
     return this.#text(length, field);
   }
 
@@ -192,19 +192,19 @@ export class Reader {
 
   byteString(field: string): Uint8Array {
     const length = this.int32(field);
-    if (length < 0) throw this.#isNull(field, 4);
+    if (length < 0) throw this.#unexpectedNullError(field, 4);
     return this.#view(length, field);
   }
 
   nullableByteString(field: string): Uint8Array | null {
     const length = this.int32(field);
-    if (length < 0) return length === -1 ? null : this.#negative(field, length, 4);
+    if (length < 0) return length === -1 ? null : this.#throwInvalidLength(field, length, 4);
     return this.#view(length, field);
   }
 
   compactByteString(field: string): Uint8Array {
     const length = this.uvarint(field) - 1;
-    if (length < 0) throw this.#isNull(field, 1);
+    if (length < 0) throw this.#unexpectedNullError(field, 1);
     return this.#view(length, field);
   }
 
@@ -216,26 +216,26 @@ export class Reader {
   /** Reads the length of an array whose elements are at least `elementSize` bytes each. */
   arrayLength(field: string, elementSize: number): number {
     const length = this.int32(field);
-    if (length < 0) throw this.#isNull(field, 4);
-    return this.#elements(length, elementSize, field);
+    if (length < 0) throw this.#unexpectedNullError(field, 4);
+    return this.#checkArrayLength(length, elementSize, field);
   }
 
   /** Like `arrayLength`, but returns -1 for null. */
   nullableArrayLength(field: string, elementSize: number): number {
     const length = this.int32(field);
-    if (length < 0) return length === -1 ? -1 : this.#negative(field, length, 4);
-    return this.#elements(length, elementSize, field);
+    if (length < 0) return length === -1 ? -1 : this.#throwInvalidLength(field, length, 4);
+    return this.#checkArrayLength(length, elementSize, field);
   }
 
   compactArrayLength(field: string, elementSize: number): number {
     const length = this.uvarint(field) - 1;
-    if (length < 0) throw this.#isNull(field, 1);
-    return this.#elements(length, elementSize, field);
+    if (length < 0) throw this.#unexpectedNullError(field, 1);
+    return this.#checkArrayLength(length, elementSize, field);
   }
 
   compactNullableArrayLength(field: string, elementSize: number): number {
     const length = this.uvarint(field) - 1;
-    return length < 0 ? -1 : this.#elements(length, elementSize, field);
+    return length < 0 ? -1 : this.#checkArrayLength(length, elementSize, field);
   }
 
   /**
@@ -319,8 +319,8 @@ export class Reader {
   tagCount(): number {
     const count = this.uvarint('tagged fields');
     if (count > 0) {
-      this.#elements(count, 2, 'tagged fields');
-      this.#charge(count * ELEMENTS_PER_TAG, 'tagged fields');
+      this.#checkArrayLength(count, 2, 'tagged fields');
+      this.#chargeElements(count * ELEMENTS_PER_TAG, 'tagged fields');
     }
     return count;
   }
@@ -329,7 +329,7 @@ export class Reader {
   tagEnd(field: string): number {
     const size = this.uvarint(field);
     const end = this.position + size;
-    if (end > this.end) throw this.#truncated(field, size);
+    if (end > this.end) throw this.#truncatedError(field, size);
     return end;
   }
 
@@ -370,7 +370,7 @@ export class Reader {
     const start = this.position;
     let value = 0;
     for (let i = 0; i < 5; i++) {
-      if (start + i >= this.end) throw this.#truncated(field, i + 1);
+      if (start + i >= this.end) throw this.#truncatedError(field, i + 1);
       const byte = this.bytes[start + i]!;
       if (i === 4 && byte > 0x0f) break;
       value += (byte & 0x7f) * 2 ** (7 * i);
@@ -387,7 +387,7 @@ export class Reader {
     if (length > MAX_STRING_LENGTH) {
       throw new DecodeError(field, `a string of ${length} bytes, more than ${MAX_STRING_LENGTH}`, at);
     }
-    if (at + length > this.end) throw this.#truncated(field, length);
+    if (at + length > this.end) throw this.#truncatedError(field, length);
     this.position = at + length;
     const text = decodeUtf8(this.bytes, at, at + length);
     // Every decoded string must be encodable again, for example into a record or a response. Each invalid
@@ -403,33 +403,33 @@ export class Reader {
 
   #view(length: number, field: string): Uint8Array {
     const at = this.position;
-    if (at + length > this.end) throw this.#truncated(field, length);
+    if (at + length > this.end) throw this.#truncatedError(field, length);
     this.position = at + length;
     return this.bytes.subarray(at, at + length);
   }
 
-  #elements(length: number, elementSize: number, field: string): number {
+  #checkArrayLength(length: number, elementSize: number, field: string): number {
     if (length * elementSize > this.end - this.position) {
       const need = `${length} elements of at least ${elementSize} bytes`;
       throw new DecodeError(field, `${need}, but ${this.end - this.position} bytes left`, this.position);
     }
-    this.#charge(length, field);
+    this.#chargeElements(length, field);
     return length;
   }
 
-  #charge(elements: number, field: string): void {
+  #chargeElements(elements: number, field: string): void {
     this.#elementsLeft -= elements;
     if (this.#elementsLeft < 0) {
       throw new TooManyElements(field, 'more array elements than one message may have', this.position);
     }
   }
 
-  #truncated(field: string, need: number): DecodeError {
+  #truncatedError(field: string, need: number): DecodeError {
     const left = this.end - this.position;
     return new DecodeError(field, `${left} bytes left, ${need} needed`, this.position);
   }
 
-  #isNull(field: string, lengthSize: number): DecodeError {
+  #unexpectedNullError(field: string, lengthSize: number): DecodeError {
     return new DecodeError(
       field,
       'null (a negative length) where a value is required',
@@ -437,7 +437,7 @@ export class Reader {
     );
   }
 
-  #negative(field: string, length: number, lengthSize: number): never {
+  #throwInvalidLength(field: string, length: number, lengthSize: number): never {
     throw new DecodeError(field, `invalid length ${length}`, this.position - lengthSize);
   }
 }

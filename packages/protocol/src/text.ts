@@ -26,7 +26,7 @@ export function decodeUtf8(bytes: Uint8Array, start: number, end: number): strin
   const length = end - start;
   if (length === 0) return '';
   if (length <= SHORT_STRING_BYTES) {
-    const text = decodeShort(bytes, start, end);
+    const text = decodeShortAscii(bytes, start, end);
     if (text !== undefined) return text;
   }
   if ('utf8Slice' in bytes) return (bytes as NodeBytes).utf8Slice(start, end);
@@ -40,7 +40,7 @@ export function decodeUtf8(bytes: Uint8Array, start: number, end: number): strin
  * Decodes a short ASCII string, four characters per step to create fewer intermediate strings. Returns
  * undefined for non-ASCII input.
  */
-function decodeShort(bytes: Uint8Array, start: number, end: number): string | undefined {
+function decodeShortAscii(bytes: Uint8Array, start: number, end: number): string | undefined {
   let text = '';
   let i = start;
   for (; i + 4 <= end; i += 4) {

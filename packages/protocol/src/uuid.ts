@@ -60,7 +60,7 @@ function formatUuid(uuid: Uint8Array): string {
 export function uuidFromString(text: string): Uint8Array {
   const uuid = new Uint8Array(UUID_LENGTH);
   let bits = 0;
-  let count = 0;
+  let bitCount = 0;
   let at = 0;
   for (const char of text) {
     const digit = DIGITS.indexOf(char);
@@ -68,10 +68,10 @@ export function uuidFromString(text: string): Uint8Array {
       throw new RangeError(`not a uuid (${TEXT_LENGTH} characters of base64url): ${JSON.stringify(text)}`);
     }
     bits = ((bits << 6) | digit) & 0x3fff;
-    count += 6;
-    if (count >= 8) {
-      count -= 8;
-      uuid[at++] = (bits >> count) & 0xff;
+    bitCount += 6;
+    if (bitCount >= 8) {
+      bitCount -= 8;
+      uuid[at++] = (bits >> bitCount) & 0xff;
     }
   }
   if (at !== UUID_LENGTH || (bits & 15) !== 0) throw new RangeError(`not a uuid: ${JSON.stringify(text)}`);

@@ -184,13 +184,13 @@ export class Writer {
   }
 
   string(value: string | null, field: string): void {
-    const at = this.#shortText(value, field, 2);
+    const at = this.#tryWriteShortAscii(value, field, 2);
     if (at < 0) {
       const text = truncateErrorMessage(value!, field);
-      const length = this.#longLength(text, field);
+      const length = this.#checkedUtf8Length(text, field);
       this.#reserve(2 + length);
       this.#put16(length);
-      this.#longText(text);
+      this.#writeUtf8(text);
     } else {
       const length = this.#position - at - 2;
       this.#bytes[at] = length >>> 8;
@@ -204,13 +204,13 @@ export class Writer {
   }
 
   compactString(value: string | null, field: string): void {
-    const at = this.#shortText(value, field, 1);
+    const at = this.#tryWriteShortAscii(value, field, 1);
     if (at < 0) {
       const text = truncateErrorMessage(value!, field);
-      const length = this.#longLength(text, field);
+      const length = this.#checkedUtf8Length(text, field);
       this.#reserve(5 + length);
       this.uvarint(length + 1);
-      this.#longText(text);
+      this.#writeUtf8(text);
     } else {
       this.#bytes[at] = this.#position - at;
     }
@@ -249,23 +249,23 @@ export class Writer {
 
   arrayLength(array: readonly unknown[] | null, field: string): void {
     if (array === null) throw nullError(field);
-    this.#charge(array, field);
+    this.#chargeElements(array, field);
     this.int32(array.length, field);
   }
 
   nullableArrayLength(array: readonly unknown[] | null, field: string): void {
-    if (array !== null) this.#charge(array, field);
+    if (array !== null) this.#chargeElements(array, field);
     this.int32(array === null ? -1 : array.length, field);
   }
 
   compactArrayLength(array: readonly unknown[] | null, field: string): void {
     if (array === null) throw nullError(field);
-    this.#charge(array, field);
+    this.#chargeElements(array, field);
     this.uvarint(array.length + 1);
   }
 
   compactNullableArrayLength(array: readonly unknown[] | null, field: string): void {
-    if (array !== null) this.#charge(array, field);
+    if (array !== null) this.#chargeElements(array, field);
     this.uvarint(array === null ? 0 : array.length + 1);
   }
 
@@ -325,9 +325,9 @@ export class Writer {
     for (let rest = size >>> 7; rest > 0; rest >>>= 7) sizeLength++;
     this.#reserve(sizeLength);
     const end = this.#position;
-    const moved = end - size - 1;
-    this.#bytes.copyWithin(moved + sizeLength, moved + 1, end);
-    this.#position = moved;
+    const sizePosition = end - size - 1;
+    this.#bytes.copyWithin(sizePosition + sizeLength, sizePosition + 1, end);
+    this.#position = sizePosition;
     this.uvarint(size);
     this.#position = end + sizeLength - 1;
   }
@@ -353,7 +353,7 @@ export class Writer {
     }
   }
 
-  #charge(array: readonly unknown[], field: string): void {
+  #chargeElements(array: readonly unknown[], field: string): void {
     this.#elementsLeft -= array.length;
     if (this.#elementsLeft < 0)
       throw new TooManyElements(field, 'more array elements than can be written synchronously', this.length);
@@ -381,15 +381,15 @@ export class Writer {
    * Reserves `prefixSize` bytes for the length and writes a short ASCII string after them. Returns the
    * position of the reserved bytes. Returns -1 without advancing if the string is long or not ASCII.
    */
-  #shortText(value: string | null, field: string, prefix: number): number {
+  #tryWriteShortAscii(value: string | null, field: string, prefixSize: number): number {
     if (value === null) throw nullError(field);
     if (typeof value !== 'string') throw new EncodeError(field, `${String(value)} is not a string`);
     const length = value.length;
     if (length >= SHORT_STRING_LENGTH) return -1;
-    this.#reserve(prefix + length);
+    this.#reserve(prefixSize + length);
     const bytes = this.#bytes;
     const at = this.#position;
-    const start = at + prefix;
+    const start = at + prefixSize;
     for (let i = 0; i < length; i++) {
       const code = value.charCodeAt(i);
       if (code >= 0x80) return -1;
@@ -399,7 +399,7 @@ export class Writer {
     return at;
   }
 
-  #longLength(value: string, field: string): number {
+  #checkedUtf8Length(value: string, field: string): number {
     const length = utf8Length(value);
     if (length > MAX_STRING_LENGTH) {
       throw new EncodeError(field, `a string of ${length} bytes, more than ${MAX_STRING_LENGTH}`);
@@ -407,7 +407,7 @@ export class Writer {
     return length;
   }
 
-  #longText(value: string): void {
+  #writeUtf8(value: string): void {
     this.#position += encodeUtf8(value, this.#bytes, this.#position);
   }
 

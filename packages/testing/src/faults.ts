@@ -34,15 +34,15 @@ function collectTopics(
   names: Set<string>,
 ): void {
   if (typeof message !== 'object' || message === null) return;
-  for (const list of TOPIC_LIST_FIELDS) {
-    const entries = (message as Record<string, unknown>)[list];
+  for (const fieldName of TOPIC_LIST_FIELDS) {
+    const entries = (message as Record<string, unknown>)[fieldName];
     if (!Array.isArray(entries)) continue;
     for (const entry of entries as unknown[]) {
       if (typeof entry === 'string') {
-        if (list !== 'groups') names.add(entry);
+        if (fieldName !== 'groups') names.add(entry);
         continue;
       }
-      if (list === 'groups' || list === 'transactions') collectTopics(entry, findTopicName, names);
+      if (fieldName === 'groups' || fieldName === 'transactions') collectTopics(entry, findTopicName, names);
       else addTopic(entry as TopicEntry, findTopicName, names);
     }
   }

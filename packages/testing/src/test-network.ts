@@ -38,11 +38,12 @@ export class TestNetwork implements Network {
   /** The listening sockets, in the order in which the brokers start listening. */
   readonly #persistent: PersistentListener[] = [];
   readonly #connections = new Set<PausableConnection>();
-  #listening = 0;
+  #nextListenerIndex = 0;
   #paused = false;
 
   async listen(address: Address, accept: Accept, tls?: ListenerTls): Promise<Listener> {
-    const persistent = this.#persistent[this.#listening++] ?? (await this.#openListener(address.host, tls));
+    const persistent =
+      this.#persistent[this.#nextListenerIndex++] ?? (await this.#openListener(address.host, tls));
     persistent.accept = accept;
     persistent.tls = tls;
     return {
@@ -88,7 +89,7 @@ export class TestNetwork implements Network {
   down(): void {
     for (const persistent of this.#persistent) persistent.accept = undefined;
     this.disconnectAll();
-    this.#listening = 0;
+    this.#nextListenerIndex = 0;
   }
 
   async close(): Promise<void> {
@@ -124,7 +125,7 @@ export class TestNetwork implements Network {
 
 interface PendingWrite {
   readonly buffers: readonly Uint8Array[];
-  readonly sent: (() => void) | undefined;
+  readonly onSent: (() => void) | undefined;
 }
 
 /**
@@ -161,9 +162,10 @@ class PausableConnection implements Connection, ConnectionHandler {
   }
 
   get unsentBytes(): number {
-    let persistent = 0;
-    for (const { buffers } of this.#pendingWrites) for (const buffer of buffers) persistent += buffer.length;
-    return persistent + this.#connection.unsentBytes;
+    let pendingBytes = 0;
+    for (const { buffers } of this.#pendingWrites)
+      for (const buffer of buffers) pendingBytes += buffer.length;
+    return pendingBytes + this.#connection.unsentBytes;
   }
 
   setFrozen(frozen: boolean): void {
@@ -173,7 +175,7 @@ class PausableConnection implements Connection, ConnectionHandler {
       this.#connection.pause();
       return;
     }
-    for (const { buffers, sent } of this.#pendingWrites.splice(0)) this.#connection.write(buffers, sent);
+    for (const { buffers, onSent } of this.#pendingWrites.splice(0)) this.#connection.write(buffers, onSent);
     if (this.#ending) this.#connection.end();
     while (this.#received.length > 0 && this.#reading && !this.#closed)
       this.handler?.data(this.#received.shift() as Uint8Array);
@@ -181,9 +183,9 @@ class PausableConnection implements Connection, ConnectionHandler {
     this.handler?.drain();
   }
 
-  write(buffers: readonly Uint8Array[], sent?: () => void): boolean {
-    if (!this.#frozen) return this.#connection.write(buffers, sent);
-    this.#pendingWrites.push({ buffers, sent });
+  write(buffers: readonly Uint8Array[], onSent?: () => void): boolean {
+    if (!this.#frozen) return this.#connection.write(buffers, onSent);
+    this.#pendingWrites.push({ buffers, onSent });
     return false;
   }
 
@@ -226,7 +228,7 @@ class PausableConnection implements Connection, ConnectionHandler {
     if (this.#closed) return;
     this.#closed = true;
     this.#onClosed();
-    for (const { sent } of this.#pendingWrites.splice(0)) sent?.();
+    for (const { onSent } of this.#pendingWrites.splice(0)) onSent?.();
     this.handler?.closed(error);
   }
 }

@@ -43,11 +43,11 @@ export function createDeadLetterTopic(broker: BrokerContext, name: string): Prom
   return create(broker, { name, numPartitions: -1, replicationFactor: -1, assignments: [], configs });
 }
 
-function internalTopicSpec(name: string, config: BrokerConfig, brokers: number): TopicToCreate {
+function internalTopicSpec(name: string, config: BrokerConfig, brokerCount: number): TopicToCreate {
   // The replication factor is capped at the number of brokers. Durability does not depend on it.
   if (name === SHARE_STATE_TOPIC) {
     const { share } = config;
-    const replicationFactor = Math.min(share.topicReplicationFactor, brokers);
+    const replicationFactor = Math.min(share.topicReplicationFactor, brokerCount);
     return {
       name,
       numPartitions: share.topicNumPartitions,
@@ -63,7 +63,7 @@ function internalTopicSpec(name: string, config: BrokerConfig, brokers: number):
     };
   }
   if (name === TRANSACTION_STATE_TOPIC) {
-    const replicationFactor = Math.min(config.transactionTopicReplicationFactor, brokers);
+    const replicationFactor = Math.min(config.transactionTopicReplicationFactor, brokerCount);
     return {
       name,
       numPartitions: config.transactionTopicNumPartitions,
@@ -84,7 +84,7 @@ function internalTopicSpec(name: string, config: BrokerConfig, brokers: number):
   return {
     name,
     numPartitions: config.offsetsTopicNumPartitions,
-    replicationFactor: Math.min(config.offsetsTopicReplicationFactor, brokers),
+    replicationFactor: Math.min(config.offsetsTopicReplicationFactor, brokerCount),
     assignments: [],
     configs: [
       { name: 'cleanup.policy', value: 'compact' },

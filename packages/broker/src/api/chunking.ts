@@ -200,7 +200,7 @@ function* deduplicate(
       continue;
     }
     const existing = into.get(key);
-    if (existing === undefined && isSingleChild(spec, element as Struct, depth)) {
+    if (existing === undefined && hasSingleChild(spec, element as Struct, depth)) {
       into.set(key, element);
       continue;
     }
@@ -219,7 +219,7 @@ function* deduplicate(
  * Returns true if the element has exactly one child, which needs no deduplication or splitting. This is a
  * fast path, because most topics in a large request have one partition.
  */
-function isSingleChild({ levels, innerField }: ChunkSpec, element: Struct, depth: number): boolean {
+function hasSingleChild({ levels, innerField }: ChunkSpec, element: Struct, depth: number): boolean {
   const childField = (levels[depth + 1] as ChunkLevel).requestField;
   return (
     innerField === undefined &&
@@ -246,7 +246,7 @@ function* splitIntoChunks(
         yield open[0] as Struct;
         count = 0;
         open = open.slice(0, depth + 1).map(withoutChildren);
-        for (const [at, continued] of open.slice(1).entries()) arrayAt(at).push(continued);
+        for (const [level, continued] of open.slice(1).entries()) arrayAt(level).push(continued);
       }
       count += elementWeight(element, innerField);
       if (element instanceof Duplicate) arrayAt(depth).push(element.element, element.element);
@@ -282,29 +282,31 @@ class ResponseMerger {
 
   add(next: Struct): void {
     const { responseField } = this.#levels[0] as ChunkLevel;
-    const all = (this.response?.[responseField] ?? []) as unknown[];
-    this.#merge(all, next[responseField] as readonly unknown[], 0);
-    this.response = { ...next, [responseField]: all };
+    const merged = (this.response?.[responseField] ?? []) as unknown[];
+    this.#merge(merged, next[responseField] as readonly unknown[], 0);
+    this.response = { ...next, [responseField]: merged };
   }
 
-  #merge(all: unknown[], more: readonly unknown[], depth: number): void {
+  #merge(merged: unknown[], additions: readonly unknown[], depth: number): void {
     const childLevel = this.#levels[depth + 1];
     if (childLevel === undefined) {
-      for (const element of more) all.push(element);
+      for (const element of additions) merged.push(element);
       return;
     }
     const { keyFields = [], responseKeyFields = keyFields } = this.#levels[depth] as ChunkLevel;
-    let index = this.#index.get(all);
+    let index = this.#index.get(merged);
     if (index === undefined) {
-      index = new Map((all as Struct[]).map((element) => [elementKey(element, responseKeyFields), element]));
-      this.#index.set(all, index);
+      index = new Map(
+        (merged as Struct[]).map((element) => [elementKey(element, responseKeyFields), element]),
+      );
+      this.#index.set(merged, index);
     }
-    for (const element of more as readonly Struct[]) {
+    for (const element of additions as readonly Struct[]) {
       const key = elementKey(element, responseKeyFields);
       const existing = index.get(key);
       if (existing === undefined) {
         index.set(key, element);
-        all.push(element);
+        merged.push(element);
       } else
         this.#merge(
           existing[childLevel.responseField] as unknown[],

@@ -39,9 +39,9 @@ export function findLeaderPartition(broker: BrokerContext, name: string, index: 
 }
 
 /** Validates the leader epoch that the client sent (KIP-320). A negative `clientEpoch` skips the check. */
-export function checkLeaderEpoch(claimed: number, current: number): ErrorCode {
-  if (claimed < 0 || claimed === current) return ErrorCode.NONE;
-  return claimed < current ? ErrorCode.FENCED_LEADER_EPOCH : ErrorCode.UNKNOWN_LEADER_EPOCH;
+export function checkLeaderEpoch(clientEpoch: number, currentEpoch: number): ErrorCode {
+  if (clientEpoch < 0 || clientEpoch === currentEpoch) return ErrorCode.NONE;
+  return clientEpoch < currentEpoch ? ErrorCode.FENCED_LEADER_EPOCH : ErrorCode.UNKNOWN_LEADER_EPOCH;
 }
 
 /**

@@ -59,18 +59,20 @@ const metadataGuard: Guard<MetadataRequest, MetadataResponse> = (acl, request) =
       topicId: topic.topicId,
     }),
   );
-  const all = request.topics === null || request.topics.length === 0;
+  const wantsAllTopics = request.topics === null || request.topics.length === 0;
   // If all named topics are denied, keep one in the request and prevent its creation. An empty list would
   // mean all topics in version 0.
-  const allDenied = !all && allowed.length === 0;
+  const allDenied = !wantsAllTopics && allowed.length === 0;
   return {
     allowed: allDenied
       ? { ...request, topics: denied.slice(0, 1), allowAutoTopicCreation: false }
-      : { ...request, topics: all ? request.topics : allowed },
+      : { ...request, topics: wantsAllTopics ? request.topics : allowed },
     finish(response) {
       const visible = allDenied
         ? []
-        : response.topics.filter(({ name }) => name === null || !all || canDescribeTopic(acl, name));
+        : response.topics.filter(
+            ({ name }) => name === null || !wantsAllTopics || canDescribeTopic(acl, name),
+          );
       response.topics = [...visible, ...denials];
       if (request.includeTopicAuthorizedOperations) {
         // Authorized operations are also reported for topics that do not exist.
@@ -137,9 +139,9 @@ async function describeRequestedTopics(
   context: RequestContext,
   request: MetadataRequest,
 ): Promise<MetadataResponseTopic[]> {
-  const all =
+  const wantsAllTopics =
     request.topics === null || (request.topics.length === 0 && context.apiVersion < NULL_MEANS_ALL_VERSION);
-  if (all) {
+  if (wantsAllTopics) {
     const topics: MetadataResponseTopic[] = [];
     for (const topic of broker.metadata.image.topics.values()) {
       await broker.scheduler.yieldIfNeeded(context.connection);

@@ -50,7 +50,7 @@ const patternCost = (pattern: string): number =>
   Math.max(pattern.length, /\{|\\p/i.test(pattern) ? EXPENSIVE_PATTERN_COST : 0);
 
 const getList = (configs: ConfigOverrides, name: string): string[] => configs.get(name)?.split(',') ?? [];
-const exists = (configs: ConfigOverrides): number => Math.min(1, configs.size);
+const countIfNonEmpty = (configs: ConfigOverrides): number => Math.min(1, configs.size);
 
 const subscriptionLimit = (description: string, max: number, measure: Limit['measure']): Limit => ({
   resource: 'client-metrics',
@@ -65,10 +65,10 @@ const LIMITS: readonly Limit[] = [
     resource: 'group',
     description: 'groups with config overrides',
     max: 100_000,
-    measure: exists,
+    measure: countIfNonEmpty,
     used: (image) => image.groupConfigs.size,
   },
-  subscriptionLimit('client metrics subscriptions', 1_000, exists),
+  subscriptionLimit('client metrics subscriptions', 1_000, countIfNonEmpty),
   subscriptionLimit(
     'metric names in all subscriptions',
     1_000,

@@ -68,18 +68,18 @@ export interface BrokerConfigResult {
  */
 export function parseBrokerConfig(
   file: string,
-  sets: readonly string[],
+  assignments: readonly string[],
   environment: Environment = {},
 ): BrokerConfigResult {
   const properties = parseProperties(file);
   const errors = properties.errors.map((message) => `Invalid config file, ${message}.`);
   const originals = new Map(properties.entries.map(({ key, value }) => [key, value]));
-  for (const set of sets) {
-    const equals = set.indexOf('=');
+  for (const assignment of assignments) {
+    const equals = assignment.indexOf('=');
     if (equals <= 0) {
-      errors.push(`--set ${set}: expected the form key=value.`);
+      errors.push(`--set ${assignment}: expected the form key=value.`);
     } else {
-      originals.set(set.slice(0, equals).trim(), set.slice(equals + 1));
+      originals.set(assignment.slice(0, equals).trim(), assignment.slice(equals + 1));
     }
   }
   originals.delete('');
@@ -151,14 +151,14 @@ export function applyDynamicConfigs(
 function toTypedConfig(values: ConfigValues): Omit<BrokerConfig, 'originals' | 'placeholders'> {
   const config = values.getAll(BROKER_CONFIGS);
   validateCombinations(config, values);
-  const identity = identityAndListeners(values);
-  const maxConnectionsPerIpOverrides = connectionOverrides(values);
+  const identity = parseIdentityAndListeners(values);
+  const maxConnectionsPerIpOverrides = parseConnectionOverrides(values);
   validateStreamsConfigs(values);
-  return { ...config, ...identity, maxConnectionsPerIpOverrides, ...authorization(values) };
+  return { ...config, ...identity, maxConnectionsPerIpOverrides, ...parseAuthorization(values) };
 }
 
 /** Parses comma-separated ADDRESS:NUMBER pairs. */
-function connectionOverrides(values: ConfigValues): ReadonlyMap<string, number> {
+function parseConnectionOverrides(values: ConfigValues): ReadonlyMap<string, number> {
   const key = NODE_CONFIGS.maxConnectionsPerIpOverrides;
   const pairs = values
     .get(key)
@@ -183,7 +183,7 @@ const AUTHORIZERS: readonly string[] = [
   'kafka.security.authorizer.AclAuthorizer',
 ];
 
-function authorization(values: ConfigValues) {
+function parseAuthorization(values: ConfigValues) {
   const { className: name, superUsers: users, allowEveryoneIfNoAclFound } = values.getAll(AUTHORIZER_CONFIGS);
   values.require(
     AUTHORIZER_CONFIGS.className,
@@ -205,7 +205,7 @@ function authorization(values: ConfigValues) {
 }
 
 /** Parses the broker's id, listeners and log dir. */
-function identityAndListeners(values: ConfigValues) {
+function parseIdentityAndListeners(values: ConfigValues) {
   const { nodeId, brokerId, logDir, logDirs } = NODE_CONFIGS;
   const listeners = parseListeners(values);
   const directories = values.get(logDirs) ?? values.get(logDir);

@@ -166,11 +166,11 @@ interface RelatedConfig<Default, Valid> extends Partial<
 type DefaultValue = boolean | number | string;
 
 function define(
-  own: Required<Pick<RelatedConfig<DefaultValue, string>, 'name' | 'type' | 'default'>>,
+  base: Required<Pick<RelatedConfig<DefaultValue, string>, 'name' | 'type' | 'default'>>,
   { synonyms = [], min, max, ...options }: KeyOptions<DefaultValue, string>,
 ): ConfigDefinition {
   const derive = (overrides: Partial<RelatedConfig<DefaultValue, string>>): Synonym => {
-    const { doc, default: defaultValue, ...rest } = { ...own, ...options, ...overrides };
+    const { doc, default: defaultValue, ...rest } = { ...base, ...options, ...overrides };
     const text = defaultValue === null ? null : String(defaultValue);
     return {
       supported: true,
@@ -184,8 +184,8 @@ function define(
   return {
     ...derive({}),
     synonyms: synonyms.map(derive),
-    min: min && derive({ doc: `The minimum value of the group config ${own.name}.`, ...min }),
-    max: max && derive({ doc: `The maximum value of the group config ${own.name}.`, ...max }),
+    min: min && derive({ doc: `The minimum value of the group config ${base.name}.`, ...min }),
+    max: max && derive({ doc: `The maximum value of the group config ${base.name}.`, ...max }),
   };
 }
 

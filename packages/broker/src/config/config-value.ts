@@ -189,7 +189,7 @@ function parseType(type: ConfigType, trimmed: string): ParsedConfigValue | { rea
       return parseInteger(trimmed, 64n) ?? notANumber(type);
     case 'DOUBLE': {
       const number = parseDouble(trimmed);
-      return number === undefined ? notANumber(type) : { value: number, text: doubleText(number) };
+      return number === undefined ? notANumber(type) : { value: number, text: formatDouble(number) };
     }
     case 'LIST': {
       const items = trimmed === '' ? [] : [...new Set(trimmed.split(/\s*,\s*/))];
@@ -230,12 +230,12 @@ function parseDouble(text: string): number | undefined {
 }
 
 /** Formats a double as Java does: always with a fraction, and with an exponent outside 10^-3 to 10^7. */
-function doubleText(number: number): string {
-  const size = Math.abs(number);
+function formatDouble(number: number): string {
+  const magnitude = Math.abs(number);
   if (!Number.isFinite(number)) {
     return String(number);
   }
-  if (size !== 0 && (size < 1e-3 || size >= 1e7)) {
+  if (magnitude !== 0 && (magnitude < 1e-3 || magnitude >= 1e7)) {
     const [digits, exponent] = number.toExponential().split('e') as [string, string];
     return `${digits.includes('.') ? digits : `${digits}.0`}E${exponent.replace('+', '')}`;
   }

@@ -176,8 +176,8 @@ function describeClientMetrics(overrides: ConfigOverrides | undefined): Describe
   return [...CLIENT_METRICS_CONFIG_DEFS.values()].map((definition) => {
     const subscription = { configs: overrides, source: ConfigSource.CLIENT_METRICS_CONFIG };
     const resolved = resolveConfig(definition, subscription, []);
-    const set = resolved?.source === subscription.source;
-    const synonyms = set
+    const isOverridden = resolved?.source === subscription.source;
+    const synonyms = isOverridden
       ? [{ name: definition.name, value: resolved.text, source: subscription.source }]
       : [];
     return describe(definition, resolved, synonyms, false);
@@ -185,18 +185,20 @@ function describeClientMetrics(overrides: ConfigOverrides | undefined): Describe
 }
 
 function describeBroker(layers: readonly BrokerConfigLayer[]): DescribedConfig[] {
-  const set = new Map(layers.toReversed().flatMap(({ configs }) => [...configs]));
-  const others = [...set.keys()].filter((name) => !BROKER_CONFIG_DEFS.has(name));
+  const configured = new Map(layers.toReversed().flatMap(({ configs }) => [...configs]));
+  const others = [...configured.keys()].filter((name) => !BROKER_CONFIG_DEFS.has(name));
   const prefixed = others.flatMap((name) => findBrokerDefinition(name) ?? []);
-  const known = [...visibleDefinitions(BROKER_CONFIG_DEFS.values(), set), ...prefixed].map((definition) => {
-    return describe(
-      definition,
-      resolveBrokerConfig(definition, layers),
-      listSynonyms(definition.name, layers),
-      // Kafka reports the JAAS config of a listener's mechanism as read-only.
-      definition.dynamic === 'read-only' || definition.name.endsWith('.sasl.jaas.config'),
-    );
-  });
+  const known = [...visibleDefinitions(BROKER_CONFIG_DEFS.values(), configured), ...prefixed].map(
+    (definition) => {
+      return describe(
+        definition,
+        resolveBrokerConfig(definition, layers),
+        listSynonyms(definition.name, layers),
+        // Kafka reports the JAAS config of a listener's mechanism as read-only.
+        definition.dynamic === 'read-only' || definition.name.endsWith('.sasl.jaas.config'),
+      );
+    },
+  );
   const unknown = others
     .filter((name) => findBrokerDefinition(name) === undefined)
     .map((name) => describeUnknown(name, listSynonyms(name, layers)));
@@ -212,12 +214,14 @@ function redactResolved(
   { brokerConfigs }: MetadataImage,
   brokerId: number,
 ): DescribedConfig[] {
-  const isResolved = ({ name }: { readonly name: string }): boolean =>
+  const usesPlaceholder = ({ name }: { readonly name: string }): boolean =>
     ['', String(brokerId)].some((broker) => hasPlaceholder(brokerConfigs.get(broker)?.get(name) ?? ''));
   return configs.map((config) => ({
     ...config,
-    ...(isResolved(config) ? { value: null, isSensitive: true } : {}),
-    synonyms: config.synonyms.map((synonym) => (isResolved(synonym) ? { ...synonym, value: null } : synonym)),
+    ...(usesPlaceholder(config) ? { value: null, isSensitive: true } : {}),
+    synonyms: config.synonyms.map((synonym) =>
+      usesPlaceholder(synonym) ? { ...synonym, value: null } : synonym,
+    ),
   }));
 }
 
@@ -297,8 +301,8 @@ function topicSynonyms(
 }
 
 function listSynonyms(name: string, layers: readonly BrokerConfigLayer[]): DescribedSynonym[] {
-  const general = unprefixedName(name);
-  const names = general === undefined ? brokerSynonyms(name) : [name, general];
+  const baseName = unprefixedName(name);
+  const names = baseName === undefined ? brokerSynonyms(name) : [name, baseName];
   const defaults = names.flatMap((synonym) => {
     const value = BROKER_CONFIG_DEFS.get(synonym)?.default ?? null;
     return value === null ? [] : [{ name: synonym, value, source: ConfigSource.DEFAULT_CONFIG }];
@@ -322,9 +326,9 @@ function configuredSynonyms(
 
 function visibleDefinitions(
   definitions: Iterable<ConfigDefinition>,
-  set: ConfigOverrides | undefined,
+  configured: ConfigOverrides | undefined,
 ): ConfigDefinition[] {
-  return [...definitions].filter(({ name, internal }) => !internal || set?.has(name) === true);
+  return [...definitions].filter(({ name, internal }) => !internal || configured?.has(name) === true);
 }
 
 function buildLayers(

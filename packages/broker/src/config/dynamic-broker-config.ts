@@ -38,14 +38,14 @@ export function validateDynamicBrokerConfig(
   if (error === undefined || names.length === 0) return error;
   // A message may quote a resolved value in split or trimmed form, so searching the message for the value is
   // not enough. A message is safe to return if validation also produces it without resolving any placeholder.
-  const safe = [
+  const safeMessages = [
     validateBrokerConfig(next, isDefault),
     validateBrokerConfig(withoutPlaceholders(next), isDefault),
     ...applyDynamicConfigs(config, [withoutPlaceholders(defaults), withoutPlaceholders(next)]).errors.map(
       ({ message }) => message,
     ),
   ];
-  return safe.includes(error)
+  return safeMessages.includes(error)
     ? error
     : `Invalid value for one of the configurations [${names.join(', ')}]. The reason is hidden because it could reveal the value of a placeholder.`;
 }

@@ -67,11 +67,11 @@ export function parseListeners(values: ConfigValues): readonly ListenerConfig[] 
   const controllers = new Set(
     values.get(NODE_CONFIGS.controllerListenerNames).map((name) => name.toUpperCase()),
   );
-  const named = (key: AddressesKey): readonly NamedAddress[] =>
+  const parseBrokerAddresses = (key: AddressesKey): readonly NamedAddress[] =>
     parseAddresses(key, values).filter(({ name }) => !controllers.has(name));
-  const configured = named(NODE_CONFIGS.listeners);
+  const configured = parseBrokerAddresses(NODE_CONFIGS.listeners);
   const advertised = new Map(
-    named(NODE_CONFIGS.advertisedListeners).map((address) => [address.name, address]),
+    parseBrokerAddresses(NODE_CONFIGS.advertisedListeners).map((address) => [address.name, address]),
   );
   // If `listeners` is not set, there is one listener, named after the first advertised listener.
   const listeners =

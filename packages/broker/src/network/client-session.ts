@@ -255,8 +255,8 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
     this.updateFlowControl();
   }
 
-  reserveResponseBytes(requested: number, atOnce: boolean): number | Promise<number> {
-    return this.#responses.reserve(requested, atOnce);
+  reserveResponseBytes(requested: number, force: boolean): number | Promise<number> {
+    return this.#responses.reserve(requested, force);
   }
 
   onClosed(callback: () => void): () => void {
@@ -475,10 +475,10 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
    * for the broker to write its records or to resume reading.
    */
   #transferredBytes(): number | undefined {
-    const { depth, isProducing: hasProduced } = this.#pipeline;
+    const { depth, isProducing } = this.#pipeline;
     if (
       this.#closed ||
-      (!this.#responses.isBackedUp && (hasProduced || (depth === 0 && this.#pausedAtMs !== undefined)))
+      (!this.#responses.isBackedUp && (isProducing || (depth === 0 && this.#pausedAtMs !== undefined)))
     )
       return undefined;
     return this.#receivedBytes + this.#responses.sentBytes;

@@ -145,10 +145,10 @@ export class UnsentResponses {
     if (!this.#closed) this.#syncReservation();
   };
 
-  #createFlushCallback(bytes: number, sent: (() => void) | undefined): () => void {
+  #createFlushCallback(bytes: number, onSent: (() => void) | undefined): () => void {
     const writtenAtMs = this.#clock.monotonic();
     return () => {
-      sent?.();
+      onSent?.();
       this.#window.recordSent(bytes, this.#clock.monotonic() - writtenAtMs);
       this.#onFlushed();
     };

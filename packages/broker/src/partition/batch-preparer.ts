@@ -126,63 +126,68 @@ export class BatchPreparer {
   #prepareSync(
     batch: Uint8Array,
     recompression: Recompression | undefined,
-    records: BatchRecordValidator,
+    validator: BatchRecordValidator,
   ): PreparedBatch | undefined {
     const codec = batchCodecId(batch, 0);
     if (codec === 0 && recompression === undefined) {
       if (batch.length > this.#maxSyncScanBytes) return undefined;
-      records.push(batch, RECORD_BATCH_OVERHEAD, batch.length);
-      return records.finish() ?? withMaxTimestamp(batch, records);
+      validator.push(batch, RECORD_BATCH_OVERHEAD, batch.length);
+      return validator.finish() ?? withMaxTimestamp(batch, validator);
     }
     const payload = decompressSmall(codec, recordBytes(batch), this.#decompression.maxInlineBytes);
     if (payload === undefined) return undefined;
-    records.push(payload, 0, payload.length);
-    const error = records.finish();
+    validator.push(payload, 0, payload.length);
+    const error = validator.finish();
     if (error !== undefined) return error;
-    if (recompression === undefined) return withMaxTimestamp(batch, records);
+    if (recompression === undefined) return withMaxTimestamp(batch, validator);
     return rebuildBatch(
       batch,
       recompression.codec,
       compress(recompression.codec, payload, recompression.level),
-      records.maxTimestamp,
+      validator.maxTimestamp,
     );
   }
 
   async #prepareAsync(
     batch: Uint8Array,
     recompression: Recompression | undefined,
-    records: BatchRecordValidator,
+    validator: BatchRecordValidator,
     owner: object,
   ): Promise<PreparedBatch> {
     const codec = batchCodecId(batch, 0);
     if (codec === 0 && recompression === undefined) {
-      await this.#scan(records, batch, RECORD_BATCH_OVERHEAD, owner);
-      return records.finish() ?? withMaxTimestamp(batch, records);
+      await this.#scan(validator, batch, RECORD_BATCH_OVERHEAD, owner);
+      return validator.finish() ?? withMaxTimestamp(batch, validator);
     }
     const { semaphore } = this.#decompression;
     await semaphore.acquire(owner);
     try {
       if (recompression === undefined) {
         for await (const chunk of decompressChunks(codec, recordBytes(batch)))
-          await this.#scan(records, chunk, 0, owner);
-        return records.finish() ?? withMaxTimestamp(batch, records);
+          await this.#scan(validator, chunk, 0, owner);
+        return validator.finish() ?? withMaxTimestamp(batch, validator);
       }
       const payload = await decompressAsync(codec, recordBytes(batch));
-      await this.#scan(records, payload, 0, owner);
-      const error = records.finish();
+      await this.#scan(validator, payload, 0, owner);
+      const error = validator.finish();
       if (error !== undefined) return error;
       const compressed = await compressAsync(recompression.codec, payload, recompression.level);
-      return rebuildBatch(batch, recompression.codec, compressed, records.maxTimestamp);
+      return rebuildBatch(batch, recompression.codec, compressed, validator.maxTimestamp);
     } finally {
       semaphore.release();
     }
   }
 
-  async #scan(records: BatchRecordValidator, bytes: Uint8Array, from: number, owner: object): Promise<void> {
+  async #scan(
+    validator: BatchRecordValidator,
+    bytes: Uint8Array,
+    from: number,
+    owner: object,
+  ): Promise<void> {
     for (let at = from; at < bytes.length; at += BYTES_PER_YIELD) {
       const yielded = this.#maybeYield(owner);
       if (yielded !== undefined) await yielded;
-      records.push(bytes, at, Math.min(at + BYTES_PER_YIELD, bytes.length));
+      validator.push(bytes, at, Math.min(at + BYTES_PER_YIELD, bytes.length));
     }
   }
 }

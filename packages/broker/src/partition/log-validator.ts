@@ -122,8 +122,8 @@ export function validateProducedBatch(
       message: 'A produce request may contain only one record batch per partition.',
     };
   }
-  const tooLarge = validateMessageSize(size, config);
-  if (tooLarge !== undefined) return tooLarge;
+  const messageSizeError = validateMessageSize(size, config);
+  if (messageSizeError !== undefined) return messageSizeError;
   const baseOffset = batchBaseOffset(records, 0);
   if (baseOffset !== 0) {
     return {
@@ -133,8 +133,8 @@ export function validateProducedBatch(
   }
   // If the batch will be recompressed, its size is checked against `segment.bytes` after recompression.
   if (findRecompression(records, config) === undefined) {
-    const tooLong = validateSegmentSize(size, config);
-    if (tooLong !== undefined) return tooLong;
+    const segmentSizeError = validateSegmentSize(size, config);
+    if (segmentSizeError !== undefined) return segmentSizeError;
   }
   return undefined;
 }
@@ -181,13 +181,13 @@ export class BatchRecordValidator implements RecordRules {
 
   /** The header of `batch` must already be validated. */
   constructor(batch: Uint8Array, config: TopicConfig, nowMs: number) {
-    const createTime = config.messageTimestampType === 'CreateTime';
+    const usesCreateTime = config.messageTimestampType === 'CreateTime';
     this.#config = config;
     this.requiresKey = config.log.compacts;
-    this.minAllowedTimestamp = createTime
+    this.minAllowedTimestamp = usesCreateTime
       ? nowMs - config.messageTimestampBeforeMaxMs
       : Number.NEGATIVE_INFINITY;
-    this.maxAllowedTimestamp = createTime
+    this.maxAllowedTimestamp = usesCreateTime
       ? nowMs + config.messageTimestampAfterMaxMs
       : Number.POSITIVE_INFINITY;
     // As in Kafka, only max.message.bytes limits an uncompressed batch.

@@ -124,8 +124,8 @@ export class FollowerPartitions {
   }
 
   async #catchUp(): Promise<void> {
-    const oldestMs = this.#options.clock.monotonic() - IDLE_TIMEOUT_MS;
-    for (const [key, { lastUsedMs }] of this.#followed) if (lastUsedMs < oldestMs) this.#evict(key);
+    const idleCutoffMs = this.#options.clock.monotonic() - IDLE_TIMEOUT_MS;
+    for (const [key, { lastUsedMs }] of this.#followed) if (lastUsedMs < idleCutoffMs) this.#evict(key);
     const logs = [...this.#followed.values()].flatMap(({ log }) => (log === undefined ? [] : [log]));
     if (logs.length > 0) {
       // If the database is unavailable, keep serving the records that are already known.
@@ -182,11 +182,11 @@ export class PartitionManager {
   readonly #byId = new Map<string, Topic>();
   readonly #byName = new Map<string, Topic>();
   /** Serializes the work on each topic, by topic name. */
-  readonly #work = new KeyedMutex<string>();
+  readonly #topicMutex = new KeyedMutex<string>();
   readonly #followers: FollowerPartitions | undefined;
   #unsubscribe: () => void = () => {};
-  #expiry: Timer | undefined;
-  readonly #retries = new Map<string, Timer>();
+  #expiryTimer: Timer | undefined;
+  readonly #retryTimers = new Map<string, Timer>();
 
   constructor(options: PartitionManagerOptions) {
     this.#options = options;
@@ -215,7 +215,7 @@ export class PartitionManager {
       this.#onMetadataChange(next, previous, topics),
     );
     const reconcile = (name: string): Promise<void> =>
-      this.#work
+      this.#topicMutex
         .run(name, () => this.#reconcile(name))
         .catch((error: unknown) => {
           if (shared === undefined || !isUnreadable(error)) throw error;
@@ -249,7 +249,7 @@ export class PartitionManager {
   /** Lists the partitions that this process leads but has not opened yet, as `topic-index`. */
   unopened(): string[] {
     const { topics } = this.#options.metadata.image;
-    return [...new Set([...this.#work.keys(), ...this.#retries.keys()])].flatMap((name) => {
+    return [...new Set([...this.#topicMutex.keys(), ...this.#retryTimers.keys()])].flatMap((name) => {
       const { id = '', partitions = [] } = topics.get(name) ?? {};
       const opened = this.#byId.get(id)?.opened;
       return partitions.flatMap((partition, index) => {
@@ -262,15 +262,15 @@ export class PartitionManager {
 
   /** Resolves when the queued work for one topic, or for all topics, has succeeded or failed. */
   whenIdle(topic?: string): Promise<void> {
-    return this.#work.idle(topic);
+    return this.#topicMutex.idle(topic);
   }
 
   /** Closes all partitions and wakes their waiters. The log store closes the logs. */
   close(): void {
     this.#unsubscribe();
-    this.#expiry?.cancel();
+    this.#expiryTimer?.cancel();
     this.#followers?.close();
-    for (const timer of this.#retries.values()) timer.cancel();
+    for (const timer of this.#retryTimers.values()) timer.cancel();
     for (const partition of this.all()) partition.close();
   }
 
@@ -316,7 +316,9 @@ export class PartitionManager {
   }
 
   #scheduleReconcile(name: string): void {
-    this.#work.run(name, () => this.#reconcile(name)).catch((error: unknown) => this.#onFailure(name, error));
+    this.#topicMutex
+      .run(name, () => this.#reconcile(name))
+      .catch((error: unknown) => this.#onFailure(name, error));
   }
 
   #onFailure(name: string, error: unknown): void {
@@ -325,12 +327,12 @@ export class PartitionManager {
       { event: 'partition.reconcile_failed', topic: name, err: error },
       'failed to apply a topic change to the partition logs',
     );
-    if (shared === undefined || this.#retries.has(name)) return;
+    if (shared === undefined || this.#retryTimers.has(name)) return;
     const retry = (): void => {
-      this.#retries.delete(name);
+      this.#retryTimers.delete(name);
       this.#scheduleReconcile(name);
     };
-    this.#retries.set(name, clock.setTimer(RETRY_MS, retry));
+    this.#retryTimers.set(name, clock.setTimer(RETRY_MS, retry));
   }
 
   /** Opens, closes and removes the topic's partitions to match the current image. */
@@ -406,7 +408,7 @@ export class PartitionManager {
 
   #scheduleExpiry(): void {
     const { clock, config, metadata } = this.#options;
-    this.#expiry = clock.setTimer(config.producerIdExpirationCheckIntervalMs, () => {
+    this.#expiryTimer = clock.setTimer(config.producerIdExpirationCheckIntervalMs, () => {
       const { producerIdExpirationMs } = withDynamicConfigs(config, metadata.image.brokerConfigs.get(''));
       for (const partition of this.all()) partition.expireProducers(producerIdExpirationMs);
       this.#scheduleExpiry();

@@ -74,11 +74,11 @@ class PendingAppends {
    * discarded records fail, and the others succeed.
    */
   onDiscarded(endOffset: number, error: LogError): void {
-    const lost = [...this.#appends.slice(this.#start), ...this.#duplicates];
+    const entries = [...this.#appends.slice(this.#start), ...this.#duplicates];
     this.#appends = [];
     this.#start = 0;
     this.#duplicates = [];
-    for (const pending of lost) {
+    for (const pending of entries) {
       if (pending.lastOffset < endOffset) pending.done(pending.outcome);
       else pending.done(fromLogError(error));
     }

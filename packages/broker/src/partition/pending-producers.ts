@@ -17,29 +17,30 @@ export const PENDING_ENTRY_BYTES = 200;
 
 export class PendingProducerLimit {
   readonly #max: number;
-  #entries = 0;
-  #lists = 0;
+  #entryCount = 0;
+  #nonEmptyListCount = 0;
 
   constructor(max: number) {
     this.#max = max;
   }
 
   get size(): number {
-    return this.#entries;
+    return this.#entryCount;
   }
 
   /** Whether a list of this size must evict an entry before it adds another. */
   isFull(size: number): boolean {
     if (size === 0) return false;
     return (
-      size >= MAX_PENDING_PER_PARTITION || (this.#entries >= this.#max && size * this.#lists >= this.#entries)
+      size >= MAX_PENDING_PER_PARTITION ||
+      (this.#entryCount >= this.#max && size * this.#nonEmptyListCount >= this.#entryCount)
     );
   }
 
   /** Must be called whenever the size of a list changes. */
   onResize(before: number, after: number): void {
-    this.#entries += after - before;
-    this.#lists += (after > 0 ? 1 : 0) - (before > 0 ? 1 : 0);
+    this.#entryCount += after - before;
+    this.#nonEmptyListCount += (after > 0 ? 1 : 0) - (before > 0 ? 1 : 0);
   }
 }
 

@@ -38,10 +38,10 @@ const MAX_SEQUENCE = 0x7fff_ffff;
 /** Returns the file's contents, or undefined if there are no producers. */
 export function encodeProducerSnapshot(state: ProducerStateManager): Uint8Array | undefined {
   if (state.size === 0) return undefined;
-  let batches = 0;
-  for (const [, entry] of state.entries()) batches += entry.batches.length;
+  let batchCount = 0;
+  for (const [, entry] of state.entries()) batchCount += entry.batches.length;
   const bytes = Buffer.alloc(
-    ENTRIES_OFFSET + 4 + state.size * (ENTRY_SIZE + 1) + 4 + batches * WINDOW_BATCH_SIZE,
+    ENTRIES_OFFSET + 4 + state.size * (ENTRY_SIZE + 1) + 4 + batchCount * WINDOW_BATCH_SIZE,
   );
   bytes.writeInt16BE(VERSION, 0);
   let position = bytes.writeInt32BE(state.size, ENTRIES_OFFSET);

@@ -87,7 +87,7 @@ export class ProducerMemory {
   readonly #entryCountByClient = new Map<number, number>();
   #bytes = 0;
   #nextScanBytes: number;
-  #round = this.#entries();
+  #scanIterator = this.#entries();
   readonly #samples: number[] = [];
   #scanned = 0;
 
@@ -168,9 +168,9 @@ export class ProducerMemory {
   #nextSlice(): ScannedEntry[] {
     const slice: ScannedEntry[] = [];
     while (slice.length < SCAN_SLICE_ENTRIES) {
-      const { value } = this.#round.next();
+      const { value } = this.#scanIterator.next();
       if (value === undefined) {
-        this.#round = this.#entries();
+        this.#scanIterator = this.#entries();
         break;
       }
       slice.push(value);
@@ -272,8 +272,8 @@ function checkSequence(
   verification: Verification | undefined,
 ): SequenceCheck {
   const sameEpoch = entry?.epoch === batch.producerEpoch;
-  const repeated = sameEpoch ? findDuplicate(entry, batch) : undefined;
-  if (repeated !== undefined) return { kind: 'duplicate', original: repeated };
+  const duplicate = sameEpoch ? findDuplicate(entry, batch) : undefined;
+  if (duplicate !== undefined) return { kind: 'duplicate', original: duplicate };
   if (verification !== undefined) {
     const { lowestSequence, bumpsEpochs } = verification;
     if (bumpsEpochs && batch.baseSequence !== 0 && (entry?.batches.length ?? 0) === 0)
@@ -309,10 +309,10 @@ export function checkMarker(
   const { producerId, producerEpoch, coordinatorEpoch, transactionVersion } = marker;
   const bumped = transactionVersion >= EPOCH_BUMPING_VERSION;
   // An equal epoch is valid for a retried marker (no open transaction) and when the epoch is exhausted.
-  const repeated =
+  const allowsEqualEpoch =
     producerEpoch === entry.epoch &&
     (entry.transactionFirstOffset < 0 || producerEpoch === MAX_PRODUCER_EPOCH);
-  if (producerEpoch < entry.epoch || (bumped && producerEpoch === entry.epoch && !repeated)) {
+  if (producerEpoch < entry.epoch || (bumped && producerEpoch === entry.epoch && !allowsEqualEpoch)) {
     return rejection(
       ErrorCode.INVALID_PRODUCER_EPOCH,
       `A marker with epoch ${producerEpoch} cannot end a transaction of producer ${producerId}, which has written with epoch ${entry.epoch}.`,
@@ -595,11 +595,11 @@ export class ProducerStateManager {
 
   /** Removes a producer whose first batch was discarded, and records that batch's sequence. */
   #removeDiscarded(producerId: number): void {
-    const lost = this.#entries.get(producerId);
+    const discarded = this.#entries.get(producerId);
     this.#set(producerId, undefined);
-    const first = lost?.batches[0];
-    if (lost !== undefined && first !== undefined)
-      this.#rejectedSequences.record(producerId, lost.epoch, first.firstSequence);
+    const first = discarded?.batches[0];
+    if (discarded !== undefined && first !== undefined)
+      this.#rejectedSequences.record(producerId, discarded.epoch, first.firstSequence);
   }
 
   #put(

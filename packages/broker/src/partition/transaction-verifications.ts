@@ -72,7 +72,7 @@ interface ProducerVerification extends Verification {
   epoch: number;
   lowestSequence: number;
   bumpsEpochs: boolean;
-  readonly sinceMs: number;
+  readonly createdMs: number;
   /**
    * The batches that wait for the response, in arrival order. The first batch triggered the request. Empty if
    * no request is in flight.
@@ -93,12 +93,15 @@ interface ProducerVerification extends Verification {
 export class TransactionVerifications {
   readonly #byProducer = new Map<number, ProducerVerification>();
   /** Whether a transaction of the batch's epoch is open in the partition. */
-  readonly #continues: (batch: SequencedBatch) => boolean;
+  readonly #continuesTransaction: (batch: SequencedBatch) => boolean;
   #limit: PendingProducerLimit;
 
   /** @param limit the entry limit shared by all partitions */
-  constructor(continues: (batch: SequencedBatch) => boolean, limit = new PendingProducerLimit(Infinity)) {
-    this.#continues = continues;
+  constructor(
+    continuesTransaction: (batch: SequencedBatch) => boolean,
+    limit = new PendingProducerLimit(Infinity),
+  ) {
+    this.#continuesTransaction = continuesTransaction;
     this.#limit = limit;
   }
 
@@ -116,8 +119,8 @@ export class TransactionVerifications {
       this.#enqueue(existing, unverified);
       return;
     }
-    if (this.#continues(batch)) {
-      unverified.onVerified(ErrorCode.NONE, null, () => this.#continues(batch));
+    if (this.#continuesTransaction(batch)) {
+      unverified.onVerified(ErrorCode.NONE, null, () => this.#continuesTransaction(batch));
       return;
     }
     const verification = existing ?? this.#begin(batch, nowMs);
@@ -164,7 +167,7 @@ export class TransactionVerifications {
   /** Removes idle entries created before `oldestMs`. */
   expire(oldestMs: number): void {
     for (const [producerId, verification] of this.#byProducer)
-      if (verification.sinceMs < oldestMs && verification.waiting.length === 0)
+      if (verification.createdMs < oldestMs && verification.waiting.length === 0)
         this.#evict(producerId, verification);
   }
 
@@ -184,7 +187,7 @@ export class TransactionVerifications {
       epoch: producerEpoch,
       lowestSequence: baseSequence,
       bumpsEpochs: false,
-      sinceMs: nowMs,
+      createdMs: nowMs,
       waiting: [],
       coveredCount: 0,
       isInvalidated: false,
@@ -236,12 +239,12 @@ export class TransactionVerifications {
     const { waiting, coveredCount } = verification;
     verification.waiting = [];
     if (verification.isInvalidated) this.#set(first.producerId, undefined);
-    const others: UnverifiedBatch[] = [];
+    const toVerifyAgain: UnverifiedBatch[] = [];
     for (const [i, unverified] of waiting.entries()) {
       const { batch, gate } = unverified;
-      const verified = (): boolean => !verification.isInvalidated || this.#continues(batch);
+      const verified = (): boolean => !verification.isInvalidated || this.#continuesTransaction(batch);
       // The response does not apply to another epoch or to the next transaction.
-      if (i >= coveredCount || batch.producerEpoch !== first.producerEpoch) others.push(unverified);
+      if (i >= coveredCount || batch.producerEpoch !== first.producerEpoch) toVerifyAgain.push(unverified);
       else if (!gate.isLeader())
         unverified.onVerified(
           ErrorCode.NOT_LEADER_OR_FOLLOWER,
@@ -249,12 +252,12 @@ export class TransactionVerifications {
           NEVER_VERIFIED,
         );
       else if (error !== ErrorCode.NONE) unverified.onVerified(error, errorMessage(error), NEVER_VERIFIED);
-      else if (!verified() && gate.bumpsEpochs) others.push(unverified);
+      else if (!verified() && gate.bumpsEpochs) toVerifyAgain.push(unverified);
       else if (!verified())
         unverified.onVerified(ErrorCode.INVALID_TXN_STATE, TRANSACTION_ENDED_MESSAGE, NEVER_VERIFIED);
       else unverified.onVerified(ErrorCode.NONE, null, verified);
     }
-    for (const unverified of others) this.verify(unverified, verification.sinceMs);
+    for (const unverified of toVerifyAgain) this.verify(unverified, verification.createdMs);
   }
 }
 

@@ -113,7 +113,7 @@ export class PeerConnection {
   #connecting = false;
   #nextCorrelationId = 1;
   #failures = 0;
-  #notBeforeMs = -Infinity;
+  #backoffUntilMs = -Infinity;
   #closed = false;
 
   constructor(options: PeerConnectionOptions) {
@@ -160,7 +160,7 @@ export class PeerConnection {
     if (this.#closed) return rejected('CLOSED', 'this broker is shutting down');
     if (this.#options.address() === undefined)
       return rejected('UNKNOWN_BROKER', 'the broker is not in the cluster metadata');
-    if (clock.monotonic() < this.#notBeforeMs)
+    if (clock.monotonic() < this.#backoffUntilMs)
       return rejected('UNREACHABLE', 'the broker is unreachable, waiting for the reconnect backoff');
     if (this.#pending.size >= MAX_PENDING_REQUESTS)
       return rejected('UNREACHABLE', `the broker already has ${MAX_PENDING_REQUESTS} pending requests`);
@@ -193,7 +193,7 @@ export class PeerConnection {
     const address = this.#options.address();
     if (this.#connecting || this.#authenticating !== undefined || address === undefined) return;
     this.#connecting = true;
-    const received = new ResponseReader((correlationId, response) =>
+    const responseReader = new ResponseReader((correlationId, response) =>
       this.#onResponse(correlationId, response),
     );
     let established: Connection | undefined;
@@ -201,7 +201,7 @@ export class PeerConnection {
     const handler: ConnectionHandler = {
       data: (bytes) => {
         try {
-          received.push(bytes);
+          responseReader.push(bytes);
         } catch (error) {
           established?.destroy(error as Error);
         }
@@ -218,12 +218,12 @@ export class PeerConnection {
         this.#disconnect('UNREACHABLE', error?.message ?? 'the connection was closed');
       },
     };
-    const opened = (connection: Connection): ConnectionHandler => {
+    const onOpened = (connection: Connection): ConnectionHandler => {
       established = connection;
       this.#options.inProcessConnections.add(connection);
       return handler;
     };
-    this.#options.network.connect(address, opened).then(
+    this.#options.network.connect(address, onOpened).then(
       (connection) => {
         this.#connecting = false;
         if (this.#closed || isClosed || this.#pending.size === 0) {
@@ -264,7 +264,7 @@ export class PeerConnection {
   #onConnectFailure(error: Error): void {
     const { clock, random, reconnectBackoffMs, reconnectBackoffMaxMs } = this.#options;
     const policy = { initial: reconnectBackoffMs, max: reconnectBackoffMaxMs };
-    this.#notBeforeMs = clock.monotonic() + Math.round(backoff(policy, ++this.#failures, random));
+    this.#backoffUntilMs = clock.monotonic() + Math.round(backoff(policy, ++this.#failures, random));
     this.#disconnect('UNREACHABLE', error.message);
   }
 
@@ -328,12 +328,12 @@ class ResponseReader {
         throw new Error(`invalid response length ${length}: the limit is ${MAX_RESPONSE_BYTES} bytes`);
       if (this.#bytes < LENGTH_SIZE + length) return;
       const all = this.#concatenate();
-      const disconnect = LENGTH_SIZE + length;
-      this.#chunks = [all.subarray(disconnect)];
-      this.#bytes -= disconnect;
+      const frameEnd = LENGTH_SIZE + length;
+      this.#chunks = [all.subarray(frameEnd)];
+      this.#bytes -= frameEnd;
       this.#onResponse(
         all.readInt32BE(LENGTH_SIZE),
-        all.subarray(LENGTH_SIZE + CORRELATION_ID_SIZE, disconnect),
+        all.subarray(LENGTH_SIZE + CORRELATION_ID_SIZE, frameEnd),
       );
     }
   }

@@ -14,8 +14,8 @@ const WILDCARD_HOSTS: readonly string[] = ['', '0.0.0.0', '::'];
  * Returns the address of the broker at `index`, given the address of the first broker. Port 0 (any free port)
  * stays 0.
  */
-export function addressForBroker({ host, port }: Address, index: number, listeners: number): Address {
-  return { host, port: port === 0 ? 0 : port + index * listeners };
+export function addressForBroker({ host, port }: Address, index: number, listenerCount: number): Address {
+  return { host, port: port === 0 ? 0 : port + index * listenerCount };
 }
 
 export function toBindAddress({ host, port }: ListenerAddress): Address {
@@ -33,8 +33,8 @@ export function toLocalAddress({ host, port }: Address): Address {
  * instead of the bound address, because the certificate is issued for the name.
  */
 function defaultAdvertisedAddress({ address, tls }: ListenerConfig, bound: Address): Address {
-  const isName = tls !== undefined && address !== undefined && !WILDCARD_HOSTS.includes(address.host);
-  return isName ? { host: address.host, port: bound.port } : bound;
+  const usesHostName = tls !== undefined && address !== undefined && !WILDCARD_HOSTS.includes(address.host);
+  return usesHostName ? { host: address.host, port: bound.port } : bound;
 }
 
 /** Returns the inter-broker address of a broker in another process. */

@@ -140,11 +140,11 @@ export class Broker {
         ),
     });
     const transactions = createTransactionCoordinator(base, (groupId) => groups.partitionFor(groupId));
-    const effective = new DynamicBrokerConfig(config, () => metadata.image, brokerId);
+    const dynamicConfig = new DynamicBrokerConfig(config, () => metadata.image, brokerId);
     this.context = {
       ...base,
       get config() {
-        return effective.current;
+        return dynamicConfig.current;
       },
       groups,
       transactions,
@@ -238,10 +238,10 @@ function createListenerContexts(broker: BrokerContext, network: NetworkContext):
     tokenKey: broker.staticConfig.tokens.secretKey,
   };
   // As in Kafka, dynamic SASL configs take effect when a listener starts.
-  const dynamic = new Map(broker.config.listeners.map(({ name, sasl }) => [name, sasl]));
+  const dynamicSaslByListener = new Map(broker.config.listeners.map(({ name, sasl }) => [name, sasl]));
   return broker.staticConfig.listeners.map(({ name, sasl }) => ({
     name,
-    authentication: createAuthenticationPolicy(sasl && (dynamic.get(name) ?? sasl), deps),
+    authentication: createAuthenticationPolicy(sasl && (dynamicSaslByListener.get(name) ?? sasl), deps),
     tls: network.tls.get(name),
   }));
 }

@@ -36,10 +36,10 @@ export interface AdmissionOptions {
  */
 export async function admitToBucket(options: AdmissionOptions): Promise<BucketOwnership> {
   const { database, objects, logger, readOnly } = options;
-  const isNew = !(await hasStore(database));
-  if (isNew && readOnly) throw new OwnershipError('empty', database.name, objects.name);
+  const isNewDatabase = !(await hasStore(database));
+  if (isNewDatabase && readOnly) throw new OwnershipError('empty', database.name, objects.name);
   const probe = (): Promise<void> => waitForService(options, () => probeObjectStore(objects, options));
-  if (isNew) await probe();
+  if (isNewDatabase) await probe();
   const storeId = await waitForService(options, () => checkStoreIdentity(database, objects));
   const tables = new PostgresOwnership(database);
   const generations = new Generations(objects, storeId);
@@ -49,7 +49,7 @@ export async function admitToBucket(options: AdmissionOptions): Promise<BucketOw
     logger.warn({ event: 'cluster.read_only' }, 'broker runs in read-only mode on a copy of the database');
     return ownership;
   }
-  if (!isNew) await probe();
+  if (!isNewDatabase) await probe();
   if (!(await tables.read()).server.synchronous)
     logger.warn(
       { event: 'postgres.no_synchronous_standby', postgres: database.name },

@@ -61,20 +61,20 @@ async function openClusterStorage(
     await migrate(database);
     const { bucket, endpoint, leaseMs, readOnly = false } = clusterOptions;
     const mustExist = await hasStore(database);
-    const opened = await waitForService(options, () =>
+    const bucketStore = await waitForService(options, () =>
       openBucket({ bucket, endpoint, clock, random, mustExist }),
     );
-    cleanup.push(async () => opened.close());
-    const objects = readOnly ? readOnlyStore(opened) : opened;
+    cleanup.push(async () => bucketStore.close());
+    const objects = readOnly ? readOnlyStore(bucketStore) : bucketStore;
     const intervalMs = leaseMs;
     const ownership = await admitToBucket({ database, objects, clock, random, logger, intervalMs, readOnly });
     cleanup.push(() => ownership.close());
     // If PostgreSQL has lost acknowledged data, record that before reporting the error. No broker can then
     // start on this database, even with a different data directory.
-    const recordLoss = async (error: unknown): Promise<void> => {
+    const recordDataLoss = async (error: unknown): Promise<void> => {
       if (isDataLoss(error)) await ownership.reportLoss();
     };
-    const onFatal = (reason: Error): void => void recordLoss(reason).then(() => options.onFatal(reason));
+    const onFatal = (reason: Error): void => void recordDataLoss(reason).then(() => options.onFatal(reason));
     const cipher = await waitForService(options, () =>
       openConfigCipher({ database, objects, random, readOnly }),
     );
@@ -95,7 +95,7 @@ async function openClusterStorage(
       brokerIds: config.nodeIdIsSet ? config.nodeId : undefined,
       onFatal,
     }).catch(async (error: unknown) => {
-      await recordLoss(error);
+      await recordDataLoss(error);
       throw error;
     });
     cleanup.push(() => cluster.close());
@@ -124,13 +124,13 @@ async function openClusterStorage(
       onFatal,
     });
     cleanup.push(() => logs.close());
-    const broker = {
+    const ownershipCallbacks = {
       session: () => cluster.members.id,
       acknowledged: () => logs.acknowledged(),
       topicName: (topicId: string) => cluster.metadata.image.topicNamesById.get(topicId),
       onFatal,
     };
-    if (!readOnly) await waitForService(options, () => ownership.start(broker));
+    if (!readOnly) await waitForService(options, () => ownership.start(ownershipCallbacks));
     const stopHealthRequests = serveHealthRequests({
       database,
       clock,

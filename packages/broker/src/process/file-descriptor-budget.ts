@@ -28,7 +28,10 @@ export interface FileDescriptorBudget {
 }
 
 /** @param limit the process's limit on open files, or undefined if there is none */
-export function allocateFileDescriptors(limit: number | undefined, brokers: number): FileDescriptorBudget {
+export function allocateFileDescriptors(
+  limit: number | undefined,
+  brokerCount: number,
+): FileDescriptorBudget {
   if (limit === undefined) return { segments: MAX_SEGMENTS, connections: Infinity };
   const available = Math.max(0, limit - RESERVED_DESCRIPTORS);
   const segments = Math.max(
@@ -36,5 +39,5 @@ export function allocateFileDescriptors(limit: number | undefined, brokers: numb
     Math.min(MAX_SEGMENTS, Math.floor((available * MAX_SEGMENT_FRACTION) / DESCRIPTORS_PER_SEGMENT)),
   );
   const remaining = available - segments * DESCRIPTORS_PER_SEGMENT;
-  return { segments, connections: Math.max(1, Math.floor(remaining / brokers)) };
+  return { segments, connections: Math.max(1, Math.floor(remaining / brokerCount)) };
 }

@@ -24,9 +24,9 @@ export async function ensureUser(
   if (userExists(metadata.image)) return false;
   const added: ScramCredential[] = [];
   for (const mechanism of MECHANISMS) {
-    const salting = { mechanism, iterations: ITERATIONS, salt: randomBytes(SALT_BYTES) };
-    const salted = await saltedPassword(password, salting, true);
-    added.push(toScramCredential({ name, ...salting, saltedPassword: salted }));
+    const scramParameters = { mechanism, iterations: ITERATIONS, salt: randomBytes(SALT_BYTES) };
+    const salted = await saltedPassword(password, scramParameters, true);
+    added.push(toScramCredential({ name, ...scramParameters, saltedPassword: salted }));
   }
   // Another process of the cluster may have created the user in the meantime.
   return await metadata.propose((image) =>

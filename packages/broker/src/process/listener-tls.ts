@@ -21,7 +21,7 @@ export interface ListenersTls {
  */
 export async function openListenersTls(
   { listeners }: BrokerConfig,
-  current: () => BrokerConfig,
+  getCurrentConfig: () => BrokerConfig,
   deps: CertificateDeps & { readonly network: Network },
 ): Promise<ListenersTls> {
   const opened: ListenerCertificates[] = [];
@@ -32,7 +32,7 @@ export async function openListenersTls(
       if (tls === undefined) continue;
       assert(deps.network.tlsDialer !== undefined, 'this Network implementation does not support TLS');
       const config = (): TlsConfig =>
-        current().listeners.find((listener) => listener.name === name)?.tls ?? tls;
+        getCurrentConfig().listeners.find((listener) => listener.name === name)?.tls ?? tls;
       const certificates = await ListenerCertificates.open(name, config, deps);
       opened.push(certificates);
       const listener: ListenerTls = {

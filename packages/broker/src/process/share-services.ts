@@ -127,8 +127,8 @@ export function createShareServices(
     const { groupId, memberId } = session;
     const released: Promise<void>[] = [];
     await scheduler.forEach(session, session.partitions.values(), (id) => {
-      const share = partitions.find({ groupId, ...id });
-      if (share !== undefined) released.push(share.release(memberId));
+      const sharePartition = partitions.find({ groupId, ...id });
+      if (sharePartition !== undefined) released.push(sharePartition.release(memberId));
     });
     await Promise.all(released);
     if (!sessions.hasGroup(groupId)) partitions.closeGroup(groupId);
@@ -138,7 +138,7 @@ export function createShareServices(
     partitions,
     sessions,
     persister: {
-      initializeState: (beginning) => afterYield(() => store.initializeState(beginning)),
+      initializeState: (initialState) => afterYield(() => store.initializeState(initialState)),
       deleteState: (id) => afterYield(() => store.deleteState(id)),
       readSummary: (id) => afterYield(() => store.readSummary(id)),
       getEndOffset: (topicId, partition) => fetchEndOffset(base, topicId, partition),

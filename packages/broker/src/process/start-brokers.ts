@@ -71,9 +71,9 @@ function watchDynamicConfigs(
     });
     return [...new Set(problems)];
   };
-  const atStartup = findProblems(metadata.image);
-  if (atStartup.length > 0)
-    throw new Error(`A dynamic broker config cannot be applied. ${atStartup.join(' ')}`);
+  const startupProblems = findProblems(metadata.image);
+  if (startupProblems.length > 0)
+    throw new Error(`A dynamic broker config cannot be applied. ${startupProblems.join(' ')}`);
   const unsubscribe = metadata.subscribe((image, previous) => {
     if (image.brokerConfigs === previous.brokerConfigs) return;
     for (const problem of findProblems(image))
@@ -159,9 +159,13 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     const { partitions } = shared;
     cleanup.push(async () => partitions.close());
     storage.reportUnopened?.(() => partitions.unopened());
-    const effective = new DynamicBrokerConfig(config, () => metadata.image, storage.brokerIds[0] as number);
+    const dynamicConfig = new DynamicBrokerConfig(
+      config,
+      () => metadata.image,
+      storage.brokerIds[0] as number,
+    );
     const tls = config.listeners.some((listener) => listener.tls !== undefined)
-      ? await openTls(config, () => effective.current, { ...options.runtime, clock, logger })
+      ? await openTls(config, () => dynamicConfig.current, { ...options.runtime, clock, logger })
       : undefined;
     cleanup.push(async () => tls?.close());
     const network = createNetworkContext(
@@ -220,8 +224,8 @@ function createProcessContext(
   const { clock, metadata, logs } = storage;
   const image = (): MetadataImage => metadata.image;
   const scheduler = new CooperativeScheduler(clock);
-  const maxInlineBytes = runtime.threads === false ? Infinity : undefined;
-  const decompression = new Decompressor(maxInlineBytes);
+  const maxEventLoopBytes = runtime.threads === false ? Infinity : undefined;
+  const decompression = new Decompressor(maxEventLoopBytes);
   const subscriptions = new ClientMetricsSubscriptions(image);
   return {
     ...storage,
@@ -236,7 +240,7 @@ function createProcessContext(
       shared: storage.shared && { logs: storage.shared, brokerIds: new Set(storage.brokerIds) },
       config,
       clock,
-      preparer: new BatchPreparer(scheduler, maxInlineBytes, decompression),
+      preparer: new BatchPreparer(scheduler, maxEventLoopBytes, decompression),
       producerMemory: new ProducerMemory(clock, memoryBudget.producers),
       logger,
     }),

@@ -111,7 +111,10 @@ export class FairPool<Item> {
    * @param exceeds returns true if another holder's weight is large enough, compared with the requester's, to
    *   justify an eviction. The default leaves a margin, so that two holders never evict each other in turn.
    */
-  victimFor(path: HolderPath, exceeds = (other: number, own: number) => other > own + 1): Item | undefined {
+  victimFor(
+    path: HolderPath,
+    exceeds = (otherWeight: number, requesterWeight: number) => otherWeight > requesterWeight + 1,
+  ): Item | undefined {
     let node: Holder<Item> | undefined = this.#root;
     for (const key of path) {
       if (node === undefined) break;

@@ -61,16 +61,16 @@ export function createMemoryBudget(config: MemoryConfig): MemoryBudget {
 }
 
 /** Divides a budget equally among the brokers of a process. */
-export function perBrokerBudget(budget: MemoryBudget, brokers: number): MemoryBudget {
+export function perBrokerBudget(budget: MemoryBudget, brokerCount: number): MemoryBudget {
   const { requests, responses, fetches, groups, producers, rates, metrics } = budget;
   return {
-    requests: requests / brokers,
-    responses: responses / brokers,
-    fetches: fetches / brokers,
-    groups: groups / brokers,
-    producers: producers / brokers,
-    rates: rates / brokers,
-    metrics: metrics / brokers,
+    requests: requests / brokerCount,
+    responses: responses / brokerCount,
+    fetches: fetches / brokerCount,
+    groups: groups / brokerCount,
+    producers: producers / brokerCount,
+    rates: rates / brokerCount,
+    metrics: metrics / brokerCount,
   };
 }
 
@@ -80,9 +80,10 @@ export function perBrokerBudget(budget: MemoryBudget, brokers: number): MemoryBu
  */
 export function maxResidentBytes(config: MemoryConfig): number {
   const { requests, responses, fetches, groups, producers, rates, metrics } = createMemoryBudget(config);
-  const large = Math.max(requests / 3, config.socketRequestMaxBytes);
-  const clients = (requests * 2) / 3 + large + responses + fetches + groups + producers + rates + metrics;
-  return PROCESS_BYTES + LOG_BYTES + Math.ceil(clients * (1 + GARBAGE_RATIO));
+  const largeRequestBytes = Math.max(requests / 3, config.socketRequestMaxBytes);
+  const clientBytes =
+    (requests * 2) / 3 + largeRequestBytes + responses + fetches + groups + producers + rates + metrics;
+  return PROCESS_BYTES + LOG_BYTES + Math.ceil(clientBytes * (1 + GARBAGE_RATIO));
 }
 
 /**
@@ -111,8 +112,8 @@ export function maxPartitionsForHeap(heapBytes: number = getHeapStatistics().hea
 /** Returns `moldau.memory.max.bytes`, or the default for this machine if it is not set. */
 function memoryMaxBytes({ memoryMaxBytes: configured }: MemoryConfig): number {
   if (configured > 0) return configured;
-  const container = process.constrainedMemory();
-  const memory = container > 0 ? Math.min(container, totalmem()) : totalmem();
+  const containerBytes = process.constrainedMemory();
+  const memory = containerBytes > 0 ? Math.min(containerBytes, totalmem()) : totalmem();
   return defaultMemoryLimit(memory, getHeapStatistics().heap_size_limit);
 }
 

@@ -62,7 +62,7 @@ export function alterCredentials(
   image: MetadataImage,
   deletions: readonly CredentialDeletion[],
   upsertions: readonly CredentialUpsertion[],
-  hashed: (upsertion: CredentialUpsertion) => ScramCredential = toScramCredential,
+  deriveCredential: (upsertion: CredentialUpsertion) => ScramCredential = toScramCredential,
 ): { readonly changes: readonly MetadataChange[]; readonly response: readonly AlteredCredential[] } {
   const seen = new Set<string>();
   const duplicates = new Set<string>();
@@ -87,10 +87,10 @@ export function alterCredentials(
     outcomes.set(name, error ?? SUCCESS);
     if (error !== undefined) continue;
     removed.push(key);
-    const hasOther = Object.values(ScramMechanism).some(
+    const hasOtherCredential = Object.values(ScramMechanism).some(
       (other) => other !== mechanism && image.scramCredentials.has(scramKey(name, other)),
     );
-    if (!hasOther) deletedUsers.add(name);
+    if (!hasOtherCredential) deletedUsers.add(name);
   }
   let count = image.scramCredentials.size - removed.length;
   for (const upsertion of upsertions) {
@@ -101,7 +101,10 @@ export function alterCredentials(
     if (error !== undefined) continue;
     if (previous === undefined) count += 1;
     const createdVersion = previous === undefined ? image.version : previous.createdVersion;
-    added.push({ ...hashed(upsertion), ...(createdVersion === undefined ? {} : { createdVersion }) });
+    added.push({
+      ...deriveCredential(upsertion),
+      ...(createdVersion === undefined ? {} : { createdVersion }),
+    });
   }
   const changed = added.length + removed.length > 0;
   return {
@@ -139,8 +142,8 @@ function validateUpsertion({ name, mechanism, iterations, salt }: CredentialUpse
   return undefined;
 }
 
-function checkCapacity(credentials: number): Outcome | undefined {
-  return credentials < MAX_CREDENTIALS
+function checkCapacity(credentialCount: number): Outcome | undefined {
+  return credentialCount < MAX_CREDENTIALS
     ? undefined
     : errorOutcome(
         ErrorCode.POLICY_VIOLATION,

@@ -220,8 +220,8 @@ function splitIntoRuns({
   lastOffset,
   acknowledgeTypes,
 }: AcknowledgedBatch): (OffsetRange & { readonly type: number })[] {
-  const [only = AcknowledgeType.GAP] = acknowledgeTypes;
-  if (acknowledgeTypes.length <= 1) return [{ firstOffset, lastOffset, type: only }];
+  const [singleType = AcknowledgeType.GAP] = acknowledgeTypes;
+  if (acknowledgeTypes.length <= 1) return [{ firstOffset, lastOffset, type: singleType }];
   const runs: { firstOffset: number; lastOffset: number; type: number }[] = [];
   for (const [at, type] of acknowledgeTypes.entries()) {
     const last = runs.at(-1);
@@ -311,32 +311,37 @@ export class InFlightRecords {
     const acquired: AcquiredRange[] = [];
     let { strict } = acquisition;
     let remaining = maxRecords;
-    let readTo = fromOffset;
+    let nextUnreadOffset = fromOffset;
     /**
      * Set if this delivery is throttled (see `throttledSize`). Holds the delivery count that all of its
      * records must have.
      */
-    let throttledAt: number | undefined;
+    let throttledDeliveryCount: number | undefined;
     for (const { firstOffset, lastOffset, deliverable } of batches) {
       if (remaining <= 0) break;
       // Skip the offsets that compaction has removed. They would otherwise block the start offset forever.
-      this.#skip(readTo, firstOffset - 1);
-      readTo = lastOffset + 1;
+      this.#skip(nextUnreadOffset, firstOffset - 1);
+      nextUnreadOffset = lastOffset + 1;
       if (!deliverable) {
         this.#skip(firstOffset, lastOffset);
         continue;
       }
-      if (throttledAt === undefined && lastOffset >= this.endOffset && this.inFlight < limits.maxRecordLocks)
+      if (
+        throttledDeliveryCount === undefined &&
+        lastOffset >= this.endOffset &&
+        this.inFlight < limits.maxRecordLocks
+      )
         this.#extendTo(strict ? Math.min(lastOffset, this.#lastWithin(firstOffset, remaining)) : lastOffset);
       for (const span of this.#spans.within(firstOffset, lastOffset).filter(isAvailable)) {
-        const throttled = throttledSize(span, limits.deliveryCountLimit);
-        if (throttled !== undefined && acquired.length === 0) {
-          throttledAt = span.deliveryCount;
-          remaining = strict ? Math.min(remaining, throttled) : throttled;
+        const maxDeliverySize = throttledSize(span, limits.deliveryCountLimit);
+        if (maxDeliverySize !== undefined && acquired.length === 0) {
+          throttledDeliveryCount = span.deliveryCount;
+          remaining = strict ? Math.min(remaining, maxDeliverySize) : maxDeliverySize;
           strict = true;
         }
         // A throttled delivery contains only records with the same delivery count.
-        if (throttledAt !== (throttled === undefined ? undefined : span.deliveryCount)) return acquired;
+        if (throttledDeliveryCount !== (maxDeliverySize === undefined ? undefined : span.deliveryCount))
+          return acquired;
         const size = strict ? Math.min(rangeLength(span), remaining) : rangeLength(span);
         const range = { firstOffset: span.firstOffset, lastOffset: span.firstOffset + size - 1 };
         this.#lock(range, acquisition);
@@ -477,9 +482,9 @@ export class InFlightRecords {
    * Returns the offset up to which new records must be tracked, so that `recordCount` records are available
    * at or after `offset`.
    */
-  #lastWithin(offset: number, records: number): number {
+  #lastWithin(offset: number, recordCount: number): number {
     const tracked = this.#spans.within(offset, Infinity).filter(isAvailable);
-    return this.endOffset + records - 1 - tracked.reduce((sum, span) => sum + rangeLength(span), 0);
+    return this.endOffset + recordCount - 1 - tracked.reduce((sum, span) => sum + rangeLength(span), 0);
   }
 
   /** Starts tracking new records, up to `lastOffset`, as available. */
@@ -518,10 +523,10 @@ export class InFlightRecords {
  * delivers records one at a time. These rules match Kafka's.
  */
 function throttledSize({ deliveryCount, firstDeliverySize }: Span, limit: number): number | undefined {
-  const from = Math.max(2, Math.ceil(limit / 2));
-  if (deliveryCount < from) return undefined;
+  const firstThrottledCount = Math.max(2, Math.ceil(limit / 2));
+  if (deliveryCount < firstThrottledCount) return undefined;
   if (deliveryCount >= limit - 1) return 1;
-  return Math.max(1, Math.floor(firstDeliverySize / 2 ** (deliveryCount - from + 1)));
+  return Math.max(1, Math.floor(firstDeliverySize / 2 ** (deliveryCount - firstThrottledCount + 1)));
 }
 
 /** Extends the last range until it has `batchSize` records, then starts a new one. */

@@ -116,8 +116,8 @@ export class SharePartitionManager {
     await this.#closing.get(shareKey(id));
     const state = await store.read(id, leaderEpoch);
     if (state.errorCode !== ErrorCode.NONE) return toMemberError(state.errorCode);
-    const isNew = state.startOffset < 0;
-    const startOffset = isNew
+    const needsStartOffset = state.startOffset < 0;
+    const startOffset = needsStartOffset
       ? await this.#resolveStartOffset(partition, getConfig(id.groupId))
       : state.startOffset;
     if (this.#closed) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
@@ -126,7 +126,7 @@ export class SharePartitionManager {
       { id, partition, leaderEpoch, clock, store, config, deadLetters, onExhausted },
       { ...state, startOffset },
     );
-    if (isNew) {
+    if (needsStartOffset) {
       const error = await opened.storeStart();
       if (error !== ErrorCode.NONE) {
         opened.close();

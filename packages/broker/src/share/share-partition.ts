@@ -71,7 +71,7 @@ export class SharePartition implements PartitionWaiter {
   readonly #stateEpoch: number;
   readonly #state: InFlightRecords;
   readonly #waiters = new Set<PartitionWaiter>();
-  readonly #expiry: EarliestTimer;
+  readonly #lockExpiryTimer: EarliestTimer;
   /** The ID of the next write. */
   #nextWriteId = 1;
   #pending = emptyWrite();
@@ -86,7 +86,7 @@ export class SharePartition implements PartitionWaiter {
     this.leaderEpoch = options.leaderEpoch;
     this.#stateEpoch = stateEpoch;
     this.#state = new InFlightRecords(startOffset, stateBatches);
-    this.#expiry = new EarliestTimer(options.clock, () => this.#expire());
+    this.#lockExpiryTimer = new EarliestTimer(options.clock, () => this.#expire());
     this.partition.addWaiter(this);
   }
 
@@ -133,7 +133,7 @@ export class SharePartition implements PartitionWaiter {
     if (this.closed) return [];
     const lockedUntilMs = this.#lockedUntilMs;
     const acquired = this.#state.acquire({ ...acquisition, lockedUntilMs }, this.#limits);
-    if (acquired.length > 0) this.#expiry.setTo(lockedUntilMs);
+    if (acquired.length > 0) this.#lockExpiryTimer.setTo(lockedUntilMs);
     return acquired;
   }
 
@@ -147,8 +147,10 @@ export class SharePartition implements PartitionWaiter {
         error: ErrorCode.NOT_LEADER_OR_FOLLOWER,
         message: 'This broker is not the leader of the share partition.',
       };
-    const renews = batches.some(({ acknowledgeTypes }) => acknowledgeTypes.includes(AcknowledgeType.RENEW));
-    if (renews && !this.#options.config().renewsLocks)
+    const hasRenewal = batches.some(({ acknowledgeTypes }) =>
+      acknowledgeTypes.includes(AcknowledgeType.RENEW),
+    );
+    if (hasRenewal && !this.#options.config().renewsLocks)
       return {
         error: ErrorCode.INVALID_RECORD_STATE,
         message: 'Renewing acquisition locks is not enabled for the group.',
@@ -207,7 +209,7 @@ export class SharePartition implements PartitionWaiter {
 
   close(): void {
     this.#closed = true;
-    this.#expiry.cancel();
+    this.#lockExpiryTimer.cancel();
     this.partition.removeWaiter(this);
     this.wake();
   }
@@ -215,14 +217,14 @@ export class SharePartition implements PartitionWaiter {
   #expire(): void {
     if (this.closed) return;
     void this.#store(this.#state.expire(this.#options.clock.monotonic(), this.#limits));
-    this.#expiry.setTo(this.#state.nextExpiryMs);
+    this.#lockExpiryTimer.setTo(this.#state.nextExpiryMs);
     this.wake();
   }
 
-  #store({ stored, archived }: StateChange, always = false): Promise<ErrorCode> {
+  #store({ stored, archived }: StateChange, evenIfEmpty = false): Promise<ErrorCode> {
     const exhausted = archived.filter(({ reason }) => reason === 'exhausted');
     if (exhausted.length > 0) this.#options.onExhausted(this.#options.id, exhausted);
-    if (stored.length === 0 && !always) return Promise.resolve(ErrorCode.NONE);
+    if (stored.length === 0 && !evenIfEmpty) return Promise.resolve(ErrorCode.NONE);
     const pending = this.#pending;
     for (const batch of stored) pending.stored.push(batch);
     for (const range of archived) pending.archived.push(range);
@@ -255,7 +257,7 @@ export class SharePartition implements PartitionWaiter {
       this.#state.completeWrite(writeId, error === ErrorCode.NONE);
       if (FATAL_WRITE_ERRORS.has(error)) this.close();
       for (const resolve of done) resolve(error);
-      if (error !== ErrorCode.NONE) this.#expiry.setTo(this.#state.nextExpiryMs);
+      if (error !== ErrorCode.NONE) this.#lockExpiryTimer.setTo(this.#state.nextExpiryMs);
       this.wake();
     }
     this.#writing = false;

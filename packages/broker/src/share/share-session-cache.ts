@@ -72,7 +72,7 @@ export class ShareSessionCache {
   /** The sessions by group ID, then by member ID. */
   readonly #sessions = new Map<string, Map<string, ShareSession>>();
   readonly #onEnd: (session: ShareSession) => void;
-  readonly #slots = new FairPool<ShareSession>();
+  readonly #sessionPool = new FairPool<ShareSession>();
   /** Tracks each client's use of `maxPartitions`. A session's weight is its number of partitions. */
   readonly #partitions = new FairPool<ShareSession>();
 
@@ -83,7 +83,7 @@ export class ShareSessionCache {
   }
 
   get size(): number {
-    return this.#slots.weight;
+    return this.#sessionPool.weight;
   }
 
   hasGroup(groupId: string): boolean {
@@ -95,13 +95,13 @@ export class ShareSessionCache {
     const before = this.#sessions.get(groupId)?.get(memberId);
     if (before !== undefined) this.#remove(before);
     const holder = toHolderPath(connection);
-    if (this.size >= this.#limits.maxSessions && !this.#evict(this.#slots.victimFor(holder)))
+    if (this.size >= this.#limits.maxSessions && !this.#evict(this.#sessionPool.victimFor(holder)))
       return ErrorCode.SHARE_SESSION_LIMIT_REACHED;
     const session = new ShareSession(groupId, memberId);
     const members = this.#sessions.get(groupId) ?? new Map<string, ShareSession>();
     this.#sessions.set(groupId, members.set(memberId, session));
     session.holder = holder;
-    this.#slots.set(session, holder);
+    this.#sessionPool.set(session, holder);
     session.unsubscribeFromClose = connection.onClosed(() => this.end(session));
     return session;
   }
@@ -163,7 +163,7 @@ export class ShareSessionCache {
     const members = this.#sessions.get(groupId);
     members?.delete(memberId);
     if (members?.size === 0) this.#sessions.delete(groupId);
-    this.#slots.delete(session);
+    this.#sessionPool.delete(session);
     this.#partitions.delete(session);
   }
 }

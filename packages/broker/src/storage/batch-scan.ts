@@ -128,20 +128,20 @@ const RESYNC_BLOCK_BYTES = 1024 * 1024;
 export async function findNextValidBatch(
   file: DiskFile,
   from: number,
-  size: number,
+  fileSize: number,
   minOffset: number,
 ): Promise<number | undefined> {
-  const end = Math.min(size, from + RESYNC_BYTES);
+  const end = Math.min(fileSize, from + RESYNC_BYTES);
   const block = new Uint8Array(RESYNC_BLOCK_BYTES);
   for (let blockStart = from; blockStart < end; blockStart += RESYNC_BLOCK_BYTES - RECORD_BATCH_OVERHEAD) {
     const bytesRead = await file.read(block, blockStart);
     for (let at = 0; at + RECORD_BATCH_OVERHEAD <= bytesRead; at++) {
       if (
         checkBatchHeader(block, at, Infinity, 'log') === undefined ||
-        mayExtendPastBlock(block, at, blockStart, size)
+        mayExtendPastBlock(block, at, blockStart, fileSize)
       ) {
         if (batchBaseOffset(block, at) < minOffset) continue;
-        const first = await scanBatches(file, () => false, blockStart + at, size);
+        const first = await scanBatches(file, () => false, blockStart + at, fileSize);
         if (first.position > blockStart + at) return blockStart + at;
       }
     }
@@ -151,12 +151,12 @@ export async function findNextValidBatch(
 }
 
 /** Returns true if the header describes a plausible batch that extends past the end of the block. */
-function mayExtendPastBlock(block: Uint8Array, at: number, blockStart: number, size: number): boolean {
+function mayExtendPastBlock(block: Uint8Array, at: number, blockStart: number, fileSize: number): boolean {
   const length = 12 + new DataView(block.buffer, block.byteOffset + at).getInt32(8);
   return (
     block[at + 16] === 2 &&
     length >= RECORD_BATCH_OVERHEAD &&
     at + length > block.length &&
-    blockStart + at + length <= size
+    blockStart + at + length <= fileSize
   );
 }

@@ -147,13 +147,13 @@ export class ChunkCache<Source, Chunk extends BatchChunk> {
 const EVICT_OLDEST_EVERY = 32;
 
 export class ReadAhead<Source, Chunk extends BatchChunk> {
-  readonly #max: number;
+  readonly #maxChunks: number;
   /** The prefetched chunk of each source, oldest first. */
   readonly #chunks = new Map<Source, { readonly at: number; readonly chunk: Promise<Chunk | undefined> }>();
   #skipped = 0;
 
   constructor(config: { readonly readCacheBytes: number; readonly readAheadBytes: number }) {
-    this.#max = Math.max(1, Math.floor(config.readCacheBytes / config.readAheadBytes / 2));
+    this.#maxChunks = Math.max(1, Math.floor(config.readCacheBytes / config.readAheadBytes / 2));
   }
 
   /**
@@ -180,7 +180,7 @@ export class ReadAhead<Source, Chunk extends BatchChunk> {
   }
 
   #makeSlotAvailable(): boolean {
-    if (this.#chunks.size < this.#max) return true;
+    if (this.#chunks.size < this.#maxChunks) return true;
     this.#skipped = (this.#skipped + 1) % EVICT_OLDEST_EVERY;
     if (this.#skipped > 0) return false;
     const [oldest] = this.#chunks.keys();

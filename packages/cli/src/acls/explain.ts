@@ -129,17 +129,21 @@ export function explainAcls(
   { resourceType, resourceName }: AclResource,
   { user, from }: { readonly user?: string; readonly from?: string },
 ): readonly AclExplanation[] {
-  const bindings = new Map(acls.map((acl) => [aclKey(toAclBinding(acl)), acl]));
+  const aclsByKey = new Map(acls.map((acl) => [aclKey(toAclBinding(acl)), acl]));
   const authorizer = new Authorizer({
     acls: new Map(acls.map((acl) => [aclKey(toAclBinding(acl)), toAclBinding(acl)])),
     ...policy,
   });
-  const named = acls.filter((acl) => acl.resourceType === resourceType).map(({ principal }) => principal);
+  const principalsWithAcls = acls
+    .filter((acl) => acl.resourceType === resourceType)
+    .map(({ principal }) => principal);
   const principals =
-    user === undefined ? [...new Set([...policy.superUsers, ...named])].sort() : [parsePrincipal(user)];
+    user === undefined
+      ? [...new Set([...policy.superUsers, ...principalsWithAcls])].sort()
+      : [parsePrincipal(user)];
   const hasHostSpecificAcls = from === undefined && acls.some(({ host }) => host !== '*');
   const reason = ({ reason }: AuthorizationDecision): string => {
-    if (typeof reason === 'object') return formatAclSentence(bindings.get(aclKey(reason)) as Required<Acl>);
+    if (typeof reason === 'object') return formatAclSentence(aclsByKey.get(aclKey(reason)) as Required<Acl>);
     if (reason === 'super-user') return 'a super user (super.users)';
     if (reason === 'no-allow-acl')
       return hasHostSpecificAcls ? 'no ACL allows it from all hosts (see --from)' : 'no ACL allows it';

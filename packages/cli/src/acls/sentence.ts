@@ -96,15 +96,17 @@ function parseNameAndHost(
 }
 
 function parseResourceType(word: string): AclResourceType | undefined {
-  const plain = word.toLowerCase();
-  return RESOURCE_TYPES.find((kind) => kind === plain || `${kind}s` === plain);
+  const normalized = word.toLowerCase();
+  return RESOURCE_TYPES.find((kind) => kind === normalized || `${kind}s` === normalized);
 }
 
 /** @throws CommandFailure */
 export function parseOperation(text: string): AclOperation {
-  const plain = text.toLowerCase().replaceAll('_', '-');
-  if (plain === ANYTHING) return 'all';
-  const operation = ACL_OPERATIONS.find((each) => each === plain || each.replaceAll('-', '') === plain);
+  const normalized = text.toLowerCase().replaceAll('_', '-');
+  if (normalized === ANYTHING) return 'all';
+  const operation = ACL_OPERATIONS.find(
+    (each) => each === normalized || each.replaceAll('-', '') === normalized,
+  );
   if (operation === undefined)
     throw usageFailure(`There is no operation ${text}.`, `Valid operations: ${ACL_OPERATIONS.join(', ')}.`);
   return operation;

@@ -85,14 +85,14 @@ export class BenchMetrics {
   records = 0;
   bytes = 0;
   #sumUs = 0;
-  #measured = 0;
+  #latencyCount = 0;
 
   /** Records the latency of one record, in ms. */
   recordLatency(ms: number): void {
     const us = Math.max(1, Math.min(MAX_LATENCY_US, Math.round(ms * 1000)));
     this.#latencies.record(us);
     this.#sumUs += us;
-    this.#measured++;
+    this.#latencyCount++;
   }
 
   sampleMemory(): void {
@@ -115,10 +115,10 @@ export class BenchMetrics {
       recordsPerSecond: this.records / seconds,
       mbPerSecond: this.bytes / MB / seconds,
       latency:
-        this.#measured === 0
+        this.#latencyCount === 0
           ? null
           : {
-              avg: this.#sumUs / this.#measured / 1000,
+              avg: this.#sumUs / this.#latencyCount / 1000,
               max: this.#latencies.max / 1000,
               p50: ms(50),
               p95: ms(95),

@@ -15,14 +15,14 @@ export function addBenchConsume(parent: Command): void {
       const kafka = await context.kafka();
       const { partitions } = await kafka.admin.topics.describe(name, context.call);
       const topicPartitions = partitions.map(({ partition }) => ({ topic: name, partition }));
-      const list = async (at: 'earliest' | 'latest'): Promise<number> => {
+      const sumOffsets = async (at: 'earliest' | 'latest'): Promise<number> => {
         const results = await kafka.admin.offsets.list(
           topicPartitions.map((topicPartition) => ({ ...topicPartition, at })),
           context.call,
         );
         return results.orThrow().reduce((sum, { offset }) => sum + offset, 0);
       };
-      const available = (await list('latest')) - (await list('earliest'));
+      const available = (await sumOffsets('latest')) - (await sumOffsets('earliest'));
       if (available === 0)
         throw usageFailure(`Topic ${name} is empty. Fill it with "moldau bench produce ${name}".`);
       const wanted = Math.min(options.count, available);

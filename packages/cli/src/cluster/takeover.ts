@@ -23,8 +23,8 @@ export function addClusterTakeover(parent: Command): void {
     .action(
       commandAction<TakeoverOptions>(async ({ output }, options) => {
         const { takeOver } = await import('@moldau/storage-tools/recovery');
-        const accepts = options.acceptDataLoss === true;
-        const report = await withClusterAndBucket(options, (context) => takeOver(context, accepts));
+        const acceptDataLoss = options.acceptDataLoss === true;
+        const report = await withClusterAndBucket(options, (context) => takeOver(context, acceptDataLoss));
         await output.show(toView(report));
         if (report.outcome === 'in-use')
           throw new CommandFailure(
@@ -68,11 +68,11 @@ function toView(report: TakeoverReport): View {
       ['generation of the bucket', formatCount(report.bucketGeneration)],
     ] as const,
   };
-  const scope = report.lossless
+  const lossSummary = report.lossless
     ? 'The old cluster was shut down, and this database has everything that it acknowledged.'
     : 'The list is a lower bound: the last seconds of the old cluster may be missing from it. Changes to ' +
       'topics, configs, users and ACLs made after this database was copied are lost too.';
-  const done =
+  const doneMessage =
     'This database now owns the bucket, and leader epochs were raised. Start the brokers. ' +
     `Objects that only the old cluster knew are deleted after the grace period: ${formatCount(report.orphanedObjects)}.`;
   return {
@@ -80,8 +80,8 @@ function toView(report: TakeoverReport): View {
     tables: [
       generations,
       ...(report.lossless ? [] : [lost]),
-      scope,
-      ...(report.outcome === 'done' ? [done] : []),
+      lossSummary,
+      ...(report.outcome === 'done' ? [doneMessage] : []),
     ],
   };
 }

@@ -223,16 +223,18 @@ const SYSTEM_CODE = /\((?:E[A-Z]{3,}|[A-Z0-9]+(?:_[A-Z0-9]+)+)(?:\/[A-Z_]+)?\)/;
 function withCause(error: KafkaErrorShape): string {
   const message = withoutHint(error);
   if (SYSTEM_CODE.test(message)) return message;
-  let last: Error | undefined;
+  let innermost: Error | undefined;
   for (let cause = error.cause, depth = 0; cause instanceof Error && depth < 5; depth++) {
-    last = cause;
+    innermost = cause;
     cause = cause.cause;
   }
-  if (last === undefined) return message;
-  const [reason = ''] = (isKafkaError(last) ? withoutHint(last) : last.message).trim().split('\n');
+  if (innermost === undefined) return message;
+  const [reason = ''] = (isKafkaError(innermost) ? withoutHint(innermost) : innermost.message)
+    .trim()
+    .split('\n');
   // The client's message already explains this Node.js error in plainer words.
   if (reason.includes('before secure TLS connection was established')) return message;
   // Strip the error code and the broker address, which the message also contains.
-  const core = reason.replace(/^[A-Z_]+: /, '').replace(/ \([^)]*\)$/, '');
-  return core === '' || message.includes(core) ? message : `${message} Cause: ${reason}`;
+  const bareReason = reason.replace(/^[A-Z_]+: /, '').replace(/ \([^)]*\)$/, '');
+  return bareReason === '' || message.includes(bareReason) ? message : `${message} Cause: ${reason}`;
 }

@@ -49,9 +49,9 @@ export async function createProgram(
     );
   const [first, second] = argv;
   for (const [name, entry] of Object.entries(table)) {
-    const asked = matches(first, name, entry);
-    if (asked && isCommandGroup(entry)) await addCommandGroup(program, name, entry, second);
-    else if (asked && !isCommandGroup(entry)) await addLeaf(program, name, entry);
+    const isRequested = matches(first, name, entry);
+    if (isRequested && isCommandGroup(entry)) await addCommandGroup(program, name, entry, second);
+    else if (isRequested && !isCommandGroup(entry)) await addLeaf(program, name, entry);
     else addStub(program, name, entry);
   }
   return program;
@@ -133,13 +133,14 @@ async function addCommandGroup(
   program: Command,
   name: string,
   entry: Extract<CommandEntry, { commands: unknown }>,
-  asked: string | undefined,
+  requestedCommand: string | undefined,
 ): Promise<void> {
   const group = applyStyle(program.command(name)).description(entry.summary).helpCommand(false);
   for (const alias of entry.aliases ?? []) group.alias(alias);
   group.addHelpText('after', `\nRun moldau ${name} <command> --help for details.`);
   for (const [leafName, leaf] of Object.entries(entry.commands)) {
-    if (asked === 'all' || matches(asked, leafName, leaf)) await addLeaf(group, leafName, leaf);
+    if (requestedCommand === 'all' || matches(requestedCommand, leafName, leaf))
+      await addLeaf(group, leafName, leaf);
     else addStub(group, leafName, leaf);
   }
 }

@@ -20,13 +20,13 @@ export function addConfigsSet(parent: Command): void {
       commandAction<{ append?: Record<string, string>; subtract?: Record<string, string>; dryRun?: boolean }>(
         async (context, options, type: string, operand: string | undefined, rest: string[]) => {
           // "brokers" takes no name, so the second operand is already a config.
-          const named = type !== 'brokers';
-          const words = named || operand === undefined || operand === '' ? rest : [operand, ...rest];
+          const takesName = type !== 'brokers';
+          const words = takesName || operand === undefined || operand === '' ? rest : [operand, ...rest];
           const set = words.reduce<Record<string, string>>((all, word) => parsePair(word, all), {});
           const { append = {}, subtract = {} } = options;
           if ([set, append, subtract].every((each) => Object.keys(each).length === 0))
             throw usageFailure('No config was specified. Pass name=value.');
-          const resource = await parseResource(context, type, named ? operand : undefined);
+          const resource = await parseResource(context, type, takesName ? operand : undefined);
           await (
             await context.admin()
           ).configs.alter(

@@ -12,10 +12,10 @@ export function addConfigsUnset(parent: Command): void {
     .action(
       commandAction<{ dryRun?: boolean }>(
         async (context, options, type: string, operand: string | undefined, rest: string[]) => {
-          const named = type !== 'brokers';
-          const remove = named || operand === undefined ? rest : [operand, ...rest];
+          const takesName = type !== 'brokers';
+          const remove = takesName || operand === undefined ? rest : [operand, ...rest];
           if (remove.length === 0) throw usageFailure('No config name was specified.');
-          const resource = await parseResource(context, type, named ? operand : undefined);
+          const resource = await parseResource(context, type, takesName ? operand : undefined);
           await (
             await context.admin()
           ).configs.alter(

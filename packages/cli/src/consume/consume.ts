@@ -275,12 +275,12 @@ async function openConsumer(
 ): Promise<OpenedConsumer> {
   const names = await resolveTopics(admin, topicArgs, context.call);
   const described = (await admin.topics.describe(names, context.call)).orThrow();
-  const chosen = described.flatMap(({ name, partitions }) =>
+  const selectedPartitions = described.flatMap(({ name, partitions }) =>
     partitions
       .filter(({ partition }) => options.partition?.includes(partition) ?? true)
       .map(({ partition }) => ({ topic: name, partition })),
   );
-  if (chosen.length === 0)
+  if (selectedPartitions.length === 0)
     throw notFound(
       `${names.join(', ')} has no such partition.`,
       '"moldau topics describe" lists the partitions.',
@@ -290,13 +290,13 @@ async function openConsumer(
     Date.now(),
   );
   const listOffsets = async (at: 'earliest' | 'latest' | { time: number }): Promise<readonly number[]> => {
-    const offsetSpecs = chosen.map((each) => ({ ...each, at }));
+    const offsetSpecs = selectedPartitions.map((each) => ({ ...each, at }));
     const results = await admin.offsets.list(offsetSpecs, { ...context.call, isolation: options.isolation });
     return results.orThrow().map(({ offset }) => offset);
   };
   const latest = await listOffsets('latest');
   const endOffsets = new Map(
-    chosen.map(({ topic, partition }, at) => [`${topic} ${partition}`, latest[at]!]),
+    selectedPartitions.map(({ topic, partition }, at) => [`${topic} ${partition}`, latest[at]!]),
   );
   const kafka = await context.kafka();
   // A short run should not wait long for an empty fetch.
@@ -323,12 +323,12 @@ async function openConsumer(
   const { isolation, last } = options;
   const earliest = last === undefined && start.at === 'latest' ? latest : await listOffsets('earliest');
   const fromTime = start.at === 'time' ? await listOffsets({ time: start.time }) : undefined;
-  const ranges = chosen.map((each, at) => ({ ...each, start: earliest[at]!, end: latest[at]! }));
+  const ranges = selectedPartitions.map((each, at) => ({ ...each, start: earliest[at]!, end: latest[at]! }));
   const offsets =
     last === undefined
       ? ranges.map((each, at) => resolveStartOffset(start, { ...each, fromTime: fromTime?.[at] }))
       : await findLastRecordOffsets(ranges, last, createOffsetsReader(kafka, isolation, context.signal));
-  const assign = chosen.map((each, at) => ({ ...each, offset: offsets[at]! }));
+  const assign = selectedPartitions.map((each, at) => ({ ...each, offset: offsets[at]! }));
   return { consumer: kafka.consumer({ assign, isolation, fetch }) as Consumer, endOffsets };
 }
 

@@ -61,11 +61,11 @@ export function checkAdvertisedAddress(broker: BrokerAddress, bootstrap: readonl
 export function checkDuplicateAddresses(brokers: readonly BrokerAddress[]): readonly Finding[] {
   const byAddress = Map.groupBy(brokers, ({ host, port }) => `${host}:${port}`);
   return [...byAddress]
-    .filter(([, same]) => same.length > 1)
-    .map(([address, same]) =>
+    .filter(([, sharingBrokers]) => sharingBrokers.length > 1)
+    .map(([address, sharingBrokers]) =>
       failure(
         'broker addresses',
-        `brokers ${same.map(({ id }) => id).join(', ')} all advertise ${address}`,
+        `brokers ${sharingBrokers.map(({ id }) => id).join(', ')} all advertise ${address}`,
         'Each broker needs its own advertised address. A load balancer works only for bootstrapping.',
       ),
     );

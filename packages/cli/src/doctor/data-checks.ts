@@ -45,16 +45,16 @@ export async function checkDataDirectory(
   return findings;
 }
 
-function toPartitionFinding(damaged: CorruptPartition, data: string): Finding {
-  const { partition, startOffset, endOffset, lost, problems, repaired } = damaged;
-  const offsets = lost.reduce((sum, { from, to }) => sum + to - from, 0);
+function toPartitionFinding(corruptPartition: CorruptPartition, data: string): Finding {
+  const { partition, startOffset, endOffset, lost, problems, repaired } = corruptPartition;
+  const lostCount = lost.reduce((sum, { from, to }) => sum + to - from, 0);
   const ranges = lost
     .map(({ from, to }) => (to - from === 1 ? `${from}` : `${from} to ${to - 1}`))
     .join(', ');
   const losses =
-    offsets === 0
+    lostCount === 0
       ? 'nothing is lost'
-      : `${pluralize(offsets, 'offset')} ${offsets === 1 ? 'is' : 'are'} lost (${ranges}) of ${startOffset} to ${endOffset - 1}`;
+      : `${pluralize(lostCount, 'offset')} ${lostCount === 1 ? 'is' : 'are'} lost (${ranges}) of ${startOffset} to ${endOffset - 1}`;
   const reason = problems.length === 0 ? 'a file is missing' : problems.join('; ');
   if (repaired)
     return warning(

@@ -86,8 +86,8 @@ async function runChecks(context: CommandContext): Promise<readonly Finding[]> {
     bootstrap.map(({ host, port }) => probeAddress(host, port, tls, stepTimeoutMs)),
   );
   for (const probe of probes) findings.push(...probe.findings);
-  const blocked = findings.some(({ check, verdict }) => verdict === 'failure' && check.startsWith('TLS'));
-  if (blocked || !probes.some(({ isKafka }) => isKafka)) {
+  const tlsFailed = findings.some(({ check, verdict }) => verdict === 'failure' && check.startsWith('TLS'));
+  if (tlsFailed || !probes.some(({ isKafka }) => isKafka)) {
     return [...findings, skipped('cluster', 'no broker is reachable')];
   }
   return [...findings, ...(await checkCluster(context, bootstrap, stepTimeoutMs))];
@@ -128,10 +128,10 @@ async function checkCluster(
   }
   const hosts = bootstrap.map(({ host }) => host);
   findings.push(...checkDuplicateAddresses(brokers));
-  const known = new Set(bootstrap.map(({ host, port }) => `${host}:${port}`));
+  const probedAddresses = new Set(bootstrap.map(({ host, port }) => `${host}:${port}`));
   for (const broker of brokers) {
     findings.push(checkAdvertisedAddress(broker, hosts));
-    if (known.has(`${broker.host}:${broker.port}`)) continue;
+    if (probedAddresses.has(`${broker.host}:${broker.port}`)) continue;
     findings.push(...(await probeAddress(broker.host, broker.port, tls, stepTimeoutMs)).findings);
   }
   const [storage, reads] = await Promise.all([checkLogDirs(context), checkReads(context, topics)]);
@@ -216,8 +216,9 @@ function toView(findings: readonly Finding[], terminal: Terminal): View {
   });
   const count = (verdict: CheckStatus): number => findings.filter((each) => each.verdict === verdict).length;
   const [failures, warnings] = [count('failure'), count('warning')];
-  const clean =
+  const successSummary =
     count('skipped') === 0 ? 'All checks passed.' : 'No problem found, but some checks were skipped.';
-  const summary = failures + warnings === 0 ? clean : `${failures} failed, ${warnings} with warnings.`;
+  const summary =
+    failures + warnings === 0 ? successSummary : `${failures} failed, ${warnings} with warnings.`;
   return { data: findings, tables: [[...lines, '', summary].join('\n')] };
 }

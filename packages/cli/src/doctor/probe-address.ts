@@ -34,9 +34,9 @@ export async function probeAddress(
   const findings: Finding[] = [];
   const address = `${host}:${port}`;
   if (isIP(host) === 0) {
-    const found = await checkDns(host);
-    findings.push(found);
-    if (found.verdict === 'failure') return { findings, isKafka: false };
+    const dnsFinding = await checkDns(host);
+    findings.push(dnsFinding);
+    if (dnsFinding.verdict === 'failure') return { findings, isKafka: false };
   }
   const tcp = await openTcp(host, port, timeout);
   findings.push(tcp.finding);
@@ -178,21 +178,21 @@ function checkCertificate(secure: TLSSocket, check: string, tls: TlsConfig): rea
   const protocol = secure.getProtocol() ?? 'TLS';
   // Node.js types this as an Error, but it is an OpenSSL or Node.js error code string, or null.
   const verifyError = secure.authorizationError as unknown as string | null;
-  const found: Finding[] = [];
+  const findings: Finding[] = [];
   if (verifyError === null || verifyError === undefined)
-    found.push(ok(check, `${protocol}, certificate of ${String(certificate.subject?.CN ?? 'no name')}`));
+    findings.push(ok(check, `${protocol}, certificate of ${String(certificate.subject?.CN ?? 'no name')}`));
   else if (tls.rejectUnauthorized === false) {
-    found.push(
+    findings.push(
       warning(
         check,
         `${protocol}; the certificate would be rejected: ${verifyError}`,
         'It is accepted only because of --tls-insecure.',
       ),
     );
-  } else found.push(failure(check, describeVerifyError(verifyError), adviceForVerifyError(verifyError)));
+  } else findings.push(failure(check, describeVerifyError(verifyError), adviceForVerifyError(verifyError)));
   const days = Math.floor((validTo - Date.now()) / DAY_MS);
   if (validFrom > Date.now())
-    found.push(
+    findings.push(
       failure(
         `${check}: clock`,
         `the certificate is not valid until ${new Date(validFrom).toISOString()}`,
@@ -200,10 +200,10 @@ function checkCertificate(secure: TLSSocket, check: string, tls: TlsConfig): rea
       ),
     );
   else if (days >= 0 && days < EXPIRY_WARNING_DAYS)
-    found.push(
+    findings.push(
       warning(`${check}: expiry`, `the certificate expires in ${pluralize(days, 'day')}`, 'Renew it.'),
     );
-  return found;
+  return findings;
 }
 
 /**
@@ -290,12 +290,12 @@ function diagnoseClosedConnection(check: string, tls: TlsConfig | undefined): Fi
   if (tls === undefined)
     return failure(check, reason, 'This may not be a broker, or it may require TLS. Try --tls.');
   // With TLS 1.3, a broker rejects a client certificate only after the handshake has completed.
-  const certificate =
+  const certificateAdvice =
     tls.cert === undefined
       ? 'The broker requires a client certificate. Pass --tls-cert and --tls-key.'
       : 'The broker does not trust this client certificate. Use one (--tls-cert, --tls-key) signed by ' +
         'a CA that the broker trusts.';
-  return failure(check, reason, `${certificate} Otherwise, this may not be a broker.`);
+  return failure(check, reason, `${certificateAdvice} Otherwise, this may not be a broker.`);
 }
 
 function plaintextFinding(address: string): Finding {
@@ -319,9 +319,9 @@ async function speaksPlainKafka(host: string, port: number, timeout: number): Pr
 function speaksTls(host: string, port: number, timeout: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connectTls({ host, port, rejectUnauthorized: false, timeout });
-    const finish = (response: boolean): void => {
+    const finish = (isTls: boolean): void => {
       socket.destroy();
-      resolve(response);
+      resolve(isTls);
     };
     socket.once('secureConnect', () => finish(true));
     socket.once('timeout', () => finish(false));

@@ -57,7 +57,7 @@ export class RecordSender {
   readonly #progress: Progress;
   readonly #toOutgoing: (record: RecordInput) => OutgoingRecord;
   /** Total size of the input files. Undefined if it is unknown. */
-  readonly #total: number | undefined;
+  readonly #totalInputBytes: number | undefined;
   readonly #stopSignal: AbortSignal;
   #stored = 0;
   #sent = 0;
@@ -69,7 +69,7 @@ export class RecordSender {
     this.#context = context;
     this.#options = options;
     this.#producer = producer;
-    this.#total = totalFileBytes(files);
+    this.#totalInputBytes = totalFileBytes(files);
     // Do not draw progress over a line that the user is typing.
     const isTyping = files.length === 0 && process.stdin.isTTY;
     const terminal = isTyping ? { ...context.terminal, errorInteractive: false } : context.terminal;
@@ -164,11 +164,11 @@ export class RecordSender {
   }
 
   readonly #progressDetail = (): ProgressDetail =>
-    this.#total === undefined
+    this.#totalInputBytes === undefined
       ? { text: formatByteSize(this.#sentBytes) }
       : {
-          text: `${formatByteSize(this.#readBytes)} of ${formatByteSize(this.#total)}`,
-          fraction: this.#readBytes / this.#total,
+          text: `${formatByteSize(this.#readBytes)} of ${formatByteSize(this.#totalInputBytes)}`,
+          fraction: this.#readBytes / this.#totalInputBytes,
         };
 
   #onStored(record: StoredRecord): void {

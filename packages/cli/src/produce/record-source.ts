@@ -66,7 +66,7 @@ export class RecordSource {
   readonly #options: SourceOptions;
   readonly #parse: (line: Buffer) => RecordInput;
   /** The files opened so far, each with the number of lines read before it. */
-  readonly #openedFiles: { readonly name: string; readonly before: number }[] = [];
+  readonly #openedFiles: { readonly name: string; readonly linesBefore: number }[] = [];
   #linesRead = 0;
 
   constructor(files: readonly string[], options: SourceOptions) {
@@ -91,7 +91,7 @@ export class RecordSource {
    */
   async *readLines(): AsyncGenerator<readonly Buffer[], void, void> {
     for (const file of this.#files) {
-      this.#openedFiles.push({ name: file === '-' ? 'standard input' : file, before: this.#linesRead });
+      this.#openedFiles.push({ name: file === '-' ? 'standard input' : file, linesBefore: this.#linesRead });
       if (this.#options.format === 'files') {
         this.#linesRead++;
         yield [await readWholeFile(file)];
@@ -118,21 +118,21 @@ export class RecordSource {
       return this.#parse(line);
     } catch (error) {
       if (!(error instanceof LineError)) throw error;
-      const describeLine = this.describeLine(lineNumber);
+      const location = this.describeLine(lineNumber);
       if (onBadLine === undefined)
         throw usageFailure(
-          `${describeLine} is not a valid record: ${error.message}.`,
+          `${location} is not a valid record: ${error.message}.`,
           'Use --skip-bad-lines to skip invalid lines.',
         );
-      onBadLine(describeLine, error.message);
+      onBadLine(location, error.message);
       return undefined;
     }
   }
 
   /** Returns the file name and line number, for messages. */
   describeLine(lineNumber: number): string {
-    const { name, before } = this.#openedFiles.findLast((file) => file.before < lineNumber)!;
-    return this.#options.format === 'files' ? name : `${name}, line ${lineNumber - before}`;
+    const { name, linesBefore } = this.#openedFiles.findLast((file) => file.linesBefore < lineNumber)!;
+    return this.#options.format === 'files' ? name : `${name}, line ${lineNumber - linesBefore}`;
   }
 }
 

@@ -38,10 +38,10 @@ export function addProfileAdd(parent: Command): void {
               '--sasl-password-file to avoid this.',
           );
         }
-        const use = defaultName === name ? ' and is the default' : '';
+        const defaultSuffix = defaultName === name ? ' and is the default' : '';
         await context.output.show({
           data: { profile: name, use: defaultName, file: profilesPath() },
-          tables: [`Profile ${name} is saved in ${profilesPath()}${use}.`],
+          tables: [`Profile ${name} is saved in ${profilesPath()}${defaultSuffix}.`],
         });
       }),
     );

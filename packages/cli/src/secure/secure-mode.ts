@@ -142,7 +142,7 @@ export function createSecureMode(options: {
   const directory = new SecurityDirectory(data);
   const hosts = getLocalHosts(listen.host, advertise?.host);
   const hadPassword = directory.hasPassword;
-  const isNew = directory.prepare(hosts, clock.now());
+  const isNewCa = directory.prepare(hosts, clock.now());
   return {
     config: [
       `listeners=${PROTOCOL}://${formatAddress(listen)}`,
@@ -160,12 +160,12 @@ export function createSecureMode(options: {
       const [first] = running.brokers;
       const created = first !== undefined && (await ensureUser(first, ADMIN, directory.password));
       if (!created && !hadPassword) {
-        directory.rollBack(isNew);
+        directory.rollBack(isNewCa);
         throw new Error(unknownAdminMessage(directory));
       }
       const broker = formatAddress(advertise ?? toConnectableAddress(running.addresses[0] ?? listen));
       writeClientConfigs(directory, broker);
-      if (isNew) process.stderr.write(formatConnectInstructions(directory, broker));
+      if (isNewCa) process.stderr.write(formatConnectInstructions(directory, broker));
       scheduleRenewal(directory, hosts, clock, logger);
     },
   };

@@ -71,8 +71,8 @@ export class SecurityDirectory {
   prepare(hosts: readonly string[], nowMs: number): boolean {
     mkdirSync(this.path, { recursive: true, mode: PRIVATE_DIRECTORY_MODE });
     chmodSync(this.path, PRIVATE_DIRECTORY_MODE);
-    const isNew = !this.exists;
-    if (isNew) {
+    const needsCa = !this.exists;
+    if (needsCa) {
       const name = `Moldau ${randomBytes(4).toString('hex')}`;
       const ca = createCa({ name, nowMs, days: CA_VALIDITY_DAYS });
       this.write('ca.key', ca.key);
@@ -81,7 +81,7 @@ export class SecurityDirectory {
     if (!this.hasPassword)
       this.write('admin.password', `${randomBytes(PASSWORD_BYTES).toString('base64url')}\n`);
     this.renew(hosts, nowMs);
-    return isNew;
+    return needsCa;
   }
 
   /**
@@ -99,12 +99,12 @@ export class SecurityDirectory {
    * @returns true if a certificate was issued
    */
   renew(hosts: readonly string[], nowMs: number, force = false): boolean {
-    const known = existsSync(this.file('broker.pem')) ? getCertificateHosts(this.certificate) : [];
+    const knownHosts = existsSync(this.file('broker.pem')) ? getCertificateHosts(this.certificate) : [];
     const nearExpiry =
-      known.length === 0 ||
+      knownHosts.length === 0 ||
       this.certificate.validToDate.getTime() - nowMs < RENEW_BEFORE_EXPIRY_DAYS * DAY_MS;
-    if (!force && !nearExpiry && hosts.every((host) => known.includes(host))) return false;
-    const all = [...new Set([...known, ...hosts])];
+    if (!force && !nearExpiry && hosts.every((host) => knownHosts.includes(host))) return false;
+    const all = [...new Set([...knownHosts, ...hosts])];
     const issued = issueCertificate(this.ca, {
       name: 'broker',
       hosts: all,

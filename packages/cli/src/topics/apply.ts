@@ -86,12 +86,12 @@ function formatStep(step: TopicStep): string {
   switch (step.step) {
     case 'create': {
       const configs = Object.entries(step.configs).map(([name, value]) => `${name}=${value}`);
-      const size = [
+      const details = [
         step.partitions === undefined ? undefined : `${step.partitions} partitions`,
         step.replicationFactor === undefined ? undefined : `${step.replicationFactor} replicas`,
         ...configs,
       ].filter((part) => part !== undefined);
-      return `create ${step.topic}${size.length === 0 ? '' : `: ${size.join(', ')}`}`;
+      return `create ${step.topic}${details.length === 0 ? '' : `: ${details.join(', ')}`}`;
     }
     case 'delete':
       return `delete ${step.topic} with all its records`;

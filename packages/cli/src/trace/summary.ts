@@ -183,8 +183,8 @@ export function toJson(value: unknown, name = ''): unknown {
 
 /** Finds an API key by name, ignoring case, "-" and "_". */
 export function findApiKey(name: string): number | undefined {
-  const plain = name.replace(/[-_]/g, '').toLowerCase();
+  const normalizedName = name.replace(/[-_]/g, '').toLowerCase();
   for (const api of Object.values(APIS))
-    if (api !== undefined && api.name.toLowerCase() === plain) return api.key;
+    if (api !== undefined && api.name.toLowerCase() === normalizedName) return api.key;
   return undefined;
 }

@@ -107,10 +107,10 @@ class TracePrinter implements TraceEvents {
     this.#printMessage(connection, broker, response, ms);
   }
 
-  #printEvent(connection: number, formatMessage: string): void {
+  #printEvent(connection: number, text: string): void {
     const { output, terminal } = this.#context;
     if (output.format === 'json' || this.#apis !== undefined || this.#options.errors === true) return;
-    void output.write(`${terminal.style('dim', `${formatTimeOfDay()} ${connection} ${formatMessage}`)}\n`);
+    void output.write(`${terminal.style('dim', `${formatTimeOfDay()} ${connection} ${text}`)}\n`);
     void output.flush();
   }
 

@@ -175,19 +175,19 @@ export function unregisterBroker(
 
 /** Removes the registration of a controller. See `ClusterAdmin.unregisterController`. */
 export function unregisterController(
-  admin: AdminContext,
+  context: AdminContext,
   id: number,
   options: CallOptions = {},
 ): Promise<void> {
   return executeOne<void>(
-    admin,
+    context,
     'unregistering a controller',
     'controller',
     async (target, request) => {
       const message = newUnregisterControllerRequest({
         controllerId: requireInteger(id, 0, 'a controller id'),
       });
-      return toOutcome((await admin.request(target, unregisterControllerApi, message, request)).message);
+      return toOutcome((await context.request(target, unregisterControllerApi, message, request)).message);
     },
     options,
   );

@@ -144,8 +144,8 @@ function alterQuotas(context: AdminContext): QuotasAdmin['alter'] {
           const response = await context.request(target, alterApi, message, request);
           // Kafka may return the entries in any order.
           const key = (parts: readonly { entityType: string; entityName: string | null }[]): string =>
-            ENTITY_TYPES.map((kind) =>
-              JSON.stringify(parts.find(({ entityType }) => entityType === kind)?.entityName),
+            ENTITY_TYPES.map((wantedType) =>
+              JSON.stringify(parts.find(({ entityType }) => entityType === wantedType)?.entityName),
             ).join();
           const found = new Map(response.message.entries.map((entry) => [key(entry.entity), entry]));
           return batch.map(({ entity }) => {

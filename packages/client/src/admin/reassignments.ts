@@ -64,7 +64,7 @@ export function alterReassignments(
       partition: requireInteger(partition, 0, '`partition`'),
       replicas: replicas === null ? null : [...replicas],
     }));
-    const allowed = options.allowReplicationFactorChange ?? true;
+    const mayChangeReplicationFactor = options.allowReplicationFactorChange ?? true;
     const results = await executeBatch(
       context,
       {
@@ -85,9 +85,12 @@ export function alterReassignments(
             newAlterPartitionReassignmentsRequest({
               topics,
               timeoutMs: request.timeout,
-              allowReplicationFactorChange: allowed,
+              allowReplicationFactorChange: mayChangeReplicationFactor,
             }),
-            { ...request, ...(allowed ? {} : { minVersion: REPLICATION_FACTOR_GUARD_MIN_VERSION }) },
+            {
+              ...request,
+              ...(mayChangeReplicationFactor ? {} : { minVersion: REPLICATION_FACTOR_GUARD_MIN_VERSION }),
+            },
           );
           if (message.errorCode !== 0) {
             return batch.map(() => ({ errorCode: message.errorCode, message: message.errorMessage }));

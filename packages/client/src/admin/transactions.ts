@@ -452,11 +452,11 @@ export async function findHanging(
   options: FindHangingOptions = {},
 ): Promise<readonly HangingTransaction[]> {
   const { topics, olderThan = DEFAULT_HANGING_AGE_MS, ...call } = options;
-  const known =
+  const topicMetadata =
     topics === undefined
       ? await context.cluster.allTopics(call)
       : [...(await context.cluster.topics(topics, call)).values()];
-  const partitions = known.flatMap(({ name, partitions: topicPartitions }) =>
+  const partitions = topicMetadata.flatMap(({ name, partitions: topicPartitions }) =>
     topicPartitions.map(({ partition }) => ({ topic: name, partition })),
   );
   const cutoff = context.cluster.clock.now() - olderThan;
@@ -477,13 +477,14 @@ export async function findHanging(
     listed.map(({ transactionalId }) => transactionalId),
     call,
   );
-  const expected = new Set(
+  const trackedByCoordinators = new Set(
     described.values.flatMap(({ producerId, partitions: topicPartitions }) =>
       topicPartitions.map(({ topic, partition }) => `${producerId} ${partitionKey(topic, partition)}`),
     ),
   );
   return open.filter(
-    ({ producerId, topic, partition }) => !expected.has(`${producerId} ${partitionKey(topic, partition)}`),
+    ({ producerId, topic, partition }) =>
+      !trackedByCoordinators.has(`${producerId} ${partitionKey(topic, partition)}`),
   );
 }
 

@@ -295,7 +295,7 @@ export class BrokerPool {
 
   /** Sends a request over the least loaded connection, or queues it until any broker is connected. */
   submitAny(request: PendingRequest): void {
-    const connection = this.#minLoaded();
+    const connection = this.#leastLoadedConnection();
     if (connection !== undefined) {
       connection.submit(request);
       return;
@@ -487,7 +487,7 @@ export class BrokerPool {
     this.#options.onUnreachable(timedOut ? withDetails(error, { retriable: false }) : error, waiting);
   }
 
-  #minLoaded(): KafkaConnection | undefined {
+  #leastLoadedConnection(): KafkaConnection | undefined {
     let best: KafkaConnection | undefined;
     let ties = 1;
     for (const link of this.#ready) {

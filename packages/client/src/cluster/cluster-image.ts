@@ -81,7 +81,7 @@ function toBrokerMap(response: MetadataResponse): Map<number, BrokerInfo> {
  * @throws KafkaError PROTOCOL_ERROR if a partition index is out of range
  */
 export function mergeTopic(previous: TopicInfo | undefined, topic: MetadataResponseTopic): TopicInfo {
-  const known = previous !== undefined && sameTopic(previous.id, topic.topicId) ? previous : undefined;
+  const cached = previous !== undefined && sameTopic(previous.id, topic.topicId) ? previous : undefined;
   let count = 0;
   for (const { partitionIndex } of topic.partitions) {
     if (partitionIndex < 0 || partitionIndex >= topic.partitions.length + MAX_OMITTED_PARTITIONS)
@@ -99,7 +99,7 @@ export function mergeTopic(previous: TopicInfo | undefined, topic: MetadataRespo
   );
   for (const received of topic.partitions) {
     const { partitionIndex } = received;
-    partitions[partitionIndex] = pickNewer(known?.partitions[partitionIndex], toPartitionInfo(received));
+    partitions[partitionIndex] = pickNewer(cached?.partitions[partitionIndex], toPartitionInfo(received));
   }
   return {
     name: topic.name ?? '',
@@ -128,11 +128,11 @@ export function updateLeader(
   inPlace = false,
 ): ClusterImage {
   const topic = image.topics.get(name);
-  const known = topic?.partitions[partition];
-  if (topic === undefined || known === undefined || leaderEpoch <= known.leaderEpoch || leader < 0)
+  const cached = topic?.partitions[partition];
+  if (topic === undefined || cached === undefined || leaderEpoch <= cached.leaderEpoch || leader < 0)
     return image;
   if (endpoint === undefined && !image.brokers.has(leader)) return image;
-  const partitions = topic.partitions.with(partition, { ...known, leader, leaderEpoch });
+  const partitions = topic.partitions.with(partition, { ...cached, leader, leaderEpoch });
   const topics = inPlace ? (image.topics as Map<string, TopicInfo>) : new Map(image.topics);
   topics.set(name, { ...topic, partitions });
   const brokers =
@@ -154,9 +154,10 @@ function sameTopic(first: Uint8Array, other: Uint8Array): boolean {
   return isZeroUuid(first) || isZeroUuid(other) || uuidEquals(first, other);
 }
 
-function pickNewer(known: PartitionInfo | undefined, received: PartitionInfo): PartitionInfo {
-  const older = known !== undefined && received.leaderEpoch >= 0 && received.leaderEpoch < known.leaderEpoch;
-  return older ? known : received;
+function pickNewer(cached: PartitionInfo | undefined, received: PartitionInfo): PartitionInfo {
+  const isStale =
+    cached !== undefined && received.leaderEpoch >= 0 && received.leaderEpoch < cached.leaderEpoch;
+  return isStale ? cached : received;
 }
 
 function toPartitionInfo(received: MetadataResponsePartition): PartitionInfo {

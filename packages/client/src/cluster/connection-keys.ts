@@ -16,11 +16,11 @@ export interface ConnectionKeyLease {
 }
 
 export function acquireConnectionKey(cluster: Cluster, kind: 'fetch' | 'group'): ConnectionKeyLease {
-  let names = keysInUse.get(cluster);
-  if (names === undefined) keysInUse.set(cluster, (names = new Set()));
-  let number = 0;
-  while (names.has(`${kind} ${number}`)) number++;
-  const name: DedicatedConnectionKey = `${kind} ${number}`;
-  names.add(name);
-  return { name, release: () => names.delete(name) };
+  let keys = keysInUse.get(cluster);
+  if (keys === undefined) keysInUse.set(cluster, (keys = new Set()));
+  let index = 0;
+  while (keys.has(`${kind} ${index}`)) index++;
+  const name: DedicatedConnectionKey = `${kind} ${index}`;
+  keys.add(name);
+  return { name, release: () => keys.delete(name) };
 }

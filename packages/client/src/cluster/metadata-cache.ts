@@ -77,7 +77,7 @@ export class MetadataCache {
    */
   #names = new Set<string>();
   #fullRefresh = false;
-  #create = new Set<string>();
+  #topicsToCreate = new Set<string>();
   /** Whether the last request allowed auto-creation. */
   #lastWasAutoCreate = false;
   #refreshing = false;
@@ -140,7 +140,7 @@ export class MetadataCache {
   refresh(names?: readonly string[], autoCreate = false): Promise<ClusterImage> {
     if (this.#closed) return Promise.reject(clientError('CLOSED', 'the client is closed'));
     if (names === undefined) this.#fullRefresh = true;
-    else for (const name of names) (autoCreate ? this.#create : this.#names).add(name);
+    else for (const name of names) (autoCreate ? this.#topicsToCreate : this.#names).add(name);
     return new Promise((resolve, reject) => {
       this.#waiters.push({ create: names !== undefined && autoCreate, resolve, reject });
       this.#start();
@@ -196,7 +196,7 @@ export class MetadataCache {
 
   #start(): void {
     // A refresh of specific topics skips the backoff, because its callers are blocked until it completes.
-    const urgent = this.#names.size > 0 || this.#create.size > 0;
+    const urgent = this.#names.size > 0 || this.#topicsToCreate.size > 0;
     if (this.#closed || (this.#refreshing && !(this.#backingOff && urgent))) return;
     this.#refreshing = true;
     this.#timer?.cancel();
@@ -204,9 +204,9 @@ export class MetadataCache {
     // Back off exponentially between refreshes in quick succession.
     const delay =
       urgent || this.#rapidRefreshes === 0 ? 0 : backoff(retryBackoff, this.#rapidRefreshes, random);
-    const due = this.#refreshedAt + delay - clock.monotonic();
-    this.#backingOff = due > 0 && !urgent;
-    if (this.#backingOff) this.#timer = clock.setTimer(due, () => void this.#runRefresh());
+    const dueInMs = this.#refreshedAt + delay - clock.monotonic();
+    this.#backingOff = dueInMs > 0 && !urgent;
+    if (this.#backingOff) this.#timer = clock.setTimer(dueInMs, () => void this.#runRefresh());
     // Defer to a microtask so that calls in the same tick share one request.
     else queueMicrotask(() => void this.#runRefresh());
   }
@@ -218,13 +218,14 @@ export class MetadataCache {
     // Topics that may be auto-created get a separate request, so that other topics are not created by
     // accident. Requests with and without auto-creation alternate, so that neither kind starves.
     const create =
-      this.#create.size > 0 && !(this.#lastWasAutoCreate && (this.#names.size > 0 || this.#fullRefresh));
+      this.#topicsToCreate.size > 0 &&
+      !(this.#lastWasAutoCreate && (this.#names.size > 0 || this.#fullRefresh));
     this.#lastWasAutoCreate = create;
     const waiters = this.#waiters.filter((waiter) => waiter.create === create);
     this.#waiters = this.#waiters.filter((waiter) => waiter.create !== create);
     const fullRefresh = this.#fullRefresh && !create;
-    const names = create ? this.#create : this.#names;
-    if (create) this.#create = new Set();
+    const names = create ? this.#topicsToCreate : this.#names;
+    if (create) this.#topicsToCreate = new Set();
     else {
       this.#names = new Set();
       this.#fullRefresh = false;
@@ -244,7 +245,7 @@ export class MetadataCache {
       else {
         this.#waiters.unshift(...waiters);
         this.#fullRefresh ||= fullRefresh;
-        for (const name of names) (create ? this.#create : this.#names).add(name);
+        for (const name of names) (create ? this.#topicsToCreate : this.#names).add(name);
       }
       this.#maybeRebootstrap();
       this.#refreshing = false;
@@ -315,9 +316,9 @@ export class MetadataCache {
   /** Schedules the next periodic refresh. */
   #schedule(): void {
     const { cluster, metadataMaxAge } = this.#options;
-    const due = this.#lastFullRefreshAt + metadataMaxAge - cluster.clock.monotonic();
+    const dueInMs = this.#lastFullRefreshAt + metadataMaxAge - cluster.clock.monotonic();
     this.#timer?.cancel();
-    this.#timer = cluster.clock.setTimer(Math.max(0, due), () => {
+    this.#timer = cluster.clock.setTimer(Math.max(0, dueInMs), () => {
       this.refresh().catch(() => {
         // Ignore the error. The next caller that needs metadata triggers another refresh and sees that one's
         // error.

@@ -136,7 +136,7 @@ class ConnectedCluster implements OpenCluster {
       coordinators: this.#coordinators,
     });
     this.#topics = new TopicLookup(this, this.#metadata, () => this.#brokers.unreachable);
-    if (options.signal !== undefined) this.#closeWith(options.signal);
+    if (options.signal !== undefined) this.#closeOnAbort(options.signal);
   }
 
   get closed(): AbortSignal {
@@ -272,9 +272,9 @@ class ConnectedCluster implements OpenCluster {
     const { clientId, requestTimeout, connectTimeout, maxResponseBytes, maxInFlight, connectionIdle } =
       this.#config;
     const { clusterId } = this.image;
-    const isChecked = this.#config.clusterCheck && clusterId !== null && broker >= 0;
+    const verifiesBroker = this.#config.clusterCheck && clusterId !== null && broker >= 0;
     return openConnection({
-      expectedBroker: isChecked ? { clusterId, nodeId: broker } : undefined,
+      expectedBroker: verifiesBroker ? { clusterId, nodeId: broker } : undefined,
       network: this.#network,
       clock: this.clock,
       clientId,
@@ -304,7 +304,7 @@ class ConnectedCluster implements OpenCluster {
     for (const listener of this.#listeners) listener(image);
   }
 
-  #closeWith(signal: AbortSignal): void {
+  #closeOnAbort(signal: AbortSignal): void {
     const close = (): void => void this.close();
     if (signal.aborted) close();
     else {

@@ -125,14 +125,14 @@ export class BrokerVersions {
         },
       );
     }
-    const older = range.max < min;
+    const brokerTooOld = range.max < min;
     const since = firstReleaseWithVersion(api, min);
     return clientError(
       'UNSUPPORTED_BY_BROKER',
       `this call requires ${required} of ${api}, but the broker supports ${range.min} to ${range.max}`,
       {
         broker,
-        hint: older
+        hint: brokerTooOld
           ? 'The broker is too old. This call requires ' +
             `${since === undefined ? 'a newer broker' : `Kafka ${since} or later`}.`
           : 'The broker no longer supports these versions. Upgrade the client.',

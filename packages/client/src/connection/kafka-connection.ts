@@ -351,12 +351,12 @@ export class KafkaConnection implements ConnectionHandler {
     const { description, hint, retriable } = describeDisconnect(error);
     const suffix = this.#inFlight.length > 0 ? ' before it responded' : '';
     // A broker that requires SASL closes the connection at the first unauthenticated request.
-    const first = this.#inFlight.first();
+    const oldestInFlight = this.#inFlight.first();
     const mayNeedSasl =
       this.versions !== undefined &&
       !this.options.usesSasl &&
       this.#responseCount === 0 &&
-      first !== undefined;
+      oldestInFlight !== undefined;
     this.#finish(
       clientError('CONNECTION_FAILED', `${description}${suffix}`, {
         retriable,

@@ -95,7 +95,7 @@ async function negotiate(
  * The versions of the ApiVersions request to try, in order. The next one is tried if the broker closes the
  * connection.
  */
-const API_VERSIONS: readonly number[] = [5, 3, 0];
+const HANDSHAKE_VERSIONS: readonly number[] = [5, 3, 0];
 
 export interface ConnectOptions extends Omit<KafkaConnectionOptions, 'usesSasl'> {
   readonly network: Dialer;
@@ -115,15 +115,15 @@ export interface ConnectOptions extends Omit<KafkaConnectionOptions, 'usesSasl'>
 /** @throws KafkaError CONNECTION_FAILED, or a handshake or authentication error */
 export async function openConnection(options: ConnectOptions): Promise<KafkaConnection> {
   const { clientId, host, port } = options;
-  const publish = connectionChannel.hasSubscribers;
+  const shouldPublish = connectionChannel.hasSubscribers;
   const attempt = new ConnectionAttempt(options);
   try {
     const connection = await attempt.run();
-    if (publish) connectionChannel.publish({ clientId, event: 'connected', host, port });
+    if (shouldPublish) connectionChannel.publish({ clientId, event: 'connected', host, port });
     return connection;
   } catch (cause) {
     const error = connectError(cause, { host, port });
-    if (publish) connectionChannel.publish({ clientId, event: 'failed', host, port, error });
+    if (shouldPublish) connectionChannel.publish({ clientId, event: 'failed', host, port, error });
     throw error;
   }
 }
@@ -183,7 +183,7 @@ class ConnectionAttempt {
   }
 
   async #establish(): Promise<KafkaConnection> {
-    for (const [index, version] of API_VERSIONS.entries()) {
+    for (const [index, version] of HANDSHAKE_VERSIONS.entries()) {
       const connection = await this.#dial();
       try {
         connection.versions = await negotiate(connection, version, this.#options.expectedBroker);
@@ -191,7 +191,7 @@ class ConnectionAttempt {
         // A clean close without a response may mean that the broker does not support this version.
         const closed =
           error instanceof KafkaError && error.code === 'CONNECTION_FAILED' && error.cause === undefined;
-        if (closed && this.#failure === undefined && index < API_VERSIONS.length - 1) continue;
+        if (closed && this.#failure === undefined && index < HANDSHAKE_VERSIONS.length - 1) continue;
         throw error;
       }
       await this.#authenticate(connection);

@@ -302,7 +302,7 @@ export class AssignedPartition {
         if (read === undefined) return undefined;
         const position = this.buffer.position;
         if (read.records.length > 0) {
-          this.#epoch(read.records[0]!.offset, read.leaderEpoch);
+          this.#recordEpochStart(read.records[0]!.offset, read.leaderEpoch);
           this.#delivered = position;
           this.#owned.hasDelivered = true;
           return read;
@@ -386,7 +386,7 @@ export class AssignedPartition {
     );
   }
 
-  #epoch(from: number, epoch: number): void {
+  #recordEpochStart(from: number, epoch: number): void {
     if (this.#epochs.at(-1)?.epoch !== epoch) this.#epochs.push({ from, epoch });
   }
 }

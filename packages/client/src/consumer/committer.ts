@@ -100,9 +100,9 @@ export class Committer {
       const offsets: OffsetToCommit[] = [];
       const included: AssignedPartition[] = [];
       for (const partition of only ?? this.#options.partitions.values()) {
-        const done = partition.toCommit;
-        if (done === undefined || !this.#topicStillExists(partition)) continue;
-        offsets.push({ topic: partition.topic, partition: partition.partition, ...done });
+        const offsetToCommit = partition.toCommit;
+        if (offsetToCommit === undefined || !this.#topicStillExists(partition)) continue;
+        offsets.push({ topic: partition.topic, partition: partition.partition, ...offsetToCommit });
         included.push(partition);
       }
       if (offsets.length === 0) return;

@@ -66,7 +66,7 @@ export class ConsumerCore {
   readonly #onClientClosed: () => void;
   readonly #fetcher: Fetcher;
   readonly #offsetFetcher: OffsetFetcher;
-  readonly topicWatch: TopicWatcher;
+  readonly topicWatcher: TopicWatcher;
   #stopListening: () => void = () => {};
   #closing: Promise<void> | undefined;
 
@@ -107,7 +107,7 @@ export class ConsumerCore {
         // Read a recreated topic from the start. `latest` would skip the records produced before it was
         // detected.
         from: (topic) =>
-          config.from !== 'error' && this.topicWatch.wasRecreated(topic) ? 'earliest' : config.from,
+          config.from !== 'error' && this.topicWatcher.wasRecreated(topic) ? 'earliest' : config.from,
         isolation: config.isolation,
         committed:
           offsets && ((topicPartitions, signal) => offsets.tryFetchCommitted(topicPartitions, signal)),
@@ -122,7 +122,7 @@ export class ConsumerCore {
       partitions,
       reportProgress: () => this.deliveries.forEach((delivery) => delivery.reportProgress()),
     });
-    this.topicWatch = new TopicWatcher({
+    this.topicWatcher = new TopicWatcher({
       cluster,
       subscription,
       interval: config.topicRefresh,
@@ -140,7 +140,7 @@ export class ConsumerCore {
     });
     this.cluster.closed.addEventListener('abort', this.#onClientClosed, { once: true });
     if (this.cluster.closed.aborted) return this.#onClientClosed();
-    this.topicWatch.start();
+    this.topicWatcher.start();
     this.membership?.start({
       assigned: (partitions) => this.#assigned(partitions),
       revoke: (partitions, deadline) => {
@@ -230,7 +230,7 @@ export class ConsumerCore {
     for (const partition of this.assignments.partitions.values()) this.interrupt(partition);
     for (const watcher of this.watchers) watcher();
     this.committer.stop();
-    this.topicWatch.close();
+    this.topicWatcher.close();
     this.#offsetFetcher.close();
     const fetcherClosed = this.#fetcher.close();
     // A hung handler must not block the close.

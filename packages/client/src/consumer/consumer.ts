@@ -306,14 +306,14 @@ class ClusterConsumer implements Consumer {
   }
 
   beginningOffsets(partitions = this.assignment, options?: CallOptions): Promise<readonly FoundOffset[]> {
-    return this.#list(
+    return this.#lookUpOffsets(
       partitions.map((at) => ({ ...toTopicPartition(at), at: 'earliest' as const })),
       options,
     );
   }
 
   endOffsets(partitions = this.assignment, options?: CallOptions): Promise<readonly FoundOffset[]> {
-    return this.#list(
+    return this.#lookUpOffsets(
       partitions.map((at) => ({ ...toTopicPartition(at), at: 'latest' as const })),
       options,
     );
@@ -330,11 +330,11 @@ class ClusterConsumer implements Consumer {
       if (Number.isSafeInteger(time) && time >= 0) return { ...toTopicPartition(at), at: { time } };
       throw clientError('INVALID_ARGUMENT', `invalid timestamp ${String(at.time)}`, toTopicPartition(at));
     });
-    return await this.#list(queries, options);
+    return await this.#lookUpOffsets(queries, options);
   }
 
   get status(): ConsumerStatus {
-    const { started, closed, source, membershipState, committer, topicWatch } = this.#core;
+    const { started, closed, source, membershipState, committer, topicWatcher } = this.#core;
     return consumerStatus({
       started,
       closed,
@@ -344,7 +344,7 @@ class ClusterConsumer implements Consumer {
       handler: this.#stalledWork?.reason,
       listener: this.#core.assignments.listeners.stalled,
       commits: committer.lastError,
-      topics: topicWatch.lastError,
+      topics: topicWatcher.lastError,
       partitions: this.#partitions,
       now: this.#core.cluster.clock.monotonic(),
     });
@@ -416,7 +416,10 @@ class ClusterConsumer implements Consumer {
     return { signal, clientId: cluster.clientId, group: config.group?.groupId, onEnd };
   }
 
-  async #list(queries: readonly OffsetQuery[], options: CallOptions = {}): Promise<readonly FoundOffset[]> {
+  async #lookUpOffsets(
+    queries: readonly OffsetQuery[],
+    options: CallOptions = {},
+  ): Promise<readonly FoundOffset[]> {
     this.#core.ensureOpen();
     if (queries.length === 0) return [];
     const { cluster, config } = this.#core;

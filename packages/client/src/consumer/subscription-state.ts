@@ -177,11 +177,11 @@ export class SubscriptionState {
   add(added: readonly TopicPartition[]): AssignedPartition[] {
     const { cluster, budget, checkCrcs, maxDecompressedSize, getSerdes } = this.#hooks;
     const partitions: AssignedPartition[] = [];
-    for (const { topic, partition: number } of added) {
-      if (this.get({ topic, partition: number }) !== undefined) continue;
+    for (const { topic, partition: partitionIndex } of added) {
+      if (this.get({ topic, partition: partitionIndex }) !== undefined) continue;
       const partition = new AssignedPartition({
         topic,
-        partition: number,
+        partition: partitionIndex,
         serdes: getSerdes(topic),
         budget,
         checkCrcs,
@@ -276,8 +276,8 @@ export class SubscriptionState {
   #drop(partitions: readonly AssignedPartition[], reason: string): void {
     for (const partition of partitions) {
       this.#hooks.interrupt(partition);
-      const { topic, partition: number } = partition;
-      partition.close(clientError('INVALID_STATE', reason, { topic, partition: number }));
+      const { topic, partition: partitionIndex } = partition;
+      partition.close(clientError('INVALID_STATE', reason, { topic, partition: partitionIndex }));
       // The partition may have been reassigned in the meantime as a new object.
       if (this.partitions.get(partition.key) === partition) this.partitions.delete(partition.key);
     }

@@ -61,9 +61,14 @@ export class TopicWatcher {
 
   /** Returns whether the topic's id differs from the first one that this consumer saw. */
   wasRecreated(topic: string): boolean {
-    const first = this.#ids.get(topic);
-    const now = this.#options.cluster.image.topics.get(topic)?.id;
-    return first !== undefined && now !== undefined && !isZeroUuid(now) && !uuidEquals(first, now);
+    const firstId = this.#ids.get(topic);
+    const currentId = this.#options.cluster.image.topics.get(topic)?.id;
+    return (
+      firstId !== undefined &&
+      currentId !== undefined &&
+      !isZeroUuid(currentId) &&
+      !uuidEquals(firstId, currentId)
+    );
   }
 
   close(): void {
@@ -76,7 +81,7 @@ export class TopicWatcher {
     const { cluster, subscription, interval } = this.#options;
     const { signal } = this.#closing;
     this.#timer = undefined;
-    let wait = interval;
+    let delayMs = interval;
     try {
       // Cached metadata may be minutes old and miss new partitions or a recreated topic.
       if (this.#pollCount++ > 0) await cluster.refreshMetadata();
@@ -89,7 +94,7 @@ export class TopicWatcher {
         const found = await cluster.topics(topics, { signal, allowMissing: true });
         missing = topics.find((topic) => !found.has(topic));
       }
-      if (missing !== undefined) wait = Math.min(interval, MISSING_TOPIC_POLL_MS);
+      if (missing !== undefined) delayMs = Math.min(interval, MISSING_TOPIC_POLL_MS);
       this.lastError =
         missing !== undefined
           ? missingTopicError(missing)
@@ -102,9 +107,9 @@ export class TopicWatcher {
       this.lastError = lastError;
       // Retry quickly only on transient errors. Repeated authentication failures could lock the user out.
       if (lastError.retriable || lastError.code === 'TIMED_OUT')
-        wait = Math.min(interval, cluster.retryBackoff.max);
+        delayMs = Math.min(interval, cluster.retryBackoff.max);
     }
-    this.#schedulePoll(wait);
+    this.#schedulePoll(delayMs);
   }
 
   #schedulePoll(ms: number): void {

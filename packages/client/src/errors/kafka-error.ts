@@ -120,14 +120,14 @@ export function abortedError(signal: AbortSignal, operation: string): KafkaError
 }
 
 function formatMessage(code: string, details: KafkaErrorDetails): string {
-  const where = [
+  const contextParts = [
     details.topic === undefined
       ? undefined
       : formatLocation(details.topic, details.partition, details.offset),
     details.group === undefined ? undefined : `group ${details.group}`,
     details.broker === undefined ? undefined : `broker ${details.broker}`,
   ].filter((part) => part !== undefined);
-  const suffix = where.length === 0 ? '' : ` (${where.join(', ')})`;
+  const suffix = contextParts.length === 0 ? '' : ` (${contextParts.join(', ')})`;
   const summary = `${code}: ${details.message ?? 'no details available'}${suffix}`;
   if (details.hint === undefined) return summary;
   return `${summary}${/[.!?]$/.test(summary) ? '' : '.'} ${details.hint}`;

@@ -251,8 +251,8 @@ function toOffsets(positions: readonly RangePosition[]): OffsetInTransaction[] {
   }));
 }
 
-function isSamePartition(at: TopicPartition, partition: TopicPartition): boolean {
-  return at.topic === partition.topic && at.partition === partition.partition;
+function isSamePartition(a: TopicPartition, b: TopicPartition): boolean {
+  return a.topic === b.topic && a.partition === b.partition;
 }
 
 export type {
@@ -373,7 +373,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
   async #next(): Promise<FetchedRecords<R> | Undecodable | undefined> {
     for (;;) {
       try {
-        return await this.#first();
+        return await this.#waitForFirstRecords();
       } catch (error) {
         if (
           !(error instanceof KafkaError) ||
@@ -388,7 +388,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
   }
 
   /** Waits for the first records of a batch. No transaction is open meanwhile. */
-  async #first(): Promise<FetchedRecords<R> | undefined> {
+  async #waitForFirstRecords(): Promise<FetchedRecords<R> | undefined> {
     for (;;) {
       const idle = new AbortController();
       const timer = this.#context.clock.setTimer(IDLE_COMMIT_MS, () => idle.abort());
@@ -440,14 +440,14 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     const failure = await this.#transaction((tx) => this.#call(batch.records, tx), batch.endPositions);
     if (failure?.causedByHandler !== true) return failure;
     this.#attempts++;
-    const [first] = batch.records;
+    const [firstRecord] = batch.records;
     const { error } = failure;
     const delay = this.#policy.nextDelay(error, this.#attempts);
-    if (first === undefined || delay !== undefined || this.#failurePolicy.stops) {
-      if (first !== undefined)
+    if (firstRecord === undefined || delay !== undefined || this.#failurePolicy.stops) {
+      if (firstRecord !== undefined)
         this.#failurePolicy.publish(
           delay === undefined ? 'stopped' : 'retry',
-          first,
+          firstRecord,
           this.#attempts,
           error,
           delay,
@@ -455,7 +455,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
       return failure;
     }
     if (batch.records.length > 1) return this.#processIndividually(batch);
-    return this.#recover(this.#toFailedRecord(first, error), batch.endPositions);
+    return this.#recover(this.#toFailedRecord(firstRecord, error), batch.endPositions);
   }
 
   /** Processes each record in its own transaction. Only records that still fail go to `onFailure`. */
@@ -520,8 +520,8 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
       // is collected again instead.
       await producer.transaction(body, { signal: this.#transactionAbort.signal, retries: 0 });
     } catch (error) {
-      const final = error instanceof KafkaError && (error.fatal || error.code === 'CLOSED');
-      return { error, causedByHandler: !final && error !== offsetsError && !this.#isTransient(error) };
+      const isFatal = error instanceof KafkaError && (error.fatal || error.code === 'CLOSED');
+      return { error, causedByHandler: !isFatal && error !== offsetsError && !this.#isTransient(error) };
     } finally {
       this.#transactionAbort = undefined;
     }

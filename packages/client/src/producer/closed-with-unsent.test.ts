@@ -85,9 +85,9 @@ void describe('closing a producer whose broker is unresponsive', () => {
     const [a, b, c] = await Promise.all(sends);
     for (const { code, message } of [a!, b!]) {
       assert.equal(code, 'CLOSED');
-      assert.match(message, /it was not stored/);
+      assert.match(message, /the record was not stored/);
     }
-    assert.match(c!.message, /may have stored it/);
+    assert.match(c!.message, /may have stored the record/);
     await producer.close();
   });
 
@@ -141,7 +141,7 @@ void describe('a record that is reported as not stored', () => {
     const producer = createProducer(context.client);
     const sent = expectFailure(producer.send('t', { value: 'late' }));
     await expectFailure(producer.close({ timeout: 500 }));
-    assert.match((await sent).message, /it was not stored/);
+    assert.match((await sent).message, /the record was not stored/);
     await context.simulation.sleep(5_000);
     assert.deepEqual(context.partition.values, []);
   });

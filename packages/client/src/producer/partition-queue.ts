@@ -275,7 +275,7 @@ export class PartitionQueue {
       this.waiting.splice(index, 1);
       return 'continues';
     }
-    const last = this.unacked[this.unacked.length - 1] === batch;
+    const isLast = this.unacked[this.unacked.length - 1] === batch;
     this.#remove(batch);
     if (batch.sequence === NO_SEQUENCE) return 'continues';
     // A restart is already pending. If the batch may have been stored, the responses to later batches show
@@ -286,7 +286,7 @@ export class PartitionQueue {
       this.#unresolvedAt = Math.max(this.#unresolvedAt, batch.ordinal);
       return 'unresolved';
     }
-    if (!mayBeStored && !unresolved && last && batch.attempts <= 1) {
+    if (!mayBeStored && !unresolved && isLast && batch.attempts <= 1) {
       this.#nextSequence = batch.sequence;
       return 'continues';
     }

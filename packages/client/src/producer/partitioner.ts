@@ -38,17 +38,17 @@ const R = 24;
 export function murmur2(bytes: Uint8Array): number {
   const length = bytes.length;
   let h = SEED ^ length;
-  const words = length & ~3;
-  for (let at = 0; at < words; at += 4) {
+  const alignedLength = length & ~3;
+  for (let at = 0; at < alignedLength; at += 4) {
     let k = bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
     k = Math.imul(k, M);
     k ^= k >>> R;
     h = Math.imul(h, M) ^ Math.imul(k, M);
   }
   const rest = length & 3;
-  if (rest === 3) h ^= bytes[words + 2]! << 16;
-  if (rest >= 2) h ^= bytes[words + 1]! << 8;
-  if (rest >= 1) h = Math.imul(h ^ bytes[words]!, M);
+  if (rest === 3) h ^= bytes[alignedLength + 2]! << 16;
+  if (rest >= 2) h ^= bytes[alignedLength + 1]! << 8;
+  if (rest >= 1) h = Math.imul(h ^ bytes[alignedLength]!, M);
   h ^= h >>> 13;
   h = Math.imul(h, M);
   return h ^ (h >>> 15);

@@ -386,14 +386,14 @@ export class BatchingProducer implements Producer, RecordSink {
     if (error !== undefined) throw error;
     if (topic === undefined || topic === null || typeof record !== 'object' || record === null)
       throw invalidSendError(topic, record);
-    const into = this.#record;
-    into.key = record.key;
-    into.value = record.value;
-    into.keyBytes = serializeKey(topic, record);
-    into.valueBytes = serializeValue(topic, record);
-    into.headers = serializeHeaders(topic, record.headers);
-    into.timestamp = resolveTimestamp(topic, record.timestamp, this.#time.now());
-    into.partition = resolvePartition(topic, record.partition);
+    const serialized = this.#record;
+    serialized.key = record.key;
+    serialized.value = record.value;
+    serialized.keyBytes = serializeKey(topic, record);
+    serialized.valueBytes = serializeValue(topic, record);
+    serialized.headers = serializeHeaders(topic, record.headers);
+    serialized.timestamp = resolveTimestamp(topic, record.timestamp, this.#time.now());
+    serialized.partition = resolvePartition(topic, record.partition);
     const name = topicName(topic);
     let producerTopic = this.#lastTopic;
     if (producerTopic === undefined || producerTopic.name !== name) {
@@ -547,7 +547,7 @@ export class BatchingProducer implements Producer, RecordSink {
 
   #stop(reason: string): void {
     if (this.#stopped) return;
-    const error = producerClosedError(`${reason}; it was not stored`);
+    const error = producerClosedError(`${reason}; the record was not stored`);
     this.#stopped = true;
     this.#cluster.closed.removeEventListener('abort', this.#onClusterClosed);
     this.#waitQueue.clear(error);

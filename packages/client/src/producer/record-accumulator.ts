@@ -71,7 +71,7 @@ export class WaitQueue {
 
   add(entry: WaitingRecord): void {
     this.#entries.push(entry);
-    this.#arm();
+    this.#setTimeoutTimer();
   }
 
   /** Appends queued records while memory is available. */
@@ -103,7 +103,7 @@ export class WaitQueue {
   /**
    * Sets the timeout timer. Deadlines increase along the queue, so one timer for the first record is enough.
    */
-  #arm(): void {
+  #setTimeoutTimer(): void {
     const first = this.#entries.first();
     if (this.#timer !== undefined || first === undefined) return;
     this.#timer = this.#clock.setTimer(first.deadline - this.#clock.monotonic(), () => {
@@ -113,7 +113,7 @@ export class WaitQueue {
         const entry = this.#entries.shift()!;
         rejectRecord(entry, bufferFullError(entry.topic.name));
       }
-      this.#arm();
+      this.#setTimeoutTimer();
     });
   }
 }
@@ -325,11 +325,11 @@ export class RecordAccumulator {
     const { timestamp, keyBytes, valueBytes, headers } = record;
     const needed = RECORD_BATCH_OVERHEAD + maxRecordSize(keyBytes, valueBytes, headers);
     this.#checkSize(queue, needed);
-    const usual = Math.min(queue.typicalSize, this.#config.batchSize, queue.batchLimit);
+    const typicalSize = Math.min(queue.typicalSize, this.#config.batchSize, queue.batchLimit);
     // Only an idle partition may fall back to a small buffer. Otherwise memory pressure would produce more
     // and more tiny batches.
     const bytes =
-      this.#pool.tryAllocate(Math.max(needed, usual)) ??
+      this.#pool.tryAllocate(Math.max(needed, typicalSize)) ??
       (queue.idle ? this.#pool.tryAllocate(needed) : undefined);
     if (bytes === undefined) return undefined;
     const now = this.#clock.monotonic();

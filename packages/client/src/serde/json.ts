@@ -127,8 +127,8 @@ function stringify(value: unknown): string {
 }
 
 function parse(bytes: Uint8Array | null): unknown {
-  const present = requireBytes(bytes);
-  return parseText(decodeUtf8(present, 0, present.length));
+  const nonNullBytes = requireBytes(bytes);
+  return parseText(decodeUtf8(nonNullBytes, 0, nonNullBytes.length));
 }
 
 function parseText(text: string): unknown {

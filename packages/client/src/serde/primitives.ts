@@ -14,8 +14,8 @@ const stringSerde: Serde<string> = {
     return Buffer.from(value, 'utf8');
   },
   deserialize: (bytes) => {
-    const present = requireBytes(bytes);
-    return decodeUtf8(present, 0, present.length);
+    const nonNullBytes = requireBytes(bytes);
+    return decodeUtf8(nonNullBytes, 0, nonNullBytes.length);
   },
 };
 
@@ -54,9 +54,9 @@ const booleanSerde: Serde<boolean> = {
     return value ? TRUE : FALSE;
   },
   deserialize: (bytes) => {
-    const present = requireBytes(bytes);
-    const value = present[0];
-    if (present.length !== 1 || (value !== 0 && value !== 1)) {
+    const nonNullBytes = requireBytes(bytes);
+    const value = nonNullBytes[0];
+    if (nonNullBytes.length !== 1 || (value !== 0 && value !== 1)) {
       throw new TypeError('a boolean must be one byte, 0 or 1');
     }
     return value === 1;
@@ -74,8 +74,8 @@ const uuidSerde: Serde<string> = {
   name: 'uuid',
   serialize: (value) => Buffer.from(normalizeUuid(value), 'latin1'),
   deserialize: (bytes) => {
-    const present = requireBytes(bytes);
-    return normalizeUuid(decodeUtf8(present, 0, present.length));
+    const nonNullBytes = requireBytes(bytes);
+    return normalizeUuid(decodeUtf8(nonNullBytes, 0, nonNullBytes.length));
   },
 };
 
@@ -114,17 +114,18 @@ function numberSerde<T extends number | bigint>(layout: NumberLayout<T>): Serde<
   return {
     name,
     serialize: (value) => {
-      const problem = layout.validate(value);
-      if (problem !== undefined) throw new TypeError(`${name} cannot represent ${String(value)}: ${problem}`);
+      const validationError = layout.validate(value);
+      if (validationError !== undefined)
+        throw new TypeError(`${name} cannot represent ${String(value)}: ${validationError}`);
       const bytes = new Uint8Array(size);
       layout.write(new DataView(bytes.buffer), value);
       return bytes;
     },
     deserialize: (bytes) => {
-      const present = requireBytes(bytes);
-      if (present.length !== size)
-        throw new TypeError(`${name} requires ${size} bytes, got ${present.length}`);
-      return layout.read(new DataView(present.buffer, present.byteOffset, size));
+      const nonNullBytes = requireBytes(bytes);
+      if (nonNullBytes.length !== size)
+        throw new TypeError(`${name} requires ${size} bytes, got ${nonNullBytes.length}`);
+      return layout.read(new DataView(nonNullBytes.buffer, nonNullBytes.byteOffset, size));
     },
   };
 }

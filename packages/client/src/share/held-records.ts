@@ -58,19 +58,19 @@ export function readAcquiredRecords(
   if (count > MAX_ACQUIRED)
     throw clientError('PROTOCOL_ERROR', `the broker reported an implausible ${count} acquired records`);
   const records: RawAcquiredRecord[] = [];
-  let range = 0;
+  let rangeIndex = 0;
   /** The next acquired offset to account for. */
   let expected = ranges[0]?.firstOffset ?? Infinity;
   const advance = (to: number): void => {
-    while (range < ranges.length && expected < to) {
-      if (expected > ranges[range]!.lastOffset) {
-        range++;
-        expected = Math.max(expected, ranges[range]?.firstOffset ?? Infinity);
+    while (rangeIndex < ranges.length && expected < to) {
+      if (expected > ranges[rangeIndex]!.lastOffset) {
+        rangeIndex++;
+        expected = Math.max(expected, ranges[rangeIndex]?.firstOffset ?? Infinity);
       } else onGap(expected++);
     }
-    while (range < ranges.length && expected > ranges[range]!.lastOffset) {
-      range++;
-      expected = Math.max(expected, ranges[range]?.firstOffset ?? Infinity);
+    while (rangeIndex < ranges.length && expected > ranges[rangeIndex]!.lastOffset) {
+      rangeIndex++;
+      expected = Math.max(expected, ranges[rangeIndex]?.firstOffset ?? Infinity);
     }
   };
   const { end } = scanCompleteBatches(bytes);
@@ -82,8 +82,8 @@ export function readAcquiredRecords(
     const leaderEpoch = batchLeaderEpoch(bytes, at);
     while (cursor.next()) {
       advance(Math.min(cursor.offset, (ranges.at(-1)?.lastOffset ?? -1) + 1));
-      if (expected !== cursor.offset || range >= ranges.length) continue;
-      records.push(readRecord(cursor, leaderEpoch, ranges[range]!.deliveryCount));
+      if (expected !== cursor.offset || rangeIndex >= ranges.length) continue;
+      records.push(readRecord(cursor, leaderEpoch, ranges[rangeIndex]!.deliveryCount));
       expected++;
     }
   }

@@ -48,7 +48,7 @@ const RENEW_VERSION = 2;
 const fetchApi = { request: shareFetchRequest, response: shareFetchResponse };
 const acknowledgeApi = { request: shareAcknowledgeRequest, response: shareAcknowledgeResponse };
 
-interface Pending {
+interface PendingAcknowledgements {
   readonly partition: SharePartition;
   readonly acknowledgements: Acknowledgements;
 }
@@ -68,7 +68,7 @@ export class ShareBrokerSession {
   readonly #memberId: string;
   readonly #onAcknowledged: (results: readonly ShareAcknowledgeOutcome[]) => void;
   readonly #session = new ShareSession();
-  #pending = new Map<string, Pending>();
+  #pending = new Map<string, PendingAcknowledgements>();
   #busy = false;
   #acknowledging = false;
 
@@ -197,7 +197,7 @@ export class ShareBrokerSession {
       if (renews && error instanceof KafkaError && error.code === 'UNSUPPORTED_BY_BROKER') return;
       throw error;
     }
-    const codes = new Map(
+    const resultsByKey = new Map(
       response.responses.flatMap(({ topicId, partitions }) =>
         partitions.map(
           (item) => [sharePartitionKey({ topicId, partition: item.partitionIndex }), item] as const,
@@ -205,7 +205,7 @@ export class ShareBrokerSession {
       ),
     );
     this.#reportResults(sent, response.acquisitionLockTimeoutMs, (partition) => {
-      const item = codes.get(sharePartitionKey(partition));
+      const item = resultsByKey.get(sharePartitionKey(partition));
       return {
         errorCode: item === undefined ? ErrorCode.INVALID_RECORD_STATE : item.errorCode,
         message: item?.errorMessage ?? null,
@@ -220,7 +220,7 @@ export class ShareBrokerSession {
     this.#session.failed();
   }
 
-  #takePending(): readonly Pending[] {
+  #takePending(): readonly PendingAcknowledgements[] {
     const all = [...this.#pending.values()];
     this.#pending = new Map();
     return all;
@@ -239,7 +239,7 @@ export class ShareBrokerSession {
 
   async #send<
     Result extends { readonly message: { readonly errorCode: number; readonly errorMessage: string | null } },
-  >(sent: readonly Pending[], request: () => Promise<Result>): Promise<Result> {
+  >(sent: readonly PendingAcknowledgements[], request: () => Promise<Result>): Promise<Result> {
     this.#busy = true;
     this.#acknowledging = sent.length > 0;
     try {
@@ -262,7 +262,7 @@ export class ShareBrokerSession {
     }
   }
 
-  #fail(sent: readonly Pending[], error: KafkaError): void {
+  #fail(sent: readonly PendingAcknowledgements[], error: KafkaError): void {
     if (sent.length === 0) return;
     this.#onAcknowledged(
       sent.map(({ partition, acknowledgements }) => ({
@@ -275,7 +275,7 @@ export class ShareBrokerSession {
   }
 
   #reportResults(
-    sent: readonly Pending[],
+    sent: readonly PendingAcknowledgements[],
     lockMs: number,
     findError: (partition: SharePartition) => { readonly errorCode: number; readonly message: string | null },
   ): void {
@@ -291,7 +291,10 @@ export class ShareBrokerSession {
   }
 }
 
-function fetchTopics(partitions: readonly SharePartition[], sent: readonly Pending[]): FetchTopic[] {
+function fetchTopics(
+  partitions: readonly SharePartition[],
+  sent: readonly PendingAcknowledgements[],
+): FetchTopic[] {
   const batches = new Map(
     sent.map(({ partition, acknowledgements }) => [sharePartitionKey(partition), acknowledgements.batches()]),
   );
@@ -304,14 +307,14 @@ function fetchTopics(partitions: readonly SharePartition[], sent: readonly Pendi
 
 function byTopic<T>(
   partitions: readonly SharePartition[],
-  part: (partition: SharePartition) => T,
+  toEntry: (partition: SharePartition) => T,
 ): { topicId: Uint8Array; partitions: T[] }[] {
   const topics = new Map<string, { topicId: Uint8Array; partitions: T[] }>();
   for (const partition of partitions) {
     const key = sharePartitionKey({ topicId: partition.topicId, partition: 0 });
     let topic = topics.get(key);
     if (topic === undefined) topics.set(key, (topic = { topicId: partition.topicId, partitions: [] }));
-    topic.partitions.push(part(partition));
+    topic.partitions.push(toEntry(partition));
   }
   return [...topics.values()];
 }

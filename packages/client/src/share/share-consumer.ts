@@ -213,8 +213,8 @@ class ShareGroupConsumer {
   readonly #membership: ShareMembership;
   readonly #topics: AssignmentResolver;
   readonly #fetcher: ShareFetcher;
-  readonly #traced: RecordTracer;
-  #wake: (() => void)[] = [];
+  readonly #tracer: RecordTracer;
+  #waiters: (() => void)[] = [];
   #closing: Promise<void> | undefined;
   readonly #signal: AbortSignal | undefined;
 
@@ -222,7 +222,7 @@ class ShareGroupConsumer {
     this.#cluster = cluster;
     this.#config = config;
     this.#subscription = new Subscription(options.topics);
-    this.#traced = new RecordTracer({ clientId: cluster.clientId, group: config.group });
+    this.#tracer = new RecordTracer({ clientId: cluster.clientId, group: config.group });
     this.#membership = new ShareMembership(cluster, config.group, this.#subscription.names, config.rack, {
       assigned: (partitions) => this.#topics.assigned(partitions),
       failed: (error) => this.#fail(error),
@@ -288,7 +288,7 @@ class ShareGroupConsumer {
     if (this.#state.state !== 'failed') this.#state = { state: 'closed' };
     this.#wakeAll();
     this.#topics.close();
-    this.#traced.endAll();
+    this.#tracer.endAll();
     // Both signals may outlive this consumer.
     this.#signal?.removeEventListener('abort', this.#end);
     this.#cluster.closed.removeEventListener('abort', this.#end);
@@ -298,27 +298,27 @@ class ShareGroupConsumer {
     this.assignment = [];
   }
 
-  #iterate<Out>(
-    out: (first: AcquiredRecord, records: AcquiredRecord[]) => Out,
+  #iterate<Item>(
+    toItem: (first: AcquiredRecord, records: AcquiredRecord[]) => Item,
     max: number,
-  ): AsyncIterableIterator<Out, undefined> {
+  ): AsyncIterableIterator<Item, undefined> {
     let delivered: readonly AcquiredRecord[] = [];
     const implicit = this.#config.acknowledge === 'implicit';
-    const next = async (): Promise<IteratorResult<Out, undefined>> => {
+    const next = async (): Promise<IteratorResult<Item, undefined>> => {
       if (implicit) for (const record of delivered) if (!record.acknowledged) record.accept();
       delivered = [];
       const records = await this.#poll(max);
       if (records.length === 0) return { done: true, value: undefined };
       delivered = records;
-      return { done: false, value: out(records[0]!, records) };
+      return { done: false, value: toItem(records[0]!, records) };
     };
-    const end = async (): Promise<IteratorResult<Out, undefined>> => {
+    const end = async (): Promise<IteratorResult<Item, undefined>> => {
       // The current records may not have been processed, so release them for redelivery.
       if (implicit) for (const record of delivered) if (!record.acknowledged) record.release();
       delivered = [];
       return { done: true, value: undefined };
     };
-    const iterator: AsyncIterableIterator<Out, undefined> = {
+    const iterator: AsyncIterableIterator<Item, undefined> = {
       next,
       return: end,
       [Symbol.asyncIterator]: () => iterator,
@@ -339,7 +339,7 @@ class ShareGroupConsumer {
       const records = this.#tryPoll(max);
       this.#fetcher.onPolled();
       if (records.length > 0) return records;
-      await new Promise<void>((resolve) => this.#wake.push(resolve));
+      await new Promise<void>((resolve) => this.#waiters.push(resolve));
     }
   }
 
@@ -355,7 +355,7 @@ class ShareGroupConsumer {
           this.#fetcher.acknowledge(held, acknowledgement);
           if (acknowledgement !== 'renew') endTrace?.();
         });
-        if (processChannel.hasSubscribers) endTrace = this.#traced.begin(record);
+        if (processChannel.hasSubscribers) endTrace = this.#tracer.begin(record);
         records.push(record);
       } catch (error) {
         // Release this record and the ones polled with it, so that other members can process them.
@@ -388,8 +388,8 @@ class ShareGroupConsumer {
   }
 
   #wakeAll(): void {
-    const waiting = this.#wake;
-    this.#wake = [];
+    const waiting = this.#waiters;
+    this.#waiters = [];
     for (const wake of waiting) wake();
   }
 }

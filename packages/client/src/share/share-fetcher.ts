@@ -48,9 +48,9 @@ export class BackoffTracker<Key> {
   recordFailure(key: Key, error: KafkaError): number {
     const { clock, random, retryBackoff } = this.#cluster;
     const count = (this.#states.get(key)?.count ?? 0) + 1;
-    const wait = backoff(retryBackoff, count, random);
-    this.#states.set(key, { count, error, until: clock.monotonic() + wait });
-    return wait;
+    const delayMs = backoff(retryBackoff, count, random);
+    this.#states.set(key, { count, error, until: clock.monotonic() + delayMs });
+    return delayMs;
   }
 
   recordSuccess(key: Key): void {
@@ -86,7 +86,7 @@ const LOCK_CHECK_MS = 500;
 const CLOSE_TIMEOUT_MS = 5_000;
 
 /** Errors that fail the consumer. */
-const FATAL: ReadonlySet<string> = new Set([
+const FATAL_ERRORS: ReadonlySet<string> = new Set([
   'GROUP_AUTHORIZATION_FAILED',
   'TOPIC_AUTHORIZATION_FAILED',
   'UNSUPPORTED_BY_BROKER',
@@ -95,7 +95,7 @@ const FATAL: ReadonlySet<string> = new Set([
   'PROTOCOL_ERROR',
 ]);
 
-const MOVED: ReadonlySet<number> = new Set([
+const STALE_METADATA_ERRORS: ReadonlySet<number> = new Set([
   ErrorCode.NOT_LEADER_OR_FOLLOWER,
   ErrorCode.FENCED_LEADER_EPOCH,
   ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
@@ -293,7 +293,7 @@ export class ShareFetcher {
 
   #handleFailure(error: unknown, broker: ShareBrokerSession): void {
     if (this.#closed) return;
-    if (!(error instanceof KafkaError) || FATAL.has(error.code) || error.code === 'CLOSED') {
+    if (!(error instanceof KafkaError) || FATAL_ERRORS.has(error.code) || error.code === 'CLOSED') {
       const failure =
         error instanceof KafkaError
           ? error
@@ -311,22 +311,22 @@ export class ShareFetcher {
     results: readonly ShareFetchResult[],
   ): void {
     const now = this.#cluster.clock.monotonic();
-    let moved = false;
+    let isMetadataStale = false;
     // The response omits partitions that have nothing new.
     const healthy = new Set(requested.map(sharePartitionKey));
-    for (const { topicId, partition: number, data, lockMs } of results) {
-      const partition = { topicId, partition: number };
+    for (const { topicId, partition: partitionIndex, data, lockMs } of results) {
+      const partition = { topicId, partition: partitionIndex };
       const topic = this.#topics.get(sharePartitionKey(partition));
       if (topic === undefined) continue;
       if (data.errorCode !== 0) {
         const error = brokerError(data.errorCode, {
           message: data.errorMessage,
           topic,
-          partition: number,
+          partition: partitionIndex,
           broker: String(broker.id),
         });
-        if (FATAL.has(error.code)) return this.#events.failed(error);
-        moved ||= MOVED.has(data.errorCode);
+        if (FATAL_ERRORS.has(error.code)) return this.#events.failed(error);
+        isMetadataStale ||= STALE_METADATA_ERRORS.has(data.errorCode);
         healthy.delete(sharePartitionKey(partition));
         this.#wakeAfter(this.#partitionBackoff.recordFailure(sharePartitionKey(partition), error));
         continue;
@@ -344,14 +344,14 @@ export class ShareFetcher {
           clientId: this.#cluster.clientId,
           group: this.#config.group,
           topic,
-          partition: number,
+          partition: partitionIndex,
           records: records.length,
           bytes: data.records?.length ?? 0,
           highWatermark: undefined,
         });
     }
     for (const key of healthy) this.#partitionBackoff.recordSuccess(key);
-    if (moved) void this.#refresh();
+    if (isMetadataStale) void this.#refresh();
     this.#events.received();
   }
 

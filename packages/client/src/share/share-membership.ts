@@ -26,8 +26,8 @@ export interface ShareMembershipEvents {
   failed(error: KafkaError): void;
 }
 
-const JOIN = 0;
-const LEAVE = -1;
+const JOIN_EPOCH = 0;
+const LEAVE_EPOCH = -1;
 const DEFAULT_INTERVAL = 5_000;
 const STALL_THRESHOLD = 3;
 /** Timeout of the leave heartbeat. It is short, because the session expires anyway. */
@@ -43,7 +43,7 @@ export class ShareMembership {
   readonly #rack: string | null;
   readonly #topics: readonly string[];
   readonly #events: ShareMembershipEvents;
-  #epoch = JOIN;
+  #epoch = JOIN_EPOCH;
   readonly #schedule = new HeartbeatSchedule(DEFAULT_INTERVAL);
   #failures = 0;
   /** The error of the last failed heartbeat. */
@@ -80,31 +80,31 @@ export class ShareMembership {
     if (this.#stopped) return;
     this.#stopped = true;
     this.#timer?.cancel();
-    if (this.#epoch === JOIN) return;
+    if (this.#epoch === JOIN_EPOCH) return;
     try {
-      await this.#send(LEAVE, LEAVE_TIMEOUT_MS);
+      await this.#send(LEAVE_EPOCH, LEAVE_TIMEOUT_MS);
     } catch {
       // The session expires anyway.
     }
   }
 
   async #heartbeat(): Promise<void> {
-    let wait: number;
+    let delayMs: number;
     try {
-      wait = this.#handleResponse(await this.#send(this.#epoch, this.#cluster.requestTimeout));
+      delayMs = this.#handleResponse(await this.#send(this.#epoch, this.#cluster.requestTimeout));
     } catch (error) {
       if (this.#stopped) return;
       if (!(error instanceof KafkaError) || !error.retriable) {
         this.#fail(toFatalError(error));
         return;
       }
-      wait = this.#retryDelay(error);
+      delayMs = this.#retryDelay(error);
     }
-    if (!this.#stopped) this.#timer = this.#cluster.clock.setTimer(wait, () => void this.#heartbeat());
+    if (!this.#stopped) this.#timer = this.#cluster.clock.setTimer(delayMs, () => void this.#heartbeat());
   }
 
   async #send(epoch: number, timeout: number): Promise<ShareGroupHeartbeatResponse> {
-    const joining = epoch === JOIN;
+    const joining = epoch === JOIN_EPOCH;
     const response = await this.#cluster.request(
       { coordinator: 'group', key: this.#group },
       api,
@@ -140,7 +140,7 @@ export class ShareMembership {
     const error = (fatal: boolean): KafkaError =>
       brokerError(errorCode, { message: response.errorMessage, group: this.#group, fatal });
     if (errorCode === ErrorCode.UNKNOWN_MEMBER_ID || errorCode === ErrorCode.FENCED_MEMBER_EPOCH) {
-      this.#epoch = JOIN;
+      this.#epoch = JOIN_EPOCH;
       this.#events.assigned([]);
       return this.#retryDelay(error(false));
     }

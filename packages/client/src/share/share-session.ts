@@ -23,8 +23,8 @@ export interface SessionRequest {
   readonly forgotten: readonly SharePartition[];
 }
 
-const NEW = 0;
-const FINAL = -1;
+const INITIAL_EPOCH = 0;
+const FINAL_EPOCH = -1;
 const MAX_EPOCH = 2_147_483_647;
 
 export function sharePartitionKey({ topicId, partition }: SharePartition): string {
@@ -32,13 +32,13 @@ export function sharePartitionKey({ topicId, partition }: SharePartition): strin
 }
 
 export class ShareSession {
-  #epoch = NEW;
+  #epoch = INITIAL_EPOCH;
   #partitions = new Map<string, SharePartition>();
   #requested: Map<string, SharePartition> | undefined;
 
   /** Whether the next request opens a new session. */
   get isNew(): boolean {
-    return this.#epoch === NEW;
+    return this.#epoch === INITIAL_EPOCH;
   }
 
   has(partition: SharePartition): boolean {
@@ -63,7 +63,7 @@ export class ShareSession {
   /** Returns the epoch that closes the session. The broker then releases unacknowledged records. */
   close(): number {
     this.#requested = undefined;
-    return FINAL;
+    return FINAL_EPOCH;
   }
 
   succeeded(): void {
@@ -73,7 +73,7 @@ export class ShareSession {
   }
 
   failed(): void {
-    this.#epoch = NEW;
+    this.#epoch = INITIAL_EPOCH;
     this.#partitions = new Map();
     this.#requested = undefined;
   }

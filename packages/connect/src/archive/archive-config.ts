@@ -228,8 +228,9 @@ function validateArchiveConfig(config: ArchiveConfig, raw: RawConfig): readonly 
   if (typeof table === 'string') errors.push(`"columns": ${table}.`);
   if (partitioner === 'field' && config['partition.field.name'] === undefined)
     errors.push('"partition.field.name" is missing. The field partitioner requires it.');
-  const pattern = validatePathFormat(config['path.format'] ?? HOURLY, config.locale);
-  if (partitioner === 'time' && pattern !== undefined) errors.push(`"path.format": ${pattern}.`);
+  const pathFormatError = validatePathFormat(config['path.format'] ?? HOURLY, config.locale);
+  if (partitioner === 'time' && pathFormatError !== undefined)
+    errors.push(`"path.format": ${pathFormatError}.`);
   if (!isTimeZone(config.timezone))
     errors.push(`"timezone" is "${config.timezone}". It must be a name such as Asia/Seoul, or UTC.`);
   for (const name of ['file.delim', 'format.bytearray.extension'] as const)

@@ -37,7 +37,7 @@ export type Compatibility = 'NONE' | 'BACKWARD' | 'FORWARD' | 'FULL';
  * Size limit of the schema caches, in characters of schema JSON. The caches need a limit because every record
  * can have a new schema.
  */
-const MAX_CACHED = 1_000_000;
+const MAX_CACHED_CHARS = 1_000_000;
 
 /**
  * Returns a function that chooses a record's file format. Records with equal schemas get the same format
@@ -50,15 +50,15 @@ export function formatBySchema(
   const formats = new Map<string, FileFormat>();
   /** The preferred version of each schema, by topic and schema name. */
   const preferred = new Map<string, DataSchema>();
-  let cached = 0;
+  let cachedChars = 0;
   const formatFor = memoizeBySchema((schema) => {
     const key = JSON.stringify(schema);
     const existing = formats.get(key);
     if (existing !== undefined) return existing;
-    if ((cached += key.length) > MAX_CACHED) {
+    if ((cachedChars += key.length) > MAX_CACHED_CHARS) {
       formats.clear();
       preferred.clear();
-      cached = key.length;
+      cachedChars = key.length;
     }
     const format = createFormat({ schema: { ...schema, optional: false }, row: ({ value }) => value });
     formats.set(key, format);
@@ -68,10 +68,10 @@ export function formatBySchema(
     if (compatibility === 'NONE' || schema.version === undefined) return schema;
     const key = `${topic}\n${schema.name}`;
     const current = preferred.get(key);
-    const newer = schema.version - (current?.version ?? 0);
-    if (current === undefined || (compatibility === 'FORWARD' ? newer < 0 : newer > 0))
+    const versionDelta = schema.version - (current?.version ?? 0);
+    if (current === undefined || (compatibility === 'FORWARD' ? versionDelta < 0 : versionDelta > 0))
       preferred.set(key, schema);
-    else if (newer !== 0 && sameMeaning(schema, current) && fits(current, value)) return current;
+    else if (versionDelta !== 0 && sameMeaning(schema, current) && fits(current, value)) return current;
     return schema;
   };
   return (record) => {

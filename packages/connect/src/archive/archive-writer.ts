@@ -94,8 +94,8 @@ export class ArchiveChain {
   }
 
   /** Returns the draft path to which a file is uploaded. */
-  draft(id: string, number: number): string {
-    return `${this.#directory}/${offsetName(this.#position)}-${id}-${number}`;
+  draft(id: string, fileIndex: number): string {
+    return `${this.#directory}/${offsetName(this.#position)}-${id}-${fileIndex}`;
   }
 
   /**
@@ -401,9 +401,9 @@ export class ArchiveWriter implements PartitionWriter {
     });
   }
 
-  async flush(all: boolean): Promise<number> {
+  async flush(force: boolean): Promise<number> {
     await this.#stage(async () => {
-      if (this.#records > 0 && (all || this.#isDue())) await this.#seal(this.#next);
+      if (this.#records > 0 && (force || this.#isDue())) await this.#seal(this.#next);
     });
     for (let sealed; (sealed = this.#sealed[0]) !== undefined; this.#sealed.shift()) {
       await this.#publish(sealed).catch(rethrowClassified);
@@ -526,9 +526,11 @@ export class ArchiveWriter implements PartitionWriter {
  * record can no longer be rejected.
  */
 function checkPath(path: string): void {
-  const long = path.split('/').find((segment) => Buffer.byteLength(segment) > MAX_SEGMENT_BYTES);
-  if (long !== undefined)
-    throw new DataError(`The path segment ${describeValue(long)} is longer than ${MAX_SEGMENT_BYTES} bytes.`);
+  const tooLongSegment = path.split('/').find((segment) => Buffer.byteLength(segment) > MAX_SEGMENT_BYTES);
+  if (tooLongSegment !== undefined)
+    throw new DataError(
+      `The path segment ${describeValue(tooLongSegment)} is longer than ${MAX_SEGMENT_BYTES} bytes.`,
+    );
   if (Buffer.byteLength(path) > MAX_PATH_BYTES)
     throw new DataError(`The path ${describeValue(path)} is longer than ${MAX_PATH_BYTES} bytes.`);
 }

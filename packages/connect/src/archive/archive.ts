@@ -95,7 +95,7 @@ const MIN_MEMORY_PER_PARTITION = 512 * 1024;
 export class Archive implements BufferingSinkWriter {
   readonly #options: ArchiveSinkOptions;
   #staging: Promise<StagingDirectory> | undefined;
-  #writers = 0;
+  #writerCount = 0;
 
   constructor(options: ArchiveSinkOptions) {
     this.#options = options;
@@ -108,8 +108,8 @@ export class Archive implements BufferingSinkWriter {
    */
   async openPartition(partition: TopicPartition, signal?: AbortSignal): Promise<ArchiveWriter> {
     const writer = await this.#openWriter(partition).catch(rethrowClassified);
-    if (signal?.aborted !== true) this.#writers++;
-    signal?.addEventListener('abort', () => this.#writers--, { once: true });
+    if (signal?.aborted !== true) this.#writerCount++;
+    signal?.addEventListener('abort', () => this.#writerCount--, { once: true });
     return writer;
   }
 
@@ -127,7 +127,7 @@ export class Archive implements BufferingSinkWriter {
     // A temporary-file cleaner may have removed the directory.
     await disk.makeDirectory(staging);
     const memoryLimit = (): number =>
-      Math.max(MIN_MEMORY_PER_PARTITION, MEMORY_BUDGET / Math.max(1, this.#writers));
+      Math.max(MIN_MEMORY_PER_PARTITION, MEMORY_BUDGET / Math.max(1, this.#writerCount));
     return new ArchiveWriter({ ...this.#options, store, staging, memoryLimit }, partition).open();
   }
 

@@ -31,7 +31,13 @@ export interface FileStore {
 }
 
 /** System errors that a retry cannot fix. */
-const PERMANENT: ReadonlySet<unknown> = new Set(['ENAMETOOLONG', 'ENOTDIR', 'EISDIR', 'EINVAL', 'ELOOP']);
+const PERMANENT_SYSTEM_CODES: ReadonlySet<unknown> = new Set([
+  'ENAMETOOLONG',
+  'ENOTDIR',
+  'EISDIR',
+  'EINVAL',
+  'ELOOP',
+]);
 
 /**
  * Converts a disk or object store error to a RetriableError or ConnectorFailure. Returns other errors
@@ -40,7 +46,8 @@ const PERMANENT: ReadonlySet<unknown> = new Set(['ENAMETOOLONG', 'ENOTDIR', 'EIS
 export function classify(error: unknown): unknown {
   if (!(error instanceof DiskError || error instanceof ObjectStoreError)) return error;
   const systemCode = (error.cause as { code?: unknown } | undefined)?.code;
-  const permanent = error.code === 'DENIED' || error.code === 'REFUSED' || PERMANENT.has(systemCode);
+  const permanent =
+    error.code === 'DENIED' || error.code === 'REFUSED' || PERMANENT_SYSTEM_CODES.has(systemCode);
   return new (permanent ? ConnectorFailure : RetriableError)(error.message, { cause: error });
 }
 

@@ -199,13 +199,13 @@ class ParquetEncoder implements FileEncoder {
     // the footer.
     for (const { meta_data: chunk } of this.#writer.row_groups.at(-1)!.columns) {
       const { min_value: min, max_value: max } = chunk!.statistics ?? {};
-      if (isLong(min) || isLong(max)) delete chunk!.statistics;
+      if (exceedsStatisticLength(min) || exceedsStatisticLength(max)) delete chunk!.statistics;
     }
     this.#rows = [];
     this.#rowBytes = 0;
   }
 }
 
-function isLong(value: unknown): boolean {
+function exceedsStatisticLength(value: unknown): boolean {
   return (typeof value === 'string' || value instanceof Uint8Array) && value.length > MAX_STATISTIC_LENGTH;
 }

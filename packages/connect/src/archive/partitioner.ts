@@ -105,8 +105,8 @@ export function byTime(
   const format = new JavaDateFormat(javaPattern(pattern));
   // A pattern without seconds gives the same path for a full minute. Rounding to the minute then lets
   // consecutive records share the cached path.
-  const fine = /[sS]/.test(pattern.replaceAll(/'[^']*'/g, ''));
-  const step = durationMs === 1 && !fine ? MINUTE_MS : durationMs;
+  const hasSeconds = /[sS]/.test(pattern.replaceAll(/'[^']*'/g, ''));
+  const step = durationMs === 1 && !hasSeconds ? MINUTE_MS : durationMs;
   let cachedStart = Number.NaN;
   let cachedPath = '';
   return (record) => {

@@ -136,8 +136,8 @@ function parseValue(
   const parsed = definition.parse(text);
   if (parsed === undefined) {
     const hidden = definition.secret || text !== rawText || CONTAINS_CREDENTIALS.test(text);
-    const message = hidden ? 'is invalid' : `is ${JSON.stringify(text)}`;
-    addError(`"${name}" ${message}. It must be ${definition.kind}.`);
+    const description = hidden ? 'is invalid' : `is ${JSON.stringify(text)}`;
+    addError(`"${name}" ${description}. It must be ${definition.kind}.`);
   }
   return parsed;
 }
@@ -167,11 +167,11 @@ export function maskSecrets(configDef: ConfigDef, raw: RawConfig): Record<string
   return Object.fromEntries(
     Object.entries(raw).map(([name, value]) => {
       // A config without a definition may still be a secret, so judge it by its name.
-      const hidden =
+      const isSecret =
         configDef[name]?.secret ??
         /password|secret|token|credential|jaas|user\.info|key$|request\.(?:sensitive\.)?headers$/i.test(name);
       const text = toConfigString(value) ?? '';
-      return [name, hidden || CONTAINS_CREDENTIALS.test(text) ? SECRET_MASK : text];
+      return [name, isSecret || CONTAINS_CREDENTIALS.test(text) ? SECRET_MASK : text];
     }),
   );
 }

@@ -82,7 +82,7 @@ interface Reply {
 }
 
 /** Exceptions that a retry cannot fix. WebHDFS also returns 403 for temporary ones, such as safe mode. */
-const PERMANENT =
+const PERMANENT_EXCEPTIONS =
   /"exception"\s*:\s*"(?:AccessControl|Security|InvalidPath|IllegalArgument|ParentNotDirectory|PathComponentTooLong)Exception"/;
 
 export class WebHdfsStore implements FileStore {
@@ -207,7 +207,7 @@ export class WebHdfsStore implements FileStore {
     const text = body.toString();
     const reason = /"message"\s*:\s*"((?:[^"\\]|\\.)*)"/.exec(text)?.[1]?.split('\\n')[0];
     const message = `HDFS request for ${this.#absolute(path)} failed: ${reason ?? `status ${status}: ${text.slice(0, 200)}`}`;
-    return PERMANENT.test(text) ? new ConnectorFailure(message) : new RetriableError(message);
+    return PERMANENT_EXCEPTIONS.test(text) ? new ConnectorFailure(message) : new RetriableError(message);
   }
 }
 
@@ -252,13 +252,13 @@ export const hdfs = defineSink({
   },
   defaults: (raw) => ({ ...ARCHIVE_SINK.defaults(raw), 'hdfs.url': raw['store.url'] }),
   warnings(config) {
-    const { 'hdfs.url': address, 'store.url': other = address } = config;
+    const { 'hdfs.url': address, 'store.url': storeUrl = address } = config;
     const warnings = [...ARCHIVE_SINK.warnings(config)];
     if (RPC_URL.test(address))
       warnings.push(
         `${address} is an RPC address, so WebHDFS at ${webHdfsUrl(address)} is used. Set "hdfs.url" to an http:// address to change that.`,
       );
-    if (other !== address) warnings.push('"store.url" has no effect: "hdfs.url" is set.');
+    if (storeUrl !== address) warnings.push('"store.url" has no effect: "hdfs.url" is set.');
     return warnings;
   },
   ignoredConfigs: {

@@ -85,7 +85,11 @@ export function transportConfigDef({ tls, proxy }: TransportPrefixes): object {
   ]);
 }
 
-function section(prefix: string, names: object, values: Readonly<Record<string, unknown>>): unknown {
+function configsWithPrefix(
+  prefix: string,
+  names: object,
+  values: Readonly<Record<string, unknown>>,
+): unknown {
   return Object.fromEntries(Object.keys(names).map((name) => [name, values[prefix + name]]));
 }
 
@@ -93,7 +97,7 @@ export function validateTransportConfig(
   { proxy }: TransportPrefixes,
   values: Readonly<Record<string, unknown>>,
 ): readonly string[] {
-  const { host, port, user, password } = section(proxy, PROXY_CONFIG_DEF, values) as ProxyConfig;
+  const { host, port, user, password } = configsWithPrefix(proxy, PROXY_CONFIG_DEF, values) as ProxyConfig;
   if ((host ?? port ?? user ?? password) === undefined) return [];
   if (host === undefined || port === undefined) return [`A proxy needs "${proxy}host" and "${proxy}port".`];
   if (password !== undefined && user === undefined) return [`"${proxy}password" needs "${proxy}user".`];
@@ -109,8 +113,8 @@ export function createTransport(
   prefixes: TransportPrefixes,
   values: Readonly<Record<string, unknown>>,
 ): Transport | undefined {
-  const tls = section(prefixes.tls, TLS_CONFIG_DEF, values) as TlsConfig;
-  const proxy = section(prefixes.proxy, PROXY_CONFIG_DEF, values) as ProxyConfig;
+  const tls = configsWithPrefix(prefixes.tls, TLS_CONFIG_DEF, values) as TlsConfig;
+  const proxy = configsWithPrefix(prefixes.proxy, PROXY_CONFIG_DEF, values) as ProxyConfig;
   if ((tls['truststore.location'] ?? tls['keystore.location'] ?? tls.protocol ?? proxy.host) === undefined)
     return undefined;
   // Idle sockets do not keep the process alive, and the timeout closes them. The agents need no cleanup.

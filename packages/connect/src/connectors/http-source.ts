@@ -91,13 +91,13 @@ function createCollector(options: CollectorOptions): Server {
     const status = route(request, options.path) ?? admit(request);
     if (status !== undefined) return respond(request, response, status);
     void collect(request, options)
-      .catch((error: unknown) => FAULT_STATUS[classifyRecordError(error) ?? 'ours'])
+      .catch((error: unknown) => FAULT_STATUS[classifyRecordError(error) ?? 'internal'])
       .then((result) => respond(request, response, result))
       .finally(() => release(request));
   });
 }
 
-const FAULT_STATUS = { invalid: 400, 'too-large': 413, ours: 503 } as const;
+const FAULT_STATUS = { invalid: 400, 'too-large': 413, internal: 503 } as const;
 
 /** Returns the status for a request that is not a POST to `path`. Returns undefined for a POST to `path`. */
 function route({ method, url = '' }: IncomingMessage, path: string): number | undefined {

@@ -34,7 +34,7 @@ export const lines = defineSink({
 });
 
 /** System errors that can go away without a config change. */
-const TEMPORARY: ReadonlySet<unknown> = new Set([
+const TEMPORARY_ERROR_CODES: ReadonlySet<unknown> = new Set([
   'ENOSPC',
   'EDQUOT',
   'EIO',
@@ -59,7 +59,7 @@ async function appendLines(path: string, bytes: Uint8Array): Promise<void> {
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     if (code === undefined) throw cause;
-    const Failure = TEMPORARY.has(code) ? RetriableError : ConnectorFailure;
+    const Failure = TEMPORARY_ERROR_CODES.has(code) ? RetriableError : ConnectorFailure;
     throw new Failure(`Cannot append to ${path} ("file"): ${message}`, { cause });
   }
 }

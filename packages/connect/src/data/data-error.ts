@@ -47,8 +47,8 @@ export function describeValue(value: unknown): string {
   if (value instanceof Map) return 'a map';
   // Importing ExactNumber would create an import cycle, so the class is recognized by its
   // `Symbol.toStringTag`.
-  const exact = Object.prototype.toString.call(value) === '[object ExactNumber]';
-  return exact ? shorten((value as { readonly digits: string }).digits) : 'an object';
+  const isExactNumber = Object.prototype.toString.call(value) === '[object ExactNumber]';
+  return isExactNumber ? shorten((value as { readonly digits: string }).digits) : 'an object';
 }
 
 function shorten(text: string): string {

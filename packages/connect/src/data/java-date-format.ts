@@ -54,7 +54,7 @@ function englishName(field: 'month' | 'weekday', time: number): string {
 
 const padded = (value: number, count: number): string => String(value).padStart(count, '0');
 
-const number = (
+const numericField = (
   getValue: (time: Date) => number,
   read: (value: number, into: DateFields) => void,
 ): PatternField => ({
@@ -62,7 +62,7 @@ const number = (
   read: (text, into) => read(Number(text), into),
 });
 
-const zone = (write: PatternField['write']): PatternField => ({
+const zoneField = (write: PatternField['write']): PatternField => ({
   write,
   pattern: () => '(Z|(?:UTC|GMT)?(?:[+-]\\d\\d?(?::?\\d\\d)?)?)',
   read(text, into) {
@@ -112,31 +112,31 @@ const LETTERS: Readonly<Record<string, PatternField>> = {
   y: year,
   M: month,
   L: month,
-  d: number(
+  d: numericField(
     (time) => time.getUTCDate(),
     (value, into) => ([into.day, into.dayOfYear] = [value, undefined]),
   ),
-  H: number(
+  H: numericField(
     (time) => time.getUTCHours(),
     (value, into) => (into.hourOfDay = value),
   ),
-  k: number(
+  k: numericField(
     (time) => time.getUTCHours() || 24,
     (value, into) => (into.hourOfDay = value % 24),
   ),
-  K: number(
+  K: numericField(
     (time) => time.getUTCHours() % 12,
     (value, into) => (into.hour = value),
   ),
-  h: number(
+  h: numericField(
     (time) => time.getUTCHours() % 12 || 12,
     (value, into) => (into.hour = value % 12),
   ),
-  m: number(
+  m: numericField(
     (time) => time.getUTCMinutes(),
     (value, into) => (into.minute = value),
   ),
-  s: number(
+  s: numericField(
     (time) => time.getUTCSeconds(),
     (value, into) => (into.second = value),
   ),
@@ -152,15 +152,15 @@ const LETTERS: Readonly<Record<string, PatternField>> = {
     write: (time, count) => year.write(endOfWeek(time), count),
     read: (_, into) => void (into.weekBased = true),
   },
-  w: number(
+  w: numericField(
     (time) => Math.ceil(dayOfYear(endOfWeek(time)) / 7),
     (_, into) => (into.weekBased = true),
   ),
-  u: number(
+  u: numericField(
     (time) => time.getUTCDay() || 7,
     () => {},
   ),
-  D: number(dayOfYear, (value, into) => (into.dayOfYear = value)),
+  D: numericField(dayOfYear, (value, into) => (into.dayOfYear = value)),
   E: {
     write: (time, count) => DAYS[time.getUTCDay()]!.slice(0, count < 4 ? 3 : undefined),
     pattern: () => '([A-Za-z]+)',
@@ -170,9 +170,9 @@ const LETTERS: Readonly<Record<string, PatternField>> = {
     pattern: () => '([AaPp][Mm])',
     read: (text, into) => void (into.pmHours = /^p/i.test(text) ? 12 : 0),
   },
-  z: zone(() => 'UTC'),
-  Z: zone(() => '+0000'),
-  X: zone(() => 'Z'),
+  z: zoneField(() => 'UTC'),
+  Z: zoneField(() => '+0000'),
+  X: zoneField(() => 'Z'),
 };
 
 /** Matches quoted text. Two consecutive quotes stand for one literal quote. */
@@ -200,12 +200,12 @@ export class JavaDateFormat {
   constructor(pattern: string) {
     this.#pattern = pattern;
     this.#tokens = [...pattern.matchAll(/'((?:[^']|'')*)'|([A-Za-z])\2*|[^A-Za-z']+/g)].map(
-      ([all, quoted, letter]): Token =>
+      ([matchedText, quoted, letter]): Token =>
         letter === undefined
           ? quoted === ''
             ? "'"
-            : (quoted?.replaceAll("''", "'") ?? all)
-          : { letter: LETTERS[letter]!, count: all.length },
+            : (quoted?.replaceAll("''", "'") ?? matchedText)
+          : { letter: LETTERS[letter]!, count: matchedText.length },
     );
     this.#regex = new RegExp(
       `^${this.#tokens.map((token, index) => this.#tokenRegex(token, index)).join('')}`,

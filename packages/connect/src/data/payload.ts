@@ -55,9 +55,9 @@ export function stringifyJson(value: unknown, schema?: DataSchema, style: Payloa
 export function toPayload(schema: DataSchema | undefined, value: unknown, style: PayloadStyle = {}): unknown {
   if (schema === undefined) return schemalessPayload(value);
   if (value === undefined || value === null) {
-    const present =
+    const replacement =
       style.replaceNull === true && hasDefault(schema) ? getDefault(schema) : conform(schema, value);
-    return present === null ? null : toPayload(schema, present, style);
+    return replacement === null ? null : toPayload(schema, replacement, style);
   }
   if (schema.name !== undefined) {
     const logical = logicalPayload(schema, value, style);

@@ -111,10 +111,10 @@ export class ConnectorOffsets {
     const { name, config } = connector;
     const sink = this.#sink(connector);
     if (sink?.resetOffsets === undefined) return;
-    const { config: configs } = await this.#worker.plan(name, config);
+    const { config: parsedConfig } = await this.#worker.plan(name, config);
     const { clock, random } = this.#worker.options.kafka.cluster;
     await sink.resetOffsets(
-      { name, config: configs, clock, random, logger: createConnectorLogger(name) },
+      { name, config: parsedConfig, clock, random, logger: createConnectorLogger(name) },
       partitions,
     );
   }

@@ -86,14 +86,14 @@ function readRoutes(worker: ConnectWorker, views: ConnectorViews): readonly Rout
       handle: ({ query }) => {
         const { names } = worker.connectors;
         if (!query.has('expand')) return ok(names);
-        const wanted = query.getAll('expand').filter((item) => Object.hasOwn(expansions, item));
+        const requestedExpansions = query.getAll('expand').filter((item) => Object.hasOwn(expansions, item));
         // A connector without a status is being created or deleted.
         const withStatus = names.filter((name) => worker.states.connector(name) !== undefined);
         return ok(
           Object.fromEntries(
             withStatus.map((name) => [
               name,
-              Object.fromEntries(wanted.map((item) => [item, expansions[item]!(name)])),
+              Object.fromEntries(requestedExpansions.map((item) => [item, expansions[item]!(name)])),
             ]),
           ),
         );
@@ -103,8 +103,8 @@ function readRoutes(worker: ConnectWorker, views: ConnectorViews): readonly Rout
       method: 'PUT',
       path: '/connectors/:name/topics/reset',
       handle: async ({ path: [name = ''] }) => {
-        const known = worker.states.topics(name);
-        await worker.writeStates(...[...known.values()].map((key) => [key, null] as const));
+        const topicKeys = worker.states.topics(name);
+        await worker.writeStates(...[...topicKeys.values()].map((key) => [key, null] as const));
         return ACCEPTED;
       },
     },

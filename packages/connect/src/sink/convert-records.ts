@@ -71,7 +71,7 @@ export async function convertRecords(
   records: readonly RawConsumerRecord[],
   from: number,
   { key: keyConverter, value: valueConverter, transform }: Conversion,
-  raw: (record: RawConsumerRecord) => RawRecord,
+  toRawRecord: (record: RawConsumerRecord) => RawRecord,
 ): Promise<ConvertedBatch> {
   const converted: SinkRecord[] = [];
   const rejected: RejectedRecord[] = [];
@@ -93,7 +93,7 @@ export async function convertRecords(
       if (output !== undefined) converted.push(output);
     } catch (error) {
       if (error instanceof RetriableError || error instanceof ConnectorFailure) throw error;
-      rejected.push({ record: raw(record), reason: error, stage });
+      rejected.push({ record: toRawRecord(record), reason: error, stage });
     }
   }
   return { records: converted, rejected };

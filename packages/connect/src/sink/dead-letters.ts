@@ -136,12 +136,12 @@ export class DeadLetters {
    */
   async #createTopic(topic: string): Promise<void> {
     const { kafka, config } = this.#options;
-    const factor = config['errors.deadletterqueue.topic.replication.factor'];
+    const replicationFactor = config['errors.deadletterqueue.topic.replication.factor'];
     try {
       await kafka.admin.topics.create({
         topic,
         partitions: 1,
-        ...(factor > 0 ? { replicationFactor: factor } : {}),
+        ...(replicationFactor > 0 ? { replicationFactor } : {}),
       });
     } catch (error) {
       // A principal that may not create the topic may still be allowed to write to it.
@@ -157,7 +157,7 @@ export class DeadLetters {
         await this.#producer.send(topic, this.#buildDeadLetter(rejected, reduction));
         return;
       } catch (error) {
-        const next = reduce(reduction, rejected.record, error);
+        const next = nextReduction(reduction, rejected.record, error);
         if (next === undefined) throw sendFailure(topic, rejected, error);
         reduction = next;
       }
@@ -212,7 +212,7 @@ export class DeadLetters {
 /**
  * Returns the next reduction to try, or undefined if the content of the dead letter did not cause the error.
  */
-function reduce(current: Reduction, record: RawRecord, error: unknown): Reduction | undefined {
+function nextReduction(current: Reduction, record: RawRecord, error: unknown): Reduction | undefined {
   if (!(error instanceof KafkaError)) return undefined;
   const { code } = error;
   if (code === 'INVALID_TIMESTAMP' || code === 'INVALID_ARGUMENT')

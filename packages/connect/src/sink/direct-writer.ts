@@ -44,10 +44,10 @@ class DirectWriter implements PartitionWriter {
       // Rejections are reported only after a successful attempt, because a retry reports them again.
       const rejected = new Map<SinkRecord, unknown>();
       const attempt = async (records: readonly SinkRecord[]): Promise<void> => {
-        const found = new Map<SinkRecord, unknown>();
-        const reject: RejectRecord = (record, reason) => void found.set(record, reason);
+        const attemptRejections = new Map<SinkRecord, unknown>();
+        const reject: RejectRecord = (record, reason) => void attemptRejections.set(record, reason);
         await this.#writer.write(records, { reject, signal: this.#signal });
-        for (const [record, reason] of found) rejected.set(record, reason);
+        for (const [record, reason] of attemptRejections) rejected.set(record, reason);
       };
       await bisectBatch(this.#records, attempt, (record, reason) => rejected.set(record, reason));
       for (const [record, reason] of rejected) this.#reject(record, reason);

@@ -96,13 +96,13 @@ export class PartitionPipeline {
       const { records, rejected } = await this.#retry(() => convert(writer.position));
       // If a rejected record fails the task, the records before it are still delivered and committed. An
       // operator can then skip exactly that record.
-      const first = this.#options.deadLetters.canSkip ? undefined : rejected[0];
-      const end = first?.record.offset ?? next;
-      if (first === undefined) this.#rejected = this.#rejected.concat(rejected);
+      const firstFatal = this.#options.deadLetters.canSkip ? undefined : rejected[0];
+      const end = firstFatal?.record.offset ?? next;
+      if (firstFatal === undefined) this.#rejected = this.#rejected.concat(rejected);
       await this.#flushDeadLetters();
       const reject: RejectRecord = (record, reason) =>
         void this.#rejected.push({ record: raw(record), reason, stage: 'TASK_PUT' });
-      const accepted = first === undefined ? records : records.filter(({ offset }) => offset < end);
+      const accepted = firstFatal === undefined ? records : records.filter(({ offset }) => offset < end);
       try {
         await writer.put(accepted, end, reject, () => this.#flushDeadLetters());
       } catch (error) {
@@ -111,7 +111,7 @@ export class PartitionPipeline {
       }
       await this.#flushDeadLetters();
       await this.#advanceDurable(await this.#retry(() => writer.flush(false)));
-      return first;
+      return firstFatal;
     });
     if (fatal !== undefined)
       await this.#options.deadLetters.handle([fatal], this.#retryOptions, this.#signal);

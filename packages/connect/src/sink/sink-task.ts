@@ -82,7 +82,7 @@ export class SinkTask {
   /** Wakes the consume loop while it is blocked by the max.in.flight.requests limit. */
   #wake: (() => void) | undefined;
   /** Why the consumer is stalled, for example a missing topic. */
-  #stalled: string | undefined;
+  #stallReason: string | undefined;
   /** When an error was last logged. */
   #loggedAt = 0;
   #records = 0;
@@ -124,7 +124,7 @@ export class SinkTask {
   /** The error that currently blocks progress, if any. */
   get lastError(): string | undefined {
     const rewind = this.#rewinds.values().find(({ error }) => error !== undefined);
-    return this.#errors.values().next().value ?? rewind?.error ?? this.#stalled;
+    return this.#errors.values().next().value ?? rewind?.error ?? this.#stallReason;
   }
 
   /** Returns the topics that were consumed since the previous call. */
@@ -149,7 +149,7 @@ export class SinkTask {
    */
   async run(): Promise<void> {
     const { source } = this.#consumer;
-    const stop = source.onRevoke((partitions, deadline) => this.#revoke(partitions, deadline));
+    const unsubscribe = source.onRevoke((partitions, deadline) => this.#revoke(partitions, deadline));
     this.#abortController.signal.addEventListener('abort', () => this.#wake?.(), { once: true });
     this.#scheduleTick();
     try {
@@ -163,7 +163,7 @@ export class SinkTask {
       );
       timer.cancel();
     } finally {
-      stop();
+      unsubscribe();
       this.#timer?.cancel();
       await this.#consumer.close().catch(() => {});
     }
@@ -335,9 +335,9 @@ export class SinkTask {
   }
 
   /** Rate-limits warnings across retries and partitions. */
-  #shouldWarn(isNew: boolean): boolean {
+  #shouldWarn(isNewError: boolean): boolean {
     const now = this.#options.kafka.cluster.clock.monotonic();
-    if (!isNew && now - this.#loggedAt < LOG_INTERVAL_MS) return false;
+    if (!isNewError && now - this.#loggedAt < LOG_INTERVAL_MS) return false;
     this.#loggedAt = now;
     return true;
   }
@@ -345,12 +345,12 @@ export class SinkTask {
   #checkConsumer(): void {
     const { status } = this.#consumer;
     const reason = status.state === 'stalled' ? status.reason : undefined;
-    if (reason !== undefined && this.#shouldWarn(this.#stalled === undefined))
+    if (reason !== undefined && this.#shouldWarn(this.#stallReason === undefined))
       this.#options.logger.warn(
         { event: 'sink.consumer_stalled', reason },
         'consumer stalled, waiting for Kafka',
       );
-    this.#stalled = reason;
+    this.#stallReason = reason;
   }
 
   #scheduleTick(): void {

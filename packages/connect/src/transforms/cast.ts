@@ -28,14 +28,15 @@ export function castValue(value: unknown, schema: DataSchema | undefined, to: Ca
   if (value === null || value === undefined) return null;
   const result = castScalar(value, schema, to);
   // Without a schema, an integral float must be written as `10.0` to be recognizable as a float.
-  const schemaless = schema === undefined && (to === 'float' || to === 'double') && Number.isFinite(result);
-  return schemaless ? toPayload({ type: to }, result) : result;
+  const isSchemalessFloat =
+    schema === undefined && (to === 'float' || to === 'double') && Number.isFinite(result);
+  return isSchemalessFloat ? toPayload({ type: to }, result) : result;
 }
 
 function castScalar(value: unknown, schema: DataSchema | undefined, to: CastType): unknown {
-  const scalar =
+  const isScalar =
     typeof value !== 'object' || isNumeric(value) || value instanceof Uint8Array || value instanceof Date;
-  if (scalar && to === 'string') return valueText(value, schema);
+  if (isScalar && to === 'string') return valueText(value, schema);
   if (schema !== undefined && isTime(schema)) return castNumber(temporalCount(schema, value), to);
   if (typeof value === 'string') return castText(value, to);
   if (typeof value === 'boolean') return castNumber(Number(value), to);
@@ -111,11 +112,11 @@ export const cast = definePartTransform({
       ? ['"spec" cannot have both a type for the whole value and fields.']
       : [];
   },
-  open({ spec, 'replace.null.with.default': defaults }) {
+  open({ spec, 'replace.null.with.default': replaceNull }) {
     const casts = parseCasts(spec) as ReadonlyMap<string, CastType>;
-    const whole = casts.get('');
+    const wholeValueType = casts.get('');
     const outputSchema = memoizeBySchema((schema) => {
-      if (whole !== undefined) return castSchema(schema, whole);
+      if (wholeValueType !== undefined) return castSchema(schema, wholeValueType);
       return withFields(
         schema,
         schema.fields!.map((field) => ({ ...castSchema(field, casts.get(field.field)), field: field.field })),
@@ -124,9 +125,9 @@ export const cast = definePartTransform({
     return (data) => {
       const { schema, value } = data;
       if (value === null) return data;
-      if (whole !== undefined)
-        return { schema: schema && outputSchema(schema), value: castValue(value, schema, whole) };
-      const fields = copyFields(data, defaults);
+      if (wholeValueType !== undefined)
+        return { schema: schema && outputSchema(schema), value: castValue(value, schema, wholeValueType) };
+      const fields = copyFields(data, replaceNull);
       for (const [name, type] of casts)
         try {
           const field = fieldSchema(schema, name);

@@ -177,7 +177,7 @@ function rowExtractor(
   config: Config,
   markDeleted: boolean,
 ): (event: Data, state: 'before' | 'after') => Data {
-  const defaults = config['replace.null.with.default'];
+  const replaceNull = config['replace.null.with.default'];
   const added = parseMetadata(config['add.fields'], config['add.fields.prefix']);
   const rowSchemaBuilder = (state: string): ((event: DataSchema) => DataSchema) =>
     memoizeBySchema((event) => {
@@ -192,8 +192,8 @@ function rowExtractor(
     });
   const schemas = { before: rowSchemaBuilder('before'), after: rowSchemaBuilder('after') };
   return (event, state) => {
-    const row = extract(event, state, defaults);
-    const fields = copyFields(row, defaults);
+    const row = extract(event, state, replaceNull);
+    const fields = copyFields(row, replaceNull);
     if (markDeleted) fields[DELETED] = String(state === 'before');
     for (const { name, path } of added) setField(fields, name, valueAt(event.value, path));
     return { schema: row.schema && schemas[state](event.schema!), value: fields };
@@ -227,7 +227,7 @@ export const extractNewDocumentState = defineTransform({
     const event = record.value.value;
     const withValue = (value: Data): typeof record => {
       if (typeof id !== 'string') throw mismatch('a key with the text field "id"', record.key.value);
-      return { ...record, key: typed({ id: fromExtendedJson(parseJson(id)) }), value };
+      return { ...record, key: withInferredSchema({ id: fromExtendedJson(parseJson(id)) }), value };
     };
     if (event === null) return config['drop.tombstones'] ? undefined : withValue(NULL);
     if (!isFieldHolder(event) || !Object.hasOwn(event, 'op')) return record;
@@ -238,11 +238,11 @@ export const extractNewDocumentState = defineTransform({
       throw new DataError(
         'The event has no document in "after". Set capture.mode=change_streams_update_full in the source connector.',
       );
-    return withValue(typed(fromExtendedJson(parseJson(after))));
+    return withValue(withInferredSchema(fromExtendedJson(parseJson(after))));
   },
 });
 
-function typed(value: unknown): Data {
+function withInferredSchema(value: unknown): Data {
   const schema = inferSchema(value);
   return { schema, value: conform(schema, value) };
 }

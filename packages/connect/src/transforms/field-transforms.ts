@@ -66,18 +66,19 @@ export const extractField = definePartTransform({
   },
   check: ({ field, 'field.syntax.version': syntax }) =>
     parseFieldPath(field, syntax) === undefined ? ['"field" has a backtick that is not closed.'] : [],
-  open({ field, 'field.syntax.version': syntax, 'replace.null.with.default': defaults }) {
+  open({ field, 'field.syntax.version': syntax, 'replace.null.with.default': replaceNull }) {
     const path = parseFieldPath(field, syntax)!;
-    return (data) => path.reduce((parent, name) => extract(parent, name, defaults), data);
+    return (data) => path.reduce((parent, name) => extract(parent, name, replaceNull), data);
   },
 });
 
 /** Returns a field with its schema. A `json` field is returned as schemaless data. @throws DataError */
-export function extract(parent: Data, name: string, defaults: boolean): Data {
+export function extract(parent: Data, name: string, replaceNull: boolean): Data {
   const schema = requireField(parent.schema, name);
   return {
     schema: schema?.type === 'json' ? undefined : schema,
-    value: parent.value === null ? null : orDefault(getField(requireStruct(parent), name), schema, defaults),
+    value:
+      parent.value === null ? null : orDefault(getField(requireStruct(parent), name), schema, replaceNull),
   };
 }
 
@@ -132,13 +133,13 @@ export const insertField = definePartTransform({
     const { 'static.field': field, 'static.value': value } = config;
     if (field !== undefined && value === undefined) return ['"static.field" requires "static.value".'];
     if (field === undefined && value !== undefined) return ['"static.value" requires "static.field".'];
-    const any =
+    const hasInsertion =
       field !== undefined ||
       METADATA.some(([configName]) => config[configName as 'topic.field'] !== undefined);
-    return any ? [] : ['InsertField has nothing to insert. Set a config such as "topic.field".'];
+    return hasInsertion ? [] : ['InsertField has nothing to insert. Set a config such as "topic.field".'];
   },
   open(config) {
-    const { 'static.value': constant, 'replace.null.with.default': defaults } = config;
+    const { 'static.value': constant, 'replace.null.with.default': replaceNull } = config;
     const inserted = [...METADATA, ['static.field', { type: 'string' }, () => constant] as const].flatMap(
       ([configName, schema, getValue]) => {
         const name = config[configName as 'topic.field'];
@@ -159,7 +160,7 @@ export const insertField = definePartTransform({
     return (data, record) => {
       const { schema, value } = data;
       if (value === null) return data;
-      const fields = copyFields(data, defaults);
+      const fields = copyFields(data, replaceNull);
       for (const { getValue, field } of inserted) {
         const found = getValue(record);
         if (found !== undefined)
@@ -195,7 +196,7 @@ export const replaceField = definePartTransform({
     const invalid = renames.find((item) => !/^[^:]+:[^:]+$/.test(item));
     return invalid === undefined ? [] : [`"renames": "${invalid}" is not old:new.`];
   },
-  open({ exclude, include, renames, 'replace.null.with.default': defaults }) {
+  open({ exclude, include, renames, 'replace.null.with.default': replaceNull }) {
     const newNames = new Map(renames.map((item) => item.split(':') as [string, string]));
     const isKept = (name: string): boolean =>
       !exclude.includes(name) && (include.length === 0 || include.includes(name));
@@ -211,7 +212,7 @@ export const replaceField = definePartTransform({
       const { schema, value } = data;
       if (value === null) return data;
       const fields: Record<string, unknown> = {};
-      for (const [name, item] of Object.entries(copyFields(data, defaults))) {
+      for (const [name, item] of Object.entries(copyFields(data, replaceNull))) {
         if (!isKept(name)) continue;
         const newName = newNames.get(name) ?? name;
         if (Object.hasOwn(fields, newName)) throw duplicateField(newName);
@@ -232,10 +233,10 @@ export const maskField = definePartTransform({
     replacement: optional(nonEmptyString('the value to use instead, for numbers and strings')),
     ...NULL_TO_DEFAULT,
   },
-  open({ fields: names, replacement, 'replace.null.with.default': defaults }) {
+  open({ fields: names, replacement, 'replace.null.with.default': replaceNull }) {
     return (data) => {
       const { schema } = data;
-      const fields = copyFields(data, defaults);
+      const fields = copyFields(data, replaceNull);
       for (const name of new Set(names))
         try {
           const field = fieldSchema(schema, name);
@@ -244,7 +245,7 @@ export const maskField = definePartTransform({
           setField(
             fields,
             name,
-            value === null ? null : masked(value, field?.type === 'json' ? undefined : field, replacement),
+            value === null ? null : maskValue(value, field?.type === 'json' ? undefined : field, replacement),
           );
         } catch (error) {
           throw atField(name, error);
@@ -254,7 +255,7 @@ export const maskField = definePartTransform({
   },
 });
 
-function masked(value: unknown, schema: DataSchema | undefined, replacement: string | undefined): unknown {
+function maskValue(value: unknown, schema: DataSchema | undefined, replacement: string | undefined): unknown {
   if (replacement === undefined && getTemporalType(schema) !== undefined) return temporalValue(schema!, 0n);
   if (typeof value === 'string') return replacement ?? '';
   if (isNumeric(value) && (schema === undefined || !isTime(schema)))
@@ -278,10 +279,10 @@ function masked(value: unknown, schema: DataSchema | undefined, replacement: str
 function maskedNumber(value: Numeric, schema: DataSchema | undefined, replacement: string): unknown {
   if (schema !== undefined && isDecimal(schema)) return conform(schema, new ExactNumber(replacement));
   const type = (schema?.type ?? (isIntegerLiteral(value) ? 'int64' : 'double')) as CastType;
-  const exact = /^[+-]?\d+$/.test(replacement);
+  const isIntegerText = /^[+-]?\d+$/.test(replacement);
   // As in Kafka, a replacement such as `1.5` is accepted for an integer field, and its fraction is dropped.
   return castValue(
-    exact ? replacement : castValue(replacement, undefined, 'double'),
+    isIntegerText ? replacement : castValue(replacement, undefined, 'double'),
     schema && { type: 'string' },
     type,
   );
@@ -348,14 +349,19 @@ function flatValue(
  */
 function flatFields(root: DataSchema, delimiter: string): readonly FieldSchema[] {
   const budget = new ValueBudget();
-  const visit = (schema: DataSchema, prefix: string, optional: boolean, defaults: unknown): FieldSchema[] =>
+  const visit = (
+    schema: DataSchema,
+    prefix: string,
+    optional: boolean,
+    structDefault: unknown,
+  ): FieldSchema[] =>
     schema.fields!.flatMap((field) => {
       const name = prefix + field.field;
       budget.reserveText(name.length);
       const fallback = hasDefault(field)
         ? field.default
-        : isPlainObject(defaults)
-          ? getField(defaults, field.field)
+        : isPlainObject(structDefault)
+          ? getField(structDefault, field.field)
           : undefined;
       const nullable = optional || field.optional === true;
       if (field.type === 'map') throw new DataError('Flatten does not support maps.', { path: [name] });
@@ -376,7 +382,7 @@ export const valueToKey = defineTransform({
   name: 'ValueToKey',
   doc: "replaces the key with some of the value's fields",
   configDef: { fields: list('the fields'), ...NULL_TO_DEFAULT },
-  open({ fields, 'replace.null.with.default': defaults }) {
+  open({ fields, 'replace.null.with.default': replaceNull }) {
     const keySchema = memoizeBySchema((schema) =>
       withFields(
         { type: 'struct' },
@@ -387,7 +393,7 @@ export const valueToKey = defineTransform({
       const { schema } = record.value;
       const struct = requireStruct(record.value);
       const entries = fields.map(
-        (name) => [name, orDefault(getField(struct, name), fieldSchema(schema, name), defaults)] as const,
+        (name) => [name, orDefault(getField(struct, name), fieldSchema(schema, name), replaceNull)] as const,
       );
       return {
         ...record,
@@ -409,7 +415,7 @@ export const setSchemaMetadata = definePartTransform({
   },
   check: ({ 'schema.name': name, 'schema.version': version }) =>
     name === undefined && version === undefined ? ['"schema.name" or "schema.version" is missing.'] : [],
-  open({ 'schema.name': name, 'schema.version': version, 'replace.null.with.default': defaults }) {
+  open({ 'schema.name': name, 'schema.version': version, 'replace.null.with.default': replaceNull }) {
     const outputSchema = memoizeBySchema((schema) => ({
       ...schema,
       ...(name === undefined ? {} : { name }),
@@ -419,7 +425,7 @@ export const setSchemaMetadata = definePartTransform({
       const { schema, value } = data;
       if (schema !== undefined) {
         const struct = schema.type === 'struct' && value !== null;
-        return { schema: outputSchema(schema), value: struct ? copyFields(data, defaults) : value };
+        return { schema: outputSchema(schema), value: struct ? copyFields(data, replaceNull) : value };
       }
       if (value === null) return data;
       throw new DataError('SetSchemaMetadata requires a schema, but the record has none.');

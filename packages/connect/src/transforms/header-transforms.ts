@@ -30,7 +30,7 @@ export const headerFrom: TransformDefinition<typeof HEADER_FROM_CONFIG_DEF> = {
   configDef: HEADER_FROM_CONFIG_DEF,
   check: ({ fields, headers }) =>
     fields.length === headers.length ? [] : ['"headers" must have as many names as "fields".'],
-  open({ fields, headers, operation, 'replace.null.with.default': defaults }, part) {
+  open({ fields, headers, operation, 'replace.null.with.default': replaceNull }, part) {
     const remainingSchema = memoizeBySchema((schema) =>
       withFields(
         schema,
@@ -42,13 +42,13 @@ export const headerFrom: TransformDefinition<typeof HEADER_FROM_CONFIG_DEF> = {
       const struct = requireStruct(record[part]);
       const added = fields.map((name, index): readonly [string, HeaderValue] => {
         const field = requireField(schema, name);
-        const value = orDefault(getField(struct, name), field, defaults);
+        const value = orDefault(getField(struct, name), field, replaceNull);
         return [headers[index]!, value === null ? null : headerText(value, field)];
       });
       const copied = { ...record, headers: [...record.headers, ...added] };
       if (operation === 'copy') return copied;
       const remaining = Object.fromEntries(
-        Object.entries(copyFields(record[part], defaults)).filter(([name]) => !fields.includes(name)),
+        Object.entries(copyFields(record[part], replaceNull)).filter(([name]) => !fields.includes(name)),
       );
       return { ...copied, [part]: { schema: schema && remainingSchema(schema), value: remaining } };
     };

@@ -36,7 +36,7 @@ export function replaceFirst(text: string, pattern: RegExp, replacement: string)
   return text.replace(pattern, (...found: readonly unknown[]) => {
     const last = found.at(-1);
     const named = typeof last === 'object' ? (last as Readonly<Record<string, string | undefined>>) : {};
-    const groups = found.findIndex((item) => typeof item === 'number');
+    const groupCount = found.findIndex((item) => typeof item === 'number');
     return replacement.replaceAll(
       /\\([^])|\$\{(\w+)\}|\$(\d+)/g,
       (_, escaped?: string, name?: string, digits?: string) => {
@@ -44,7 +44,7 @@ export function replaceFirst(text: string, pattern: RegExp, replacement: string)
         if (name !== undefined) return named[name] ?? '';
         // Use only as many digits as form a valid group number. `$12` may mean group 1 followed by a 2.
         let length = digits!.length;
-        while (length > 1 && Number(digits!.slice(0, length)) >= groups) length--;
+        while (length > 1 && Number(digits!.slice(0, length)) >= groupCount) length--;
         return `${(found[Number(digits!.slice(0, length))] as string | undefined) ?? ''}${digits!.slice(length)}`;
       },
     );

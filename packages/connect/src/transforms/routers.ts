@@ -43,10 +43,10 @@ export const timestampRouter = defineTransform({
     return error === undefined ? [] : [`"timestamp.format": ${error}.`];
   },
   open({ 'topic.format': topic, 'timestamp.format': format }) {
-    const time = new JavaDateFormat(format);
+    const dateFormat = new JavaDateFormat(format);
     return (record) => {
       if (record.timestamp === undefined) throw new DataError('The record has no timestamp.');
-      const formatted = time.format(new Date(record.timestamp));
+      const formatted = dateFormat.format(new Date(record.timestamp));
       const newTopic = topic
         .replaceAll('${topic}', () => record.topic)
         .replaceAll('${timestamp}', () => formatted);

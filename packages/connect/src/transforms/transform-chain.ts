@@ -136,7 +136,7 @@ export const COMMON_TRANSFORM_CONFIG_DEF = {
   }),
 };
 
-const CLASSES = /^org\.apache\.kafka\.connect\.transforms\.(?:predicates\.)?/;
+const KAFKA_PACKAGE_PREFIX = /^org\.apache\.kafka\.connect\.transforms\.(?:predicates\.)?/;
 
 export interface TransformAliases {
   readonly transforms: readonly string[];
@@ -161,8 +161,8 @@ export function planTransforms(
   );
   for (const name of Object.keys(raw)) {
     const [kind, alias] = name.split('.');
-    const known = kind === 'transforms' ? transforms : kind === 'predicates' ? predicates : undefined;
-    if (alias === undefined || known?.includes(alias) !== false) continue;
+    const listedAliases = kind === 'transforms' ? transforms : kind === 'predicates' ? predicates : undefined;
+    if (alias === undefined || listedAliases?.includes(alias) !== false) continue;
     if (options.warnUnknown === undefined)
       errors.push(
         `${options.connector}: "${name}" refers to ${alias}, which is not listed in "${kind}". Add it there.`,
@@ -228,8 +228,8 @@ function planStep(
   // For Kafka's own transforms, the ConfigDef is known to list every config. kafka-transforms.test.ts
   // verifies this.
   const complete = found.className === undefined;
-  const all = { ...found, complete, configDef: { ...found.configDef, ...COMMON_TRANSFORM_CONFIG_DEF } };
-  const config = parseConfigSection(prefix, all, raw, options, errors);
+  const section = { ...found, complete, configDef: { ...found.configDef, ...COMMON_TRANSFORM_CONFIG_DEF } };
+  const config = parseConfigSection(prefix, section, raw, options, errors);
   const { predicate, negate } = config as ParsedConfig<typeof COMMON_TRANSFORM_CONFIG_DEF>;
   const condition = predicate === undefined ? undefined : predicatesByAlias.get(predicate);
   if (predicate !== undefined && condition === undefined)
@@ -247,7 +247,7 @@ function planStep(
 /** Returns the configured type without Kafka's package name, or '' if it is not set. */
 function configuredType(raw: RawConfig, prefix: string): string {
   const type = raw[`${prefix}type`];
-  return typeof type === 'string' ? type.replace(CLASSES, '') : '';
+  return typeof type === 'string' ? type.replace(KAFKA_PACKAGE_PREFIX, '') : '';
 }
 
 function unknownTypeError(

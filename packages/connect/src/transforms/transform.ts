@@ -80,8 +80,8 @@ export function definePartTransform<const S extends ConfigDef>(
   return {
     ...definition,
     hasKeyValueVariants: true,
-    open(configDef, part) {
-      const change = definition.open(configDef);
+    open(config, part) {
+      const change = definition.open(config);
       return (record) => {
         const data = record[part];
         const changed = change(data, record);
@@ -115,10 +115,10 @@ export function requireStruct({ schema, value }: Data): object {
  * @param replaceNull whether null fields are replaced by their defaults
  * @throws DataError if the data is not a struct
  */
-export function copyFields(data: Data, defaults: boolean): Record<string, unknown> {
+export function copyFields(data: Data, replaceNull: boolean): Record<string, unknown> {
   const fields: Record<string, unknown> = { ...requireStruct(data) };
   for (const field of data.schema?.fields ?? [])
-    setField(fields, field.field, orDefault(getField(fields, field.field), field, defaults));
+    setField(fields, field.field, orDefault(getField(fields, field.field), field, replaceNull));
   return fields;
 }
 

@@ -111,10 +111,13 @@ export class CompactedTopic {
    * @throws KafkaError
    */
   async readToEnd(): Promise<void> {
-    const all = Array.from({ length: this.partitions }, (_, partition) => ({ topic: this.topic, partition }));
+    const topicPartitions = Array.from({ length: this.partitions }, (_, partition) => ({
+      topic: this.topic,
+      partition,
+    }));
     const [begins, ends] = await Promise.all([
-      this.#consumer.beginningOffsets(all),
-      this.#consumer.endOffsets(all),
+      this.#consumer.beginningOffsets(topicPartitions),
+      this.#consumer.endOffsets(topicPartitions),
     ]);
     const begin = new Map(begins.map(({ partition, offset }) => [partition, offset]));
     const nonEmpty = ends.filter(({ partition, offset }) => offset > (begin.get(partition) ?? 0));

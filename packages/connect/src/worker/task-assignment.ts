@@ -104,17 +104,18 @@ export interface Leader {
 export function missingConfigRecords(connectors: StoredConnectors, leader: Leader): readonly TopicEntry[] {
   const { all } = connectors;
   const tasks = new Map<number, number>();
-  const count = (slot: number): unknown => tasks.set(slot, (tasks.get(slot) ?? 0) + 1);
-  for (const { slots } of all) slots.forEach(count);
+  const addTaskToSlot = (slot: number): unknown => tasks.set(slot, (tasks.get(slot) ?? 0) + 1);
+  for (const { slots } of all) slots.forEach(addTaskToSlot);
   const missing: TopicEntry[] = connectors.leader === leader.worker ? [] : [leaderRecord(leader.worker)];
   for (const connector of all) {
     const requested = leader.taskCount(connector);
-    const wanted = connector.targetState === 'STOPPED' || typeof requested === 'string' ? 0 : requested;
-    const slots = connector.slots.slice(0, wanted);
-    for (let task = slots.length; task < wanted; task++) {
+    const targetTaskCount =
+      connector.targetState === 'STOPPED' || typeof requested === 'string' ? 0 : requested;
+    const slots = connector.slots.slice(0, targetTaskCount);
+    for (let task = slots.length; task < targetTaskCount; task++) {
       const slot = slotForTask(leader.assignment, tasks);
       slots.push(slot);
-      count(slot);
+      addTaskToSlot(slot);
     }
     if (slots.length !== connector.slots.length) missing.push(tasksRecord(connector.name, slots));
   }
@@ -127,26 +128,26 @@ export function missingStatusRecords(
   states: StoredStates,
   leader: Leader,
 ): readonly TopicEntry[] {
-  const expected = new Set<string>();
-  const wanted: TopicEntry[] = [];
+  const expectedKeys = new Set<string>();
+  const connectorStatuses: TopicEntry[] = [];
   for (const connector of connectors.all) {
     const { name, slots } = connector;
-    const failure = leader.taskCount(connector);
-    const state = typeof failure === 'string' ? 'FAILED' : toConnectorState(connector);
-    const trace = typeof failure === 'string' ? failure : null;
-    wanted.push([
+    const countOrError = leader.taskCount(connector);
+    const state = typeof countOrError === 'string' ? 'FAILED' : toConnectorState(connector);
+    const trace = typeof countOrError === 'string' ? countOrError : null;
+    connectorStatuses.push([
       connectorKey(name),
       { state, trace, worker_id: leader.worker, generation: 0 } satisfies StoredState,
     ]);
-    expected.add(connectorKey(name));
-    for (const task of slots.keys()) expected.add(taskKey(name, task));
+    expectedKeys.add(connectorKey(name));
+    for (const task of slots.keys()) expectedKeys.add(taskKey(name, task));
   }
   const isCurrent = (key: string): boolean => {
     const connectorName = connectorFromTopicKey(key);
-    return connectorName === undefined ? expected.has(key) : connectors.get(connectorName) !== undefined;
+    return connectorName === undefined ? expectedKeys.has(key) : connectors.get(connectorName) !== undefined;
   };
   const tombstones = [...states.keys].filter((key) => !isCurrent(key)).map((key): TopicEntry => [key, null]);
-  return [...wanted.filter((record) => !states.has(record)), ...tombstones];
+  return [...connectorStatuses.filter((record) => !states.has(record)), ...tombstones];
 }
 
 function toConnectorState({ targetState }: StoredConnector): State {

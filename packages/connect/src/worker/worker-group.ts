@@ -124,11 +124,13 @@ export class WorkerGroup {
       userData: Buffer.from(worker),
       assign: (topics, members) => {
         // Workers with the same id cannot be distinguished, so only the first one gets slots.
-        const byName = new Map(members.toReversed().map((member) => [workerId(member), member.memberId]));
-        if (byName.size < members.length) onDuplicateId();
-        this.#assignment = assignSlots([...byName.keys()], topics.get(offsets) ?? 0, loads());
+        const memberIdByWorker = new Map(
+          members.toReversed().map((member) => [workerId(member), member.memberId]),
+        );
+        if (memberIdByWorker.size < members.length) onDuplicateId();
+        this.#assignment = assignSlots([...memberIdByWorker.keys()], topics.get(offsets) ?? 0, loads());
         return new Map(
-          [...byName].map(([name, member]) => {
+          [...memberIdByWorker].map(([name, member]) => {
             const slots = this.#assignment.get(name)!.map((partition) => ({ topic: offsets, partition }));
             return [member, name === worker ? [...slots, { topic: configs, partition: 0 }] : slots];
           }),

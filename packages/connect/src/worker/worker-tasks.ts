@@ -39,11 +39,11 @@ export class WorkerTasks {
   }
 
   reconcile(specs: readonly TaskSpec[]): void {
-    const names = new Map(specs.map((task) => [taskId(task), task]));
+    const specsById = new Map(specs.map((task) => [taskId(task), task]));
     for (const [name, { spec: current }] of this.#tasks)
-      if (JSON.stringify(names.get(name)?.config) !== JSON.stringify(current.config))
+      if (JSON.stringify(specsById.get(name)?.config) !== JSON.stringify(current.config))
         void this.#stopTask(name);
-    for (const [name, task] of names) if (!this.#tasks.has(name)) this.#startTask(name, task);
+    for (const [name, task] of specsById) if (!this.#tasks.has(name)) this.#startTask(name, task);
   }
 
   restart({ connector, includeTasks, onlyFailed, task }: RestartRequest): void {

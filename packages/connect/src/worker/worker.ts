@@ -144,11 +144,11 @@ export class ConnectWorker {
   async close(): Promise<void> {
     this.#closing = true;
     this.#timer?.cancel();
-    const stopped = this.#tasks.all.map(({ spec }) => this.#stateRecord(spec, 'UNASSIGNED', null));
+    const unassignedRecords = this.#tasks.all.map(({ spec }) => this.#stateRecord(spec, 'UNASSIGNED', null));
     await this.#tasks.close();
     await this.#withTimeout(
       this.options.kafka.cluster.closeTimeout,
-      this.writeStates(...stopped).catch(() => {}),
+      this.writeStates(...unassignedRecords).catch(() => {}),
     );
     await this.#group.leave();
     const { configs, offsets, states } = this.#topics;
@@ -265,9 +265,10 @@ export class ConnectWorker {
   #reportTaskStatus(task: WorkerTask): void {
     const { connector, task: number } = task.spec;
     this.#reportStatus(this.#stateRecord(task.spec, task.state, task.lastError ?? null));
-    const known = this.states.topics(connector);
+    const knownTopics = this.states.topics(connector);
     for (const topic of task.drainActiveTopics())
-      if (!known.has(topic)) this.#reportStatus(topicRecord(topic, connector, number, this.clock.now()));
+      if (!knownTopics.has(topic))
+        this.#reportStatus(topicRecord(topic, connector, number, this.clock.now()));
   }
 
   #stateRecord({ connector, task }: TaskSpec, state: State, trace: string | null): TopicEntry {
@@ -334,10 +335,10 @@ export class ConnectWorker {
   async plan(name: string, config: RawConfig): Promise<Awaited<ReturnType<typeof planConnectors>>[number]> {
     const { access, plugins, converters } = this.options;
     const found = findRegisteredConnector(config['connector.class'], plugins);
-    const known = typeof found === 'string' ? {} : getConfigDef(found);
+    const configDef = typeof found === 'string' ? {} : getConfigDef(found);
     const inherited = Object.entries(converters).filter(([key]) => {
       const converter = /^(?:key|value)\.converter/.exec(key)?.[0] ?? key;
-      return converter in known && !(converter in config);
+      return converter in configDef && !(converter in config);
     });
     const defaults = Object.fromEntries(inherited);
     const masked = maskConnectorConfig(defaults, plugins);

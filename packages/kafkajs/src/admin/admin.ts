@@ -39,7 +39,7 @@ const EVENTS: AdminEvents = {
 };
 
 export function createAdmin(config: KafkaConfig, options: AdminConfig, logger: Logger): Admin {
-  const link = new ClientConnection({ config, ...options, logger, ownerName: 'admin client' });
+  const connection = new ClientConnection({ config, ...options, logger, ownerName: 'admin client' });
   const instrumentation = new Instrumentation(EVENTS, 'admin', logger);
   const network = new NetworkEvents(instrumentation, EVENTS, config.clientId ?? 'kafkajs');
   /**
@@ -48,23 +48,23 @@ export function createAdmin(config: KafkaConfig, options: AdminConfig, logger: L
    */
   const withClient = async <T>(call: (client: ClientConnection['client']) => Promise<T>): Promise<T> => {
     try {
-      await link.connect();
-      return await call(link.client);
+      await connection.connect();
+      return await call(connection.client);
     } catch (error) {
       // Throw broker errors unwrapped, as the KafkaJS admin does, because applications check their `type`.
       const converted = asKafkaJSError(error);
       if (converted instanceof KafkaJSProtocolError) throw converted;
-      throw asFinalError(error, link.retry.retries, link.retry.initialRetryTime);
+      throw asFinalError(error, connection.retry.retries, connection.retry.initialRetryTime);
     }
   };
   return {
     connect: async () => {
-      await link.connect();
+      await connection.connect();
       network.start();
       instrumentation.emit(EVENTS.CONNECT, null);
     },
     disconnect: async () => {
-      await withErrorMapping(() => link.disconnect());
+      await withErrorMapping(() => connection.disconnect());
       network.stop();
       instrumentation.emit(EVENTS.DISCONNECT, null);
     },

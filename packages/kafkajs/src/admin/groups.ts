@@ -17,11 +17,11 @@ export async function fetchTopicOffsets(
     listOffsets(client, topic, partitions, 'earliest'),
     listOffsets(client, topic, partitions, 'latest'),
   ]);
-  return partitions.map((partition, at) => ({
+  return partitions.map((partition, index) => ({
     partition,
-    offset: String(high[at]),
-    high: String(high[at]),
-    low: String(low[at]),
+    offset: String(high[index]),
+    high: String(high[index]),
+    low: String(low[index]),
   }));
 }
 
@@ -37,9 +37,9 @@ export async function fetchTopicOffsetsByTimestamp(
     timestamp === undefined || timestamp === null
       ? high
       : await listOffsets(client, topic, partitions, { time: timestamp });
-  return partitions.map((partition, at) => ({
+  return partitions.map((partition, index) => ({
     partition,
-    offset: String(found[at]! >= 0 ? found[at] : high[at]),
+    offset: String(found[index]! >= 0 ? found[index] : high[index]),
   }));
 }
 
@@ -50,7 +50,9 @@ export async function fetchOffsets(
   checkGroup(groupId);
   if (!Array.isArray(topics)) throw new KafkaJSNonRetriableError('Expected topics array to be set');
   const committed = await client.admin.groups.committed(groupId);
-  const known = new Map(committed.map((at) => [`${at.topic}:${at.partition}`, at]));
+  const committedByPartition = new Map(
+    committed.map((entry) => [`${entry.topic}:${entry.partition}`, entry]),
+  );
   const requested =
     topics.length === 0
       ? committed.map(({ topic, partition }) => ({ topic, partition }))
@@ -62,9 +64,9 @@ export async function fetchOffsets(
           )
         ).flat();
   const result = groupByTopic(requested, ({ topic, partition }) => {
-    const at = known.get(`${topic}:${partition}`);
-    const metadata = at === undefined || at.metadata === '' ? null : at.metadata;
-    return { partition, offset: String(at?.offset ?? LATEST_OFFSET), metadata };
+    const entry = committedByPartition.get(`${topic}:${partition}`);
+    const metadata = entry === undefined || entry.metadata === '' ? null : entry.metadata;
+    return { partition, offset: String(entry?.offset ?? LATEST_OFFSET), metadata };
   });
   if (!resolveOffsets) return result;
   return Promise.all(result.map((topicOffsets) => resolveAndCommit(client, groupId, topicOffsets)));
@@ -79,14 +81,16 @@ async function resolveAndCommit(
   groupId: string,
   { topic, partitions }: { topic: string; partitions: FetchOffsetsPartition[] },
 ): Promise<{ topic: string; partitions: FetchOffsetsPartition[] }> {
-  const ends = new Map((await fetchTopicOffsets(client, topic)).map((at) => [at.partition, at]));
-  const found = partitions.map((at) => {
-    const end = ends.get(at.partition);
-    if (end === undefined || Number(at.offset) >= 0) return at;
-    return { ...at, offset: Number(at.offset) === EARLIEST_OFFSET ? end.low : end.high };
+  const rangeByPartition = new Map(
+    (await fetchTopicOffsets(client, topic)).map((entry) => [entry.partition, entry]),
+  );
+  const resolved = partitions.map((entry) => {
+    const range = rangeByPartition.get(entry.partition);
+    if (range === undefined || Number(entry.offset) >= 0) return entry;
+    return { ...entry, offset: Number(entry.offset) === EARLIEST_OFFSET ? range.low : range.high };
   });
-  await setOffsets(client, { groupId, topic, partitions: found });
-  return { topic, partitions: found };
+  await setOffsets(client, { groupId, topic, partitions: resolved });
+  return { topic, partitions: resolved };
 }
 
 /**
@@ -112,14 +116,15 @@ export async function setOffsets(
     partition,
     offset: parseOffset(offset),
   }));
-  const ends = offsets.some(({ offset }) => offset < 0)
-    ? new Map((await fetchTopicOffsets(client, topic)).map((at) => [at.partition, at]))
+  const rangeByPartition = offsets.some(({ offset }) => offset < 0)
+    ? new Map((await fetchTopicOffsets(client, topic)).map((entry) => [entry.partition, entry]))
     : undefined;
-  const absolute = offsets.map((at) => {
-    if (at.offset >= 0) return at;
-    const end = ends?.get(at.partition);
-    if (end === undefined) throw new KafkaJSNonRetriableError(`${topic} has no partition ${at.partition}`);
-    return { ...at, offset: Number(at.offset === EARLIEST_OFFSET ? end.low : end.high) };
+  const absolute = offsets.map((entry) => {
+    if (entry.offset >= 0) return entry;
+    const range = rangeByPartition?.get(entry.partition);
+    if (range === undefined)
+      throw new KafkaJSNonRetriableError(`${topic} has no partition ${entry.partition}`);
+    return { ...entry, offset: Number(entry.offset === EARLIEST_OFFSET ? range.low : range.high) };
   });
   (await client.admin.groups.alterOffsets(groupId, absolute)).orThrow();
 }

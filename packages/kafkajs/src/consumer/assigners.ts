@@ -54,10 +54,10 @@ const roundRobin: PartitionAssigner = ({ cluster }) => ({
       .map(({ memberId }) => ({ memberId, assignment: {} as Assignment }))
       .toSorted((a, b) => (a.memberId < b.memberId ? -1 : 1));
     const { findTopicPartitionMetadata } = cluster as { findTopicPartitionMetadata: FindPartitions };
-    const all = topics.flatMap((topic) =>
+    const allPartitions = topics.flatMap((topic) =>
       findTopicPartitionMetadata(topic).map(({ partitionId }) => ({ topic, partitionId })),
     );
-    for (const [index, { topic, partitionId }] of all.entries())
+    for (const [index, { topic, partitionId }] of allPartitions.entries())
       (assignments[index % assignments.length]!.assignment[topic] ??= []).push(partitionId);
     return assignments.map(({ memberId, assignment }) => ({
       memberId,

@@ -14,10 +14,10 @@ import type { BatchTask } from './batch-task.ts';
 
 export interface SchedulerHooks {
   /** Processes a batch. The returned promise must never reject. */
-  readonly process: (work: BatchTask) => Promise<void>;
-  readonly isPaused: (work: BatchTask) => boolean;
+  readonly process: (task: BatchTask) => Promise<void>;
+  readonly isPaused: (task: BatchTask) => boolean;
   /** Called for a waiting batch that will not be processed. */
-  readonly onDropped: (work: BatchTask) => void;
+  readonly onDropped: (task: BatchTask) => void;
 }
 
 export class BatchScheduler {
@@ -39,45 +39,45 @@ export class BatchScheduler {
     return this.#running.keys();
   }
 
-  add(work: BatchTask): void {
-    if (this.#stopped || work.stale || work.revoking) this.#hooks.onDropped(work);
-    else if (this.#hooks.isPaused(work)) this.#paused.add(work);
-    else if (this.#slots > 0 && !this.#isBusy(work)) this.#start(work);
-    else this.#ready.push(work);
+  add(task: BatchTask): void {
+    if (this.#stopped || task.stale || task.revoking) this.#hooks.onDropped(task);
+    else if (this.#hooks.isPaused(task)) this.#paused.add(task);
+    else if (this.#slots > 0 && !this.#isBusy(task)) this.#start(task);
+    else this.#ready.push(task);
   }
 
   /** Adds the batch after `delayMs`. */
-  addLater(work: BatchTask, delayMs: number): void {
+  addLater(task: BatchTask, delayMs: number): void {
     if (this.#stopped) {
-      this.#hooks.onDropped(work);
+      this.#hooks.onDropped(task);
       return;
     }
     const timer = setTimeout(() => {
-      this.#delayed.delete(work);
-      this.add(work);
+      this.#delayed.delete(task);
+      this.add(task);
     }, delayMs);
-    this.#delayed.set(work, timer);
+    this.#delayed.set(task, timer);
   }
 
   /** Schedules the batches that are no longer paused. */
   resumed(): void {
-    const resumed = [...this.#paused].filter((work) => !this.#hooks.isPaused(work));
-    for (const work of resumed) {
-      this.#paused.delete(work);
-      this.add(work);
+    const resumed = [...this.#paused].filter((task) => !this.#hooks.isPaused(task));
+    for (const task of resumed) {
+      this.#paused.delete(task);
+      this.add(task);
     }
   }
 
   /** Drops the waiting batches that match. Running batches are not affected. */
-  drop(matches: (work: BatchTask) => boolean): void {
+  drop(matches: (task: BatchTask) => boolean): void {
     const waiting = [...this.#ready, ...this.#paused, ...this.#delayed.keys()];
-    for (const work of waiting.filter(matches)) {
-      const at = this.#ready.indexOf(work);
-      if (at >= 0) this.#ready.splice(at, 1);
-      this.#paused.delete(work);
-      clearTimeout(this.#delayed.get(work));
-      this.#delayed.delete(work);
-      this.#hooks.onDropped(work);
+    for (const task of waiting.filter(matches)) {
+      const index = this.#ready.indexOf(task);
+      if (index >= 0) this.#ready.splice(index, 1);
+      this.#paused.delete(task);
+      clearTimeout(this.#delayed.get(task));
+      this.#delayed.delete(task);
+      this.#hooks.onDropped(task);
     }
   }
 
@@ -88,8 +88,8 @@ export class BatchScheduler {
   }
 
   /** Resolves when the matching batches that are running now have finished. */
-  async waitForRunning(matches: (work: BatchTask) => boolean = () => true): Promise<void> {
-    const matching = [...this.#running].filter(([work]) => matches(work));
+  async waitForRunning(matches: (task: BatchTask) => boolean = () => true): Promise<void> {
+    const matching = [...this.#running].filter(([task]) => matches(task));
     await Promise.all(matching.map(([, running]) => running));
   }
 
@@ -99,9 +99,9 @@ export class BatchScheduler {
     this.#onSlotFree?.();
   }
 
-  #start(work: BatchTask): void {
+  #start(task: BatchTask): void {
     this.#slots--;
-    this.#running.set(work, this.#process(work));
+    this.#running.set(task, this.#process(task));
   }
 
   #isBusy({ fetched: { partition } }: BatchTask): boolean {
@@ -110,9 +110,9 @@ export class BatchScheduler {
     return this.#running.keys().some(({ fetched }) => isSame(fetched.partition));
   }
 
-  async #process(work: BatchTask): Promise<void> {
-    await this.#hooks.process(work);
-    this.#running.delete(work);
+  async #process(task: BatchTask): Promise<void> {
+    await this.#hooks.process(task);
+    this.#running.delete(task);
     this.#slots++;
     const next = this.#ready.findIndex((ready) => !this.#isBusy(ready));
     if (next >= 0) this.add(this.#ready.splice(next, 1)[0]!);

@@ -61,8 +61,8 @@ export class BatchTask {
    */
   rest(): BatchTask | undefined {
     const records = this.fetched.records.filter(({ offset }) => offset >= this.next);
-    const inside = this.next >= this.fetched.records[0]!.offset && records.length > 0;
-    if (!inside) return undefined;
+    const isInsideBatch = this.next >= this.fetched.records[0]!.offset && records.length > 0;
+    if (!isInsideBatch) return undefined;
     const rest = new BatchTask({ ...this.fetched, records }, this.#host);
     rest.next = this.next;
     return rest;

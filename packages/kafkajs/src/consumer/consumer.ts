@@ -181,7 +181,7 @@ export function createConsumer(config: KafkaConfig, options: ConsumerConfig, log
     stop: () => consumer.stop(),
     run: (run) => consumer.run(run),
     commitOffsets: (offsets) => consumer.commitOffsets(offsets),
-    seek: (at) => consumer.seek(at),
+    seek: (target) => consumer.seek(target),
     describeGroup: () => consumer.describeGroup(),
     pause: (selections) => consumer.pause(selections),
     paused: () => consumer.paused(),
@@ -305,9 +305,9 @@ class KafkaJSConsumer {
     if (offset < 0 && offset !== EARLIEST_OFFSET && offset !== LATEST_OFFSET)
       throw new KafkaJSNonRetriableError('Offset must not be a negative number');
     const running = this.#requireRunning();
-    const at = { topic, partition, offset };
-    if (this.#isAssigned(at)) this.#seekNow(running, at);
-    else if (!running.joined) running.pendingSeeks.set(`${topic}:${partition}`, at);
+    const target = { topic, partition, offset };
+    if (this.#isAssigned(target)) this.#seekNow(running, target);
+    else if (!running.joined) running.pendingSeeks.set(`${topic}:${partition}`, target);
   }
 
   async describeGroup(): Promise<GroupDescription> {
@@ -348,8 +348,10 @@ class KafkaJSConsumer {
     return this.#running;
   }
 
-  #isAssigned(at: TopicPartition): boolean {
-    return this.#assignment.some(({ topic, partition }) => topic === at.topic && partition === at.partition);
+  #isAssigned(target: TopicPartition): boolean {
+    return this.#assignment.some(
+      ({ topic, partition }) => topic === target.topic && partition === target.partition,
+    );
   }
 
   async #start(): Promise<void> {
@@ -406,10 +408,10 @@ class KafkaJSConsumer {
 
   #onAssigned(running: ActiveRun, partitions: readonly TopicPartition[]): void {
     this.#applyPauses();
-    for (const at of partitions) {
-      const key = `${at.topic}:${at.partition}`;
-      const pendingSeeks = running.pendingSeeks.get(key);
-      if (pendingSeeks !== undefined) this.#seekNow(running, pendingSeeks);
+    for (const target of partitions) {
+      const key = `${target.topic}:${target.partition}`;
+      const pendingSeek = running.pendingSeeks.get(key);
+      if (pendingSeek !== undefined) this.#seekNow(running, pendingSeek);
     }
     let positioned = Promise.resolve();
     if (this.#subscriptions.fromBeginning === undefined) {
@@ -434,9 +436,10 @@ class KafkaJSConsumer {
     consumer.pause(partitions);
     try {
       const committed = await consumer.committed(partitions);
-      const known = new Set(committed.map(({ topic, partition }) => `${topic}:${partition}`));
-      for (const at of partitions)
-        if (!known.has(`${at.topic}:${at.partition}`) && this.#isAssigned(at)) consumer.seek(at, 'latest');
+      const committedKeys = new Set(committed.map(({ topic, partition }) => `${topic}:${partition}`));
+      for (const target of partitions)
+        if (!committedKeys.has(`${target.topic}:${target.partition}`) && this.#isAssigned(target))
+          consumer.seek(target, 'latest');
     } catch (error) {
       this.#logger.error(`Failed to determine the start offsets: ${(error as Error).message}`, {
         ...this.#group,
@@ -475,17 +478,23 @@ class KafkaJSConsumer {
     const isPaused = ({ topic, partition }: TopicPartition): boolean => this.#paused.has(topic, partition);
     const pausedKeys = new Set(consumer.paused.map(({ topic, partition }) => `${topic}:${partition}`));
     const { assignment } = consumer;
-    consumer.pause(assignment.filter((at) => isPaused(at) && !pausedKeys.has(`${at.topic}:${at.partition}`)));
+    consumer.pause(
+      assignment.filter(
+        (target) => isPaused(target) && !pausedKeys.has(`${target.topic}:${target.partition}`),
+      ),
+    );
     consumer.resume(
-      assignment.filter((at) => !isPaused(at) && pausedKeys.has(`${at.topic}:${at.partition}`)),
+      assignment.filter(
+        (target) => !isPaused(target) && pausedKeys.has(`${target.topic}:${target.partition}`),
+      ),
     );
   }
 
-  #seekNow({ consumer, run }: ActiveRun, at: TopicPartition & { readonly offset: number }): void {
-    const { topic, partition, offset } = at;
+  #seekNow({ consumer, run }: ActiveRun, target: TopicPartition & { readonly offset: number }): void {
+    const { topic, partition, offset } = target;
     const to = offset === EARLIEST_OFFSET ? 'earliest' : offset === LATEST_OFFSET ? 'latest' : offset;
     consumer.seek({ topic, partition }, to);
-    run.onSeek(at, offset < 0 ? undefined : offset);
+    run.onSeek(target, offset < 0 ? undefined : offset);
   }
 
   #stopOnce(): Promise<void> {

@@ -34,17 +34,17 @@ export class OffsetTracker {
    * Marks all offsets before `offset` as resolved.
    * @param messageCount how many messages this call counts towards the commit threshold
    */
-  resolve(at: TopicPartition, offset: number, messages = 1): void {
-    const entry = this.#entries.get(partitionKey(at));
+  resolve(topicPartition: TopicPartition, offset: number, messageCount = 1): void {
+    const entry = this.#entries.get(partitionKey(topicPartition));
     if (entry === undefined) {
-      const { topic, partition } = at;
-      this.#entries.set(partitionKey(at), { topic, partition, offset, committed: -1 });
+      const { topic, partition } = topicPartition;
+      this.#entries.set(partitionKey(topicPartition), { topic, partition, offset, committed: -1 });
     } else entry.offset = offset;
-    this.#resolvedSinceCommit += messages;
+    this.#resolvedSinceCommit += messageCount;
   }
 
-  has(at: TopicPartition): boolean {
-    return this.#entries.has(partitionKey(at));
+  has(topicPartition: TopicPartition): boolean {
+    return this.#entries.has(partitionKey(topicPartition));
   }
 
   /** Returns the uncommitted offsets of the given partitions, or of all partitions if none are given. */
@@ -52,7 +52,7 @@ export class OffsetTracker {
     const entries =
       partitions === undefined
         ? [...this.#entries.values()]
-        : partitions.flatMap((at) => this.#entries.get(partitionKey(at)) ?? []);
+        : partitions.flatMap((topicPartition) => this.#entries.get(partitionKey(topicPartition)) ?? []);
     return entries
       .filter(({ offset, committed }) => offset !== committed)
       .map(({ topic, partition, offset }) => ({ topic, partition, offset }));
@@ -60,9 +60,9 @@ export class OffsetTracker {
 
   /** Records a successful commit of these offsets. */
   committed(offsets: readonly ResolvedOffset[], now: number): void {
-    for (const at of offsets) {
-      const entry = this.#entries.get(partitionKey(at));
-      if (entry !== undefined) entry.committed = at.offset;
+    for (const topicPartition of offsets) {
+      const entry = this.#entries.get(partitionKey(topicPartition));
+      if (entry !== undefined) entry.committed = topicPartition.offset;
     }
     this.#lastCommit = now;
     this.#resolvedSinceCommit = 0;
@@ -78,11 +78,15 @@ export class OffsetTracker {
   }
 
   remove(partitions: readonly TopicPartition[]): void {
-    for (const at of partitions) this.#entries.delete(partitionKey(at));
+    for (const topicPartition of partitions) this.#entries.delete(partitionKey(topicPartition));
   }
 }
 
 /** Converts offsets to strings, as KafkaJS reports them. */
 export function toStringOffsets(offsets: readonly ResolvedOffset[]): TopicPartitionOffset[] {
-  return offsets.map((at) => ({ topic: at.topic, partition: at.partition, offset: String(at.offset) }));
+  return offsets.map((topicPartition) => ({
+    topic: topicPartition.topic,
+    partition: topicPartition.partition,
+    offset: String(topicPartition.offset),
+  }));
 }

@@ -53,14 +53,14 @@ export class PausedPartitions {
 
 /** @throws KafkaJSNonRetriableError */
 export function checkSelections(selections: readonly TopicSelection[]): void {
-  for (const each of selections) {
-    if (typeof each?.topic !== 'string' || each.topic === '')
-      throw new KafkaJSNonRetriableError(`Invalid topic ${each?.topic}`);
-    const { partitions } = each;
+  for (const selection of selections) {
+    if (typeof selection?.topic !== 'string' || selection.topic === '')
+      throw new KafkaJSNonRetriableError(`Invalid topic ${selection?.topic}`);
+    const { partitions } = selection;
     if (partitions === undefined || partitions === null) continue;
     if (!Array.isArray(partitions) || partitions.some((partition) => !Number.isInteger(partition)))
       throw new KafkaJSNonRetriableError(
-        `Array of valid partitions required to pause or resume specific partitions of topic "${each.topic}"`,
+        `Array of valid partitions required to pause or resume specific partitions of topic "${selection.topic}"`,
       );
   }
 }

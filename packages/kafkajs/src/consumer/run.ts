@@ -127,14 +127,14 @@ export class StartOffsetCommitter {
     this.#commit = commit;
   }
 
-  onFetched(at: TopicPartition, offset: number): void {
-    const key = partitionKey(at);
+  onFetched(topicPartition: TopicPartition, offset: number): void {
+    const key = partitionKey(topicPartition);
     if (!this.#firstOffsets.has(key)) this.#firstOffsets.set(key, offset);
   }
 
   /** Discards the first fetched offsets of these partitions. Called after a revocation or a seek. */
   remove(partitions: readonly TopicPartition[]): void {
-    for (const at of partitions) this.#firstOffsets.delete(partitionKey(at));
+    for (const topicPartition of partitions) this.#firstOffsets.delete(partitionKey(topicPartition));
   }
 
   /**
@@ -144,12 +144,12 @@ export class StartOffsetCommitter {
    */
   async commitStartOffsets(partitions: readonly TopicPartition[], signal: AbortSignal): Promise<void> {
     const committed = await this.#consumer.committed(partitions, { signal });
-    const known = new Set(committed.map(partitionKey));
-    let pending = partitions.filter((at) => !known.has(partitionKey(at)));
+    const committedKeys = new Set(committed.map(partitionKey));
+    let pending = partitions.filter((topicPartition) => !committedKeys.has(partitionKey(topicPartition)));
     while (pending.length > 0 && !signal.aborted) {
-      const found = pending.filter((at) => this.#tryResolve(at));
+      const found = pending.filter((topicPartition) => this.#tryResolve(topicPartition));
       if (found.length > 0) await this.#commit();
-      pending = pending.filter((at) => !found.includes(at));
+      pending = pending.filter((topicPartition) => !found.includes(topicPartition));
       if (pending.length > 0) await sleep(POSITION_POLL_INTERVAL_MS);
     }
   }
@@ -158,16 +158,16 @@ export class StartOffsetCommitter {
    * Records the partition's start offset in the tracker. Returns false if a start offset is needed but not
    * known yet.
    */
-  #tryResolve(at: TopicPartition): boolean {
-    const key = partitionKey(at);
+  #tryResolve(topicPartition: TopicPartition): boolean {
+    const key = partitionKey(topicPartition);
     if (
       !this.#consumer.assignment.some((assigned) => partitionKey(assigned) === key) ||
-      this.#tracker.has(at)
+      this.#tracker.has(topicPartition)
     )
       return true;
-    const start = this.#firstOffsets.get(key) ?? this.#consumer.position(at);
+    const start = this.#firstOffsets.get(key) ?? this.#consumer.position(topicPartition);
     if (start === undefined) return false;
-    this.#tracker.resolve(at, start, 0);
+    this.#tracker.resolve(topicPartition, start, 0);
     return true;
   }
 }
@@ -255,14 +255,14 @@ export class ConsumerRun implements BatchTaskHost {
   commitStartOffsets(partitions: readonly TopicPartition[], positioned: Promise<void>): void {
     if (!this.#autoCommit) return;
     const { signal } = this.#stopped;
-    const startCommits = positioned
+    const startCommit = positioned
       .then(() => this.#startOffsets.commitStartOffsets(partitions, signal))
       .catch((error: Error) => {
         if (!signal.aborted)
           this.#deps.logger.warn(`Failed to commit the group's start offsets: ${error.message}`);
       })
-      .finally(() => this.#startCommits.delete(startCommits));
-    this.#startCommits.add(startCommits);
+      .finally(() => this.#startCommits.delete(startCommit));
+    this.#startCommits.add(startCommit);
   }
 
   /** Waits for running batches, then commits. */
@@ -284,13 +284,13 @@ export class ConsumerRun implements BatchTaskHost {
    * Called after a seek. Marks the partition's running batch as stale, so that its progress is ignored.
    * @param offset the new position, or undefined for a seek to earliest or latest
    */
-  onSeek(at: TopicPartition, offset: number | undefined): void {
-    this.#makeStale([at]);
-    this.#startOffsets.remove([at]);
-    this.#failures.delete(`${at.topic}:${at.partition}`);
-    if (offset === undefined || !this.#autoCommit) this.#tracker.remove([at]);
+  onSeek(topicPartition: TopicPartition, offset: number | undefined): void {
+    this.#makeStale([topicPartition]);
+    this.#startOffsets.remove([topicPartition]);
+    this.#failures.delete(`${topicPartition.topic}:${topicPartition.partition}`);
+    if (offset === undefined || !this.#autoCommit) this.#tracker.remove([topicPartition]);
     else {
-      this.#tracker.resolve(at, offset, 0);
+      this.#tracker.resolve(topicPartition, offset, 0);
       void this.#committer.commit();
     }
   }
@@ -326,8 +326,8 @@ export class ConsumerRun implements BatchTaskHost {
     const offsetsToCommit = topics.flatMap(({ topic, partitions }) =>
       partitions.map(({ partition, offset, ...rest }) => {
         const { metadata } = rest as { metadata?: string | null };
-        const at = { topic, partition, offset: parseOffset(offset) };
-        return typeof metadata === 'string' ? { ...at, metadata } : at;
+        const topicPartition = { topic, partition, offset: parseOffset(offset) };
+        return typeof metadata === 'string' ? { ...topicPartition, metadata } : topicPartition;
       }),
     );
     const offsets = offsetsToCommit.length === 0 ? this.#tracker.uncommitted() : offsetsToCommit;
@@ -417,13 +417,13 @@ export class ConsumerRun implements BatchTaskHost {
       this.#continueBatch(task, 0);
       return;
     }
-    const { topic, partition: number } = partition;
+    const { topic, partition: partitionIndex } = partition;
     const { logger, retry } = this.#deps;
     const { message, stack, name } = error as Error;
     const handlerName = this.#config.eachMessage === undefined ? 'eachBatch' : 'eachMessage';
-    const position = { topic, partition: number, offset: String(task.next) };
+    const position = { topic, partition: partitionIndex, offset: String(task.next) };
     logger.error(`Error when calling ${handlerName}`, { ...position, error: message, stack });
-    const key = `${topic}:${number}`;
+    const key = `${topic}:${partitionIndex}`;
     const failures = (this.#failures.get(key) ?? 0) + 1;
     this.#failures.set(key, failures);
     const retryTime = retryBackoffMs(retry, failures, Math.random);

@@ -27,11 +27,11 @@ export function legacyHash(key: Uint8Array): number {
     const mixed = (product ^ (product >>> SHIFT)) * MULTIPLIER;
     hash = (hash * MULTIPLIER) ^ mixed;
   }
-  const rest = length % 4;
-  const from = length - rest;
-  if (rest === 3) hash ^= byte(from + 2) << 16;
-  if (rest >= 2) hash ^= byte(from + 1) << 8;
-  if (rest >= 1) hash = (hash ^ byte(from)) * MULTIPLIER;
+  const tailLength = length % 4;
+  const tailStart = length - tailLength;
+  if (tailLength === 3) hash ^= byte(tailStart + 2) << 16;
+  if (tailLength >= 2) hash ^= byte(tailStart + 1) << 8;
+  if (tailLength >= 1) hash = (hash ^ byte(tailStart)) * MULTIPLIER;
   hash = (hash ^ (hash >>> 13)) * MULTIPLIER;
   return hash ^ (hash >>> 15);
 }

@@ -261,12 +261,12 @@ class KafkaJSProducer {
   }
 
   async sendBatch(batch: ProducerBatch): Promise<RecordMetadata[]> {
-    const sent = this.#sendBatch(batch);
-    this.#sends.add(sent);
+    const pendingSend = this.#sendBatch(batch);
+    this.#sends.add(pendingSend);
     try {
-      return await sent;
+      return await pendingSend;
     } finally {
-      this.#sends.delete(sent);
+      this.#sends.delete(pendingSend);
     }
   }
 
@@ -276,11 +276,11 @@ class KafkaJSProducer {
     const codec = toCodecName(batch.compression);
     const { client } = this.#connection;
     const producer = this.#producer(acks, codec);
-    const sent = await this.#withFinalError(() =>
+    const pendingSend = await this.#withFinalError(() =>
       sendMessages(client, producer as BatchSender, topics, this.#sendOptions),
     );
     // With acks=0 the broker reports no offsets.
-    return acks === 0 ? [] : sent;
+    return acks === 0 ? [] : pendingSend;
   }
 
   async transaction(): Promise<Transaction> {
@@ -297,9 +297,9 @@ class KafkaJSProducer {
       try {
         return await beginTransaction(this.#transactional?.codec ?? 'none', {
           producer: (codec) => this.#getTransactionalProducer(codec, transactionalId),
-          send: async (sends, batch) => {
+          send: async (sender, batch) => {
             resolveAcks(batch.acks, true);
-            return sendMessages(client, sends, validateMessages(batch), this.#sendOptions);
+            return sendMessages(client, sender, validateMessages(batch), this.#sendOptions);
           },
           onEnded: () => (this.#inTransaction = false),
         });

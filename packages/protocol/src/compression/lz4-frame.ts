@@ -63,23 +63,23 @@ function decodeLz4Block(
   let out = start;
   while (at < end) {
     const token = input[at++]!;
-    let literals = token >> 4;
-    if (literals === 15) {
+    let literalCount = token >> 4;
+    if (literalCount === 15) {
       let byte = 255;
       while (byte === 255) {
         if (at >= end) return 'corrupt';
         byte = input[at++]!;
-        literals += byte;
+        literalCount += byte;
       }
     }
-    if (literals > end - at) return 'corrupt';
-    if (literals > limit - out) return 'output-full';
-    if (literals <= SHORT_COPY)
-      for (let copied = 0; copied < literals; copied++) output[out++] = input[at++]!;
+    if (literalCount > end - at) return 'corrupt';
+    if (literalCount > limit - out) return 'output-full';
+    if (literalCount <= SHORT_COPY)
+      for (let copied = 0; copied < literalCount; copied++) output[out++] = input[at++]!;
     else {
-      output.set(input.subarray(at, at + literals), out);
-      out += literals;
-      at += literals;
+      output.set(input.subarray(at, at + literalCount), out);
+      out += literalCount;
+      at += literalCount;
     }
     if (at === end) {
       if (pause !== undefined) pause.at = at;
@@ -219,7 +219,7 @@ export function decodeLz4Frame(bytes: Uint8Array, maxSize: number): Uint8Array {
   if (contentSize !== undefined && contentSize > maxSize) throw tooLarge('lz4', maxSize);
   const upperBound = maxLz4ContentSize(bytes, header);
   const capacity = Math.min(upperBound, maxSize, contentSize ?? maxSize);
-  const isLimited = contentSize === undefined && maxSize < upperBound;
+  const isCappedByMaxSize = contentSize === undefined && maxSize < upperBound;
   const output = capacity <= scratch.length ? scratch : new Uint8Array(capacity);
   let out = 0;
   let at = header.size;
@@ -232,13 +232,16 @@ export function decodeLz4Frame(bytes: Uint8Array, maxSize: number): Uint8Array {
     }
     if (stored) {
       if (end - start > capacity - out)
-        throw isLimited ? tooLarge('lz4', maxSize) : corrupt('lz4', 'the content exceeds its declared size');
+        throw isCappedByMaxSize
+          ? tooLarge('lz4', maxSize)
+          : corrupt('lz4', 'the content exceeds its declared size');
       output.set(bytes.subarray(start, end), out);
       out += end - start;
     } else {
       const limit = Math.min(capacity, out + maxBlockSize);
       const result = decodeLz4Block(bytes, start, end, output, out, limit, header.independent ? out : 0);
-      if (result === 'output-full' && isLimited && limit - out < maxBlockSize) throw tooLarge('lz4', maxSize);
+      if (result === 'output-full' && isCappedByMaxSize && limit - out < maxBlockSize)
+        throw tooLarge('lz4', maxSize);
       if (typeof result === 'string') throw corrupt('lz4', `invalid block at position ${start}`);
       out = result;
     }

@@ -50,15 +50,15 @@ function writeLiterals(output: Uint8Array, out: number, literals: Uint8Array, ma
 /** Compresses `input[start, end)` into one block at `output[from]`. Returns the next output position. */
 function writeBlock(input: Uint8Array, start: number, end: number, output: Uint8Array, from: number): number {
   let out = from;
-  let written = start;
+  let literalStart = start;
   findMatches(input, start, end - MATCH_START_MARGIN, end - LAST_LITERALS, (at, distance, length) => {
-    out = writeLiterals(output, out, input.subarray(written, at), length);
+    out = writeLiterals(output, out, input.subarray(literalStart, at), length);
     output[out++] = distance & 0xff;
     output[out++] = distance >> 8;
     if (length - MIN_MATCH >= 15) out = writeExtraLength(output, out, length - MIN_MATCH - 15);
-    written = at + length;
+    literalStart = at + length;
   });
-  return writeLiterals(output, out, input.subarray(written, end), 0);
+  return writeLiterals(output, out, input.subarray(literalStart, end), 0);
 }
 
 function writeUint32(output: Uint8Array, at: number, value: number): void {

@@ -20,7 +20,7 @@ const lastSeen = new Uint32Array(1 << HASH_BITS);
 /** Reports that the `length` bytes at `at` also occur `distance` bytes earlier. */
 export type OnMatch = (at: number, distance: number, length: number) => void;
 
-function word(bytes: Uint8Array, at: number): number {
+function readWord(bytes: Uint8Array, at: number): number {
   return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
 }
 
@@ -39,14 +39,14 @@ export function findMatches(
   onMatch: OnMatch,
 ): void {
   lastSeen.fill(0);
-  const begin = Math.min(lastBegin, lastEnd - MIN_MATCH);
+  const lastSearchPosition = Math.min(lastBegin, lastEnd - MIN_MATCH);
   let misses = 0;
-  for (let at = start; at <= begin;) {
-    const value = word(input, at);
+  for (let at = start; at <= lastSearchPosition;) {
+    const value = readWord(input, at);
     const hash = Math.imul(value, 0x9e3779b1) >>> (32 - HASH_BITS);
     const candidate = start + lastSeen[hash]! - 1;
     lastSeen[hash] = at - start + 1;
-    if (candidate < start || word(input, candidate) !== value) {
+    if (candidate < start || readWord(input, candidate) !== value) {
       at += 1 + (misses++ >> SKIP_SHIFT);
       continue;
     }

@@ -19,8 +19,8 @@ let requireNative: Require | undefined;
  */
 function nativeRequire(): Require {
   const { createRequire } = process.getBuiltinModule('node:module');
-  const here = import.meta.url as string | undefined;
-  return createRequire(here ?? process.argv[1] ?? `${process.cwd()}/`);
+  const moduleUrl = import.meta.url as string | undefined;
+  return createRequire(moduleUrl ?? process.argv[1] ?? `${process.cwd()}/`);
 }
 
 interface Libraries {

@@ -26,13 +26,13 @@ const MAX_COPY = 64;
 const MAX_SHORT_LITERALS = 60;
 
 function writeLiterals(output: Uint8Array, out: number, literals: Uint8Array): number {
-  const last = literals.length - 1;
-  if (last < 0) return out;
-  if (last < MAX_SHORT_LITERALS) output[out++] = last << 2;
+  const lengthMinusOne = literals.length - 1;
+  if (lengthMinusOne < 0) return out;
+  if (lengthMinusOne < MAX_SHORT_LITERALS) output[out++] = lengthMinusOne << 2;
   else {
-    output[out++] = (last < 256 ? 60 : 61) << 2;
-    output[out++] = last & 0xff;
-    if (last >= 256) output[out++] = last >> 8;
+    output[out++] = (lengthMinusOne < 256 ? 60 : 61) << 2;
+    output[out++] = lengthMinusOne & 0xff;
+    if (lengthMinusOne >= 256) output[out++] = lengthMinusOne >> 8;
   }
   output.set(literals, out);
   return out + literals.length;
@@ -45,17 +45,17 @@ export function compressSnappyBlock(bytes: Uint8Array): Uint8Array {
   let size = bytes.length;
   for (; size >= 0x80; size >>>= 7) output[out++] = (size & 0x7f) | 0x80;
   output[out++] = size;
-  let written = 0;
+  let literalStart = 0;
   findMatches(bytes, 0, bytes.length, bytes.length, (at, distance, length) => {
-    out = writeLiterals(output, out, bytes.subarray(written, at));
-    written = at + length;
+    out = writeLiterals(output, out, bytes.subarray(literalStart, at));
+    literalStart = at + length;
     for (let left = length; left > 0; left -= MAX_COPY) {
       output[out++] = ((Math.min(left, MAX_COPY) - 1) << 2) | 2;
       output[out++] = distance & 0xff;
       output[out++] = distance >> 8;
     }
   });
-  out = writeLiterals(output, out, bytes.subarray(written));
+  out = writeLiterals(output, out, bytes.subarray(literalStart));
   return output.slice(0, out);
 }
 
@@ -79,11 +79,12 @@ export function decompressSnappyBlock(bytes: Uint8Array): Uint8Array {
   let out = 0;
   while (at < bytes.length) {
     const tag = bytes[at++]!;
-    const kind = tag & 3;
-    const upper = tag >> 2;
-    if (kind === 0) {
+    const elementType = tag & 3;
+    const upperBits = tag >> 2;
+    if (elementType === 0) {
       const length =
-        1 + (upper < MAX_SHORT_LITERALS ? upper : readLittleEndian(upper - MAX_SHORT_LITERALS + 1));
+        1 +
+        (upperBits < MAX_SHORT_LITERALS ? upperBits : readLittleEndian(upperBits - MAX_SHORT_LITERALS + 1));
       if (length > bytes.length - at || length > size - out)
         throw new Error(`invalid run of ${length} literals at position ${at}`);
       output.set(bytes.subarray(at, at + length), out);
@@ -91,9 +92,11 @@ export function decompressSnappyBlock(bytes: Uint8Array): Uint8Array {
       out += length;
       continue;
     }
-    const length = kind === 1 ? (upper & 7) + 4 : upper + 1;
+    const length = elementType === 1 ? (upperBits & 7) + 4 : upperBits + 1;
     const distance =
-      kind === 1 ? ((upper & 0x38) << 5) | readLittleEndian(1) : readLittleEndian(kind === 2 ? 2 : 4);
+      elementType === 1
+        ? ((upperBits & 0x38) << 5) | readLittleEndian(1)
+        : readLittleEndian(elementType === 2 ? 2 : 4);
     if (distance === 0 || distance > out || length > size - out)
       throw new Error(`invalid copy of ${length} bytes from distance ${distance} at position ${at}`);
     // Copy byte by byte, because the source may overlap the destination to encode a repetition.

@@ -35,10 +35,10 @@ export class Xxh32 {
     if (this.#restSize > 0) {
       while (this.#restSize < 16 && at < end) this.#rest[this.#restSize++] = bytes[at++]!;
       if (this.#restSize < 16) return;
-      this.#rounds(this.#rest, 0, 16);
+      this.#processStripes(this.#rest, 0, 16);
       this.#restSize = 0;
     }
-    at = this.#rounds(bytes, at, end);
+    at = this.#processStripes(bytes, at, end);
     while (at < end) this.#rest[this.#restSize++] = bytes[at++]!;
   }
 
@@ -62,7 +62,7 @@ export class Xxh32 {
   }
 
   /** Processes all complete stripes and returns the position of the remainder. */
-  #rounds(bytes: Uint8Array, start: number, end: number): number {
+  #processStripes(bytes: Uint8Array, start: number, end: number): number {
     let acc1 = this.#acc1;
     let acc2 = this.#acc2;
     let acc3 = this.#acc3;

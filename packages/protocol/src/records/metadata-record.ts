@@ -57,7 +57,7 @@ export type MetadataRecord = KnownRecord | OtherRecord;
 
 const FRAME_VERSION = 1;
 
-const KINDS: ReadonlyMap<number, string> = new Map([
+const RECORD_TYPE_NAMES: ReadonlyMap<number, string> = new Map([
   [0, 'RegisterBrokerRecord'],
   [1, 'UnregisterBrokerRecord'],
   [2, 'TopicRecord'],
@@ -96,7 +96,7 @@ const CODECS: { readonly [Name in keyof Messages]: Codec<Messages[Name]> } = {
   ProducerIdsRecord: producerIdsRecord,
 };
 
-function isKnown(name: string): name is keyof Messages {
+function isDecodable(name: string): name is keyof Messages {
   return Object.hasOwn(CODECS, name);
 }
 
@@ -110,8 +110,8 @@ export function readMetadataRecord(value: Uint8Array | null): MetadataRecord {
   }
   const kind = reader.uvarint('kind');
   const version = reader.uvarint('version');
-  const name = KINDS.get(kind) ?? `kind ${kind}`;
-  if (!isKnown(name)) return { name, kind, version, message: undefined };
+  const name = RECORD_TYPE_NAMES.get(kind) ?? `kind ${kind}`;
+  if (!isDecodable(name)) return { name, kind, version, message: undefined };
   const message = CODECS[name].decode(reader, version);
   reader.expectEnd();
   // The cast is safe because the codec was selected by `name`.
@@ -129,7 +129,7 @@ export function writeMetadataRecord<Name extends keyof Messages>(
   version: number = CODECS[name].highestVersion,
 ): Uint8Array {
   const writer = new Writer();
-  const kind = [...KINDS].find(([, known]) => known === name)?.[0];
+  const kind = [...RECORD_TYPE_NAMES].find(([, known]) => known === name)?.[0];
   if (kind === undefined) throw new RangeError(`unknown metadata record type ${name}`);
   for (const part of [FRAME_VERSION, kind, version]) writer.uvarint(part);
   CODECS[name].encode(writer, message, version);

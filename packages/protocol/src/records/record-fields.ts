@@ -14,10 +14,10 @@ const encoder = new TextEncoder();
 export function utf8Size(text: string): number {
   let size = text.length;
   for (let index = 0; index < text.length; index++) {
-    const unit = text.charCodeAt(index);
-    if (unit < 0x80) continue;
-    if (unit < 0x800) size += 1;
-    else if (isSurrogatePair(text, index, unit)) {
+    const codeUnit = text.charCodeAt(index);
+    if (codeUnit < 0x80) continue;
+    if (codeUnit < 0x800) size += 1;
+    else if (isSurrogatePair(text, index, codeUnit)) {
       size += 2;
       index++;
     } else size += 2;
@@ -25,8 +25,8 @@ export function utf8Size(text: string): number {
   return size;
 }
 
-function isSurrogatePair(text: string, index: number, unit: number): boolean {
-  return unit >= 0xd800 && unit < 0xdc00 && (text.charCodeAt(index + 1) & 0xfc00) === 0xdc00;
+function isSurrogatePair(text: string, index: number, codeUnit: number): boolean {
+  return codeUnit >= 0xd800 && codeUnit < 0xdc00 && (text.charCodeAt(index + 1) & 0xfc00) === 0xdc00;
 }
 
 /** Writes `text` and returns the end position. The buffer must have space for `utf8Size(text)` bytes. */

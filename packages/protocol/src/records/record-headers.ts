@@ -22,7 +22,7 @@ export function readRecordHeaders(bytes: Uint8Array, count: number): RecordHeade
     throw new RecordError(`the record has ${count} headers, and the limit is ${MAX_RECORD_HEADERS}`);
   const headers: RecordHeader[] = [];
   let at = 0;
-  const size = (): number => {
+  const readVarint = (): number => {
     let zigzag = 0;
     for (let shift = 0; shift < 35; shift += 7) {
       const byte = bytes[at++]!;
@@ -32,10 +32,10 @@ export function readRecordHeaders(bytes: Uint8Array, count: number): RecordHeade
     return (zigzag >>> 1) ^ -(zigzag & 1);
   };
   for (let index = 0; index < count; index++) {
-    const keySize = size();
+    const keySize = readVarint();
     const key = decoder.decode(bytes.subarray(at, at + keySize));
     at += keySize;
-    const valueSize = size();
+    const valueSize = readVarint();
     if (valueSize < 0) headers.push({ key, value: null });
     else {
       headers.push({ key, value: bytes.subarray(at, at + valueSize) });

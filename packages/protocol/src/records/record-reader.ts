@@ -97,7 +97,7 @@ export class RecordCursor {
    * @throws RecordError
    */
   next(): boolean {
-    if (!this.#begin()) return false;
+    if (!this.#readRecordPrefix()) return false;
     const end = this.#recordEnd;
     this.#keySize = this.#fieldSize(end, 'key');
     this.#keyAt = this.#at;
@@ -118,7 +118,7 @@ export class RecordCursor {
    * @throws RecordError
    */
   nextTimestamp(): boolean {
-    if (!this.#begin()) return false;
+    if (!this.#readRecordPrefix()) return false;
     this.#at = this.#recordEnd;
     this.#recordsRead++;
     return true;
@@ -128,7 +128,7 @@ export class RecordCursor {
    * Reads the fields of the next record up to and including its offset delta. Returns false after the last
    * record.
    */
-  #begin(): boolean {
+  #readRecordPrefix(): boolean {
     if (this.#recordsRead === this.#count) {
       if (this.#at !== this.#end)
         throw this.#error(`${this.#end - this.#at} unexpected bytes after the last record`);
@@ -222,10 +222,10 @@ export class RecordCursor {
   }
 
   /** Reads a field length and checks it against `end`. A negative length means null. */
-  #fieldSize(end: number, detail: string): number {
+  #fieldSize(end: number, fieldName: string): number {
     const size = this.#varint(end);
     if (size > end - this.#at)
-      throw this.#error(`${detail} length ${size} exceeds the remaining ${end - this.#at} bytes`);
+      throw this.#error(`${fieldName} length ${size} exceeds the remaining ${end - this.#at} bytes`);
     return size;
   }
 

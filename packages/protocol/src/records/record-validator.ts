@@ -73,10 +73,10 @@ const MAX_VARLONG_SIZE = 10;
  * only short keys and values. For any other input, returns a position other than `end`.
  * @param zigzagCount the first byte of the zigzag-encoded header count
  */
-function skipHeaders(bytes: Uint8Array, at: number, end: number, zigzag: number): number {
-  if (zigzag >= 0x80 || (zigzag & 1) === 1) return -1;
+function skipHeaders(bytes: Uint8Array, at: number, end: number, zigzagCount: number): number {
+  if (zigzagCount >= 0x80 || (zigzagCount & 1) === 1) return -1;
   // `zigzagCount` is twice the header count, so it equals the number of keys plus values.
-  for (let fields = zigzag; fields > 0; fields--) {
+  for (let fields = zigzagCount; fields > 0; fields--) {
     if (at >= end) return -1;
     let size = bytes[at++]!;
     if (size >= 0x80) size = (size & 0x7f) | (bytes[at++]! << 7);
@@ -96,16 +96,16 @@ export class RecordValidator {
   readonly #maxRecordBytes: number;
   #maxTimestamp = NO_TIMESTAMP;
   /** The number of records validated so far. */
-  #read = 0;
+  #recordsRead = 0;
   #batchHeaders = 0;
 
   // The slow path state, for a record that spans chunks.
-  #next = SIZE;
+  #state = SIZE;
   /** The remaining bytes of the current key or value. */
-  #skip = 0;
+  #bytesToSkip = 0;
   /** The remaining bytes of the current record, including `#bytesToSkip`. */
-  #left = 0;
-  #headers = 0;
+  #recordBytesLeft = 0;
+  #headersLeft = 0;
   #timestamp = NO_TIMESTAMP;
   #hasKey = false;
   /** The state of the current varint: the number of bytes read, and the sign and magnitude so far. */
@@ -136,10 +136,10 @@ export class RecordValidator {
    */
   push(bytes: Uint8Array, at: number, end: number): void {
     while (at < end) {
-      if (this.#next === SIZE && this.#varintBytes === 0) {
+      if (this.#state === SIZE && this.#varintBytes === 0) {
         at = this.#fastPath(bytes, at, end);
         if (at === end) return;
-        if (this.#read === this.#count) throw this.#error('unexpected bytes after the last record');
+        if (this.#recordsRead === this.#count) throw this.#error('unexpected bytes after the last record');
       }
       at = this.#slowPath(bytes, at, end);
     }
@@ -151,7 +151,7 @@ export class RecordValidator {
    * @throws RecordError if records are missing
    */
   finish(): void {
-    if (this.#read !== this.#count) throw this.#error('the batch ends before this record is complete');
+    if (this.#recordsRead !== this.#count) throw this.#error('the batch ends before this record is complete');
   }
 
   /**
@@ -164,14 +164,14 @@ export class RecordValidator {
   #fastPath(bytes: Uint8Array, at: number, end: number): number {
     const count = this.#count;
     // Compare timestamps as deltas from the base timestamp.
-    const lowest = this.#oldest - this.#baseTimestamp;
-    const highest = this.#newest - this.#baseTimestamp;
+    const minAllowedDelta = this.#oldest - this.#baseTimestamp;
+    const maxAllowedDelta = this.#newest - this.#baseTimestamp;
     const { requiresKey } = this.#rules;
     // The size limit is zigzag-encoded, because it is compared with the undecoded record size.
     const maxSize = Math.min(this.#maxRecordBytes, 0x7ff_ffff) * 2;
-    let read = this.#read;
-    let newest = MIN_INT32;
-    while (read < count && end - at >= MIN_RECORD_SIZE) {
+    let recordsRead = this.#recordsRead;
+    let maxDelta = MIN_INT32;
+    while (recordsRead < count && end - at >= MIN_RECORD_SIZE) {
       let next = at;
       let size = bytes[next++]!;
       if (size >= 0x80) size = (size & 0x7f) | (bytes[next++]! << 7);
@@ -186,14 +186,14 @@ export class RecordValidator {
       if (time >= 0x4000) time = (time & 0x3fff) | (bytes[next++]! << 14);
       if (time >= 0x20_0000) time = (time & 0x1f_ffff) | (bytes[next++]! << 21);
       if (time >= 0x1000_0000) break;
-      const timestamp = (time >> 1) ^ -(time & 1);
-      if (timestamp < lowest || timestamp > highest) break;
+      const timestampDelta = (time >> 1) ^ -(time & 1);
+      if (timestampDelta < minAllowedDelta || timestampDelta > maxAllowedDelta) break;
 
       let offset = bytes[next++]!;
       if (offset >= 0x80) offset = (offset & 0x7f) | (bytes[next++]! << 7);
       if (offset >= 0x4000) offset = (offset & 0x3fff) | (bytes[next++]! << 14);
       if (offset >= 0x20_0000) offset = (offset & 0x1f_ffff) | (bytes[next++]! << 21);
-      if (offset >= 0x1000_0000 || offset !== read << 1) break;
+      if (offset >= 0x1000_0000 || offset !== recordsRead << 1) break;
 
       let key = bytes[next++]!;
       if (key >= 0x80) key = (key & 0x7f) | (bytes[next++]! << 7);
@@ -213,36 +213,37 @@ export class RecordValidator {
       const headers = bytes[next++]!;
       if (headers !== 0) next = skipHeaders(bytes, next, recordEnd, headers);
       if (next !== recordEnd) break;
-      if (timestamp > newest) newest = timestamp;
+      if (timestampDelta > maxDelta) maxDelta = timestampDelta;
       at = recordEnd;
-      read++;
+      recordsRead++;
     }
-    this.#read = read;
-    if (newest > MIN_INT32) this.#maxTimestamp = Math.max(this.#maxTimestamp, this.#baseTimestamp + newest);
+    this.#recordsRead = recordsRead;
+    if (maxDelta > MIN_INT32)
+      this.#maxTimestamp = Math.max(this.#maxTimestamp, this.#baseTimestamp + maxDelta);
     return at;
   }
 
   /** Parses field by field up to the end of the record or the chunk, and returns that position. */
   #slowPath(bytes: Uint8Array, at: number, end: number): number {
     for (;;) {
-      if (this.#skip > 0) {
-        const skipped = Math.min(this.#skip, end - at);
-        this.#skip -= skipped;
-        this.#left -= skipped;
+      if (this.#bytesToSkip > 0) {
+        const skipped = Math.min(this.#bytesToSkip, end - at);
+        this.#bytesToSkip -= skipped;
+        this.#recordBytesLeft -= skipped;
         at += skipped;
       }
       // Complete a record as soon as its last byte is consumed. Any other state at the end of a chunk is
       // handled by the next chunk or by `finish`.
-      if (this.#skip === 0 && this.#next === RECORD_END) {
+      if (this.#bytesToSkip === 0 && this.#state === RECORD_END) {
         this.#endRecord();
         return at;
       }
       if (at === end) return at;
-      if (this.#next !== SIZE && this.#left === 0)
+      if (this.#state !== SIZE && this.#recordBytesLeft === 0)
         throw this.#error('the record size is too small for its fields');
       const byte = bytes[at++]!;
-      this.#left--;
-      if (this.#next === ATTRIBUTES) this.#next = TIMESTAMP;
+      this.#recordBytesLeft--;
+      if (this.#state === ATTRIBUTES) this.#state = TIMESTAMP;
       else if (this.#readVarintByte(byte))
         this.#onField(this.#negative ? -this.#magnitude - 1 : this.#magnitude);
     }
@@ -259,7 +260,7 @@ export class RecordValidator {
       this.#scale *= 128;
     }
     this.#varintBytes++;
-    const isLong = this.#next === TIMESTAMP;
+    const isLong = this.#state === TIMESTAMP;
     if (!isLong && this.#magnitude >= 2 ** 31) throw this.#error('a varint exceeds 32 bits');
     if (byte < 0x80) {
       this.#varintBytes = 0;
@@ -272,72 +273,76 @@ export class RecordValidator {
 
   /** Handles the decoded varint of the current field. */
   #onField(value: number): void {
-    switch (this.#next) {
+    switch (this.#state) {
       case SIZE:
         if (value <= 0) throw this.#error(`its size is ${value}`);
         if (value > this.#maxRecordBytes)
           throw this.#error(
             `its size is ${value} bytes, which exceeds max.decompressed.message.bytes (${this.#maxRecordBytes})`,
           );
-        this.#left = value;
-        this.#next = ATTRIBUTES;
+        this.#recordBytesLeft = value;
+        this.#state = ATTRIBUTES;
         return;
       case TIMESTAMP:
         // A delta beyond 2^53 is inexact and must be rejected. Do not add the base timestamp to such a delta,
         // because the sum could be a safe integer again.
         this.#timestamp = Number.isSafeInteger(value) ? this.#baseTimestamp + value : value;
-        this.#next = OFFSET;
+        this.#state = OFFSET;
         return;
       case OFFSET:
-        if (value !== this.#read) throw this.#error(`its offset delta is ${value}, expected ${this.#read}`);
-        this.#next = KEY;
+        if (value !== this.#recordsRead)
+          throw this.#error(`its offset delta is ${value}, expected ${this.#recordsRead}`);
+        this.#state = KEY;
         return;
       case KEY:
         this.#hasKey = value >= 0;
         this.#skipField(value, 'key');
-        this.#next = VALUE;
+        this.#state = VALUE;
         return;
       case VALUE:
         this.#skipField(value, 'value');
-        this.#next = HEADER_COUNT;
+        this.#state = HEADER_COUNT;
         return;
       case HEADER_COUNT:
         // A header takes at least 2 bytes.
-        if (value < 0 || value * 2 > this.#left)
-          throw this.#error(`it has ${value} headers in ${this.#left} bytes`);
+        if (value < 0 || value * 2 > this.#recordBytesLeft)
+          throw this.#error(`it has ${value} headers in ${this.#recordBytesLeft} bytes`);
         if (value > MAX_RECORD_HEADERS)
           throw this.#error(`it has ${value} headers, and the limit is ${MAX_RECORD_HEADERS}`);
         if (value >= MANY_HEADERS) this.#batchHeaders += value;
         if (this.#batchHeaders > MAX_BATCH_HEADERS)
           throw this.#error(`the batch has more than ${MAX_BATCH_HEADERS} headers; send smaller batches`);
-        this.#headers = value;
-        this.#next = value === 0 ? RECORD_END : HEADER_KEY;
+        this.#headersLeft = value;
+        this.#state = value === 0 ? RECORD_END : HEADER_KEY;
         return;
       case HEADER_KEY:
         if (value < 0) throw this.#error('a header has a null key');
         this.#skipField(value, 'header key');
-        this.#next = HEADER_VALUE;
+        this.#state = HEADER_VALUE;
         return;
       default:
         this.#skipField(value, 'header value');
-        this.#headers--;
-        this.#next = this.#headers === 0 ? RECORD_END : HEADER_KEY;
+        this.#headersLeft--;
+        this.#state = this.#headersLeft === 0 ? RECORD_END : HEADER_KEY;
     }
   }
 
-  #skipField(size: number, detail: string): void {
-    if (size > this.#left)
-      throw this.#error(`its ${detail} length ${size} exceeds the remaining ${this.#left} bytes`);
-    this.#skip = Math.max(size, 0);
+  #skipField(size: number, fieldName: string): void {
+    if (size > this.#recordBytesLeft)
+      throw this.#error(
+        `its ${fieldName} length ${size} exceeds the remaining ${this.#recordBytesLeft} bytes`,
+      );
+    this.#bytesToSkip = Math.max(size, 0);
   }
 
   #endRecord(): void {
-    if (this.#left !== 0) throw this.#error(`${this.#left} unexpected bytes after its last field`);
+    if (this.#recordBytesLeft !== 0)
+      throw this.#error(`${this.#recordBytesLeft} unexpected bytes after its last field`);
     const timestamp = this.#timestamp;
-    const index = this.#read;
+    const index = this.#recordsRead;
     if (timestamp > this.#maxTimestamp) this.#maxTimestamp = timestamp;
-    this.#read++;
-    this.#next = SIZE;
+    this.#recordsRead++;
+    this.#state = SIZE;
     if (this.#rules.requiresKey && !this.#hasKey) this.#rules.onViolation(index, 'no-key', timestamp);
     else if (timestamp === NO_TIMESTAMP) return;
     else if (timestamp < this.#oldest) this.#rules.onViolation(index, 'too-old', timestamp);
@@ -345,6 +350,6 @@ export class RecordValidator {
   }
 
   #error(detail: string): RecordError {
-    return new RecordError(`record ${this.#read} of ${this.#count}: ${detail}`);
+    return new RecordError(`record ${this.#recordsRead} of ${this.#count}: ${detail}`);
   }
 }

@@ -47,8 +47,8 @@ export class DirectReads {
   }
 
   async #connect(signal: AbortSignal): Promise<ReadingConnection | undefined> {
-    const open = this.#connections.filter(({ isClosed }) => !isClosed).length;
-    if (open + this.#connecting >= MAX_CONNECTIONS) return undefined;
+    const openCount = this.#connections.filter(({ isClosed }) => !isClosed).length;
+    if (openCount + this.#connecting >= MAX_CONNECTIONS) return undefined;
     this.#connecting += 1;
     let created: ReadingConnection | undefined;
     try {
@@ -150,7 +150,7 @@ class ResponseParser {
   parse(bytes: Uint8Array): 'more' | 'complete' | 'unsupported' {
     let body = bytes;
     if (this.#length === undefined) {
-      const before = this.#head.length;
+      const previousHeadLength = this.#head.length;
       const text = Buffer.from(bytes.buffer, bytes.byteOffset, Math.min(bytes.length, MAX_HEAD_BYTES));
       this.#head += text.toString('latin1');
       const end = this.#head.indexOf('\r\n\r\n');
@@ -158,7 +158,7 @@ class ResponseParser {
       this.#head = this.#head.slice(0, end + 2);
       if (!PARTIAL_CONTENT.test(this.#head)) return 'unsupported';
       this.#length = Number(CONTENT_LENGTH.exec(this.#head)?.[1] ?? Infinity);
-      body = bytes.subarray(end + 4 - before);
+      body = bytes.subarray(end + 4 - previousHeadLength);
     }
     if (this.#length > this.#into.length || this.#received + body.length > this.#length) return 'unsupported';
     // Bytes that were read directly into the destination need no copy.

@@ -54,21 +54,21 @@ export async function loadKeystore(
     if (parsePKCS12 === undefined)
       return { pfx: Buffer.from(file), ...(password === undefined ? {} : { passphrase: password }) };
     const { key, chain } = readPkcs12(store, file);
-    if (key === undefined) throw new CertificateError(`${describe(store)} contains no private key.`);
+    if (key === undefined) throw new CertificateError(`${storeLabel(store)} contains no private key.`);
     return { key: key.export({ type: 'pkcs8', format: 'pem' }), cert: chain.join('') };
   }
   if (file !== undefined && detectFormat(file) === 'JKS') {
     const entry = (await readJavaStore(store, file, loadJks, keyPassword)).find(
       ({ key }) => key !== undefined,
     );
-    if (entry === undefined) throw new CertificateError(`${describe(store)} contains no private key.`);
+    if (entry === undefined) throw new CertificateError(`${storeLabel(store)} contains no private key.`);
     return { key: entry.key, cert: entry.cert };
   }
   const text = file === undefined ? undefined : Buffer.from(file).toString('latin1');
   const [key, cert] = [normalizePem(text ?? store.key ?? ''), normalizePem(text ?? store.chain ?? '')];
   if (!key.includes('PRIVATE KEY-----') || !cert.includes(PEM_CERTIFICATE))
     throw new CertificateError(
-      `${describe(store)} must contain a private key (-----BEGIN PRIVATE KEY-----) and its certificates (${PEM_CERTIFICATE}).`,
+      `${storeLabel(store)} must contain a private key (-----BEGIN PRIVATE KEY-----) and its certificates (${PEM_CERTIFICATE}).`,
     );
   const passphrase = keyPassword ?? password;
   return { key, cert, ...(passphrase === undefined ? {} : { passphrase }) };
@@ -89,7 +89,7 @@ export async function loadTruststore(
   );
   // Reject an empty truststore, because Node would silently fall back to the system's CAs.
   if (!ca.includes(PEM_CERTIFICATE))
-    throw new CertificateError(`${describe(store)} contains no trusted certificate.`);
+    throw new CertificateError(`${storeLabel(store)} contains no trusted certificate.`);
   return ca;
 }
 
@@ -176,7 +176,7 @@ async function readJavaStore(store: StoreConfig, file: Uint8Array, loadJks: Load
     return Object.values(jks.toPem(Buffer.from(file), store.password ?? '', keyPassword));
   } catch (error) {
     throw new CertificateError(
-      `${describe(store)} cannot be read as a Java keystore: ${(error as Error).message}. Check the password, or convert the store to PEM.`,
+      `${storeLabel(store)} cannot be read as a Java keystore: ${(error as Error).message}. Check the password, or convert the store to PEM.`,
     );
   }
 }
@@ -185,12 +185,12 @@ async function readJavaStore(store: StoreConfig, file: Uint8Array, loadJks: Load
 export function toCertificateError(store: StoreConfig, error: unknown): CertificateError {
   const { code, message } = error as NodeJS.ErrnoException;
   if (code !== 'ERR_CRYPTO_UNSUPPORTED_OPERATION')
-    return new CertificateError(`${describe(store)} cannot be used: ${message}`);
+    return new CertificateError(`${storeLabel(store)} cannot be used: ${message}`);
   return new CertificateError(
-    `${describe(store)} is a legacy PKCS12 file (RC2 encryption), which OpenSSL 3 does not load. Convert it with ` +
+    `${storeLabel(store)} is a legacy PKCS12 file (RC2 encryption), which OpenSSL 3 does not load. Convert it with ` +
       `"openssl pkcs12 -legacy -in ${store.location} -out keystore.pem", then set ssl.keystore.type=PEM, ` +
       'ssl.keystore.location=keystore.pem and ssl.key.password to the new pass phrase.',
   );
 }
 
-const describe = (store: StoreConfig): string => store.location ?? 'The inline PEM config';
+const storeLabel = (store: StoreConfig): string => store.location ?? 'The inline PEM config';

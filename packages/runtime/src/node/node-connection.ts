@@ -51,7 +51,7 @@ export class ChunkedWriter {
       this.#queuedBytes += bytes.length;
       this.#queue.push({ bytes, onSent: index === last ? onSent : undefined });
     }
-    if (!this.#busy) this.#next();
+    if (!this.#busy) this.#writeNextChunk();
     return !this.#socket.writableNeedDrain;
   }
 
@@ -61,7 +61,7 @@ export class ChunkedWriter {
     if (!this.#busy) this.#socket.destroySoon();
   }
 
-  #next(): void {
+  #writeNextChunk(): void {
     const socket = this.#socket;
     const chunk = this.#takeChunk();
     const last = chunk.pop();
@@ -76,7 +76,7 @@ export class ChunkedWriter {
     for (const { bytes, onSent } of chunk) socket.write(bytes, onSent);
     socket.write(last.bytes, () => {
       last.onSent?.();
-      this.#next();
+      this.#writeNextChunk();
     });
     socket.uncork();
   }
@@ -119,7 +119,7 @@ export class NodeConnection implements Connection {
   #local: Address = { host: '', port: 0 };
   #error: Error | undefined;
   #ended = false;
-  #written = 0;
+  #totalBytesWritten = 0;
   /** Splits large writes into chunks. Set only for TLS sockets. */
   #chunkedWriter: ChunkedWriter | undefined;
 
@@ -143,10 +143,10 @@ export class NodeConnection implements Connection {
    * Returns the socket's `onread` option, which makes Node read into a buffer that we supply.
    * @param defaultBuffer the read buffer to use unless the handler supplies one
    */
-  onread(shared: Uint8Array): net.OnReadOpts {
+  onread(defaultBuffer: Uint8Array): net.OnReadOpts {
     return {
       // Node calls this before the first read and after each read.
-      buffer: () => (this.#mustQueue ? shared : (this.handler?.readBuffer?.() ?? shared)),
+      buffer: () => (this.#mustQueue ? defaultBuffer : (this.handler?.readBuffer?.() ?? defaultBuffer)),
       callback: (count, filled) => {
         const bytes = filled.subarray(0, count);
         if (this.#mustQueue) return this.#socket.push(Buffer.from(bytes));
@@ -191,21 +191,21 @@ export class NodeConnection implements Connection {
     const queued = handle?.writeQueueSize;
     return submitted === undefined || queued === undefined
       ? writableLength
-      : this.#written - submitted + queued;
+      : this.#totalBytesWritten - submitted + queued;
   }
 
-  write(buffers: readonly Uint8Array[], sent?: () => void): boolean {
+  write(buffers: readonly Uint8Array[], onSent?: () => void): boolean {
     const socket = this.#socket;
     if (!socket.writable || buffers.length === 0) {
-      sent?.();
+      onSent?.();
       return socket.writable;
     }
-    if (this.#chunkedWriter !== undefined) return this.#chunkedWriter.write(buffers, sent);
+    if (this.#chunkedWriter !== undefined) return this.#chunkedWriter.write(buffers, onSent);
     // Node invokes the write callback either when the buffer has been sent or when the connection fails.
-    for (const buffer of buffers) this.#written += buffer.length;
+    for (const buffer of buffers) this.#totalBytesWritten += buffer.length;
     const last = buffers.length - 1;
     if (last === 0) {
-      return socket.write(buffers[0]!, sent);
+      return socket.write(buffers[0]!, onSent);
     }
     // Corked writes are sent in a single writev call.
     let canWriteMore = true;
@@ -213,7 +213,7 @@ export class NodeConnection implements Connection {
     for (let i = 0; i < last; i++) {
       socket.write(buffers[i]!);
     }
-    canWriteMore = socket.write(buffers[last]!, sent);
+    canWriteMore = socket.write(buffers[last]!, onSent);
     socket.uncork();
     return canWriteMore;
   }

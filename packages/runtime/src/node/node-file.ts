@@ -234,10 +234,10 @@ export class NodeFile implements DiskFile {
 
   async #writeAll(fd: number, buffers: readonly Uint8Array[], position: number): Promise<void> {
     assert(Number.isSafeInteger(position) && position >= 0, `invalid position ${position} in ${this.path}`);
-    let batch = writeBatch(buffers, 0, 0);
+    let call = planWritev(buffers, 0, 0);
     let cursor = position;
-    while (batch.byteLength > 0) {
-      const parts = batch.parts;
+    while (call.byteLength > 0) {
+      const parts = call.parts;
       const written = await diskCall<number>(this.path, 'write', (done) =>
         this.#writev(fd, parts, cursor, done),
       );
@@ -249,7 +249,7 @@ export class NodeFile implements DiskFile {
         );
       }
       cursor += written;
-      batch = nextBatch(buffers, batch, written);
+      call = planNextWritev(buffers, call, written);
     }
   }
 }
@@ -291,14 +291,14 @@ export function splitIntoParts(buffers: readonly Uint8Array[], position: number)
  * The arguments of one writev call. It starts at byte `offset` of buffer `index` and stays within the
  * per-call limits.
  */
-interface WriteBatch {
+interface WritevCall {
   readonly parts: readonly Uint8Array[];
   readonly byteLength: number;
   readonly index: number;
   readonly offset: number;
 }
 
-function writeBatch(buffers: readonly Uint8Array[], index: number, offset: number): WriteBatch {
+function planWritev(buffers: readonly Uint8Array[], index: number, offset: number): WritevCall {
   // Fast path: all buffers fit into one call.
   if (index === 0 && offset === 0 && buffers.length <= MAX_BUFFERS_PER_WRITE) {
     let total = 0;
@@ -327,8 +327,8 @@ function writeBatch(buffers: readonly Uint8Array[], index: number, offset: numbe
 }
 
 /** Returns the arguments of the next writev call, given that the `previous` call wrote `written` bytes. */
-function nextBatch(buffers: readonly Uint8Array[], batch: WriteBatch, written: number): WriteBatch {
-  let { index, offset } = batch;
+function planNextWritev(buffers: readonly Uint8Array[], previous: WritevCall, written: number): WritevCall {
+  let { index, offset } = previous;
   let remaining = written;
   while (index < buffers.length) {
     const rest = buffers[index]!.length - offset;
@@ -340,5 +340,5 @@ function nextBatch(buffers: readonly Uint8Array[], batch: WriteBatch, written: n
     index += 1;
     offset = 0;
   }
-  return writeBatch(buffers, index, offset);
+  return planWritev(buffers, index, offset);
 }

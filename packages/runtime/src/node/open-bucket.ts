@@ -52,17 +52,17 @@ export async function openBucket(options: BucketOptions): Promise<ObjectStore> {
   const endpoint = options.endpoint ?? configured.endpoint;
   const location = parseBucket(options.bucket, endpoint);
   const region = options.region ?? configured.region ?? DEFAULT_REGION;
-  let requests = new S3Client(bucketUrl(location.bucket, endpoint, region), region, options);
+  let client = new S3Client(bucketUrl(location.bucket, endpoint, region), region, options);
   try {
-    const actualRegion = await ensureBucket(requests, location, region, options);
+    const actualRegion = await ensureBucket(client, location, region, options);
     if (actualRegion !== undefined) {
-      requests.close();
-      requests = new S3Client(bucketUrl(location.bucket, endpoint, actualRegion), actualRegion, options);
-      await ensureBucket(requests, location, actualRegion, options);
+      client.close();
+      client = new S3Client(bucketUrl(location.bucket, endpoint, actualRegion), actualRegion, options);
+      await ensureBucket(client, location, actualRegion, options);
     }
-    return new S3ObjectStore(requests, location);
+    return new S3ObjectStore(client, location);
   } catch (error) {
-    requests.close();
+    client.close();
     throw error;
   }
 }
@@ -104,14 +104,14 @@ function bucketUrl(bucket: string, endpoint: string | undefined, region: string)
  * `region`, resolves to that region instead of undefined.
  */
 async function ensureBucket(
-  requests: S3Client,
+  client: S3Client,
   { name, prefix }: S3Location,
   region: string,
   { mustExist = false }: Pick<BucketOptions, 'mustExist'>,
 ): Promise<string | undefined> {
   const probe = (): Promise<unknown> => {
     const query = { 'list-type': '2', 'max-keys': '1', prefix };
-    return requests.send({ action: `use ${name}`, method: 'GET', query }, buffer);
+    return client.send({ action: `use ${name}`, method: 'GET', query }, buffer);
   };
   try {
     await probe();
@@ -126,7 +126,7 @@ async function ensureBucket(
           'created. Check the bucket name.',
       );
     // Another process may be creating the bucket concurrently.
-    await createBucket(requests, name, region).catch((createError: unknown) =>
+    await createBucket(client, name, region).catch((createError: unknown) =>
       probe().catch(() => {
         throw createError;
       }),
@@ -135,7 +135,7 @@ async function ensureBucket(
   return undefined;
 }
 
-async function createBucket(requests: S3Client, name: string, region: string): Promise<void> {
+async function createBucket(client: S3Client, name: string, region: string): Promise<void> {
   const location = `<LocationConstraint>${region}</LocationConstraint>`;
   const body = Buffer.from(
     region === DEFAULT_REGION
@@ -144,5 +144,5 @@ async function createBucket(requests: S3Client, name: string, region: string): P
   );
   const headers = { 'content-length': String(body.length) };
   const action = `use ${name}: there is no such bucket, and it cannot be created`;
-  await requests.send({ action, method: 'PUT', headers, body: [body] }, buffer);
+  await client.send({ action, method: 'PUT', headers, body: [body] }, buffer);
 }

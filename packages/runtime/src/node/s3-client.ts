@@ -166,12 +166,15 @@ export async function loadS3Config(): Promise<{ endpoint: string | undefined; re
   return { endpoint, region };
 }
 
-async function loadConfigValue(variables: readonly string[], entry: string): Promise<string | undefined> {
+async function loadConfigValue(
+  variables: readonly string[],
+  profileKey: string,
+): Promise<string | undefined> {
   const value = await loadConfig(
     {
       environmentVariableSelector: (environment) =>
         variables.map((name) => environment[name]).find((found) => found !== undefined && found !== ''),
-      configFileSelector: (profile) => profile[entry],
+      configFileSelector: (profile) => profile[profileKey],
       default: '',
     },
     { ignoreCache: true },

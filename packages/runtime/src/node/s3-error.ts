@@ -15,8 +15,8 @@ export function findElements(xml: string, name: string): string[] {
 export function findText(xml: string, name: string): string | undefined {
   return findElements(xml, name)[0]?.replaceAll(
     /&(?:#(\d+)|#x([\da-f]+)|(\w+));/gi,
-    (all, decimal, hex, entity) => {
-      if (entity !== undefined) return ENTITIES[entity as string] ?? all;
+    (match, decimal, hex, entity) => {
+      if (entity !== undefined) return ENTITIES[entity as string] ?? match;
       return String.fromCodePoint(
         decimal === undefined ? Number.parseInt(hex as string, 16) : Number(decimal),
       );
@@ -55,18 +55,18 @@ export class S3Error extends ObjectStoreError {
 
   /** @param body the response body: S3 XML, or arbitrary text from a proxy */
   constructor(action: string, status: number, body: string, region: string | undefined) {
-    const name = findText(body, 'Code') ?? '';
-    const reason = [`HTTP ${status}`, name, findText(body, 'Message') ?? ''].join(' ').trim();
-    super(toErrorCode(status, name), `${action}: ${reason}`);
+    const s3Code = findText(body, 'Code') ?? '';
+    const reason = [`HTTP ${status}`, s3Code, findText(body, 'Message') ?? ''].join(' ').trim();
+    super(toErrorCode(status, s3Code), `${action}: ${reason}`);
     this.status = status;
-    this.s3Code = name;
+    this.s3Code = s3Code;
     this.region = region ?? findText(body, 'Region');
   }
 }
 
-function toErrorCode(status: number, name: string): ObjectStoreErrorCode {
-  const known = CODE_BY_S3_CODE[name];
-  if (known !== undefined) return known;
+function toErrorCode(status: number, s3Code: string): ObjectStoreErrorCode {
+  const mapped = CODE_BY_S3_CODE[s3Code];
+  if (mapped !== undefined) return mapped;
   if (status === 404) return 'NOT_FOUND';
   if (status === 412) return 'EXISTS';
   return status === TOO_MANY_REQUESTS || status >= FIRST_SERVER_ERROR ? 'UNAVAILABLE' : 'REFUSED';

@@ -34,12 +34,12 @@ export interface S3Location {
 export class S3ObjectStore implements ObjectStore {
   readonly name: string;
   readonly #prefix: string;
-  readonly #requests: S3Client;
+  readonly #client: S3Client;
 
-  constructor(requests: S3Client, { name, prefix }: S3Location) {
+  constructor(client: S3Client, { name, prefix }: S3Location) {
     this.name = name;
     this.#prefix = prefix;
-    this.#requests = requests;
+    this.#client = client;
   }
 
   put(key: string, body: readonly Uint8Array[], { ifAbsent = false }: PutOptions = {}): Promise<void> {
@@ -63,17 +63,17 @@ export class S3ObjectStore implements ObjectStore {
       bytes,
       noRetry: ifAbsent,
     } as const;
-    return this.#requests.send(request, drain);
+    return this.#client.send(request, drain);
   }
 
   async get(key: string, range?: ObjectRange): Promise<Uint8Array> {
     const action = `read ${key} from ${this.name}`;
     const request = { action, method: 'GET', key: this.#prefixedKey(key) } as const;
-    if (range === undefined) return this.#requests.send(request, (response) => readBody(response));
+    if (range === undefined) return this.#client.send(request, (response) => readBody(response));
     const { start, length, into = new Uint8Array(length) } = range;
     const headers = { range: `bytes=${start}-${start + length - 1}` };
     try {
-      return await this.#requests.sendInto({ ...request, headers, bytes: length }, into, (response) =>
+      return await this.#client.sendInto({ ...request, headers, bytes: length }, into, (response) =>
         readBody(response, into),
       );
     } catch (error) {
@@ -95,14 +95,14 @@ export class S3ObjectStore implements ObjectStore {
       const subject = page.length === 1 ? page[0] : `${page.length} objects`;
       const action = `remove ${subject} from ${this.name}`;
       const request = { action, method: 'POST', query: { delete: '' }, headers, body: [body] } as const;
-      await this.#requests.send(request, async (response) => {
-        const [first] = findElements(await text(response), 'Error');
-        if (first === undefined) return;
-        const name = findText(first, 'Code') ?? '';
-        const code = name === 'AccessDenied' ? 'REFUSED' : 'UNAVAILABLE';
+      await this.#client.send(request, async (response) => {
+        const [firstError] = findElements(await text(response), 'Error');
+        if (firstError === undefined) return;
+        const s3Code = findText(firstError, 'Code') ?? '';
+        const code = s3Code === 'AccessDenied' ? 'REFUSED' : 'UNAVAILABLE';
         throw new ObjectStoreError(
           code,
-          `${findText(first, 'Key')}: ${name} ${findText(first, 'Message') ?? ''}`,
+          `${findText(firstError, 'Key')}: ${s3Code} ${findText(firstError, 'Message') ?? ''}`,
         );
       });
     }
@@ -115,7 +115,7 @@ export class S3ObjectStore implements ObjectStore {
       ...(after === undefined ? {} : { 'start-after': this.#prefix + after }),
     };
     const action = `list ${prefix}* in ${this.name}`;
-    return this.#requests.send({ action, method: 'GET', query }, async (response) =>
+    return this.#client.send({ action, method: 'GET', query }, async (response) =>
       findElements(await text(response), 'Contents').map((object) => ({
         key: (findText(object, 'Key') ?? '').slice(this.#prefix.length),
         bytes: Number(findText(object, 'Size')),
@@ -124,7 +124,7 @@ export class S3ObjectStore implements ObjectStore {
   }
 
   close(): void {
-    this.#requests.close();
+    this.#client.close();
   }
 
   #prefixedKey(key: string): string {

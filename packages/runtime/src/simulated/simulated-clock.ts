@@ -31,27 +31,27 @@ export class SimulatedClock implements Clock {
   readonly #timers = new MinHeap<SimulatedTimer>((left, right) => left.before(right));
   #deferred: (() => void)[] = [];
   /** Microseconds since the start. */
-  #elapsed = 0;
+  #elapsedMicros = 0;
   #wallOffsetMs: number;
-  #created = 0;
+  #nextSequence = 0;
 
   constructor(options: SimulatedClockOptions = {}) {
     this.#wallOffsetMs = options.startMs ?? DEFAULT_START_MS;
   }
 
   now(): number {
-    return Math.floor(this.#wallOffsetMs + this.#elapsed / MICROS_PER_MS);
+    return Math.floor(this.#wallOffsetMs + this.#elapsedMicros / MICROS_PER_MS);
   }
 
   monotonic(): number {
-    return this.#elapsed / MICROS_PER_MS;
+    return this.#elapsedMicros / MICROS_PER_MS;
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
     // Wait at least 1 microsecond. Otherwise a deadline that is only a rounding error away would cause an
     // infinite loop.
     const delay = delayMs > 0 ? Math.max(1, Math.round(delayMs * MICROS_PER_MS)) : 0;
-    const timer = new SimulatedTimer(this.#elapsed + delay, this.#created++, callback);
+    const timer = new SimulatedTimer(this.#elapsedMicros + delay, this.#nextSequence++, callback);
     this.#timers.push(timer);
     return timer;
   }
@@ -81,7 +81,7 @@ export class SimulatedClock implements Clock {
   /** Runs the first callback that is due now. Returns false if there is none. */
   runOne(): boolean {
     const timer = this.#nextTimer();
-    if (timer !== undefined && timer.due <= this.#elapsed) {
+    if (timer !== undefined && timer.due <= this.#elapsedMicros) {
       this.#timers.pop();
       timer.run();
       return true;
@@ -97,9 +97,9 @@ export class SimulatedClock implements Clock {
    */
   advanceToNextTimer(endMs: number): boolean {
     const end = Math.round(endMs * MICROS_PER_MS);
-    assert(end >= this.#elapsed, `time cannot go back to ${endMs} ms`);
+    assert(end >= this.#elapsedMicros, `time cannot go back to ${endMs} ms`);
     const due = this.#nextTimer()?.due ?? Infinity;
-    this.#elapsed = Math.max(this.#elapsed, Math.min(due, end));
+    this.#elapsedMicros = Math.max(this.#elapsedMicros, Math.min(due, end));
     return due <= end;
   }
 
@@ -170,12 +170,12 @@ export class SimulatedProcessClock implements Clock {
 
 class SimulatedTimer implements Timer {
   readonly due: number;
-  readonly created: number;
+  readonly sequence: number;
   #callback: (() => void) | undefined;
 
-  constructor(due: number, created: number, callback: () => void) {
+  constructor(due: number, sequence: number, callback: () => void) {
     this.due = due;
-    this.created = created;
+    this.sequence = sequence;
     this.#callback = callback;
   }
 
@@ -194,6 +194,6 @@ class SimulatedTimer implements Timer {
   }
 
   before(other: SimulatedTimer): boolean {
-    return this.due < other.due || (this.due === other.due && this.created < other.created);
+    return this.due < other.due || (this.due === other.due && this.sequence < other.sequence);
   }
 }

@@ -59,7 +59,7 @@ export class SimulatedPipe {
   #unsentBytes = 0;
   #written = 0;
   readonly #sentCallbacks: { readonly upTo: number; readonly onSent: () => void }[] = [];
-  #window = 0;
+  #usedWindowBytes = 0;
   readonly #inFlight: (Uint8Array | 'end')[] = [];
   readonly #arrived: (Uint8Array | 'end')[] = [];
   #ending = false;
@@ -147,7 +147,7 @@ export class SimulatedPipe {
         this.#callbacks.receiveEnd();
         return;
       }
-      this.#window -= item.length;
+      this.#usedWindowBytes -= item.length;
       this.#callbacks.receive(item);
       item.fill(REUSED_BYTE);
       this.#send();
@@ -161,28 +161,28 @@ export class SimulatedPipe {
     const hadUnsent = this.#unsentBytes > 0;
     while (
       this.#unsentBytes > 0 &&
-      WINDOW_BYTES - this.#window >= Math.min(this.#unsentBytes, SENDABLE_BYTES)
+      WINDOW_BYTES - this.#usedWindowBytes >= Math.min(this.#unsentBytes, SENDABLE_BYTES)
     ) {
       const limit = CHUNK_LIMITS[this.#random.integer(CHUNK_LIMITS.length)]!;
-      const maxLength = Math.min(limit, this.#unsentBytes, WINDOW_BYTES - this.#window);
+      const maxLength = Math.min(limit, this.#unsentBytes, WINDOW_BYTES - this.#usedWindowBytes);
       // Use the maximum size half of the time, so that large transfers also get large chunks.
       const length = this.#random.integer(2) === 0 ? maxLength : 1 + this.#random.integer(maxLength);
-      this.#window += length;
-      this.#launch(this.#take(length));
+      this.#usedWindowBytes += length;
+      this.#transmit(this.#take(length));
     }
     if (this.#unsentBytes > 0) {
       return;
     }
     if (this.#ending) {
       this.#ending = false;
-      this.#launch('end');
+      this.#transmit('end');
     }
     if (hadUnsent) {
       this.#callbacks.allSent();
     }
   }
 
-  #launch(item: Uint8Array | 'end'): void {
+  #transmit(item: Uint8Array | 'end'): void {
     this.#inFlight.push(item);
     // Whichever timer fires first delivers the oldest chunk, which preserves the order.
     this.#callbacks.travel(() => {
@@ -287,12 +287,12 @@ export class SimulatedConnection implements Connection {
     return this.#outgoing.unsentBytes;
   }
 
-  write(buffers: readonly Uint8Array[], sent?: () => void): boolean {
+  write(buffers: readonly Uint8Array[], onSent?: () => void): boolean {
     if (this.#isClosed || this.#ending) {
-      sent?.();
+      onSent?.();
       return false;
     }
-    this.#outgoing.write(buffers, sent);
+    this.#outgoing.write(buffers, onSent);
     const canWriteMore = this.unsentBytes < HIGH_WATER_BYTES;
     this.#wantsDrain ||= !canWriteMore;
     return canWriteMore;

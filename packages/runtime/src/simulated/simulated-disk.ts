@@ -90,10 +90,10 @@ class SimulatedFile implements DiskFile {
   }
 
   sync(): Promise<void> {
-    const covered = this.#node.content.sequence;
+    const coveredSequence = this.#node.content.sequence;
     return this.#track('sync', 'sync', () => {
-      this.#checkSync(covered);
-      this.#node.content.sync(covered);
+      this.#checkSync(coveredSequence);
+      this.#node.content.sync(coveredSequence);
     });
   }
 
@@ -207,11 +207,11 @@ class SimulatedFile implements DiskFile {
     return wanted <= size ? wanted : Math.min(wanted, size + this.#machine.free);
   }
 
-  #checkSync(covered: number): void {
+  #checkSync(coveredSequence: number): void {
     const { faults, random } = this.#machine;
     const code = faults.next('sync', this.path, random);
     if (code !== undefined) {
-      this.#node.content.failSync(covered, random, random.integer(2) === 0);
+      this.#node.content.failSync(coveredSequence, random, random.integer(2) === 0);
       throw this.#machine.fault(code, this.path, 'sync');
     }
   }

@@ -232,8 +232,8 @@ export class SimulatedFileContent {
 
   /** Simulates a power loss. Subsequent reads return the surviving content. */
   powerCut(random: SeededRandom): void {
-    const lost = this.#takePending(Infinity);
-    this.#durable = this.#apply(lost, this.#chooseSurvival(lost, random));
+    const unsynced = this.#takePending(Infinity);
+    this.#durable = this.#apply(unsynced, this.#chooseSurvival(unsynced, random));
     this.#current = this.#durable.clone();
     this.#durableSequenceBySector.clear();
   }
@@ -256,8 +256,8 @@ export class SimulatedFileContent {
 
   /** Removes and returns the pending changes up to `sequence`. */
   #takePending(sequence: number): Change[] {
-    const rest = this.#pending.findIndex((change) => change.sequence > sequence);
-    return this.#pending.splice(0, rest === -1 ? this.#pending.length : rest);
+    const firstUncovered = this.#pending.findIndex((change) => change.sequence > sequence);
+    return this.#pending.splice(0, firstUncovered === -1 ? this.#pending.length : firstUncovered);
   }
 
   /** Makes the current size and all pending truncations durable. */

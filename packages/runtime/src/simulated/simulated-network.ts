@@ -69,9 +69,9 @@ export class SimulatedNetwork implements Network {
         this.#scheduler.clock.setTimer(0, task);
       },
       onClosed: () => {
-        for (const tie of this.#links) {
-          if (tie.ends.every((end) => end.isClosed)) {
-            this.#links.delete(tie);
+        for (const link of this.#links) {
+          if (link.ends.every((end) => end.isClosed)) {
+            this.#links.delete(link);
           }
         }
       },

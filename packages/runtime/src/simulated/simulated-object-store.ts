@@ -73,7 +73,7 @@ export class SimulatedObjectStore implements ObjectStore {
   tamper: ((key: string, bytes: Uint8Array, start: number) => Uint8Array) | undefined;
   readonly #objects = new Map<string, Uint8Array>();
   /** The digest of the content of every key that was ever written. */
-  readonly #written = new Map<string, string>();
+  readonly #digestsByKey = new Map<string, string>();
   readonly #scheduler: SimulatedScheduler | undefined;
   readonly #random: SeededRandom;
   readonly #timeout: Latency;
@@ -119,11 +119,11 @@ export class SimulatedObjectStore implements ObjectStore {
       // and a late write may succeed because the winner's object has since been deleted.
       if (options.ifAbsent !== true)
         assert.equal(
-          this.#written.get(key) ?? digest,
+          this.#digestsByKey.get(key) ?? digest,
           digest,
           `${key} was written again with different bytes`,
         );
-      this.#written.set(key, digest);
+      this.#digestsByKey.set(key, digest);
       this.#objects.set(key, sent);
     });
     return request.finally(() => {

@@ -156,7 +156,7 @@ interface AdoptedSegment {
 async function adoptSegment(
   source: SegmentSource,
   scan: PartitionScan,
-  to: string | undefined,
+  targetDirectory: string | undefined,
   mode: 'copy' | 'link',
 ): Promise<AdoptedSegment> {
   const { disk, directory, baseOffset } = source;
@@ -164,8 +164,8 @@ async function adoptSegment(
   const path = `${directory}/${name}.log`;
   const file = await disk.open(path, { mode: 'read' });
   const copy =
-    to !== undefined && mode === 'copy'
-      ? await disk.open(`${to}/${name}.log`, { mode: 'create' })
+    targetDirectory !== undefined && mode === 'copy'
+      ? await disk.open(`${targetDirectory}/${name}.log`, { mode: 'create' })
       : undefined;
   const writer = copy === undefined ? undefined : new BufferedWriter(copy);
   try {
@@ -188,19 +188,20 @@ async function adoptSegment(
       );
     }
     await copy?.sync();
-    if (to !== undefined && mode === 'link') {
+    if (targetDirectory !== undefined && mode === 'link') {
       // Do not link a corrupt segment. An invalid tail is normal only in the active segment, which is always
       // copied.
-      if (problem === undefined) await link(disk, path, `${to}/${name}.log`);
+      if (problem === undefined) await link(disk, path, `${targetDirectory}/${name}.log`);
     }
-    if (to !== undefined) {
-      await indexes.write(disk, `${to}/${name}`);
+    if (targetDirectory !== undefined) {
+      await indexes.write(disk, `${targetDirectory}/${name}`);
       const stored = await readFileIfExists(disk, `${directory}/${name}.txnindex`);
       const aborted = scan.transactions.drainAborted(
         decodeTransactionIndex(stored ?? new Uint8Array(0), baseOffset),
         scan.nextOffset,
       );
-      if (aborted.length > 0) await writeSynced(disk, `${to}/${name}.txnindex`, encodeAborted(aborted));
+      if (aborted.length > 0)
+        await writeSynced(disk, `${targetDirectory}/${name}.txnindex`, encodeAborted(aborted));
     }
     return { size, fileSize, problem };
   } finally {
@@ -389,13 +390,13 @@ export async function adoptPartition(
         'Kafka once to finish that, then shut it down cleanly.',
     );
   }
-  const bases = names
+  const baseOffsets = names
     .map(parseOffsetName)
     .filter((parsed) => parsed?.suffix === 'log')
     .map((parsed) => parsed!.offset)
     .sort((a, b) => a - b);
-  if (target.directory !== undefined && bases.length > 0) await disk.makeDirectory(target.directory);
-  const importer = new PartitionImporter(source, target, bases);
+  if (target.directory !== undefined && baseOffsets.length > 0) await disk.makeDirectory(target.directory);
+  const importer = new PartitionImporter(source, target, baseOffsets);
   await importer.importSegments();
   const snapshots = await adoptSnapshots(source, target, names, importer);
   const checkpoint = await importer.finish(snapshots);
@@ -407,15 +408,15 @@ class PartitionImporter {
   readonly scan: PartitionScan;
   readonly #source: PartitionToAdopt;
   readonly #target: AdoptTarget;
-  readonly #bases: readonly number[];
+  readonly #baseOffsets: readonly number[];
   #size = 0;
   #startOffset: number;
 
-  constructor(source: PartitionToAdopt, target: AdoptTarget, bases: readonly number[]) {
+  constructor(source: PartitionToAdopt, target: AdoptTarget, baseOffsets: readonly number[]) {
     this.#source = source;
     this.#target = target;
-    this.#bases = bases;
-    const first = bases[0] ?? 0;
+    this.#baseOffsets = baseOffsets;
+    const first = baseOffsets[0] ?? 0;
     this.#startOffset = Math.max(first, source.startOffset ?? first);
     this.scan = {
       nextOffset: first,
@@ -433,14 +434,14 @@ class PartitionImporter {
 
   async importSegments(): Promise<void> {
     const { clean, recoveryPoint = 0, directory, startOffset } = this.#source;
-    for (const [i, base] of this.#bases.entries()) {
-      this.#checkFollows(base);
-      const last = i === this.#bases.length - 1;
+    for (const [i, baseOffset] of this.#baseOffsets.entries()) {
+      this.#checkContiguous(baseOffset);
+      const last = i === this.#baseOffsets.length - 1;
       const segment = await adoptSegment(
         {
           disk: this.#target.disk,
           directory,
-          baseOffset: base,
+          baseOffset,
           indexIntervalBytes: this.#source.indexIntervalBytes,
           progress: this.#target.progress,
         },
@@ -450,9 +451,9 @@ class PartitionImporter {
         this.#target.link && !last ? 'link' : 'copy',
       );
       this.#size += segment.size;
-      if (segment.size === 0) await this.#removeEmpty(base);
+      if (segment.size === 0) await this.#removeEmpty(baseOffset);
       if (segment.problem !== undefined) {
-        await this.#truncateAt(base, segment, i);
+        await this.#truncateAt(baseOffset, segment, i);
         break;
       }
     }
@@ -474,9 +475,9 @@ class PartitionImporter {
    * Handles an invalid batch in the segment at `index`. Truncation is acceptable only after an unclean
    * shutdown, and only at or above the recovery point. Otherwise this throws.
    */
-  async #truncateAt(base: number, segment: AdoptedSegment, index: number): Promise<void> {
+  async #truncateAt(baseOffset: number, segment: AdoptedSegment, index: number): Promise<void> {
     const { clean, recoveryPoint, directory } = this.#source;
-    const path = `${directory}/${offsetName(base)}.log`;
+    const path = `${directory}/${offsetName(baseOffset)}.log`;
     const problem = `${path} is corrupt at byte ${segment.size}: ${describeBatchFailure(segment.problem!)}`;
     const end = this.scan.nextOffset;
     if (clean) throw this.#corruptionError(`${problem}, although Kafka shut down cleanly`);
@@ -485,8 +486,8 @@ class PartitionImporter {
         `${problem}. This is at offset ${end}, below the recovery point ${recoveryPoint}`,
       );
     }
-    const later = this.#bases.length - 1 - index;
-    const laterSegments = later > 0 ? ` and ${later} later segments` : '';
+    const laterCount = this.#baseOffsets.length - 1 - index;
+    const laterSegments = laterCount > 0 ? `, and skipped ${laterCount} later segments` : '';
     this.notices.push(
       `${path}: truncated at byte ${segment.size} of ${segment.fileSize}${laterSegments} (offset ${end}): ` +
         `${describeBatchFailure(segment.problem!)}. Kafka did not shut down cleanly, and its own recovery would ` +
@@ -498,24 +499,24 @@ class PartitionImporter {
    * Removes the target files of an empty segment. Moldau creates a segment's files only when it writes the
    * first batch.
    */
-  async #removeEmpty(base: number): Promise<void> {
+  async #removeEmpty(baseOffset: number): Promise<void> {
     const { disk, directory } = this.#target;
     if (directory === undefined) return;
     for (const suffix of ['.log', '.index', '.timeindex', '.txnindex']) {
-      await disk.remove(`${directory}/${offsetName(base)}${suffix}`);
+      await disk.remove(`${directory}/${offsetName(baseOffset)}${suffix}`);
     }
   }
 
-  #checkFollows(base: number): void {
+  #checkContiguous(baseOffset: number): void {
     const { directory, mayHaveGaps } = this.#source;
     const end = this.scan.nextOffset;
-    const path = `${directory}/${offsetName(base)}.log`;
-    if (base < end) {
+    const path = `${directory}/${offsetName(baseOffset)}.log`;
+    if (baseOffset < end) {
       throw this.#corruptionError(
-        `${path} starts at offset ${base}, but the previous segment ends at ${end}`,
+        `${path} starts at offset ${baseOffset}, but the previous segment ends at ${end}`,
       );
     }
-    if (base === end) return;
+    if (baseOffset === end) return;
     if (!mayHaveGaps) {
       throw new AdoptError(
         'DAMAGED',
@@ -524,7 +525,7 @@ class PartitionImporter {
       );
     }
     this.scan.gaps = true;
-    this.scan.nextOffset = base;
+    this.scan.nextOffset = baseOffset;
   }
 
   #corruptionError(problem: string): AdoptError {
@@ -542,7 +543,7 @@ class PartitionImporter {
     const epochs = new LeaderEpochCache(await this.#epochs(endOffset));
     epochs.truncateFromEnd(endOffset);
     epochs.truncateFromStart(this.#startOffset);
-    if (directory !== undefined && this.#bases.length > 0) {
+    if (directory !== undefined && this.#baseOffsets.length > 0) {
       await writeSynced(disk, `${directory}/${METADATA_FILE}`, encodePartitionMetadata(id));
       await writeSynced(disk, `${directory}/${EPOCHS_FILE}`, epochs.encode());
       await disk.syncDirectory(directory);
@@ -577,12 +578,13 @@ class PartitionImporter {
    * batches. Otherwise derives the epochs from the batches.
    */
   async #epochs(endOffset: number): Promise<readonly EpochEntry[]> {
-    const seen = this.scan.epochs.entries;
+    const fromBatches = this.scan.epochs.entries;
     const content = await readFileIfExists(this.#target.disk, `${this.#source.directory}/${EPOCHS_FILE}`);
     const stored = content === undefined ? undefined : parseEpochsFile(content);
     const kept = stored?.filter((entry) => entry.startOffset < endOffset);
-    const agrees = seen.at(-1) === undefined || (kept?.at(-1)?.epoch ?? -1) >= seen.at(-1)!.epoch;
-    return kept !== undefined && agrees ? kept : seen;
+    const agrees =
+      fromBatches.at(-1) === undefined || (kept?.at(-1)?.epoch ?? -1) >= fromBatches.at(-1)!.epoch;
+    return kept !== undefined && agrees ? kept : fromBatches;
   }
 }
 

@@ -185,7 +185,7 @@ class Adoption {
   /** Reads and verifies everything without writing. */
   async dryRun(): Promise<AdoptReport> {
     this.#totalBytes = await this.#sourceBytes();
-    await this.#partitions(undefined);
+    await this.#importTopics(undefined);
     const groups = new CommittedGroups();
     for (const topic of this.#plan.topics) {
       if (topic.name !== GROUP_METADATA_TOPIC) continue;
@@ -211,15 +211,18 @@ class Adoption {
         config: DEFAULT_LOCAL_LOG_CONFIG,
       });
       await disk.makeDirectory(staging);
-      await this.#partitions(staging);
+      await this.#importTopics(staging);
       await disk.syncDirectory(staging);
       const groups = new CommittedGroups();
       for (const { id } of this.#checkpoints) {
         if (id.topic === GROUP_METADATA_TOPIC)
           await groups.read(disk, `${staging}/${partitionDirectoryName(id)}`);
       }
-      await this.#commit(staging, recovered, image);
-      await metadata.propose((now) => ({ changes: this.#metadataChanges(now), response: undefined }));
+      await this.#installPartitions(staging, recovered, image);
+      await metadata.propose((currentImage) => ({
+        changes: this.#metadataChanges(currentImage),
+        response: undefined,
+      }));
       await disk.removeTree(staging);
       return this.#report(groups.count);
     } catch (error) {
@@ -238,12 +241,15 @@ class Adoption {
     const { data } = this.#options;
     for (const { name } of this.#plan.topics) {
       const id = this.#ids.get(name)!;
-      const other = image.topics.has(name) ? name : findCollidingTopic(name, image.topics.keys());
-      if (other !== undefined) {
+      const conflicting = image.topics.has(name) ? name : findCollidingTopic(name, image.topics.keys());
+      if (conflicting !== undefined) {
         const hint = INTERNAL_TOPICS.has(name)
           ? 'It already stores group offsets. Adopt into an empty directory, or use --without-groups.'
           : 'Adopt into another directory, or select other topics with --topic.';
-        throw new AdoptError('TARGET', `The data directory ${data} already has a topic ${other}. ${hint}`);
+        throw new AdoptError(
+          'TARGET',
+          `The data directory ${data} already has a topic ${conflicting}. ${hint}`,
+        );
       }
       if (image.topicNamesById.has(id)) {
         throw new AdoptError(
@@ -297,11 +303,11 @@ class Adoption {
     return sum;
   }
 
-  async #partitions(staging: string | undefined): Promise<void> {
-    for (const topic of this.#plan.topics) await this.#topic(topic, staging);
+  async #importTopics(staging: string | undefined): Promise<void> {
+    for (const topic of this.#plan.topics) await this.#importTopic(topic, staging);
   }
 
-  async #topic(topic: PlannedTopic, staging: string | undefined): Promise<void> {
+  async #importTopic(topic: PlannedTopic, staging: string | undefined): Promise<void> {
     const { disk, link, allowGaps } = this.#options;
     const { configs, name } = topic;
     const epochs: number[] = [];
@@ -328,7 +334,7 @@ class Adoption {
           disk,
           link,
           directory: staging === undefined ? undefined : `${staging}/${key}`,
-          progress: (read) => this.#progress(key, read),
+          progress: (bytesRead) => this.#progress(key, bytesRead),
         },
       );
       this.#notices.push(...notices);
@@ -351,13 +357,13 @@ class Adoption {
     });
   }
 
-  #progress(partition: string, read: number): void {
-    this.#bytes += read;
+  #progress(partition: string, bytesRead: number): void {
+    this.#bytes += bytesRead;
     this.#options.onProgress?.({ partition, bytes: this.#bytes, totalBytes: this.#totalBytes });
   }
 
   /** Adds the staged partitions to the checkpoint file and moves their directories into `logs/`. */
-  async #commit(
+  async #installPartitions(
     staging: string,
     recovered: Awaited<ReturnType<typeof recoverStore>>,
     image: MetadataImage,
@@ -395,8 +401,8 @@ class Adoption {
       const clusterId = this.#plan.clusterId ?? newClusterId(this.#options.random);
       changes.push({ kind: 'cluster-created', clusterId });
     }
-    const used = Math.max(this.#plan.nextProducerId, this.#maxProducerId + 1);
-    const next = Math.ceil(used / PRODUCER_ID_BLOCK_SIZE) * PRODUCER_ID_BLOCK_SIZE;
+    const firstUnusedId = Math.max(this.#plan.nextProducerId, this.#maxProducerId + 1);
+    const next = Math.ceil(firstUnusedId / PRODUCER_ID_BLOCK_SIZE) * PRODUCER_ID_BLOCK_SIZE;
     if (next > image.nextProducerId) changes.push({ kind: 'producer-ids-allocated', next });
     return [...changes, ...this.#changes];
   }

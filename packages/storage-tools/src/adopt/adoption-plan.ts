@@ -109,7 +109,7 @@ class Planner {
     this.#reportSkippedMetadata();
     const topics: PlannedTopic[] = [];
     for (const topic of [...known.values()].sort((a, b) => (a.name < b.name ? -1 : 1))) {
-      if (this.#isSelected(topic.name)) topics.push(this.#topic(topic));
+      if (this.#isSelected(topic.name)) topics.push(this.#planTopic(topic));
     }
     if (topics.length === 0) {
       const where = this.#dirs.map((dir) => dir.path).join(', ');
@@ -130,13 +130,13 @@ class Planner {
     return topics === undefined || topics.some((pattern) => matches(pattern, name));
   }
 
-  #topic(topic: KafkaTopic): PlannedTopic {
+  #planTopic(topic: KafkaTopic): PlannedTopic {
     const configs = this.#configs(topic.name);
     const count = Math.max(-1, ...topic.partitions.keys()) + 1;
     const partitions: PlannedPartition[] = [];
     const missing: number[] = [];
     for (let index = 0; index < count; index++) {
-      const source = this.#source(topic, index);
+      const source = this.#chooseSource(topic, index);
       if (source === undefined) missing.push(index);
       partitions.push({ index, source, leaderEpoch: topic.partitions.get(index)?.leaderEpoch ?? -1 });
     }
@@ -163,12 +163,12 @@ class Planner {
   }
 
   /** Chooses the directory to import the partition from. */
-  #source(topic: KafkaTopic, index: number): PlannedPartition['source'] {
-    const found = (this.#directories.get(`${topic.name}-${index}`) ?? []).filter(
+  #chooseSource(topic: KafkaTopic, index: number): PlannedPartition['source'] {
+    const candidates = (this.#directories.get(`${topic.name}-${index}`) ?? []).filter(
       ({ directory }) => topic.id === '' || directory.topicId === undefined || directory.topicId === topic.id,
     );
-    const byNode = new Map<number, (typeof found)[number]>();
-    for (const candidate of found) {
+    const byNode = new Map<number, (typeof candidates)[number]>();
+    for (const candidate of candidates) {
       const other = byNode.get(candidate.dir.nodeId);
       if (other !== undefined) {
         throw new AdoptError(
@@ -180,14 +180,16 @@ class Planner {
       }
       byNode.set(candidate.dir.nodeId, candidate);
     }
-    if (found.length <= 1) return found[0];
+    if (candidates.length <= 1) return candidates[0];
     const state = topic.partitions.get(index);
-    const order = [state?.leader ?? -1, ...(state?.isr ?? [])];
-    const preferred = order.map((node) => byNode.get(node)).find((candidate) => candidate !== undefined);
+    const nodesByPreference = [state?.leader ?? -1, ...(state?.isr ?? [])];
+    const preferred = nodesByPreference
+      .map((node) => byNode.get(node))
+      .find((candidate) => candidate !== undefined);
     if (preferred === undefined) {
       throw new AdoptError(
         'SOURCE',
-        `${topic.name}-${index} is in ${found.map((candidate) => candidate.directory.path).join(', ')}, and it is ` +
+        `${topic.name}-${index} is in ${candidates.map((candidate) => candidate.directory.path).join(', ')}, and it is ` +
           'unknown which replica was in sync. Give the directory of only one of these nodes.',
       );
     }
@@ -212,11 +214,11 @@ class Planner {
       configs.delete(key);
       this.notices.push(`${name}: config ${key}=${value} is skipped (${problem}).`);
     }
-    const inSync = Number(configs.get('min.insync.replicas') ?? 1);
-    if (inSync > 1) {
+    const minInSyncReplicas = Number(configs.get('min.insync.replicas') ?? 1);
+    if (minInSyncReplicas > 1) {
       configs.delete('min.insync.replicas');
       this.notices.push(
-        `${name}: min.insync.replicas=${inSync} is skipped, because an adopted partition has one ` +
+        `${name}: min.insync.replicas=${minInSyncReplicas} is skipped, because an adopted partition has one ` +
           'replica. Set it again once there are more brokers.',
       );
     }

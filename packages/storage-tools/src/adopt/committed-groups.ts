@@ -20,11 +20,11 @@ export class CommittedGroups {
   /** Reads the segments of one partition in offset order. Undecodable records are skipped. */
   async read(disk: Disk, directory: string): Promise<void> {
     if (!(await disk.exists(directory))) return;
-    const bases = (await disk.list(directory))
+    const segmentNames = (await disk.list(directory))
       .filter(({ name }) => parseOffsetName(name)?.suffix === 'log')
       .map(({ name }) => name)
       .sort();
-    for (const name of bases) {
+    for (const name of segmentNames) {
       const file = await disk.open(`${directory}/${name}`, { mode: 'read' });
       try {
         await scanBatches(file, (bytes, at) => this.addBatch(bytes, at));
@@ -40,7 +40,7 @@ export class CommittedGroups {
   addBatch(bytes: Uint8Array, at: number): void {
     if (batchIsControl(bytes, at)) return;
     try {
-      for (const cursor = openBatch(bytes, at); cursor.next();) this.#record(cursor.key, cursor.value);
+      for (const cursor = openBatch(bytes, at); cursor.next();) this.#applyRecord(cursor.key, cursor.value);
     } catch (error) {
       const isDecodeError =
         error instanceof RecordError || error instanceof CompressionError || error instanceof DecodeError;
@@ -48,7 +48,7 @@ export class CommittedGroups {
     }
   }
 
-  #record(key: Uint8Array | null, value: Uint8Array | null): void {
+  #applyRecord(key: Uint8Array | null, value: Uint8Array | null): void {
     if (key === null) return;
     const reader = new Reader(key);
     if (reader.int16('kind') > MAX_OFFSET_KEY_TYPE) return;

@@ -118,7 +118,7 @@ export async function readKafkaLogDir(disk: Disk, path: string): Promise<KafkaLo
     const directory = `${path}/${name}`;
     partitions.push({ ...parsed, path: directory, topicId: await readTopicId(disk, directory) });
   }
-  const offsets = async (name: string): Promise<ReadonlyMap<string, number>> => {
+  const readOffsets = async (name: string): Promise<ReadonlyMap<string, number>> => {
     const content = await readFileIfExists(disk, `${path}/${name}`);
     // Kafka creates the file empty and fills it later.
     if (content === undefined || content.length === 0) return new Map();
@@ -137,9 +137,9 @@ export async function readKafkaLogDir(disk: Disk, path: string): Promise<KafkaLo
     clean: CLEAN_SHUTDOWN_FILES.some((name) => names.has(name)),
     partitions: partitions.filter((partition) => partition.topic !== METADATA_TOPIC),
     metadataDirectory: partitions.find((partition) => partition.topic === METADATA_TOPIC)?.path,
-    startOffsets: await offsets('log-start-offset-checkpoint'),
-    recoveryPoints: await offsets('recovery-point-offset-checkpoint'),
-    cleanedTo: await offsets('cleaner-offset-checkpoint'),
+    startOffsets: await readOffsets('log-start-offset-checkpoint'),
+    recoveryPoints: await readOffsets('recovery-point-offset-checkpoint'),
+    cleanedTo: await readOffsets('cleaner-offset-checkpoint'),
     notices,
   };
 }
@@ -155,16 +155,16 @@ const SKIP_REASONS: Readonly<Record<string, string>> = {
  * @throws DiskError, or AdoptError `RUNNING` if Kafka is running
  */
 export async function lockKafkaLogDir(disk: Disk, path: string): Promise<DiskLock> {
-  const lock = `${path}/.lock`;
+  const lockPath = `${path}/.lock`;
   // Without a lock file there is nothing to lock. Kafka deletes the file at a clean shutdown.
-  if (!(await disk.exists(lock))) return { release: () => Promise.resolve() };
+  if (!(await disk.exists(lockPath))) return { release: () => Promise.resolve() };
   try {
-    return await disk.lockShared(lock);
+    return await disk.lockShared(lockPath);
   } catch (error) {
     if (!(error instanceof DiskError) || error.code !== 'LOCKED') throw error;
     throw new AdoptError(
       'RUNNING',
-      `${path} is locked (${lock}), so Kafka is running. Stop it first (kafka-server-stop.sh).`,
+      `${path} is locked (${lockPath}), so Kafka is running. Stop it first (kafka-server-stop.sh).`,
       { cause: error },
     );
   }

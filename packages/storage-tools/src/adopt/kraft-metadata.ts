@@ -100,14 +100,15 @@ async function replayFile(
   disk: Disk,
   path: string,
   metadata: MetadataReplay,
-  from: number,
+  fromOffset: number,
   mustBeIntact: boolean,
 ): Promise<void> {
   const file = await disk.open(path, { mode: 'read' });
   try {
     const end = await scanBatches(file, (bytes, at, position) => {
-      if (batchLastOffset(bytes, at) < from) return;
-      if (!batchIsControl(bytes, at)) replayBatch(bytes, at, metadata, from, `${path}, byte ${position}`);
+      if (batchLastOffset(bytes, at) < fromOffset) return;
+      if (!batchIsControl(bytes, at))
+        replayBatch(bytes, at, metadata, fromOffset, `${path}, byte ${position}`);
       metadata.endOffset = batchLastOffset(bytes, at) + 1;
     });
     if (end.problem !== undefined && mustBeIntact) {
@@ -126,12 +127,12 @@ function replayBatch(
   bytes: Uint8Array,
   at: number,
   metadata: MetadataReplay,
-  from: number,
+  fromOffset: number,
   location: string,
 ): void {
   try {
     for (const cursor = openBatch(bytes, at); cursor.next();) {
-      if (cursor.offset >= from) metadata.record(readMetadataRecord(cursor.value));
+      if (cursor.offset >= fromOffset) metadata.record(readMetadataRecord(cursor.value));
     }
   } catch (error) {
     const isDecodeError =
@@ -154,27 +155,27 @@ class MetadataReplay implements ClusterMetadata {
   readonly skippedRecords = new Map<string, number>();
   nextProducerId = 0;
   endOffset = 0;
-  readonly #names = new Map<string, string>();
+  readonly #topicNamesById = new Map<string, string>();
   /** The records of the open metadata transaction. */
-  #open: MetadataRecord[] | undefined;
+  #transactionRecords: MetadataRecord[] | undefined;
 
   record(record: MetadataRecord): void {
     switch (record.name) {
       case 'BeginTransactionRecord':
-        this.#open = [];
+        this.#transactionRecords = [];
         return;
       case 'AbortTransactionRecord':
-        this.#open = undefined;
+        this.#transactionRecords = undefined;
         return;
       case 'EndTransactionRecord': {
-        const records = this.#open ?? [];
-        this.#open = undefined;
+        const records = this.#transactionRecords ?? [];
+        this.#transactionRecords = undefined;
         for (const buffered of records) this.#apply(buffered);
         return;
       }
       default:
-        if (this.#open === undefined) this.#apply(record);
-        else this.#open.push(record);
+        if (this.#transactionRecords === undefined) this.#apply(record);
+        else this.#transactionRecords.push(record);
     }
   }
 
@@ -188,14 +189,14 @@ class MetadataReplay implements ClusterMetadata {
       case 'TopicRecord': {
         const { name, topicId } = record.message;
         const id = uuidToString(topicId);
-        this.#names.set(id, name);
+        this.#topicNamesById.set(id, name);
         this.topics.set(name, { name, id, partitions: new Map() });
         return;
       }
       case 'RemoveTopicRecord': {
-        const name = this.#names.get(uuidToString(record.message.topicId));
+        const name = this.#topicNamesById.get(uuidToString(record.message.topicId));
         if (name === undefined) return;
-        this.#names.delete(uuidToString(record.message.topicId));
+        this.#topicNamesById.delete(uuidToString(record.message.topicId));
         this.topics.delete(name);
         this.topicConfigs.delete(name);
         return;
@@ -222,7 +223,7 @@ class MetadataReplay implements ClusterMetadata {
         return;
       }
       case 'ConfigRecord':
-        this.#config(record.message);
+        this.#applyConfig(record.message);
         return;
       case 'ProducerIdsRecord':
         this.nextProducerId = Math.max(this.nextProducerId, record.message.nextProducerId);
@@ -232,7 +233,12 @@ class MetadataReplay implements ClusterMetadata {
     }
   }
 
-  #config(record: { resourceType: number; resourceName: string; name: string; value: string | null }): void {
+  #applyConfig(record: {
+    resourceType: number;
+    resourceName: string;
+    name: string;
+    value: string | null;
+  }): void {
     const { resourceType, resourceName, name, value } = record;
     if (resourceType === TOPIC_RESOURCE) {
       const configs = this.topicConfigs.get(resourceName) ?? new Map<string, string>();
@@ -249,7 +255,7 @@ class MetadataReplay implements ClusterMetadata {
   }
 
   #partitions(topicId: Uint8Array): Map<number, KafkaPartition> | undefined {
-    return this.topics.get(this.#names.get(uuidToString(topicId)) ?? '')?.partitions;
+    return this.topics.get(this.#topicNamesById.get(uuidToString(topicId)) ?? '')?.partitions;
   }
 }
 

@@ -276,19 +276,19 @@ class WalDump {
 
   async run(): Promise<number> {
     for (let position: number | undefined = 0; position !== undefined && position < this.#size;) {
-      const header = await this.#header(position);
+      const header = await this.#readHeader(position);
       if (header === undefined) {
         position = await this.#resynchronize(position);
         continue;
       }
-      await this.#frame(header, position);
+      await this.#dumpFrame(header, position);
       position += alignUp(header.headerBytes + header.bodyBytes);
     }
     return this.#corruptions;
   }
 
   /** Returns the header at `position` if it is valid and belongs to the file's current epoch. */
-  async #header(position: number): Promise<FrameHeader | undefined> {
+  async #readHeader(position: number): Promise<FrameHeader | undefined> {
     const fixed = new Uint8Array(FRAME_FIXED_BYTES);
     if ((await this.#file.read(fixed, position)) < fixed.length) return undefined;
     const peeked = peekFrame(fixed);
@@ -307,7 +307,7 @@ class WalDump {
   /** Reports the invalid frame at `position`. Returns the position of the next valid frame, if any. */
   async #resynchronize(position: number): Promise<number | undefined> {
     for (let at = position + WAL_ALIGNMENT; at < this.#size; at += WAL_ALIGNMENT) {
-      if ((await this.#header(at)) === undefined) continue;
+      if ((await this.#readHeader(at)) === undefined) continue;
       await this.#reportCorruption(position, `invalid frame, followed by a valid frame at byte ${at}`);
       return at;
     }
@@ -323,21 +323,21 @@ class WalDump {
     return undefined;
   }
 
-  async #frame(header: FrameHeader, position: number): Promise<void> {
+  async #dumpFrame(header: FrameHeader, position: number): Promise<void> {
     this.#epoch = header.epoch;
     this.#sequence = header.sequence;
     for (const [walNumber, id] of header.definitions) this.#partitions.set(walNumber, id);
     const { sequence, durableSequence, epoch, headerBytes, bodyBytes } = header;
     await this.#sink({ row: 'frame', position, sequence, durableSequence, epoch, headerBytes, bodyBytes });
     let at = position + headerBytes;
-    for (const section of header.sections) at = await this.#section(section, at);
+    for (const section of header.sections) at = await this.#dumpSection(section, at);
   }
 
   /**
    * Dumps one section, whose batches (if the frame contains them) start at `at`. Returns the position after
    * those batches.
    */
-  async #section(section: FrameSection, at: number): Promise<number> {
+  async #dumpSection(section: FrameSection, at: number): Promise<number> {
     const id = this.#partitions.get(section.walNumber);
     const partition = id === undefined ? `number ${section.walNumber}` : `${id.topic}-${id.partition}`;
     if (section.kind === 'start') {
@@ -361,13 +361,17 @@ class WalDump {
     if (section.kind === 'segment') return at;
     let position = at;
     for (const batch of section.batches) {
-      await this.#batch(batch, position, id);
+      await this.#dumpFrameBatch(batch, position, id);
       position += batch.length;
     }
     return position;
   }
 
-  async #batch(entry: FrameBatchEntry, position: number, id: PartitionId | undefined): Promise<void> {
+  async #dumpFrameBatch(
+    entry: FrameBatchEntry,
+    position: number,
+    id: PartitionId | undefined,
+  ): Promise<void> {
     const bytes = new Uint8Array(entry.length);
     const bytesRead = await this.#file.read(bytes, position);
     const isIntact =

@@ -105,7 +105,7 @@ class IndexEntryReader {
    * be in ascending order of both.
    */
   #offset = -1;
-  #other = -1;
+  #positionOrTimestamp = -1;
 
   constructor(kind: IndexKind, baseOffset: number) {
     this.#kind = kind;
@@ -122,23 +122,23 @@ class IndexEntryReader {
       this.#offset = entry.lastOffset;
       return { row: 'aborted', ...entry };
     }
-    const [offset, other] =
+    const [offset, positionOrTimestamp] =
       this.#kind === 'index'
         ? [block.readUInt32BE(at), block.readUInt32BE(at + 4)]
         : [block.readUInt32BE(at + 8), Number(block.readBigInt64BE(at))];
     // A time index may have equal neighbors, because Kafka may repeat the last entry when it closes a
     // segment. Its first entry may also have offset 0.
-    const grows =
+    const isInOrder =
       this.#kind === 'index'
-        ? offset > this.#offset && other > this.#other
-        : offset >= this.#offset && other >= this.#other;
-    if (!first && !grows) return undefined;
-    if (first && offset === 0 && other === 0) return undefined;
+        ? offset > this.#offset && positionOrTimestamp > this.#positionOrTimestamp
+        : offset >= this.#offset && positionOrTimestamp >= this.#positionOrTimestamp;
+    if (!first && !isInOrder) return undefined;
+    if (first && offset === 0 && positionOrTimestamp === 0) return undefined;
     this.#offset = offset;
-    this.#other = other;
+    this.#positionOrTimestamp = positionOrTimestamp;
     return this.#kind === 'index'
-      ? { row: 'index', offset: this.#baseOffset + offset, position: other }
-      : { row: 'timeindex', timestamp: other, offset: this.#baseOffset + offset };
+      ? { row: 'index', offset: this.#baseOffset + offset, position: positionOrTimestamp }
+      : { row: 'timeindex', timestamp: positionOrTimestamp, offset: this.#baseOffset + offset };
   }
 }
 
@@ -167,8 +167,8 @@ async function dumpMetadata(disk: Disk, path: string, sink: DumpSink): Promise<n
   for (let position = FILE_HEADER_BYTES; position < bytes.length;) {
     const frame = decodeFrame(bytes, position);
     if ('problem' in frame) {
-      const later = findFrame(bytes, position);
-      if (later === undefined) {
+      const nextFrame = findFrame(bytes, position);
+      if (nextFrame === undefined) {
         await sink({
           row: 'end',
           position,
@@ -177,8 +177,8 @@ async function dumpMetadata(disk: Disk, path: string, sink: DumpSink): Promise<n
         });
         break;
       }
-      await reportCorruption(position, `${frame.problem}; the next frame is at byte ${later.position}`);
-      position = later.position;
+      await reportCorruption(position, `${frame.problem}; the next frame is at byte ${nextFrame.position}`);
+      position = nextFrame.position;
       continue;
     }
     const text = Buffer.from(frame.payload).toString('utf8');
@@ -308,10 +308,10 @@ export async function dumpFile(path: string, options: DumpOptions): Promise<numb
   const slash = path.lastIndexOf('/');
   const directory = path.slice(0, Math.max(0, slash)).split('/').at(-1) ?? '';
   const name = path.slice(slash + 1);
-  const bare = name.replace(/(\.\d+)?\.(deleted|cleaned|swap)$/, '');
+  const baseName = name.replace(/(\.\d+)?\.(deleted|cleaned|swap)$/, '');
   const topic = /^(.+)-\d+(\.|$)/.exec(directory)?.[1] ?? '';
   const decoder = options.decoder ?? decoderForTopic(topic);
-  const numbered = /^(\d{20})\.(log|index|timeindex|txnindex|snapshot|metadata)$/.exec(bare);
+  const numbered = /^(\d{20})\.(log|index|timeindex|txnindex|snapshot|metadata)$/.exec(baseName);
   await sink({ row: 'file', path });
   const kind = numbered?.[2];
   if (kind === 'log') return dumpSegment(disk, path, { records, decoder }, sink);
@@ -319,13 +319,13 @@ export async function dumpFile(path: string, options: DumpOptions): Promise<numb
     return dumpIndex(disk, path, kind, Number(numbered?.[1]), sink);
   if (kind === 'snapshot') return dumpSnapshot(disk, path, sink);
   if (kind === 'metadata') return dumpMetadata(disk, path, sink);
-  if (/^(\d{20}-\d{10}|bootstrap)\.checkpoint$/.test(bare)) {
+  if (/^(\d{20}-\d{10}|bootstrap)\.checkpoint$/.test(baseName)) {
     return dumpSegment(disk, path, { records, decoder: options.decoder ?? 'metadata' }, sink);
   }
-  if (/^\d+\.wal$/.test(bare)) return dumpWal(disk, path, { records }, sink);
-  if (bare === 'leader-epoch-checkpoint') return dumpEpochs(disk, path, sink);
-  if (bare.endsWith('-offset-checkpoint')) return dumpOffsets(disk, path, sink);
-  if (bare === 'partition.metadata') return dumpPartitionMetadata(disk, path, sink);
-  if (bare === 'checkpoint') return dumpCheckpoint(disk, path, sink);
+  if (/^\d+\.wal$/.test(baseName)) return dumpWal(disk, path, { records }, sink);
+  if (baseName === 'leader-epoch-checkpoint') return dumpEpochs(disk, path, sink);
+  if (baseName.endsWith('-offset-checkpoint')) return dumpOffsets(disk, path, sink);
+  if (baseName === 'partition.metadata') return dumpPartitionMetadata(disk, path, sink);
+  if (baseName === 'checkpoint') return dumpCheckpoint(disk, path, sink);
   return undefined;
 }

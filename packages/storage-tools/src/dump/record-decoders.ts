@@ -100,10 +100,10 @@ import type { DumpValue } from './dump-row.ts';
 export type RecordDecoder = 'none' | 'offsets' | 'transactions' | 'share-state' | 'metadata';
 
 export function decoderForTopic(topic: string): RecordDecoder {
-  return TOPICS[topic] ?? 'none';
+  return DECODERS_BY_TOPIC[topic] ?? 'none';
 }
 
-const TOPICS: Readonly<Record<string, RecordDecoder>> = {
+const DECODERS_BY_TOPIC: Readonly<Record<string, RecordDecoder>> = {
   __consumer_offsets: 'offsets',
   __transaction_state: 'transactions',
   __share_group_state: 'share-state',
@@ -178,15 +178,15 @@ export function decodeRecord(
 }
 
 function decodeKeyedRecord(
-  kinds: CodecsByType,
+  codecsByType: CodecsByType,
   key: Uint8Array | null,
   value: Uint8Array | null,
 ): DecodedRecord | { readonly problem: string } {
   if (key === null) return { problem: 'the record has no key' };
   const keyReader = new Reader(key);
-  const kind = keyReader.int16('kind');
-  const codecs = kinds.get(kind);
-  if (codecs === undefined) return { problem: `unknown kind ${kind}` };
+  const recordType = keyReader.int16('kind');
+  const codecs = codecsByType.get(recordType);
+  if (codecs === undefined) return { problem: `unknown kind ${recordType}` };
   const [keyCodec, valueCodec] = codecs;
   const type = keyCodec.name.replace(/Key$/, '');
   // A key starts with its record type instead of a version number, so it is always decoded as version 0.

@@ -97,18 +97,18 @@ export async function copyPartition(
     await awaitDurable(target);
     inFlight = 0;
   };
-  const fill = async (to: number): Promise<void> => {
+  const fillGapUpTo = async (to: number): Promise<void> => {
     while (log.endOffset < to) {
       const { epoch, end } = epochAt(epochs, log.endOffset);
       for (const batch of emptyBatches(log.endOffset, Math.min(end, to), epoch)) await add(batch);
     }
   };
   for await (const batch of readBatches(source, log.endOffset)) {
-    await fill(batch.baseOffset);
+    await fillGapUpTo(batch.baseOffset);
     await add(batch);
     progress(batch.bytes.length);
   }
-  await fill(source.durableEndOffset);
+  await fillGapUpTo(source.durableEndOffset);
   await awaitDurable(target);
   if (source.startOffset > log.startOffset) await log.deleteBefore(source.startOffset);
 }

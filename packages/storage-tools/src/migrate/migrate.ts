@@ -38,8 +38,8 @@ const NO_LEADER = -1;
  * Returns the changes that create the topics that the target lacks. For topics from an earlier attempt, the
  * changes update any leader epochs that have since changed in the source.
  */
-function topicChanges(image: MetadataImage, target: MetadataImage): MetadataChange[] {
-  return [...image.topics.values()].flatMap(({ name, id, internal, partitions }): MetadataChange[] => {
+function topicChanges(source: MetadataImage, target: MetadataImage): MetadataChange[] {
+  return [...source.topics.values()].flatMap(({ name, id, internal, partitions }): MetadataChange[] => {
     const states = partitions.map(withoutLeader);
     const existing = target.topics.get(name);
     if (existing === undefined)
@@ -61,37 +61,37 @@ function withoutLeader({ leaderEpoch, replicas }: PartitionImage): PartitionImag
 }
 
 /** Returns the changes for everything except topics. */
-function remainingMetadataChanges(image: MetadataImage, target: MetadataImage): MetadataChange[] {
+function remainingMetadataChanges(source: MetadataImage, target: MetadataImage): MetadataChange[] {
   const levels = new Map([
     ...Array.from(target.features.keys(), (name) => [name, 0] as const),
-    ...image.features,
+    ...source.features,
   ]);
   const changes: MetadataChange[] = [
-    ...configChanges('topic', image.topicConfigs),
-    ...configChanges('broker', image.brokerConfigs),
-    ...configChanges('group', image.groupConfigs),
-    ...configChanges('client-metrics', image.clientMetricsConfigs),
+    ...configChanges('topic', source.topicConfigs),
+    ...configChanges('broker', source.brokerConfigs),
+    ...configChanges('group', source.groupConfigs),
+    ...configChanges('client-metrics', source.clientMetricsConfigs),
     { kind: 'features-changed', levels: Object.fromEntries(levels) },
-    ...Array.from(image.clientQuotas.values(), ({ entity, values }) => ({
+    ...Array.from(source.clientQuotas.values(), ({ entity, values }) => ({
       kind: 'client-quotas-changed' as const,
       entity,
       values: Object.fromEntries(values),
     })),
-    { kind: 'acls-changed', added: [...image.acls.values()], removed: [] },
-    { kind: 'scram-credentials-changed', added: [...image.scramCredentials.values()], removed: [] },
-    { kind: 'delegation-tokens-changed', added: [...image.delegationTokens.values()], removed: [] },
+    { kind: 'acls-changed', added: [...source.acls.values()], removed: [] },
+    { kind: 'scram-credentials-changed', added: [...source.scramCredentials.values()], removed: [] },
+    { kind: 'delegation-tokens-changed', added: [...source.delegationTokens.values()], removed: [] },
   ];
-  if (image.nextProducerId > target.nextProducerId)
-    changes.push({ kind: 'producer-ids-allocated', next: image.nextProducerId });
-  changes.push({ kind: 'cluster-created', clusterId: image.clusterId });
+  if (source.nextProducerId > target.nextProducerId)
+    changes.push({ kind: 'producer-ids-allocated', next: source.nextProducerId });
+  changes.push({ kind: 'cluster-created', clusterId: source.clusterId });
   return changes;
 }
 
 function configChanges(
   resource: ConfigResource,
-  all: ReadonlyMap<string, ConfigOverrides>,
+  configsByResource: ReadonlyMap<string, ConfigOverrides>,
 ): MetadataChange[] {
-  return Array.from(all, ([name, configs]) => ({
+  return Array.from(configsByResource, ([name, configs]) => ({
     kind: 'configs-changed',
     resource,
     name,
@@ -235,8 +235,8 @@ class Migration {
   }
 
   async #open({ logs }: MigrationEndpoint, id: PartitionId): Promise<Partition> {
-    const { config: configs, clock } = this.#options;
-    const config = getTopicConfig(this.#image, configs, id.topic);
+    const { config: brokerConfig, clock } = this.#options;
+    const config = getTopicConfig(this.#image, brokerConfig, id.topic);
     // Disable retention and compaction during the copy and the comparison.
     const log = { ...config.log, deletes: false, compacts: false };
     const partition = new Partition(id, { ...config, log }, clock);

@@ -45,7 +45,7 @@ const PRODUCER_IDS_PER_GENERATION = 2 ** 20;
  */
 const FENCING_INTERVALS = 2;
 
-const ADOPT: Statement = {
+const MARK_ORPHANS: Statement = {
   name: '',
   text: `
     with adopted as (
@@ -111,7 +111,7 @@ export async function takeOver(context: RecoveryContext, acceptDataLoss: boolean
   // Safety does not depend on this wait. It lets the old brokers exit before their objects are listed.
   if (head?.idle === false) await sleep(clock, FENCING_INTERVALS * head.intervalMs);
   const isShared = (await otherClusters(objects, storeId)).length > 0;
-  const orphanedObjects = isShared ? 0 : await adoptOrphans(database, objects);
+  const orphanedObjects = isShared ? 0 : await markOrphansForDeletion(database, objects);
   await tables.finishTakeover(generation, token);
   return { ...report, orphanedObjects, outcome: 'done' };
 }
@@ -123,13 +123,13 @@ export async function takeOver(context: RecoveryContext, acceptDataLoss: boolean
  */
 function skipAhead(
   image: MetadataImage,
-  known: ReadonlyMap<string, LogEnd>,
+  oldLogEnds: ReadonlyMap<string, LogEnd>,
   generation: number,
 ): MetadataChange[] {
   const changes: MetadataChange[] = [];
   for (const { name: topic, id: topicId, partitions } of image.topics.values()) {
     for (const [partition, state] of partitions.entries()) {
-      const oldEpoch = known.get(partitionKey({ topicId, partition }))?.leaderEpoch ?? 0;
+      const oldEpoch = oldLogEnds.get(partitionKey({ topicId, partition }))?.leaderEpoch ?? 0;
       const leaderEpoch = Math.max(state.leaderEpoch, oldEpoch) + EPOCH_MARGIN;
       changes.push({ kind: 'partition-changed', topic, partition, state: { ...state, leaderEpoch } });
     }
@@ -142,10 +142,10 @@ function skipAhead(
  * Marks for deletion every object that the database does not know. Otherwise those objects would stay in the
  * bucket forever. Returns their number.
  */
-async function adoptOrphans(database: Database, objects: ObjectStore): Promise<number> {
+async function markOrphansForDeletion(database: Database, objects: ObjectStore): Promise<number> {
   let count = 0;
   for await (const page of listLogObjects(objects)) {
-    const [adopted] = await database.query<{ count: number }>(ADOPT, [page.map(({ id }) => id)]);
+    const [adopted] = await database.query<{ count: number }>(MARK_ORPHANS, [page.map(({ id }) => id)]);
     count += adopted?.count ?? 0;
   }
   return count;

@@ -183,7 +183,7 @@ export async function verifyCluster(context: RecoveryContext, options: VerifyOpt
   const checker = new ReferenceChecker(database, objects, sizes, options);
   const referenced = new Set<string>();
   const findings: Finding[] = [];
-  for await (const page of references(database, options)) {
+  for await (const page of listReferences(database, options)) {
     await forEachConcurrent(page, CONCURRENT_READS, async (reference) => {
       if (reference.object !== undefined) referenced.add(reference.object);
       const problem = await checker.check(reference);
@@ -235,7 +235,7 @@ async function checkMarkerAndKey(context: RecoveryContext): Promise<string[]> {
  * Yields all references, one page at a time. The journal is read first. Entries only move from `journal` to
  * `batches`, so this order cannot miss one.
  */
-async function* references(database: Queries, { checksums }: VerifyOptions): AsyncGenerator<Reference[]> {
+async function* listReferences(database: Queries, { checksums }: VerifyOptions): AsyncGenerator<Reference[]> {
   type JournalRow = { objects: string; entries: Uint8Array; bytes: Uint8Array | null };
   for (const { objects, entries, bytes } of await database.query<JournalRow>(JOURNAL, [checksums])) {
     yield decodeEntries(entries, objects.split(' ')).map((entry) => {

@@ -141,31 +141,31 @@ export async function examinePartition(
   const epochs = new LeaderEpochCache(checkpoint.epochs);
   const gapsBelow = checkpoint.compaction?.gapsBelow ?? 0;
   const { active, damage: corruption, startOffset } = checkpoint;
-  const stored: IntactRun[] = [];
+  const segmentRuns: IntactRun[] = [];
   const bases = segmentBases(names, checkpoint);
   for (const base of bases) {
     // Unless the partition was offline, bytes after the checkpointed size of the active segment were never
     // committed.
     const limit = corruption === undefined && base === active?.baseOffset ? active.progress.size : Infinity;
     const file = { path: `${directory}/${offsetName(base)}.log`, baseOffset: base, limit };
-    stored.push(
+    segmentRuns.push(
       ...(await findIntactRuns(disk, { ...file, mayHaveGaps: base < gapsBelow }, epochs, reportProblem)),
     );
   }
-  const kept: IntactRun[] = [];
+  const keptRuns: IntactRun[] = [];
   for (const name of names.filter((name) => name.endsWith(KEPT_SUFFIX)).sort()) {
     const file = { path: `${directory}/${name}`, baseOffset: Number.parseInt(name, 10), limit: Infinity };
-    kept.push(...(await findIntactRuns(disk, { ...file, mayHaveGaps: false }, epochs, reportProblem)));
+    keptRuns.push(...(await findIntactRuns(disk, { ...file, mayHaveGaps: false }, epochs, reportProblem)));
   }
   const from = Math.min(startOffset, bases.findLast((base) => base <= startOffset) ?? startOffset);
   const endOffset = Math.max(
     checkpoint.endOffset,
-    stored.at(-1)?.endOffset ?? 0,
-    kept.at(-1)?.endOffset ?? 0,
+    segmentRuns.at(-1)?.endOffset ?? 0,
+    keptRuns.at(-1)?.endOffset ?? 0,
   );
   const isLost = (gap: OffsetSpan): boolean =>
     gap.to > gapsBelow || corruptOffsets.some((offset) => offset >= gap.from && offset <= gap.to);
-  const { parts, gaps } = arrangeRuns(stored, kept, { from, to: endOffset });
+  const { parts, gaps } = arrangeRuns(segmentRuns, keptRuns, { from, to: endOffset });
   const holes = gaps.filter(isLost);
   return {
     checkpoint,
@@ -209,19 +209,19 @@ function segmentBases(
  * may have been rolled back.
  */
 function arrangeRuns(
-  stored: readonly IntactRun[],
-  kept: readonly IntactRun[],
-  all: OffsetSpan,
+  segmentRuns: readonly IntactRun[],
+  keptRuns: readonly IntactRun[],
+  span: OffsetSpan,
 ): { parts: IntactPart[]; gaps: OffsetSpan[] } {
   const parts: IntactPart[] = [];
   const gaps: OffsetSpan[] = [];
-  let nextStored = 0;
-  let nextKept = 0;
-  for (let at = all.from; at < all.to;) {
-    while ((stored[nextStored]?.endOffset ?? Infinity) <= at) nextStored += 1;
-    while ((kept[nextKept]?.endOffset ?? Infinity) <= at) nextKept += 1;
-    const inSegment = stored[nextStored];
-    const inKeptFile = kept[nextKept];
+  let nextSegmentRun = 0;
+  let nextKeptRun = 0;
+  for (let at = span.from; at < span.to;) {
+    while ((segmentRuns[nextSegmentRun]?.endOffset ?? Infinity) <= at) nextSegmentRun += 1;
+    while ((keptRuns[nextKeptRun]?.endOffset ?? Infinity) <= at) nextKeptRun += 1;
+    const inSegment = segmentRuns[nextSegmentRun];
+    const inKeptFile = keptRuns[nextKeptRun];
     const keptFrom = inKeptFile?.baseOffset ?? Infinity;
     const run = keptFrom <= at ? inKeptFile : inSegment;
     const runFrom = run === undefined ? Infinity : run.baseOffset;
@@ -230,7 +230,7 @@ function arrangeRuns(
       parts.push({ run, from: at, to });
       at = to;
     } else {
-      const to = Math.min(runFrom, keptFrom, all.to);
+      const to = Math.min(runFrom, keptFrom, span.to);
       gaps.push({ from: at, to });
       at = to;
     }

@@ -43,10 +43,10 @@ export async function rebuildPartition(
   for (const [i, part] of parts.entries()) {
     const { run } = part;
     const isIntactFile = run.isWholeFile && run.path.endsWith('.log') && part.to === run.endOffset;
-    const newFile = run.path !== parts[i - 1]?.run.path;
-    if (newFile) await writer.end();
+    const isNewSourceFile = run.path !== parts[i - 1]?.run.path;
+    if (isNewSourceFile) await writer.end();
     // Fill only the gaps where data was lost. Any other gap was left by compaction.
-    if (holes.some((hole) => hole.from === at)) await writer.fill(at, part.from, newFile);
+    if (holes.some((hole) => hole.from === at)) await writer.fill(at, part.from, isNewSourceFile);
     if (isIntactFile && (i === 0 || part.from === run.baseOffset)) untouched.add(run.path);
     else await writer.copy(part);
     at = part.to;

@@ -133,8 +133,8 @@ function* intactBatches({
     // If there is a seed, the stored CRC is XORed with a hash of the object id, partition and base offset, so
     // a valid CRC also confirms the base offset. A plain CRC does not cover the base offset, so without a
     // seed we trust only the contiguous batches at the start of the row.
-    const isPlaced = batch !== undefined && (seed !== undefined || batchBaseOffset(batch, 0) === next);
-    if (isPlaced && hasValidCrc(batch, 0)) {
+    const isOffsetTrusted = batch !== undefined && (seed !== undefined || batchBaseOffset(batch, 0) === next);
+    if (isOffsetTrusted && hasValidCrc(batch, 0)) {
       yield { at, batch };
       next = batchLastOffset(batch, 0) + 1;
       at += size;
@@ -206,10 +206,10 @@ export async function repairClusterPartition(
     const sequencer = new FencedSequencer(tables, newObjectId(random));
     // describe() also moves the partition's recent commits from the `journal` table to `batches`, so that
     // rows cover all offsets.
-    const [found] = topicId === undefined ? [] : await sequencer.describe([{ topicId, partition }]);
-    if (found === undefined) return undefined;
-    const lost = await repairRows(options, sequencer, found);
-    if (options.acceptDataLoss && lost.length > 0) await reopen(metadata, topic, partition);
+    const [partitionState] = topicId === undefined ? [] : await sequencer.describe([{ topicId, partition }]);
+    if (partitionState === undefined) return undefined;
+    const lost = await repairRows(options, sequencer, partitionState);
+    if (options.acceptDataLoss && lost.length > 0) await bumpLeaderEpoch(metadata, topic, partition);
     return lost;
   } finally {
     tables.close();
@@ -220,21 +220,21 @@ export async function repairClusterPartition(
 async function repairRows(
   options: ClusterRepairOptions,
   sequencer: Sequencer,
-  found: FollowedPartition,
+  partitionState: FollowedPartition,
 ): Promise<LostOffsets[]> {
   const { database, objects, acceptDataLoss } = options;
-  const { logId, snapshot } = found;
+  const { logId, snapshot } = partitionState;
   const lost: LostOffsets[] = [];
   let leaderEpoch = 0;
-  for await (const row of listRows(sequencer, found)) {
+  for await (const row of listRows(sequencer, partitionState)) {
     const result = await examine(objects, logId, row);
     if (result.reason === undefined) {
       leaderEpoch = result.lastEpoch ?? leaderEpoch;
       continue;
     }
     const { bytes, reason } = result;
-    const known = snapshot?.epochs.findLast(({ startOffset }) => startOffset <= row.baseOffset);
-    leaderEpoch = Math.max(leaderEpoch, known?.epoch ?? 0);
+    const snapshotEpoch = snapshot?.epochs.findLast(({ startOffset }) => startOffset <= row.baseOffset);
+    leaderEpoch = Math.max(leaderEpoch, snapshotEpoch?.epoch ?? 0);
     const aborted = await sequencer.aborted(logId, row.baseOffset, row.nextOffset, Number.MAX_SAFE_INTEGER);
     const salvaged = salvageRow({ partition: logId, row, bytes, leaderEpoch, aborted });
     const isCurrent = await database.transaction(async (queries) => {
@@ -252,14 +252,14 @@ async function repairRows(
  * Yields all rows of the partition in offset order. A range of offsets that no row covers is yielded as a
  * placeholder with neither an object nor bytes.
  */
-async function* listRows(sequencer: Sequencer, found: FollowedPartition): AsyncGenerator<StoredRow> {
+async function* listRows(sequencer: Sequencer, partitionState: FollowedPartition): AsyncGenerator<StoredRow> {
   const none = { object: undefined, bytes: undefined, parts: undefined, position: 0, length: 0 };
   const gap = (baseOffset: number, nextOffset: number): StoredRow =>
     ({ ...none, baseOffset, nextOffset, maxTimestamp: -1, level: 0 }) as const;
-  for (let offset = found.startOffset; offset < found.nextOffset;) {
-    const rows = await sequencer.rows(found.logId, offset, ROW_LIMITS);
+  for (let offset = partitionState.startOffset; offset < partitionState.nextOffset;) {
+    const rows = await sequencer.rows(partitionState.logId, offset, ROW_LIMITS);
     if (rows.length === 0) {
-      yield gap(offset, found.nextOffset);
+      yield gap(offset, partitionState.nextOffset);
       return;
     }
     for (const row of rows) {
@@ -274,13 +274,13 @@ type RowCheckResult =
   | { readonly reason: undefined; readonly lastEpoch: number | undefined }
   | { readonly reason: string; readonly bytes: Uint8Array };
 
-async function examine(objects: ObjectStore, partition: number, row: StoredRow): Promise<RowCheckResult> {
+async function examine(objects: ObjectStore, logId: number, row: StoredRow): Promise<RowCheckResult> {
   const { object, position: start, length } = row;
   const noBytes = new Uint8Array();
   if (object === undefined && row.bytes === undefined)
     return { reason: 'no row in PostgreSQL', bytes: noBytes };
   try {
-    const { bytes, starts } = await fetchVerifiedRow({ objects }, partition, row, row.bytes);
+    const { bytes, starts } = await fetchVerifiedRow({ objects }, logId, row, row.bytes);
     const last = starts.at(-1);
     return { reason: undefined, lastEpoch: last === undefined ? undefined : batchLeaderEpoch(bytes, last) };
   } catch (error) {
@@ -293,11 +293,11 @@ async function examine(objects: ObjectStore, partition: number, row: StoredRow):
   }
 }
 
-async function lockIfUnchanged(queries: Queries, partition: number, row: StoredRow): Promise<boolean> {
-  const [locked] = await queries.query<{ start: number }>(LOCK, [partition]);
+async function lockIfUnchanged(queries: Queries, logId: number, row: StoredRow): Promise<boolean> {
+  const [locked] = await queries.query<{ start: number }>(LOCK, [logId]);
   if (locked === undefined || locked.start >= row.nextOffset) return false;
   type Current = Pick<StoredRow, 'baseOffset' | 'nextOffset' | 'length'> & { object: string | null };
-  const [current] = await queries.query<Current>(OVERLAPPING, [partition, row.baseOffset, row.nextOffset]);
+  const [current] = await queries.query<Current>(OVERLAPPING, [logId, row.baseOffset, row.nextOffset]);
   if (current === undefined) return row.length === 0;
   const { baseOffset, nextOffset, length, object } = current;
   const isSameRange = baseOffset === row.baseOffset && nextOffset === row.nextOffset;
@@ -306,36 +306,36 @@ async function lockIfUnchanged(queries: Queries, partition: number, row: StoredR
 
 async function replaceRow(
   queries: Queries,
-  partition: number,
+  logId: number,
   row: StoredRow,
   batches: readonly Uint8Array[],
 ): Promise<void> {
-  await queries.query(DELETE, [partition, row.baseOffset]);
+  await queries.query(DELETE, [logId, row.baseOffset]);
   let addedBytes = -row.length;
   for (const group of packBySize(batches, REBUILT_ROW_BYTES)) {
     const bytes = Buffer.concat(group);
-    const newest = group.reduce((max, batch) => Math.max(max, recordsMaxTimestamp(batch, 0)), -1);
+    const maxTimestamp = group.reduce((max, batch) => Math.max(max, recordsMaxTimestamp(batch, 0)), -1);
     await queries.query(INSERT, [
-      partition,
+      logId,
       batchBaseOffset(bytes, 0),
       batchLastOffset(group.at(-1)!, 0) + 1,
       // If no batch has a timestamp, keep that of the old row. A row without a timestamp would block
       // retention.
-      newest >= 0 ? newest : row.maxTimestamp,
+      maxTimestamp >= 0 ? maxTimestamp : row.maxTimestamp,
       bytes.length,
       bytes,
       row.level,
     ]);
     addedBytes += bytes.length;
   }
-  await queries.query(RESIZE, [partition, addedBytes]);
+  await queries.query(RESIZE, [logId, addedBytes]);
 }
 
 /**
  * Bumps the leader epoch. This makes the leader reload the partition's size, and resume row merges and
  * compaction.
  */
-function reopen(metadata: MetadataStore, topic: string, partition: number): Promise<void> {
+function bumpLeaderEpoch(metadata: MetadataStore, topic: string, partition: number): Promise<void> {
   return metadata.propose((image) => {
     const before = image.topics.get(topic)?.partitions[partition];
     if (before === undefined) return { changes: [], response: undefined };

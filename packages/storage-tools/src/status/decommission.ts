@@ -50,7 +50,7 @@ export interface DecommissionOptions {
 export async function decommission(options: DecommissionOptions): Promise<DecommissionResult> {
   const { database, brokerId, reduceReplicationFactor } = options;
   const metadata = await openPostgresMetadataStore({ ...options, logger: silentLogger(), onFatal: () => {} });
-  const running = new Error('the broker is running');
+  const brokerRunningError = new Error('the broker is running');
   try {
     const isRegistered = (await database.query(IS_REGISTERED, [brokerId])).length > 0;
     const decide = (image: MetadataImage): Decision =>
@@ -61,10 +61,10 @@ export async function decommission(options: DecommissionOptions): Promise<Decomm
       await releaseBrokerId(queries, brokerId);
       // Check the `sessions` table too. A process that is starting registers there before it appears in the
       // metadata.
-      if ((await sessionsWithIds(queries, [brokerId])).length > 0) throw running;
+      if ((await sessionsWithIds(queries, [brokerId])).length > 0) throw brokerRunningError;
     });
   } catch (error) {
-    if (error === running) return { outcome: 'running' };
+    if (error === brokerRunningError) return { outcome: 'running' };
     throw error;
   } finally {
     await metadata.close();

@@ -290,14 +290,14 @@ export const incrementalAlterConfigs = defineApi<
 function alterLogger(
   { brokerId, logger }: BrokerContext,
   resource: AlterConfigsResource,
-  all: readonly AlterConfigsResource[],
+  allResources: readonly AlterConfigsResource[],
   validateOnly: boolean,
 ): Outcome {
-  const same = all.filter(
+  const occurrences = allResources.filter(
     ({ resourceType, resourceName }) =>
       resourceType === resource.resourceType && resourceName === resource.resourceName,
   );
-  if (same.length > 1)
+  if (occurrences.length > 1)
     return errorOutcome(ErrorCode.INVALID_REQUEST, 'Each resource must appear at most once.');
   const change = alterBrokerLogger(resource, brokerId);
   if ('errorCode' in change) return change;

@@ -77,19 +77,20 @@ async function completeFromLeaders(
   const images = metadata.image.topics.get(name)?.partitions;
   const byLeader = Map.groupBy(partitions, ({ partitionIndex, errorCode }) => {
     const image = images?.[partitionIndex];
-    const isFollowed =
+    const isFollower =
       errorCode === ErrorCode.NOT_LEADER_OR_FOLLOWER && image?.replicas.includes(brokerId) === true;
-    return isFollowed ? image.leader : NO_LEADER;
+    return isFollower ? image.leader : NO_LEADER;
   });
-  const forwards = [...byLeader].map(async ([leader, followed]) => {
+  const forwards = [...byLeader].map(async ([leader, forwardedPartitions]) => {
     if (leader === NO_LEADER || leader === brokerId) return;
-    const partitionIndexes = followed.map(({ partitionIndex }) => partitionIndex);
+    const partitionIndexes = forwardedPartitions.map(({ partitionIndex }) => partitionIndex);
     try {
       const { topics } = await peers.send(leader, API, { topics: [{ name, partitionIndexes }] });
       const described = new Map(
         topics[0]?.partitions.map((partition) => [partition.partitionIndex, partition]),
       );
-      for (const partition of followed) Object.assign(partition, described.get(partition.partitionIndex));
+      for (const partition of forwardedPartitions)
+        Object.assign(partition, described.get(partition.partitionIndex));
     } catch (error) {
       // The partitions keep NOT_LEADER_OR_FOLLOWER, which is retriable.
       if (!(error instanceof PeerError)) throw error;

@@ -70,14 +70,14 @@ export const alterPartitionReassignments = defineApi<
     size: 500,
   },
   async handle(broker, context, { topics, allowReplicationFactorChange }) {
-    const allowed =
+    const echoedFields =
       context.apiVersion >= REPLICATION_FACTOR_CHANGE_VERSION ? { allowReplicationFactorChange } : {};
     const { result, failure } = await propose(broker, (image) =>
       reassignPartitions(image, { topics, allowReplicationFactorChange }),
     );
-    if (failure !== undefined) return newAlterPartitionReassignmentsResponse({ ...failure, ...allowed });
+    if (failure !== undefined) return newAlterPartitionReassignmentsResponse({ ...failure, ...echoedFields });
     return newAlterPartitionReassignmentsResponse({
-      ...allowed,
+      ...echoedFields,
       errorMessage: null,
       responses: result.map(({ name, partitions }) =>
         newReassignableTopicResponse({

@@ -52,18 +52,18 @@ export class DelayedFetches {
     if (this.#fetches.size >= maxFetches) return undefined;
     if (this.#partitions + size > maxPartitions && size > maxPartitions / (this.#fetches.size + 1))
       return undefined;
-    const wait = new DelayedFetch(this.#clock, [...partitions], maxWaitMs, () => {
-      this.#fetches.delete(wait);
+    const delayedFetch = new DelayedFetch(this.#clock, [...partitions], maxWaitMs, () => {
+      this.#fetches.delete(delayedFetch);
       this.#partitions -= size;
     });
-    this.#fetches.add(wait);
+    this.#fetches.add(delayedFetch);
     this.#partitions += size;
-    return wait;
+    return delayedFetch;
   }
 
   /** Ends all delayed fetches, at shutdown. */
   close(): void {
-    for (const wait of this.#fetches) wait.end('closed');
+    for (const delayedFetch of this.#fetches) delayedFetch.end('closed');
   }
 }
 

@@ -184,9 +184,9 @@ export class FetchSessionCache {
 
   #freeSlot(size: number, nowMs: number): boolean {
     const [oldest] = this.#sessions.values() as Iterable<FetchSession> as [FetchSession];
-    const idle = nowMs - oldest.lastUsedMs > SESSION_EVICTION_MS;
-    const smaller = nowMs - oldest.createdMs > SESSION_EVICTION_MS && oldest.targets.weight < size;
-    if (!idle && !smaller) return false;
+    const isIdle = nowMs - oldest.lastUsedMs > SESSION_EVICTION_MS;
+    const isSmaller = nowMs - oldest.createdMs > SESSION_EVICTION_MS && oldest.targets.weight < size;
+    if (!isIdle && !isSmaller) return false;
     this.remove(oldest.id);
     return true;
   }

@@ -75,9 +75,9 @@ export class FetchTargets implements Iterable<FetchTarget> {
     let processed = 0;
     for (const requested of request.topics) {
       if (requested.partitions.length === 0) continue;
-      const existing = this.#getOrAddTopic(requested.topic, requested.topicId, version);
+      const topicTargets = this.#getOrAddTopic(requested.topic, requested.topicId, version);
       for (const partition of requested.partitions) {
-        this.#put(existing, partition);
+        this.#put(topicTargets, partition);
         processed += 1;
         if (processed % TARGETS_PER_STEP === 0) await yieldIfNeeded();
       }

@@ -46,15 +46,15 @@ function exceedsQuota(
   response: FetchResponse,
 ): boolean {
   if (!quotas.active) return false;
-  const workMs = context.throttleForWork();
+  const requestThrottleMs = context.throttleForWork();
   // Without a byte rate quota, there is no need to compute the size.
-  if (quotas.maxFetchBytes(context) === Number.POSITIVE_INFINITY) return workMs > 0;
+  if (quotas.maxFetchBytes(context) === Number.POSITIVE_INFINITY) return requestThrottleMs > 0;
   const bytes = encodedResponseSize(response, context.apiVersion);
   const nowMs = clock.monotonic();
-  const bytesMs = quotas.recordFetch(context, bytes, nowMs);
-  if (workMs === 0 && bytesMs === 0) return false;
+  const byteRateThrottleMs = quotas.recordFetch(context, bytes, nowMs);
+  if (requestThrottleMs === 0 && byteRateThrottleMs === 0) return false;
   quotas.unrecordFetch(context, bytes, nowMs);
-  context.throttle(bytesMs);
+  context.throttle(byteRateThrottleMs);
   return true;
 }
 
@@ -170,24 +170,24 @@ async function readUntilEnough(
   const { image } = broker.metadata;
   let pass = await read();
   if (maxWaitMs <= 0 || isEnough(pass)) return pass;
-  const wait = broker.delayedFetches.open(getReadPartitions(pass), maxWaitMs);
-  if (wait === undefined) return pass;
-  const unsubscribe = context.onClosed(() => wait.end('closed'));
+  const delayedFetch = broker.delayedFetches.open(getReadPartitions(pass), maxWaitMs);
+  if (delayedFetch === undefined) return pass;
+  const unsubscribe = context.onClosed(() => delayedFetch.end('closed'));
   // Records or a leader change may have arrived between the read and the start of the wait.
-  if (broker.metadata.image !== image || pass.reads.some(isOutdated)) wait.wake();
+  if (broker.metadata.image !== image || pass.reads.some(isOutdated)) delayedFetch.wake();
   try {
     for (;;) {
       // Hold no records while waiting, because ten thousand fetches may wait at the same time.
       releasePass(pass);
       pass = EMPTY_PASS;
       void context.reserveResponseBytes(0);
-      const isExpired = (await wait.next()) !== 'records';
+      const isExpired = (await delayedFetch.next()) !== 'records';
       pass = await read();
       if (isExpired || isEnough(pass)) return pass;
     }
   } finally {
     unsubscribe();
-    wait.end('closed');
+    delayedFetch.end('closed');
   }
 }
 

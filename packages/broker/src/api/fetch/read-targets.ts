@@ -39,8 +39,8 @@ export class PartitionPrefetcher<Target> {
    * @param remainingCapacity how many more partitions would fit in the response if each returned its maximum
    *   bytes
    */
-  onRead(position: number, fitting: number): void {
-    const last = position + Math.min(MAX_PREFETCHED_PARTITIONS, Math.floor(fitting));
+  onRead(position: number, remainingCapacity: number): void {
+    const last = position + Math.min(MAX_PREFETCHED_PARTITIONS, Math.floor(remainingCapacity));
     while (this.#visited < last) {
       const next = this.#targets.next();
       if (next.done === true) return;
@@ -219,10 +219,14 @@ export async function readSlice(
 /** Returns the offset after the last batch of the slice. */
 function sliceEndOffset(slice: LogSlice): number {
   const last = slice.buffers.at(-1) as Uint8Array;
-  let at = 0;
-  for (let size = batchSizeInBytes(last, at); at + size < last.length; size = batchSizeInBytes(last, at))
-    at += size;
-  return batchNextOffset(last, at);
+  let position = 0;
+  for (
+    let size = batchSizeInBytes(last, position);
+    position + size < last.length;
+    size = batchSizeInBytes(last, position)
+  )
+    position += size;
+  return batchNextOffset(last, position);
 }
 
 type CheckedTarget =

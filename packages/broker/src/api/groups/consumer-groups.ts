@@ -55,7 +55,7 @@ export const consumerGroupHeartbeat = defineApi<
       clientHost: context.clientHost,
       mayDescribe: (topic) =>
         !access.enabled || access.isAllowed(context, AclOperation.DESCRIBE, ResourceType.TOPIC, topic),
-      pause: () => scheduler.yieldIfNeeded(context.connection),
+      yieldIfNeeded: () => scheduler.yieldIfNeeded(context.connection),
     });
   },
 });

@@ -68,8 +68,8 @@ async function createStreamsInternalTopics(
     configs: topicConfigs.map(({ key, value }) => ({ name: key, value })),
   }));
   const requested = topics.reduce((sum, topic) => sum + countRequestedPartitions(topic, config), 0);
-  const tooMany = checkPartitionsPerRequest(requested, config);
-  if (tooMany !== undefined) return `Creation failed: ${tooMany.errorMessage}.`;
+  const limitError = checkPartitionsPerRequest(requested, config);
+  if (limitError !== undefined) return `Creation failed: ${limitError.errorMessage}.`;
   const quota = broker.mutationQuotas.forRequest(context, true);
   const { result, failure } = await propose(broker, (image) =>
     createTopics(image, topics, { config, random, validateOnly: false, quota }),
@@ -82,9 +82,9 @@ async function createStreamsInternalTopics(
   const shown = failed
     .slice(0, MAX_REPORTED_FAILURES)
     .map(({ name, errorMessage }) => `${name} (${errorMessage})`);
-  const more =
+  const moreSuffix =
     failed.length > MAX_REPORTED_FAILURES ? ` and ${failed.length - MAX_REPORTED_FAILURES} more` : '';
-  return `Creation failed: ${shown.join(', ')}${more}.`;
+  return `Creation failed: ${shown.join(', ')}${moreSuffix}.`;
 }
 
 export const streamsGroupHeartbeat = defineApi<StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse>({

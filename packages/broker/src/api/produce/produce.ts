@@ -48,12 +48,13 @@ const produceGuard: Guard<ProduceRequest, ProduceResponse> = (acl, request) => {
   const { topicNamesById } = acl.broker.metadata.image;
   // As in Kafka, the transactional ID is checked only if the request has transactional batches. A client may
   // send an empty ID to mean "none".
-  const usesId =
+  const usesTransactionalId =
     transactionalId !== null &&
     request.topicData.some(({ partitionData }) =>
       partitionData.some(({ records }) => records !== null && isTransactional(records)),
     );
-  const isTransactionAllowed = !usesId || acl.allowsTransactionalId(AclOperation.WRITE, transactionalId);
+  const isTransactionAllowed =
+    !usesTransactionalId || acl.allowsTransactionalId(AclOperation.WRITE, transactionalId);
   const { allowed, denied } = splitByAccess(request.topicData, ({ name, topicId }) => {
     if (!isTransactionAllowed) return false;
     const topicName =

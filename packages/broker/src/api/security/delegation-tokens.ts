@@ -48,7 +48,7 @@ import {
   expireToken,
   isValid,
   renewToken,
-  type TokenDecision,
+  type TokenProposal,
 } from '../../security/tokens/delegation-tokens.ts';
 import { computeTokenHmac, extractTokenId, verifyTokenHmac } from '../../security/tokens/token-hmac.ts';
 import { defineApi, succeeded } from '../define-api.ts';
@@ -80,9 +80,9 @@ function getSecretKeyOrError(
 async function proposeTokenChange(
   broker: BrokerContext,
   { connection }: RequestContext,
-  decide: (image: MetadataImage, nowMs: number) => TokenDecision,
+  decide: (image: MetadataImage, nowMs: number) => TokenProposal,
 ): Promise<DelegationToken | ErrorCode> {
-  const { result, failure } = await propose(broker, (image): TokenDecision => {
+  const { result, failure } = await propose(broker, (image): TokenProposal => {
     const nowMs = broker.clock.now();
     // The client's user may have been deleted without this broker having seen that yet. Check against the
     // image that `propose` passes in, which is always the newest.
@@ -106,11 +106,11 @@ export const createDelegationToken = defineApi<CreateDelegationTokenRequest, Cre
   async handle(broker, context, { ownerPrincipalType, ownerPrincipalName, renewers, maxLifetimeMs }) {
     const { access, audit, random, config } = broker;
     const { principal: requester, apiVersion } = context;
-    const isForOther = ownerPrincipalName !== null && ownerPrincipalName !== '';
-    const owner = isForOther ? ownerPrincipalName : requester;
+    const hasExplicitOwner = ownerPrincipalName !== null && ownerPrincipalName !== '';
+    const owner = hasExplicitOwner ? ownerPrincipalName : requester;
     const principals = {
       ...toUserPrincipal(owner),
-      ...(isForOther ? { principalType: ownerPrincipalType ?? '' } : {}),
+      ...(hasExplicitOwner ? { principalType: ownerPrincipalType ?? '' } : {}),
       ...(apiVersion < 3
         ? {}
         : { tokenRequesterPrincipalType: USER, tokenRequesterPrincipalName: requester }),
@@ -189,7 +189,7 @@ async function changeExpiry(
   broker: BrokerContext,
   context: RequestContext,
   hmac: Uint8Array,
-  decide: (image: MetadataImage, id: string | undefined, nowMs: number) => TokenDecision,
+  decide: (image: MetadataImage, id: string | undefined, nowMs: number) => TokenProposal,
 ) {
   const key = getSecretKeyOrError(broker, context);
   const token =

@@ -23,7 +23,7 @@ const FRAMED_VERSION = 1;
 export const saslHandshake = defineApi<SaslHandshakeRequest, SaslHandshakeResponse>({
   request: saslHandshakeRequest,
   response: saslHandshakeResponse,
-  async handle(_services, { apiVersion, connection: { authenticator } }, { mechanism }) {
+  async handle(_broker, { apiVersion, connection: { authenticator } }, { mechanism }) {
     const { errorCode } = await authenticator.handshake(mechanism, apiVersion >= FRAMED_VERSION);
     const mechanisms = errorCode === ErrorCode.ILLEGAL_SASL_STATE ? [] : authenticator.advertisedMechanisms;
     return newSaslHandshakeResponse({ errorCode, mechanisms });
@@ -33,7 +33,7 @@ export const saslHandshake = defineApi<SaslHandshakeRequest, SaslHandshakeRespon
 export const saslAuthenticate = defineApi<SaslAuthenticateRequest, SaslAuthenticateResponse>({
   request: saslAuthenticateRequest,
   response: saslAuthenticateResponse,
-  async handle(_services, { connection: { authenticator } }, { authBytes }) {
+  async handle(_broker, { connection: { authenticator } }, { authBytes }) {
     const { errorCode, errorMessage, message, lifetimeMs } = await authenticator.authenticate(authBytes);
     return newSaslAuthenticateResponse({
       errorCode,

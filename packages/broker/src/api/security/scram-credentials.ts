@@ -52,10 +52,10 @@ export const alterUserScramCredentials = defineApi<
   ),
   audit: ({ upsertions }, { results }) => {
     const users = results.filter(succeeded).map(({ user }) => user);
-    const isSet = (user: string): boolean => upsertions.some(({ name }) => name === user);
+    const isUpserted = (user: string): boolean => upsertions.some(({ name }) => name === user);
     return [
-      { action: 'user.set', resources: users.filter(isSet) },
-      { action: 'user.remove', resources: users.filter((user) => !isSet(user)) },
+      { action: 'user.set', resources: users.filter(isUpserted) },
+      { action: 'user.remove', resources: users.filter((user) => !isUpserted(user)) },
     ];
   },
   async handle(broker, { connection }, { deletions, upsertions }) {

@@ -35,22 +35,23 @@ function* iterateBatches(
   aborted: readonly AbortedTransaction[],
 ): Generator<ReadBatch> {
   for (const buffer of buffers) {
-    for (let at = 0; at < buffer.length; at += batchSizeInBytes(buffer, at)) {
-      const firstOffset = batchBaseOffset(buffer, at);
-      const deliverable = batchIsControl(buffer, at) || !isAborted(buffer, at, firstOffset, aborted);
-      yield { firstOffset, lastOffset: batchLastOffset(buffer, at), deliverable };
+    for (let position = 0; position < buffer.length; position += batchSizeInBytes(buffer, position)) {
+      const firstOffset = batchBaseOffset(buffer, position);
+      const deliverable =
+        batchIsControl(buffer, position) || !isAborted(buffer, position, firstOffset, aborted);
+      yield { firstOffset, lastOffset: batchLastOffset(buffer, position), deliverable };
     }
   }
 }
 
 function isAborted(
   buffer: Uint8Array,
-  at: number,
+  position: number,
   offset: number,
   aborted: readonly AbortedTransaction[],
 ): boolean {
-  if (aborted.length === 0 || !batchIsTransactional(buffer, at)) return false;
-  const producerId = batchProducerId(buffer, at);
+  if (aborted.length === 0 || !batchIsTransactional(buffer, position)) return false;
+  const producerId = batchProducerId(buffer, position);
   return aborted.some(
     (transaction) =>
       transaction.producerId === producerId &&
@@ -68,20 +69,20 @@ function selectBatchBytes(buffers: readonly Uint8Array[], ranges: readonly Offse
   let next = 0;
   for (const buffer of buffers) {
     let from = -1;
-    let at = 0;
-    while (at < buffer.length && next < ranges.length) {
-      const first = batchBaseOffset(buffer, at);
-      const last = batchLastOffset(buffer, at);
+    let position = 0;
+    while (position < buffer.length && next < ranges.length) {
+      const first = batchBaseOffset(buffer, position);
+      const last = batchLastOffset(buffer, position);
       while (next < ranges.length && (ranges[next] as OffsetRange).lastOffset < first) next++;
       const isWanted = next < ranges.length && (ranges[next] as OffsetRange).firstOffset <= last;
-      if (isWanted && from < 0) from = at;
+      if (isWanted && from < 0) from = position;
       if (!isWanted && from >= 0) {
-        views.push(buffer.subarray(from, at));
+        views.push(buffer.subarray(from, position));
         from = -1;
       }
-      at += batchSizeInBytes(buffer, at);
+      position += batchSizeInBytes(buffer, position);
     }
-    if (from >= 0) views.push(buffer.subarray(from, at));
+    if (from >= 0) views.push(buffer.subarray(from, position));
   }
   return views;
 }
@@ -131,10 +132,10 @@ export async function acquireRecords(
   session: ShareSession,
   limits: AcquireLimits,
 ): Promise<readonly AcquiredPartitionRecords[]> {
-  let wait: ReturnType<BrokerContext['delayedFetches']['open']>;
+  let delayedFetch: ReturnType<BrokerContext['delayedFetches']['open']>;
   let shares: ReadonlySet<SharePartition> = new Set();
   let isExpired = limits.maxWaitMs <= 0;
-  const unsubscribe = context.onClosed(() => wait?.end('closed'));
+  const unsubscribe = context.onClosed(() => delayedFetch?.end('closed'));
   try {
     for (;;) {
       const maxBytes = await context.reserveResponseBytes(Math.max(1, limits.maxBytes));
@@ -156,20 +157,20 @@ export async function acquireRecords(
       }
       releaseReads(pass, []);
       if (isExpired) return [];
-      if (wait === undefined) {
+      if (delayedFetch === undefined) {
         // Read once more after registering, in case records arrived in between.
-        wait = broker.delayedFetches.open(shares, limits.maxWaitMs);
-        if (wait === undefined) return [];
+        delayedFetch = broker.delayedFetches.open(shares, limits.maxWaitMs);
+        if (delayedFetch === undefined) return [];
         continue;
       }
       await context.reserveResponseBytes(0);
-      const reason = await wait.next();
+      const reason = await delayedFetch.next();
       if (reason === 'closed') return [];
       isExpired = reason === 'time';
     }
   } finally {
     unsubscribe();
-    wait?.end('closed');
+    delayedFetch?.end('closed');
     for (const share of shares) share.wake();
   }
 }

@@ -143,8 +143,8 @@ function validateAcknowledgements(
       return invalid('The first offset of an acknowledgement is greater than its last offset.');
     if (firstOffset <= previousLastOffset) return invalid('Acknowledgements overlap or are out of order.');
     previousLastOffset = lastOffset;
-    const types = acknowledgeTypes.length;
-    if (types === 0 || (types > 1 && types !== lastOffset - firstOffset + 1))
+    const typeCount = acknowledgeTypes.length;
+    if (typeCount === 0 || (typeCount > 1 && typeCount !== lastOffset - firstOffset + 1))
       return invalid('An acknowledgement must have either one type or one type per offset.');
     if (acknowledgeTypes.some((type) => type < AcknowledgeType.GAP || type > maxType))
       return invalid('Invalid acknowledgement type.');

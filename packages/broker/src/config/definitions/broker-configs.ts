@@ -14,8 +14,8 @@ export const GENERAL_CONFIGS = {
   }),
   autoLeaderRebalanceEnable: boolean('auto.leader.rebalance.enable', true, {
     doc:
-      'Whether leadership of a partition returns to its preferred leader when that broker is available. It ' +
-      'also moves some leaderships to a new broker.',
+      'Whether leadership of a partition returns to its preferred leader when that broker is ' +
+      'available. If true, a new broker also becomes the leader of some existing partitions.',
   }),
   deleteTopicEnable: boolean('delete.topic.enable', true, {
     doc: 'Whether DeleteTopics requests are allowed.',
@@ -99,8 +99,8 @@ export const GENERAL_CONFIGS = {
     delayMs: long('moldau.clock.jump.delay.ms', 86_400_000, {
       valid: '[0,...]',
       doc:
-        'How long the broker must run after a forward clock jump before retention, compaction and expiry ' +
-        'use the new time, in ms. 0 uses it immediately.',
+        'How long the broker must run after a forward clock jump before retention, compaction and ' +
+        'expiry use the new time, in ms. With 0, the new time is used immediately.',
     }),
   },
   replicaReplaceDelayMs: long('moldau.replica.replace.delay.ms', 300_000, {
@@ -113,9 +113,9 @@ export const GENERAL_CONFIGS = {
     valid: '[0,...,315360000000]',
     dynamic: 'cluster-wide',
     doc:
-      'Cluster mode: how long an unreferenced object stays in the bucket before it is deleted, in ms. ' +
-      'Restoring a PostgreSQL backup that is younger than this finds all of its objects. If brokers ' +
-      'differ, the lowest value applies.',
+      'Cluster mode: how long an unreferenced object stays in the bucket before it is deleted, in ' +
+      'ms. A PostgreSQL backup that is younger than this can be restored, because all of its objects ' +
+      'still exist. If brokers have different values, the lowest applies.',
   }),
   clusterGcIntervalMs: int('moldau.cluster.gc.interval.ms', 60_000, {
     valid: '[100,...,86400000]',

@@ -40,7 +40,7 @@ export const unknownMemberError = (groupId: string, memberId: string): GroupErro
  *   includes it.
  */
 export function fencedEpochError(
-  kind: 'consumer' | 'share' | 'streams',
+  groupType: 'consumer' | 'share' | 'streams',
   receivedEpoch: number,
   memberEpoch: number,
   previousMemberEpoch?: number,
@@ -52,6 +52,6 @@ export function fencedEpochError(
     : '';
   return groupError(
     'FENCED_MEMBER_EPOCH',
-    `The ${kind} group member has a ${comparison} member epoch (${receivedEpoch}) than the one known by the group coordinator (${memberEpoch})${previous}. The member must abandon all its partitions and rejoin.`,
+    `The ${groupType} group member has a ${comparison} member epoch (${receivedEpoch}) than the one known by the group coordinator (${memberEpoch})${previous}. The member must abandon all its partitions and rejoin.`,
   );
 }

@@ -148,7 +148,7 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
   /** Whether the ID belongs to a consumer, share or streams group. */
   isModernGroup(groupId: string): boolean {
     return [this.consumerGroups, this.shareGroups, this.streamsGroups].some(
-      (kind) => kind.get(groupId) !== undefined,
+      (store) => store.get(groupId) !== undefined,
     );
   }
 

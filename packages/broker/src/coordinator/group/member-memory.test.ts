@@ -62,7 +62,7 @@ async function awaitResponse<Response>(
 
 async function consumerHeartbeat(fixture: GroupCoordinatorFixture, groupId: string, overrides: object) {
   const fields = { groupId, memberId: 'm', rebalanceTimeoutMs: 1000, topicPartitions: [], ...overrides };
-  const client = { ...fixture.client(1), mayDescribe: () => true, pause: () => undefined };
+  const client = { ...fixture.client(1), mayDescribe: () => true, yieldIfNeeded: () => undefined };
   return awaitResponse(
     fixture,
     fixture.coordinator.consumerGroupHeartbeat(newConsumerGroupHeartbeatRequest(fields), client),

@@ -41,8 +41,8 @@ export function memberBytes(member: {
   readonly clientId?: string;
 }): number {
   const { memberId, groupInstanceId, clientId, protocols, assignment } = member;
-  const names = (memberId?.length ?? 0) + (groupInstanceId?.length ?? 0) + (clientId?.length ?? 0);
-  return MEMBER_BYTES + names + protocolBytes(protocols) + (assignment?.byteLength ?? 0);
+  const idBytes = (memberId?.length ?? 0) + (groupInstanceId?.length ?? 0) + (clientId?.length ?? 0);
+  return MEMBER_BYTES + idBytes + protocolBytes(protocols) + (assignment?.byteLength ?? 0);
 }
 
 const PENDING_BYTES_CACHE = new WeakMap<object, number>();

@@ -26,24 +26,27 @@ export function countPartitions(partitions: Partitions): number {
 export function* eachPartition(
   partitions: Partitions,
 ): Generator<readonly [topicId: string, partition: number]> {
-  for (const [topicId, ofTopic] of partitions)
-    for (const partition of ofTopic.keys()) yield [topicId, partition];
+  for (const [topicId, topicPartitions] of partitions)
+    for (const partition of topicPartitions.keys()) yield [topicId, partition];
 }
 
 export const samePartitions = (left: Partitions, right: Partitions): boolean =>
   left === right ||
   (left.size === right.size &&
-    [...left].every(([topicId, ofTopic]) => {
-      const others = right.get(topicId);
-      return others?.size === ofTopic.size && [...ofTopic.keys()].every((partition) => others.has(partition));
+    [...left].every(([topicId, topicPartitions]) => {
+      const rightPartitions = right.get(topicId);
+      return (
+        rightPartitions?.size === topicPartitions.size &&
+        [...topicPartitions.keys()].every((partition) => rightPartitions.has(partition))
+      );
     }));
 
 /** Like `samePartitions`, but also compares the assignment epochs. */
 export const sameOwned = (left: OwnedPartitions, right: OwnedPartitions): boolean =>
   left === right ||
   (samePartitions(left, right) &&
-    [...left].every(([topicId, ofTopic]) =>
-      [...ofTopic].every(([partition, epoch]) => right.get(topicId)?.get(partition) === epoch),
+    [...left].every(([topicId, topicPartitions]) =>
+      [...topicPartitions].every(([partition, epoch]) => right.get(topicId)?.get(partition) === epoch),
     ));
 
 /** Returns the partitions that satisfy `predicate`. Omits topics that have none. */
@@ -52,8 +55,8 @@ export function filterOwned(
   predicate: (topicId: string, partition: number) => boolean,
 ): OwnedPartitions {
   const filtered = new Map<string, ReadonlyMap<number, number>>();
-  for (const [topicId, ofTopic] of owned) {
-    const matching = new Map([...ofTopic].filter(([partition]) => predicate(topicId, partition)));
+  for (const [topicId, topicPartitions] of owned) {
+    const matching = new Map([...topicPartitions].filter(([partition]) => predicate(topicId, partition)));
     if (matching.size > 0) filtered.set(topicId, matching);
   }
   return filtered;
@@ -62,7 +65,7 @@ export function filterOwned(
 export function mergeOwned(left: OwnedPartitions, right: OwnedPartitions): OwnedPartitions {
   if (right.size === 0) return left;
   const merged = new Map(left);
-  for (const [topicId, ofTopic] of right)
-    merged.set(topicId, new Map([...(merged.get(topicId) ?? []), ...ofTopic]));
+  for (const [topicId, topicPartitions] of right)
+    merged.set(topicId, new Map([...(merged.get(topicId) ?? []), ...topicPartitions]));
   return merged;
 }

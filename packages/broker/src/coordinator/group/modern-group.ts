@@ -148,10 +148,10 @@ export class ModernGroupSerde<Member, Group extends ModernGroup<Member>> {
   diff(groupId: string, before: Group | undefined, after: Group | undefined): CoordinatorRecord[] {
     const { newGroup, metadata, target, assignment, epoch, others } = this.#options;
     const oldGroup = before ?? newGroup(groupId);
-    const newValue = after ?? newGroup(groupId);
+    const updatedGroup = after ?? newGroup(groupId);
     const records: CoordinatorRecord[] = [];
     for (const memberId of oldGroup.members.keys()) {
-      if (newValue.members.has(memberId)) continue;
+      if (updatedGroup.members.has(memberId)) continue;
       for (const recordType of [assignment, target, metadata])
         records.push({ key: recordType.encodeKey({ groupId, memberId }), value: null });
     }
@@ -160,13 +160,13 @@ export class ModernGroupSerde<Member, Group extends ModernGroup<Member>> {
         records.push({ key: recordType.encodeKey({ groupId }), value: null });
       return records;
     }
-    for (const [memberId, member] of newValue.members)
+    for (const [memberId, member] of updatedGroup.members)
       records.push(
         ...recordIfChanged(metadata, { groupId, memberId }, oldGroup.members.get(memberId), member),
       );
     for (const recordType of [epoch, ...others])
-      records.push(...recordIfChanged(recordType, { groupId }, before, newValue));
-    for (const [memberId, to] of newValue.targets) {
+      records.push(...recordIfChanged(recordType, { groupId }, before, updatedGroup));
+    for (const [memberId, to] of updatedGroup.targets) {
       const from = oldGroup.targets.get(memberId);
       if (from !== to)
         records.push(
@@ -180,7 +180,7 @@ export class ModernGroupSerde<Member, Group extends ModernGroup<Member>> {
           ),
         );
     }
-    for (const [memberId, member] of newValue.members)
+    for (const [memberId, member] of updatedGroup.members)
       records.push(
         ...recordIfChanged(assignment, { groupId, memberId }, oldGroup.members.get(memberId), member),
       );
@@ -211,11 +211,11 @@ export class ModernGroupSerde<Member, Group extends ModernGroup<Member>> {
   }
 
   #memberUpdate(
-    source: RecordType<Member>,
+    recordType: RecordType<Member>,
     { groupId, memberId }: RecordKey,
     value: Uint8Array | null,
   ): GroupUpdate<Group> {
-    const read = value === null ? undefined : source.read(value);
+    const read = value === null ? undefined : recordType.read(value);
     return {
       groupId,
       apply: (group) => {

@@ -65,10 +65,11 @@ export class CommitPartitions {
    */
   add(name: string | undefined, partitions: readonly RequestedCommit[]): PartitionResult[] {
     const topic = name === undefined ? undefined : this.#catalog.topic(name);
-    const unknown = name === undefined ? ErrorCode.UNKNOWN_TOPIC_ID : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
+    const unknownTopicError =
+      name === undefined ? ErrorCode.UNKNOWN_TOPIC_ID : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
     return partitions.map((partition): PartitionResult => {
       const { partitionIndex } = partition;
-      const result = { partitionIndex, errorCode: unknown as number };
+      const result = { partitionIndex, errorCode: unknownTopicError as number };
       if (name === undefined || topic === undefined || !hasPartition(topic, partitionIndex)) return result;
       this.known.push({
         topic: name,

@@ -247,7 +247,7 @@ export class CoordinatorRuntime<Change, State extends CoordinatorState<Change>> 
   #lastReply: ReplyId = 0;
   #status: ShardStatus = 'loading';
   readonly #timer: EarliestTimer;
-  #notBefore = -Infinity;
+  #retryNotBeforeMs = -Infinity;
   readonly #deferred: DeferredRequests;
 
   constructor(options: CoordinatorRuntimeOptions, createState: (undo: UndoLog) => State) {
@@ -422,7 +422,7 @@ export class CoordinatorRuntime<Change, State extends CoordinatorState<Change>> 
 
   /** Runs `append`, tracks the batch as pending and returns its offset. */
   #append(cause: ReplyId, append: (onAppendComplete: (error?: Error) => void) => number): number {
-    const pendingAppends: PendingAppend = {
+    const pendingAppend: PendingAppend = {
       position: this.#undo.position,
       firstDependent: cause,
       replies: [],
@@ -430,7 +430,7 @@ export class CoordinatorRuntime<Change, State extends CoordinatorState<Change>> 
     };
     let offset: number;
     try {
-      offset = append((error) => this.#onAppendComplete(pendingAppends, error));
+      offset = append((error) => this.#onAppendComplete(pendingAppend, error));
     } catch (error) {
       throw new CoordinatorError(
         'UNAVAILABLE',
@@ -438,7 +438,7 @@ export class CoordinatorRuntime<Change, State extends CoordinatorState<Change>> 
         { cause: error },
       );
     }
-    this.#pendingAppends.push(pendingAppends);
+    this.#pendingAppends.push(pendingAppend);
     return offset;
   }
 
@@ -468,7 +468,7 @@ export class CoordinatorRuntime<Change, State extends CoordinatorState<Change>> 
     this.#pendingAppends.length = index;
     this.#undo.rollBackTo(append.position);
     const { clock, retryDelayMs } = this.#options;
-    this.#notBefore = clock.monotonic() + retryDelayMs;
+    this.#retryNotBeforeMs = clock.monotonic() + retryDelayMs;
     this.#state.onRollback(clock.monotonic());
     this.#scheduleTimer();
     const failure = new CoordinatorError(
@@ -505,7 +505,7 @@ export class CoordinatorRuntime<Change, State extends CoordinatorState<Change>> 
       this.#options.onError(error);
       const isLogFailure = error instanceof CoordinatorError && error.code !== 'TOO_LARGE';
       if (!isLogFailure && this.#state.postponeDeadline?.(this.#context(id)) === true) return true;
-      this.#notBefore = this.#options.clock.monotonic() + this.#options.retryDelayMs;
+      this.#retryNotBeforeMs = this.#options.clock.monotonic() + this.#options.retryDelayMs;
       return false;
     }
   }
@@ -514,7 +514,7 @@ export class CoordinatorRuntime<Change, State extends CoordinatorState<Change>> 
   #scheduleTimer(): void {
     if (this.#status !== 'active') return;
     const deadline = this.#state.nextDeadline();
-    this.#timer.setTo(deadline === undefined ? Infinity : Math.max(deadline, this.#notBefore));
+    this.#timer.setTo(deadline === undefined ? Infinity : Math.max(deadline, this.#retryNotBeforeMs));
   }
 
   #expire(): void {
@@ -522,7 +522,7 @@ export class CoordinatorRuntime<Change, State extends CoordinatorState<Change>> 
     for (;;) {
       const now = this.#options.clock.monotonic();
       const deadline = this.#state.nextDeadline();
-      if (deadline === undefined || deadline > now || this.#notBefore > now) break;
+      if (deadline === undefined || deadline > now || this.#retryNotBeforeMs > now) break;
       if (!this.#runInternalDecision((context) => this.#state.expire(context))) break;
     }
     this.#scheduleTimer();

@@ -174,14 +174,16 @@ export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
    */
   expire(context: DecisionContext): ShareDecision {
     const changes = [this.#nextPrune(context)];
-    const oldest = [...this.#entries.values()].sort((a, b) => a.snapshotOffset - b.snapshotOffset);
-    const beforeOffset = oldest[0]?.snapshotOffset ?? this.#endOffset;
+    const bySnapshotOffset = [...this.#entries.values()].sort((a, b) => a.snapshotOffset - b.snapshotOffset);
+    const beforeOffset = bySnapshotOffset[0]?.snapshotOffset ?? this.#endOffset;
     const effects: PruneLog[] = beforeOffset > this.#prunedBefore ? [{ beforeOffset }] : [];
     this.#prunedBefore = Math.max(this.#prunedBefore, beforeOffset);
     const isOldSnapshot = ({ snapshotOffset }: ShareEntry): boolean =>
       this.#endOffset - snapshotOffset > this.config.maxSnapshotLag + this.#entries.size;
-    const deleted = oldest.filter(({ topicId, partition }) => !this.#hasPartition(topicId, partition));
-    const stale = oldest
+    const deleted = bySnapshotOffset.filter(
+      ({ topicId, partition }) => !this.#hasPartition(topicId, partition),
+    );
+    const stale = bySnapshotOffset
       .slice(0, MAX_SNAPSHOTS_PER_PRUNE)
       .filter((entry) => isOldSnapshot(entry) && !deleted.includes(entry));
     const records = [

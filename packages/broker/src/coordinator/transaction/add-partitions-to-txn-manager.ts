@@ -149,7 +149,7 @@ const toRequestTransaction = ({ first, mode, topics }: Batch): AddPartitionsToTx
 function indexErrors(
   response: AddPartitionsToTxnResponse,
 ): (batch: number, topic: string, partition: number) => ErrorCode {
-  const all = response.resultsByTransaction.map(
+  const errorsByTransaction = response.resultsByTransaction.map(
     ({ topicResults }) =>
       new Map(
         topicResults.map(({ name, resultsByPartition }) => [
@@ -165,7 +165,7 @@ function indexErrors(
   );
   return (batch, topic, partition) => {
     if (response.errorCode !== ErrorCode.NONE) return response.errorCode as ErrorCode;
-    return all[batch]?.get(topic)?.get(partition) ?? ErrorCode.NETWORK_EXCEPTION;
+    return errorsByTransaction[batch]?.get(topic)?.get(partition) ?? ErrorCode.NETWORK_EXCEPTION;
   };
 }
 

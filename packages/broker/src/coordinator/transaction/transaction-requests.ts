@@ -288,7 +288,7 @@ async function addOrVerify(
   pause: () => Promise<void> | undefined,
 ): Promise<AddPartitionsToTxnTopicResult[]> {
   const { topics } = partitions;
-  const results = async (getError: VerifiedPartitions): Promise<AddPartitionsToTxnTopicResult[]> => {
+  const buildResults = async (getError: VerifiedPartitions): Promise<AddPartitionsToTxnTopicResult[]> => {
     const all: AddPartitionsToTxnTopicResult[] = [];
     let done = 0;
     for (const { name, partitions: numbers } of topics) {
@@ -306,13 +306,13 @@ async function addOrVerify(
   const exists = (topic: string, partition: number): boolean => deps.catalog.hasPartition(topic, partition);
   // The request is atomic. If any partition is unknown, none is added.
   if (!topics.every(({ name, partitions: numbers }) => numbers.every((number) => exists(name, number))))
-    return results((topic, partition) =>
+    return buildResults((topic, partition) =>
       exists(topic, partition) ? 'OPERATION_NOT_ATTEMPTED' : 'UNKNOWN_TOPIC_OR_PARTITION',
     );
-  if (verifyOnly) return results(await verify(deps, partitions));
+  if (verifyOnly) return buildResults(await verify(deps, partitions));
   const byBroker = apiVersion >= BATCHED_ADD_VERSION;
   const error = await add(deps, partitions, byBroker ? 2 : 0, byBroker);
-  return results(() => error);
+  return buildResults(() => error);
 }
 
 // Handles DescribeTransactions and ListTransactions.

@@ -197,7 +197,7 @@ function endWithoutEpochBump(
     return storeTransaction(state, context, next, withoutProducer('NONE'));
   }
   if (isPrepared(transaction.status)) return respondWithError('CONCURRENT_TRANSACTIONS');
-  return respondWithError(isSameEnd(transaction, committed) ? 'NONE' : 'INVALID_TXN_STATE');
+  return respondWithError(isSameOutcome(transaction, committed) ? 'NONE' : 'INVALID_TXN_STATE');
 }
 
 function endWithEpochBump(
@@ -223,7 +223,7 @@ function endWithEpochBump(
     return respondWithError('INVALID_PRODUCER_ID_MAPPING');
   if (!isCurrentEpoch && !(isRetry && isComplete(status))) return respondWithError('PRODUCER_FENCED');
   if (isComplete(status) && isRetry) {
-    if (!isSameEnd(transaction, committed)) return respondWithError('INVALID_TXN_STATE');
+    if (!isSameOutcome(transaction, committed)) return respondWithError('INVALID_TXN_STATE');
     const { producerId: id, producerEpoch: epoch } = transaction;
     return respondWith(context, {
       error: 'NONE',
@@ -248,7 +248,7 @@ const nextProducer = ({ producerId, producerEpoch, nextProducerId }: Transaction
     ? { error: 'NONE', producerId, producerEpoch }
     : { error: 'NONE', producerId: nextProducerId, producerEpoch: 0 };
 
-const isSameEnd = ({ status }: TransactionMetadata, committed: boolean): boolean =>
+const isSameOutcome = ({ status }: TransactionMetadata, committed: boolean): boolean =>
   status === (committed ? 'CompleteCommit' : 'CompleteAbort');
 
 /**

@@ -30,9 +30,9 @@ export function replaceReplicas(image: MetadataImage, departed: ReadonlySet<numb
   const { brokers, topics } = image;
   const isDeparted = (id: number): boolean => departed.has(id) && !brokers.has(id);
   const loads = new Map<number, number>();
-  const count = (id: number): void => void loads.set(id, (loads.get(id) ?? 0) + 1);
+  const addLoad = (id: number): void => void loads.set(id, (loads.get(id) ?? 0) + 1);
   for (const { partitions } of topics.values())
-    for (const { replicas } of partitions) replicas.forEach(count);
+    for (const { replicas } of partitions) replicas.forEach(addLoad);
   const substituteFor = (replicas: readonly number[]): number | undefined => {
     const inRack = (rack: string | null): number =>
       replicas.filter((id) => brokers.get(id)?.rack === rack).length;
@@ -48,7 +48,7 @@ export function replaceReplicas(image: MetadataImage, departed: ReadonlySet<numb
       for (const gone of before.replicas.filter(isDeparted)) {
         const substitute = substituteFor(replicas);
         if (substitute === undefined) break;
-        count(substitute);
+        addLoad(substitute);
         // Appending keeps the substitute from becoming the preferred leader.
         replicas = [...replicas.filter((id) => id !== gone), substitute];
       }

@@ -37,7 +37,7 @@ export class ReplicaPlacer {
         `Unable to replicate the partition ${replicationFactor} time(s): The target replication factor of ${replicationFactor} cannot be reached because only ${size} broker(s) are registered.`,
       );
     }
-    const first = this.#minLoaded();
+    const first = this.#leastLoadedIndex();
     return Array.from({ length: count }, (_, i) => {
       const { id } = this.#brokers[(first + i) % size] as BrokerImage;
       this.#leaderCounts.set(id, (this.#leaderCounts.get(id) as number) + 1);
@@ -45,7 +45,7 @@ export class ReplicaPlacer {
     });
   }
 
-  #minLoaded(): number {
+  #leastLoadedIndex(): number {
     const loads = [...this.#leaderCounts.values()];
     return loads.indexOf(Math.min(...loads));
   }

@@ -141,8 +141,8 @@ class TopicCreation {
       configs: Object.fromEntries(topic.configs.map(({ name, value }) => [name, value as string])),
     };
     this.created.push(change);
-    const createdByUnifiedName = unifiedName(topic.name);
-    if (createdByUnifiedName !== undefined) this.#createdByUnifiedName.set(createdByUnifiedName, topic.name);
+    const collisionKey = unifiedName(topic.name);
+    if (collisionKey !== undefined) this.#createdByUnifiedName.set(collisionKey, topic.name);
     return change;
   }
 
@@ -163,10 +163,9 @@ class TopicCreation {
     // Skip the collision check for internal topics. A client could otherwise block groups by creating a
     // colliding name first.
     if (INTERNAL_TOPICS.has(name)) return undefined;
-    const createdByUnifiedName = unifiedName(name) ?? '';
+    const collisionKey = unifiedName(name) ?? '';
     const colliding =
-      this.#image.topicNamesByUnified.get(createdByUnifiedName) ??
-      this.#createdByUnifiedName.get(createdByUnifiedName);
+      this.#image.topicNamesByUnified.get(collisionKey) ?? this.#createdByUnifiedName.get(collisionKey);
     return colliding === undefined
       ? undefined
       : errorOutcome(
@@ -474,9 +473,9 @@ function findTopic(image: MetadataImage, { name, topicId }: TopicToDelete): Topi
   if (name === null && topicId === null) {
     return errorOutcome(ErrorCode.INVALID_REQUEST, 'Neither topic name nor id were specified.');
   }
-  const unknown = name === null ? ErrorCode.UNKNOWN_TOPIC_ID : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
+  const notFoundCode = name === null ? ErrorCode.UNKNOWN_TOPIC_ID : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
   return (
     image.topics.get(name ?? image.topicNamesById.get(topicId as string) ?? '') ??
-    errorOutcome(unknown, errorMessage(unknown))
+    errorOutcome(notFoundCode, errorMessage(notFoundCode))
   );
 }

@@ -27,8 +27,8 @@ import type {
 /** Fragments that form valid JSON when concatenated. */
 type JsonFragments = Iterable<string>;
 
-function jsonValue(small: unknown): JsonFragments {
-  return [JSON.stringify(small)];
+function jsonValue(value: unknown): JsonFragments {
+  return [JSON.stringify(value)];
 }
 
 function* jsonArray(elements: Iterable<unknown>): JsonFragments {

@@ -85,14 +85,14 @@ export async function recoverMetadataFile(file: DiskFile): Promise<RecoveredFile
       { cause },
     );
   const { draft, snapshotEnd } = readHeaderAndSnapshot(bytes, corrupt);
-  const { end, lastFrame, markEnd } = readChanges(bytes, snapshotEnd, draft, corrupt);
+  const { end, lastFrameStart, markEnd } = readChanges(bytes, snapshotEnd, draft, corrupt);
   const isProven = markEnd !== undefined || end === snapshotEnd;
   return {
     image: draft.finish(),
     end,
     snapshotEnd,
     tornBytes: bytes.length - (markEnd ?? end),
-    unproven: isProven ? undefined : { bytes: bytes.subarray(lastFrame, end), position: lastFrame },
+    unproven: isProven ? undefined : { bytes: bytes.subarray(lastFrameStart, end), position: lastFrameStart },
   };
 }
 
@@ -131,9 +131,9 @@ function readChanges(
   from: number,
   draft: ImageDraft,
   corrupt: CorruptErrorFactory,
-): { readonly end: number; readonly lastFrame: number; readonly markEnd: number | undefined } {
+): { readonly end: number; readonly lastFrameStart: number; readonly markEnd: number | undefined } {
   let at = from;
-  let lastFrame = from;
+  let lastFrameStart = from;
   while (at < bytes.length) {
     const position = at;
     const frame = decodeFrame(bytes, position);
@@ -146,7 +146,7 @@ function readChanges(
       );
     }
     if (frame.kind === 'mark') {
-      if (frame.sequence === draft.version) return { end: position, lastFrame, markEnd: frame.end };
+      if (frame.sequence === draft.version) return { end: position, lastFrameStart, markEnd: frame.end };
       throw corrupt(
         position,
         `the log ends at version ${draft.version}, but version ${frame.sequence} was once durable`,
@@ -163,10 +163,10 @@ function readChanges(
         `the changes lead to version ${draft.version}, but the frame header has ${frame.sequence}`,
       );
     }
-    lastFrame = position;
+    lastFrameStart = position;
     at = frame.end;
   }
-  return { end: at, lastFrame, markEnd: undefined };
+  return { end: at, lastFrameStart, markEnd: undefined };
 }
 
 /**

@@ -272,7 +272,7 @@ export class ClusterMember implements Cluster {
     await this.metadata.close();
   }
 
-  onClusterUnreachable(callback: (silent: boolean) => void): void {
+  onClusterUnreachable(callback: (unreachable: boolean) => void): void {
     this.#lease.onLapseChange = callback;
   }
 
@@ -430,7 +430,15 @@ export class ClusterMember implements Cluster {
    * those sessions.
    */
   async #beginSession(): Promise<readonly SessionInfo[]> {
-    const { clock, database, random, leaseMs, brokers, brokerIds: first, program = '' } = this.#options;
+    const {
+      clock,
+      database,
+      random,
+      leaseMs,
+      brokers,
+      brokerIds: firstBrokerId,
+      program = '',
+    } = this.#options;
     const { directory, host } = this.#deps;
     const requestedAt = clock.monotonic();
     const id = newUuid(random);
@@ -439,7 +447,7 @@ export class ClusterMember implements Cluster {
     const idsTaken = new Error('the ids are taken');
     try {
       await database.transaction(async (queries) => {
-        const brokerIds = await sessions.acquireBrokerIds(queries, directory, brokers, first);
+        const brokerIds = await sessions.acquireBrokerIds(queries, directory, brokers, firstBrokerId);
         others = await sessions.sessionsWithIds(queries, brokerIds);
         if (others.length > 0) throw idsTaken;
         const schemaVersion = MIGRATIONS.length;

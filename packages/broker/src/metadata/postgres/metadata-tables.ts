@@ -45,11 +45,12 @@ export function diffPartitionRows(
   for (const name of topics) {
     const oldTopic = before.topics.get(name);
     const newTopic = next.topics.get(name);
-    const same = oldTopic?.id === newTopic?.id;
-    if (oldTopic !== undefined && !same) addAll(rows.deleted, oldTopic, 0, 1);
+    const isSameTopic = oldTopic?.id === newTopic?.id;
+    if (oldTopic !== undefined && !isSameTopic) addAll(rows.deleted, oldTopic, 0, 1);
     if (newTopic !== undefined)
-      addAll(rows.added, newTopic, same ? (oldTopic as TopicImage).partitions.length : 0, 0);
-    if (oldTopic !== undefined && newTopic !== undefined && same) addRaised(rows.raised, oldTopic, newTopic);
+      addAll(rows.added, newTopic, isSameTopic ? (oldTopic as TopicImage).partitions.length : 0, 0);
+    if (oldTopic !== undefined && newTopic !== undefined && isSameTopic)
+      addRaised(rows.raised, oldTopic, newTopic);
   }
   return rows;
 }

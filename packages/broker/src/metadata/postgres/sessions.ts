@@ -101,7 +101,7 @@ const FEWER_RENEWALS: Statement = {
   name: '',
   text: 'select id from sessions where id = $1 and renewals < $2',
 };
-const HOLD: Statement = { name: '', text: 'select id from sessions where id = $1 for key share' };
+const LOCK_SESSION: Statement = { name: '', text: 'select id from sessions where id = $1 for key share' };
 const END: Statement = { name: '', text: 'delete from sessions where id = $1 returning id' };
 const END_IF_EXPIRED: Statement = {
   name: '',
@@ -202,7 +202,7 @@ export async function wasRolledBack(queries: Queries, session: KnownSession | un
 
 /** Locks the session row until the transaction ends. Returns false if it does not exist. */
 export async function lockSession(queries: Queries, id: string): Promise<boolean> {
-  return (await queries.query(HOLD, [id])).length > 0;
+  return (await queries.query(LOCK_SESSION, [id])).length > 0;
 }
 
 /**

@@ -75,22 +75,22 @@ export class ClientInstance {
   }
 
   /** Validates a PushTelemetry request. */
-  onPush(onPush: PushInfo, nowMs: number, limits: PushLimits): ErrorCode {
-    this.#lastError = this.#pushError(onPush, nowMs, limits);
-    this.#terminating = onPush.terminating;
+  onPush(push: PushInfo, nowMs: number, limits: PushLimits): ErrorCode {
+    this.#lastError = this.#pushError(push, nowMs, limits);
+    this.#terminating = push.terminating;
     return this.#lastError;
   }
 
-  #pushError(onPush: PushInfo, nowMs: number, { maxBytes, supportsCompression }: PushLimits): ErrorCode {
+  #pushError(push: PushInfo, nowMs: number, { maxBytes, supportsCompression }: PushLimits): ErrorCode {
     if (this.#terminating) return ErrorCode.INVALID_REQUEST;
     // The first push may come at any time, because clients add jitter to it.
     const due =
       this.#lastGetMs > this.#lastPushMs || nowMs - this.#lastPushMs >= this.subscription.pushIntervalMs;
     if (due) this.#lastPushMs = nowMs;
-    else if (!onPush.terminating) return ErrorCode.THROTTLING_QUOTA_EXCEEDED;
-    if (onPush.subscriptionId !== this.subscription.subscriptionId) return ErrorCode.UNKNOWN_SUBSCRIPTION_ID;
-    if (!supportsCompression(onPush.compressionType)) return ErrorCode.UNSUPPORTED_COMPRESSION_TYPE;
-    return onPush.bytes > maxBytes ? ErrorCode.TELEMETRY_TOO_LARGE : ErrorCode.NONE;
+    else if (!push.terminating) return ErrorCode.THROTTLING_QUOTA_EXCEEDED;
+    if (push.subscriptionId !== this.subscription.subscriptionId) return ErrorCode.UNKNOWN_SUBSCRIPTION_ID;
+    if (!supportsCompression(push.compressionType)) return ErrorCode.UNSUPPORTED_COMPRESSION_TYPE;
+    return push.bytes > maxBytes ? ErrorCode.TELEMETRY_TOO_LARGE : ErrorCode.NONE;
   }
 }
 

@@ -29,7 +29,7 @@ export interface DeletedAcls extends Outcome {
   readonly deleted: readonly AclBinding[];
 }
 
-interface Decision<Result> {
+interface AclProposal<Result> {
   readonly changes: readonly MetadataChange[];
   readonly response: readonly Result[];
 }
@@ -38,7 +38,7 @@ interface Decision<Result> {
  * Computes the changes that create the ACLs, to be passed to `MetadataStore.propose`. The response has one
  * result per ACL. Creating an existing ACL succeeds.
  */
-export function createAcls(image: MetadataImage, bindings: readonly AclBinding[]): Decision<Outcome> {
+export function createAcls(image: MetadataImage, bindings: readonly AclBinding[]): AclProposal<Outcome> {
   const added = new Map<string, AclBinding>();
   const response = bindings.map((acl): Outcome => {
     const error = validateAclBinding(acl);
@@ -60,7 +60,7 @@ export function createAcls(image: MetadataImage, bindings: readonly AclBinding[]
  * Computes the changes that delete the matching ACLs, to be passed to `MetadataStore.propose`. The response
  * has one result per filter. An ACL that matches several filters appears in each of their results.
  */
-export function deleteAcls(image: MetadataImage, filters: readonly AclFilter[]): Decision<DeletedAcls> {
+export function deleteAcls(image: MetadataImage, filters: readonly AclFilter[]): AclProposal<DeletedAcls> {
   const removed = new Map<string, AclBinding>();
   // Most filters name a resource, so index by name to avoid full scans.
   const byName =

@@ -117,16 +117,16 @@ export class Authorizer {
   decide(subject: Subject, operation: number, resourceType: number, name: string): AuthorizationDecision {
     if (this.#config.superUsers.has(subject.principal)) return SUPER_USER;
     let hasAcl = false;
-    let allowing: AclBinding | undefined;
+    let allowingAcl: AclBinding | undefined;
     for (const acl of this.#byType.get(resourceType)?.matching(name) ?? []) {
       hasAcl = true;
       if (!appliesTo(acl, subject)) continue;
       if (acl.permissionType === PermissionType.DENY) {
         if (acl.operation === operation || acl.operation === AclOperation.ALL)
           return { allowed: false, reason: acl };
-      } else if (allowing === undefined && allows(acl, operation)) allowing = acl;
+      } else if (allowingAcl === undefined && allows(acl, operation)) allowingAcl = acl;
     }
-    if (allowing !== undefined) return { allowed: true, reason: allowing };
+    if (allowingAcl !== undefined) return { allowed: true, reason: allowingAcl };
     return hasAcl ? NOT_ALLOWED : { allowed: this.#config.allowEveryoneIfNoAclFound, reason: 'no-acl-found' };
   }
 

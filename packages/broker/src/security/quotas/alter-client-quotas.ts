@@ -29,7 +29,7 @@ interface AlteredQuotas extends Outcome {
   readonly entity: readonly { readonly entityType: string; readonly entityName: string | null }[];
 }
 
-interface Decision {
+interface QuotaProposal {
   readonly changes: readonly MetadataChange[];
   readonly response: readonly AlteredQuotas[];
 }
@@ -42,10 +42,10 @@ export function alterClientQuotas(
   image: MetadataImage,
   alterations: readonly QuotaAlteration[],
   { validateOnly }: { readonly validateOnly: boolean },
-): Decision {
+): QuotaProposal {
   const changes: MetadataChange[] = [];
   const results = new Map<string, AlteredQuotas>();
-  let entities = image.clientQuotas.size;
+  let entityCount = image.clientQuotas.size;
   for (const { entity, ops } of alterations) {
     const names = namesByType(entity);
     const components = [...names].map(([entityType, entityName]) => ({ entityType, entityName }));
@@ -57,8 +57,8 @@ export function alterClientQuotas(
       continue;
     }
     const isNew = !image.clientQuotas.has(quotaEntityKey(change.entity));
-    if (isNew && Object.keys(change.values).length > 0) entities += 1;
-    if (isNew && entities > MAX_QUOTA_ENTITIES) {
+    if (isNew && Object.keys(change.values).length > 0) entityCount += 1;
+    if (isNew && entityCount > MAX_QUOTA_ENTITIES) {
       results.set(id, {
         entity: components,
         ...errorOutcome(

@@ -68,8 +68,8 @@ export class ClientQuotas {
 
   /** Records a Produce request and returns the throttle time in ms. */
   recordProduce(client: QuotaClient, bytes: number, nowMs: number): number {
-    const found = this.#limits.find(PRODUCER_BYTE_RATE, client);
-    return found === undefined ? 0 : this.#record(this.#produceRates, client, found, bytes, nowMs);
+    const quota = this.#limits.find(PRODUCER_BYTE_RATE, client);
+    return quota === undefined ? 0 : this.#record(this.#produceRates, client, quota, bytes, nowMs);
   }
 
   /**
@@ -77,9 +77,9 @@ export class ClientQuotas {
    * the client has no fetch quota.
    */
   maxFetchBytes(client: QuotaClient): number {
-    const found = this.#limits.find(CONSUMER_BYTE_RATE, client);
-    if (found === undefined) return Number.POSITIVE_INFINITY;
-    return (found.limit * (this.#windows.count - 1) * this.#windows.sizeMs) / 1000;
+    const quota = this.#limits.find(CONSUMER_BYTE_RATE, client);
+    if (quota === undefined) return Number.POSITIVE_INFINITY;
+    return (quota.limit * (this.#windows.count - 1) * this.#windows.sizeMs) / 1000;
   }
 
   /**
@@ -88,27 +88,27 @@ export class ClientQuotas {
    * throttled instead.
    */
   recordFetch(client: QuotaClient, bytes: number, nowMs: number): number {
-    const found = this.#limits.find(CONSUMER_BYTE_RATE, client);
-    if (found === undefined) return 0;
-    const wasIdle = this.#rate(this.#fetchRates, found.sharingKey, client.principal, nowMs).rate(nowMs) === 0;
-    const excessMs = this.#record(this.#fetchRates, client, found, bytes, nowMs);
+    const quota = this.#limits.find(CONSUMER_BYTE_RATE, client);
+    if (quota === undefined) return 0;
+    const wasIdle = this.#rate(this.#fetchRates, quota.sharingKey, client.principal, nowMs).rate(nowMs) === 0;
+    const excessMs = this.#record(this.#fetchRates, client, quota, bytes, nowMs);
     return wasIdle ? 0 : excessMs;
   }
 
   /** Undoes `recordFetch` for a response that was not sent. */
   unrecordFetch(client: QuotaClient, bytes: number, nowMs: number): void {
-    const found = this.#limits.find(CONSUMER_BYTE_RATE, client);
-    if (found !== undefined)
-      this.#rate(this.#fetchRates, found.sharingKey, client.principal, nowMs).record(-bytes, nowMs);
+    const quota = this.#limits.find(CONSUMER_BYTE_RATE, client);
+    if (quota !== undefined)
+      this.#rate(this.#fetchRates, quota.sharingKey, client.principal, nowMs).record(-bytes, nowMs);
   }
 
   /** Records request processing time and returns the throttle time in ms, capped at one window. */
   recordRequestTime(client: QuotaClient, workMs: number, nowMs: number): number {
-    const found = this.#limits.find(REQUEST_PERCENTAGE, client);
-    if (found === undefined) return 0;
+    const quota = this.#limits.find(REQUEST_PERCENTAGE, client);
+    if (quota === undefined) return 0;
     return Math.min(
       this.#windows.sizeMs,
-      this.#record(this.#requestTime, client, found, percentOfSecond(workMs), nowMs),
+      this.#record(this.#requestTime, client, quota, percentOfSecond(workMs), nowMs),
     );
   }
 
@@ -117,9 +117,9 @@ export class ClientQuotas {
    * checked.
    */
   recordRequestTimeUnthrottled(client: QuotaClient, workMs: number, nowMs: number): void {
-    const found = this.#limits.find(REQUEST_PERCENTAGE, client);
-    if (found === undefined) return;
-    this.#rate(this.#requestTime, found.sharingKey, client.principal, nowMs).record(
+    const quota = this.#limits.find(REQUEST_PERCENTAGE, client);
+    if (quota === undefined) return;
+    this.#rate(this.#requestTime, quota.sharingKey, client.principal, nowMs).record(
       percentOfSecond(workMs),
       nowMs,
     );
@@ -151,9 +151,9 @@ export class ClientQuotas {
     return rate.throttleMs(limit, nowMs);
   }
 
-  #rate(rates: Rates, sharedBy: string, principal: string, nowMs: number): SampledRate {
+  #rate(rates: Rates, sharingKey: string, principal: string, nowMs: number): SampledRate {
     return rates.get(
-      sharedBy,
+      sharingKey,
       nowMs,
       () => new SampledRate(this.#windows.count, this.#windows.sizeMs),
       principal,

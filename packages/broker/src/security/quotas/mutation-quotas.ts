@@ -46,17 +46,17 @@ export class MutationQuotas {
       this.#quotas = clientQuotas;
       this.#limits = new QuotaLimits(clientQuotas);
     }
-    const found = this.#limits.find(CONTROLLER_MUTATION_RATE, client);
-    if (found === undefined) return undefined;
-    const burst = (found.limit * this.#windows.count * this.#windows.sizeMs) / 1000;
+    const quota = this.#limits.find(CONTROLLER_MUTATION_RATE, client);
+    if (quota === undefined) return undefined;
+    const burst = (quota.limit * this.#windows.count * this.#windows.sizeMs) / 1000;
     const nowMs = this.#clock.monotonic();
     const bucket = this.#buckets.get(
-      found.sharingKey,
+      quota.sharingKey,
       nowMs,
       () => new TokenBucket(burst, nowMs),
       client.principal,
     );
-    return new MutationQuota(bucket, { rate: found.limit, burst, strict }, this.#clock);
+    return new MutationQuota(bucket, { rate: quota.limit, burst, strict }, this.#clock);
   }
 }
 

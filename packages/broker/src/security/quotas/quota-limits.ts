@@ -117,14 +117,14 @@ class KeyLimits {
     }
     const clientLimit = (limits: UserLimits | undefined) =>
       limits?.clients.get(clientId) ?? limits?.clients.get(null);
-    const specific = clientLimit(userLimits);
-    if (specific !== undefined)
-      return { limit: specific, sharingKey: userClientSharingKey(principal, clientId) };
+    const userClientLimit = clientLimit(userLimits);
+    if (userClientLimit !== undefined)
+      return { limit: userClientLimit, sharingKey: userClientSharingKey(principal, clientId) };
     if (userLimits?.userLimit !== undefined)
       return { limit: userLimits.userLimit, sharingKey: userSharingKey(principal) };
-    const general = clientLimit(defaultUserLimits);
-    if (general !== undefined)
-      return { limit: general, sharingKey: userClientSharingKey(principal, clientId) };
+    const defaultUserClientLimit = clientLimit(defaultUserLimits);
+    if (defaultUserClientLimit !== undefined)
+      return { limit: defaultUserClientLimit, sharingKey: userClientSharingKey(principal, clientId) };
     if (defaultUserLimits?.userLimit !== undefined)
       return { limit: defaultUserLimits.userLimit, sharingKey: userSharingKey(principal) };
     const limit = this.clients.get(clientId) ?? this.clients.get(null);

@@ -64,8 +64,8 @@ export class SampledRate {
       oldestMs = Math.min(oldestMs, at(this.#samples, i + START));
     }
     const elapsedMs = nowMs - oldestMs;
-    const missing = this.#windows - 1 - Math.floor(elapsedMs / this.#windowMs);
-    return Math.max(1, elapsedMs + Math.max(0, missing) * this.#windowMs);
+    const missingWindows = this.#windows - 1 - Math.floor(elapsedMs / this.#windowMs);
+    return Math.max(1, elapsedMs + Math.max(0, missingWindows) * this.#windowMs);
   }
 
   /**

@@ -15,7 +15,7 @@ export const TRACKED_CLIENT_IDLE_MS = 3_600_000;
 
 interface Entry<Value> {
   readonly value: Value;
-  usedMs: number;
+  lastUsedMs: number;
 }
 
 export class TrackedClients<Value> {
@@ -41,11 +41,11 @@ export class TrackedClients<Value> {
       const bytes = ENTRY_BYTES + key.length * CHARACTER_BYTES;
       this.#evict(nowMs, bytes);
       this.#pool.set(key, [principal], bytes);
-      entry = { value: create(), usedMs: nowMs };
+      entry = { value: create(), lastUsedMs: nowMs };
     } else {
       this.#entries.delete(key);
       this.#pool.touch(key);
-      entry.usedMs = nowMs;
+      entry.lastUsedMs = nowMs;
     }
     this.#entries.set(key, entry);
     return entry.value;
@@ -57,8 +57,8 @@ export class TrackedClients<Value> {
   }
 
   #evict(nowMs: number, neededBytes: number): void {
-    for (const [key, { usedMs }] of this.#entries) {
-      if (nowMs - usedMs < TRACKED_CLIENT_IDLE_MS) break;
+    for (const [key, { lastUsedMs }] of this.#entries) {
+      if (nowMs - lastUsedMs < TRACKED_CLIENT_IDLE_MS) break;
       this.#delete(key);
     }
     while (this.size > 0 && this.#pool.weight + neededBytes > this.#maxBytes)

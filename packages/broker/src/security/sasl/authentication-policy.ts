@@ -68,8 +68,8 @@ function createExchangeFactory(
       const check = createStaticPasswordCheck(plainUsers);
       return () => plainExchange(check);
     }
-    const salt: SaltPassword = (password, salting) => saltedPassword(password, salting, useThreads);
-    const passwords = new StoredPasswordVerifier(image, salt, random);
+    const saltPassword: SaltPassword = (password, salting) => saltedPassword(password, salting, useThreads);
+    const passwords = new StoredPasswordVerifier(image, saltPassword, random);
     return ({ address }) =>
       plainExchange(async (user, password) => {
         // Look the credential up before checking the password. If the credential changes during the check,
@@ -80,10 +80,10 @@ function createExchangeFactory(
   }
   if (name === 'OAUTHBEARER') {
     // Import the JWT validator lazily, so that it is loaded only if OAUTHBEARER is enabled.
-    const tokens = import('./jwt-validator.ts').then(
+    const jwtValidator = import('./jwt-validator.ts').then(
       ({ JwtValidator }) => new JwtValidator(oauth as OauthConfig, deps),
     );
-    return () => oauthBearerExchange(async (token) => (await tokens).validate(token));
+    return () => oauthBearerExchange(async (token) => (await jwtValidator).validate(token));
   }
   const pepper = random.bytes(32);
   const [hash, mechanism] = (
@@ -94,13 +94,13 @@ function createExchangeFactory(
   const tokens = new TokenCredentials(mechanism, deps);
   const users = {
     pepper,
-    sampleCredential(number: number) {
+    sampleCredential(seed: number) {
       const all = image().scramCredentials.values();
       const models = all
         .filter((each) => each.mechanism === mechanism)
         .take(MODEL_USERS)
         .toArray();
-      return models[number % models.length];
+      return models[seed % models.length];
     },
     findToken: (id: string) => tokens.find(id),
     findCredential: (user: string) => image().scramCredentials.get(scramKey(user, mechanism)),

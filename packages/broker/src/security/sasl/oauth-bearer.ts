@@ -15,22 +15,22 @@ export type TokenValidator = (
 const SEPARATOR = '\u0001';
 const HEADER = /^n,(?:a=([^,]*))?,$/;
 const TOKEN = /^auth=Bearer +([\w.~+/=-]+)$/i;
-const INVALID = '{"status":"invalid_token"}';
+const INVALID_TOKEN_RESPONSE = '{"status":"invalid_token"}';
 
-export function oauthBearerExchange(check: TokenValidator): SaslExchange {
-  let invalid = false;
+export function oauthBearerExchange(validateToken: TokenValidator): SaslExchange {
+  let wasTokenRejected = false;
   return {
     async next(message) {
-      if (invalid) return rejected(INVALID);
+      if (wasTokenRejected) return rejected(INVALID_TOKEN_RESPONSE);
       const [header = '', ...pairs] = Buffer.from(message).toString('utf8').split(SEPARATOR);
       const headerMatch = HEADER.exec(header);
       const token = pairs.map((pair) => TOKEN.exec(pair)?.[1]).find((found) => found !== undefined);
       if (headerMatch === null || token === undefined) return rejected();
       const [, authorizationId] = headerMatch;
-      const validated = await check(token);
+      const validated = await validateToken(token);
       if (validated === undefined) {
-        invalid = true;
-        return { kind: 'challenge', response: Buffer.from(INVALID) };
+        wasTokenRejected = true;
+        return { kind: 'challenge', response: Buffer.from(INVALID_TOKEN_RESPONSE) };
       }
       const { user, expiresAtMs } = validated;
       if (authorizationId !== undefined && authorizationId !== '' && authorizationId !== user)

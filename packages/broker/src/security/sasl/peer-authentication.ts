@@ -79,19 +79,19 @@ export function peerExchange(
   random: Random,
   binding: () => Uint8Array,
 ): SaslExchange {
-  let started: { readonly secret: string; readonly handshake: PeerHandshake } | undefined;
+  let pendingChallenge: { readonly secret: string; readonly handshake: PeerHandshake } | undefined;
   return {
     async next(message): Promise<SaslStep> {
       const text = Buffer.from(message).toString('latin1');
-      if (started !== undefined)
-        return verifyPeerProof(text, 'asks', started.secret, started.handshake)
+      if (pendingChallenge !== undefined)
+        return verifyPeerProof(text, 'asks', pendingChallenge.secret, pendingChallenge.handshake)
           ? { kind: 'accepted', response: Buffer.alloc(0), user: BROKER_PRINCIPAL }
           : rejected();
       const [, id, nonce] = FIRST_MESSAGE.exec(text) ?? [];
       const secret = id === undefined ? undefined : await membership.findSecret(id);
       if (secret === undefined || nonce === undefined) return rejected();
       const handshake: PeerHandshake = { nonces: [nonce, newNonce(random)], binding: binding() };
-      started = { secret, handshake };
+      pendingChallenge = { secret, handshake };
       return {
         kind: 'challenge',
         response: Buffer.from(`${handshake.nonces[1]} ${computePeerProof('asked', secret, handshake)}`),

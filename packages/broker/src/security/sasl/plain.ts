@@ -81,30 +81,30 @@ export type SaltPassword = (password: string, salting: Salting) => Promise<Buffe
 
 export class StoredPasswordVerifier {
   readonly #image: () => MetadataImage;
-  readonly #salt: SaltPassword;
+  readonly #saltPassword: SaltPassword;
   /** HMACs of verified passwords, keyed by credential. A password change replaces the credential object. */
   readonly #verified = new WeakMap<ScramCredential, Buffer>();
   readonly #key: Uint8Array;
-  readonly #hashing = new FairSemaphore(1);
+  readonly #hashSemaphore = new FairSemaphore(1);
 
-  constructor(image: () => MetadataImage, salt: SaltPassword, random: Random) {
+  constructor(image: () => MetadataImage, saltPassword: SaltPassword, random: Random) {
     this.#image = image;
     this.#key = random.bytes(32);
-    this.#salt = salt;
+    this.#saltPassword = saltPassword;
   }
 
   /** @param address the client's IP address */
   async check(user: string, password: string, address: string): Promise<boolean> {
     const mac = createHmac('sha256', this.#key).update(password).digest();
     if (this.#isCached(this.find(user), mac)) return true;
-    if (this.#hashing.waitingCount(address) >= MAX_WAITING) return false;
-    const acquired = this.#hashing.acquire(address);
+    if (this.#hashSemaphore.waitingCount(address) >= MAX_WAITING) return false;
+    const acquired = this.#hashSemaphore.acquire(address);
     if (acquired !== undefined) await acquired;
     try {
       const credential = this.find(user);
       return this.#isCached(credential, mac) || (await this.#verify(password, credential, mac));
     } finally {
-      this.#hashing.release();
+      this.#hashSemaphore.release();
     }
   }
 
@@ -133,7 +133,7 @@ export class StoredPasswordVerifier {
   /** Derives the SCRAM stored key from a password. */
   async #deriveStoredKey(password: string, credential: ScramCredential | undefined): Promise<string> {
     const salting = credential === undefined ? UNKNOWN_USER_SALTING : toSalting(credential);
-    const saltedPassword = await this.#salt(password, salting);
+    const saltedPassword = await this.#saltPassword(password, salting);
     return toScramCredential({ name: '', ...salting, saltedPassword }).storedKey;
   }
 }

@@ -124,11 +124,11 @@ function onHandshake(
     state.phase === 'authenticated' && !(state === SASL_NOT_REQUIRED && mechanism === PEER_MECHANISM)
       ? state
       : undefined;
-  const tooEarly =
+  const isReauthNotAllowed =
     current !== undefined &&
     (current.session.expiresAtMs === undefined ||
       monotonicMs - current.startedMs < MIN_REAUTHENTICATION_INTERVAL_MS);
-  if (tooEarly || (state.phase !== 'authenticated' && state.phase !== 'handshake'))
+  if (isReauthNotAllowed || (state.phase !== 'authenticated' && state.phase !== 'handshake'))
     return { state, response: errorResponse(ErrorCode.ILLEGAL_SASL_STATE, null) };
   if (!mechanisms.has(mechanism))
     return {

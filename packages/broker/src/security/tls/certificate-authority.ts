@@ -75,8 +75,8 @@ function oid(dotted: string): Buffer {
   const [first = 0, second = 0, ...rest] = dotted.split('.').map(Number);
   const encoded = [first * 40 + second, ...rest].flatMap((part) => {
     const groups = [part % 128];
-    for (let left = Math.floor(part / 128); left > 0; left = Math.floor(left / 128))
-      groups.unshift(0x80 | (left % 128));
+    for (let remaining = Math.floor(part / 128); remaining > 0; remaining = Math.floor(remaining / 128))
+      groups.unshift(0x80 | (remaining % 128));
     return groups;
   });
   return tagged(0x06, Buffer.from(encoded));

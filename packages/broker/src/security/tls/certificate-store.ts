@@ -71,14 +71,19 @@ export async function loadCertificates(config: TlsConfig, files: StoreFiles): Pr
  * every name that starts with TLS_ as a TLS 1.3 suite.
  */
 function opensslCipherName(name: string): string {
-  const [, exchange, cipher] = /^TLS_(\w+)_WITH_(\w+)$/.exec(name) ?? [];
-  if (exchange === undefined || cipher === undefined) return name;
-  const short = cipher.replace(/^AES_/, 'AES').replace('_CBC', '').replace('POLY1305_SHA256', 'POLY1305');
-  return (exchange === 'RSA' ? short : `${exchange}_${short}`).replaceAll('_', '-');
+  const [, keyExchange, cipher] = /^TLS_(\w+)_WITH_(\w+)$/.exec(name) ?? [];
+  if (keyExchange === undefined || cipher === undefined) return name;
+  const opensslCipher = cipher
+    .replace(/^AES_/, 'AES')
+    .replace('_CBC', '')
+    .replace('POLY1305_SHA256', 'POLY1305');
+  return (keyExchange === 'RSA' ? opensslCipher : `${keyExchange}_${opensslCipher}`).replaceAll('_', '-');
 }
 
 function validUntil(context: SecureContext, cert: SecureContextOptions['cert']): number {
   const native: { getCertificate?(): Buffer | null } = context.context;
-  const own = native.getCertificate?.() ?? (cert as string | undefined);
-  return own === undefined ? Infinity : Date.parse(new X509Certificate(own).validTo);
+  const listenerCertificate = native.getCertificate?.() ?? (cert as string | undefined);
+  return listenerCertificate === undefined
+    ? Infinity
+    : Date.parse(new X509Certificate(listenerCertificate).validTo);
 }

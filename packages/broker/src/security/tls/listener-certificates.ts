@@ -43,7 +43,7 @@ export class ListenerCertificates {
   /** The last reload error, so that it is logged only once. */
   #lastError: string | undefined;
   #timer: Timer | undefined;
-  #warnedMs = -Infinity;
+  #lastWarningMs = -Infinity;
   #closed = false;
 
   private constructor(
@@ -103,7 +103,7 @@ export class ListenerCertificates {
       }
       this.#lastAttempt = { config, files };
       this.#current = await loadCertificates(config, files);
-      this.#warnedMs = -Infinity;
+      this.#lastWarningMs = -Infinity;
       logger.info(
         { event: 'tls.certificates_reloaded', listener, validUntil: new Date(this.#current.validUntilMs) },
         'TLS certificates reloaded',
@@ -126,8 +126,8 @@ export class ListenerCertificates {
     const { clock, logger } = this.#deps;
     const { validUntilMs } = this.#current;
     const nowMs = clock.now();
-    if (validUntilMs - nowMs > WARN_BEFORE_MS || nowMs - this.#warnedMs < DAY_MS) return;
-    this.#warnedMs = nowMs;
+    if (validUntilMs - nowMs > WARN_BEFORE_MS || nowMs - this.#lastWarningMs < DAY_MS) return;
+    this.#lastWarningMs = nowMs;
     logger.warn(
       { event: 'tls.certificate_expiring', listener: this.#listener, validUntil: new Date(validUntilMs) },
       'TLS certificate expires soon or has expired',

@@ -21,9 +21,9 @@ export function compilePrincipalMapping(text: string): PrincipalMapping {
     RULE.lastIndex = at;
     const match = RULE.exec(text);
     if (match === null) throw invalid(text.slice(at), 'expected DEFAULT or RULE:pattern/replacement/[LU]');
-    const [rule, byDefault, pattern, replacement = '', letterCase = ''] = match;
+    const [rule, defaultKeyword, pattern, replacement = '', letterCase = ''] = match;
     try {
-      if (byDefault !== undefined) rules.push((subject) => subject);
+      if (defaultKeyword !== undefined) rules.push((subject) => subject);
       else if (pattern !== undefined) rules.push(compileRule(pattern, replacement, letterCase));
     } catch (error) {
       throw invalid(rule, (error as Error).message);
@@ -41,14 +41,14 @@ const invalid = (rule: string, reason: string): SyntaxError =>
 
 function compileRule(pattern: string, replacement: string, letterCase: string): PrincipalMapping {
   const translated = translateJavaPattern(pattern);
-  const whole = new RegExp(`^(?:${translated.source})$`, 'u');
-  const anywhere = new RegExp(translated.source, 'gu');
+  const fullMatchRegex = new RegExp(`^(?:${translated.source})$`, 'u');
+  const globalRegex = new RegExp(translated.source, 'gu');
   const template = translateReplacement(replacement, translated);
   return (subject) => {
-    if (!whole.test(subject)) return undefined;
+    if (!fullMatchRegex.test(subject)) return undefined;
     // Kafka matches the pattern against the whole subject, but then calls replaceAll. An unanchored pattern
     // can therefore be replaced more than once, and we do the same.
-    const name = subject.replaceAll(anywhere, template);
+    const name = subject.replaceAll(globalRegex, template);
     if (letterCase === 'L') return name.toLowerCase();
     return letterCase === 'U' ? name.toUpperCase() : name;
   };

@@ -10,7 +10,7 @@ import {
   MAX_RENEWERS,
   MAX_SLOTS_PER_REQUESTER,
   renewToken,
-  type TokenDecision,
+  type TokenProposal,
 } from './delegation-tokens.ts';
 import { computeTokenHmac, verifyTokenHmac } from './token-hmac.ts';
 
@@ -25,7 +25,7 @@ const tokenRequest = (id: string, requester = 'al') => ({
 /** Applies a decision. Returns the new image, and the expiry time or the error name. */
 function applyDecision(
   image: MetadataImage,
-  { changes, response }: TokenDecision,
+  { changes, response }: TokenProposal,
 ): [MetadataImage, number | string] {
   return [
     applyChanges(image, changes),

@@ -33,7 +33,7 @@ const SLOT_CHARACTERS = 512;
 /** The maximum total length of the owner's and the renewers' names. */
 const MAX_NAMES_LENGTH = 32_767;
 
-export interface TokenDecision {
+export interface TokenProposal {
   readonly changes: readonly MetadataChange[];
   /** The token after the change, or the error. */
   readonly response: DelegationToken | ErrorCode;
@@ -56,7 +56,7 @@ export function createToken(
   lifetimes: Lifetimes,
   nowMs: number,
   expiryNowMs: number = nowMs,
-): TokenDecision {
+): TokenProposal {
   const all = [...image.delegationTokens.values()];
   const valid = all.filter((token) => isValid(token, expiryNowMs));
   if (!fits(request, valid)) return { changes: [], response: ErrorCode.POLICY_VIOLATION };
@@ -69,17 +69,20 @@ export function createToken(
 
 function fits(request: TokenRequest, valid: readonly DelegationToken[]): boolean {
   if (request.renewers.length > MAX_RENEWERS || namesLength(request) > MAX_NAMES_LENGTH) return false;
-  const total = slots([request, ...valid]);
-  const own = slots([request, ...valid.filter(({ requester }) => requester === request.requester)]);
-  const ownLimit =
+  const total = countSlots([request, ...valid]);
+  const requesterSlots = countSlots([
+    request,
+    ...valid.filter(({ requester }) => requester === request.requester),
+  ]);
+  const requesterLimit =
     total > MAX_TOKENS - RESERVED_TOKENS ? MAX_RESERVED_SLOTS_PER_REQUESTER : MAX_SLOTS_PER_REQUESTER;
-  return total <= MAX_TOKENS && own <= ownLimit;
+  return total <= MAX_TOKENS && requesterSlots <= requesterLimit;
 }
 
 const namesLength = ({ owner, renewers }: TokenRequest): number =>
   renewers.reduce((sum, name) => sum + name.length, owner.length);
 
-const slots = (tokens: readonly TokenRequest[]): number =>
+const countSlots = (tokens: readonly TokenRequest[]): number =>
   tokens.reduce((sum, token) => sum + Math.ceil(namesLength(token) / SLOT_CHARACTERS), 0);
 
 /**
@@ -95,7 +98,7 @@ export function renewToken(
   periodMs: number,
   { expiryMs }: Lifetimes,
   nowMs: number,
-): TokenDecision {
+): TokenProposal {
   const token = id === undefined ? undefined : image.delegationTokens.get(id);
   if (token === undefined) return failed(ErrorCode.DELEGATION_TOKEN_NOT_FOUND);
   if (!isOwnerOrRenewer(token, principal)) return failed(ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH);
@@ -116,7 +119,7 @@ export function expireToken(
   periodMs: number,
   nowMs: number,
   isAdministrator = false,
-): TokenDecision {
+): TokenProposal {
   const token = id === undefined ? undefined : image.delegationTokens.get(id);
   if (token === undefined) return failed(ErrorCode.DELEGATION_TOKEN_NOT_FOUND);
   const mayExtend = isOwnerOrRenewer(token, principal);
@@ -146,13 +149,13 @@ export function removeTokensOfUsers(image: MetadataImage, users: ReadonlySet<str
 
 export const isValid = ({ expiresMs }: DelegationToken, nowMs: number): boolean => expiresMs > nowMs;
 
-function setExpiry(token: DelegationToken, expiresMs: number, nowMs: number): TokenDecision {
+function setExpiry(token: DelegationToken, expiresMs: number, nowMs: number): TokenProposal {
   if (!isValid(token, nowMs)) return failed(ErrorCode.DELEGATION_TOKEN_EXPIRED);
   const next = { ...token, expiresMs: Math.min(token.maxMs, expiresMs) };
   return { changes: [{ kind: 'delegation-tokens-changed', added: [next], removed: [] }], response: next };
 }
 
-const failed = (error: ErrorCode): TokenDecision => ({ changes: [], response: error });
+const failed = (error: ErrorCode): TokenProposal => ({ changes: [], response: error });
 
 const isOwnerOrRenewer = ({ owner, renewers }: DelegationToken, principal: string): boolean =>
   principal === owner || renewers.includes(principal);

@@ -22,7 +22,7 @@ export class AbortedTransactions {
   #recent: AbortedTransaction[] = [];
   #recentFrom: number;
   /** The number of entries at the front of `#recent` that have been saved. */
-  #stored = 0;
+  #savedCount = 0;
 
   /** The caller must `add` the transactions that were aborted after the snapshot. */
   constructor(sequencer: Pick<Sequencer, 'aborted'>, { logId, snapshot }: FollowedPartition) {
@@ -42,19 +42,19 @@ export class AbortedTransactions {
 
   /** Returns the unsaved entries with markers below `offset`. */
   unstored(offset: number): readonly AbortedTransaction[] {
-    const entries = this.#recent.slice(this.#stored);
+    const entries = this.#recent.slice(this.#savedCount);
     const next = entries.findIndex(({ lastOffset }) => lastOffset >= offset);
     return next === -1 ? entries : entries.slice(0, next);
   }
 
   /** Records that all entries with markers below `offset` have been saved. */
   stored(offset: number): void {
-    this.#stored += this.unstored(offset).length;
-    const count = this.#stored - RECENT_ENTRIES;
+    this.#savedCount += this.unstored(offset).length;
+    const count = this.#savedCount - RECENT_ENTRIES;
     if (count <= 0) return;
     this.#recentFrom = this.#recent[count - 1]!.lastOffset + 1;
     this.#recent.splice(0, count);
-    this.#stored -= count;
+    this.#savedCount -= count;
   }
 
   /**
@@ -65,9 +65,9 @@ export class AbortedTransactions {
     const surviving = new Set(markers);
     const survives = ({ lastOffset }: AbortedTransaction): boolean =>
       lastOffset < from || lastOffset >= to || surviving.has(lastOffset);
-    const stored = this.#recent.slice(0, this.#stored).filter(survives);
-    this.#recent = [...stored, ...this.#recent.slice(this.#stored).filter(survives)];
-    this.#stored = stored.length;
+    const stored = this.#recent.slice(0, this.#savedCount).filter(survives);
+    this.#recent = [...stored, ...this.#recent.slice(this.#savedCount).filter(survives)];
+    this.#savedCount = stored.length;
   }
 
   /** Returns the transactions that have records in [fromOffset, upToOffset), in marker order. */

@@ -156,7 +156,7 @@ export async function openClusterLogStore(
     sequencer,
     maintenance: new PostgresMaintenance(database),
     database,
-    mayBind: () => lockOutOlder(database, HEALTH_VERSION),
+    supportsIdChecksums: () => lockOutOlder(database, HEALTH_VERSION),
     close: () => sequencer.close(),
   });
 }
@@ -171,7 +171,7 @@ export interface ClusterLogTables {
    * Resolves to true if every broker can read checksums that incorporate the object ID (see
    * bound-checksum.ts).
    */
-  readonly mayBind?: (() => Promise<boolean>) | undefined;
+  readonly supportsIdChecksums?: (() => Promise<boolean>) | undefined;
   close?(): void;
 }
 
@@ -217,7 +217,13 @@ export class ClusterLogStore implements SharedLogStore {
     this.#memory = new TailMemory(config);
     const database = new OutageTracker('postgres', { clock, random, logger, config });
     const store = new OutageTracker('object_store', { clock, random, logger, config });
-    const ids = new ObjectIdAllocator({ sequencer, clock, random, config, mayBind: tables.mayBind });
+    const ids = new ObjectIdAllocator({
+      sequencer,
+      clock,
+      random,
+      config,
+      supportsIdChecksums: tables.supportsIdChecksums,
+    });
     const outages = { database, store };
     this.#health =
       tables.database &&
@@ -252,9 +258,18 @@ export class ClusterLogStore implements SharedLogStore {
     };
     this.followed = new Followers(this.#context);
     this.#logger = logger;
-    const members = (): Iterable<ClusterPartitionLog> => this.#open.values();
-    this.#merger = new Merger({ clock, materializer, maintenance, objects, ids, logger, config, members });
-    this.#compactor = new Compactor({ clock, logger, cleaner, logs: members });
+    const openLogs = (): Iterable<ClusterPartitionLog> => this.#open.values();
+    this.#merger = new Merger({
+      clock,
+      materializer,
+      maintenance,
+      objects,
+      ids,
+      logger,
+      config,
+      members: openLogs,
+    });
+    this.#compactor = new Compactor({ clock, logger, cleaner, logs: openLogs });
     this.#garbageCollector = new GarbageCollector({
       clock,
       random,
@@ -361,9 +376,9 @@ export class ClusterLogStore implements SharedLogStore {
   }
 
   async #close(): Promise<void> {
-    const end = this.#clock.monotonic() + this.#config.closeTimeoutMs;
+    const deadlineMs = this.#clock.monotonic() + this.#config.closeTimeoutMs;
     const timeout = this.#clock.setTimer(this.#config.closeTimeoutMs, () => this.#commit.stop());
-    while (!this.#commit.idle && this.#failure === undefined && this.#clock.monotonic() < end)
+    while (!this.#commit.idle && this.#failure === undefined && this.#clock.monotonic() < deadlineMs)
       await this.#commit.next();
     timeout.cancel();
     this.#retention?.cancel();

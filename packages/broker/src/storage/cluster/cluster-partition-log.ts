@@ -71,18 +71,18 @@ async function findRetentionStart(
   { retentionBytes, retentionMs }: Pick<LogConfig, 'retentionBytes' | 'retentionMs'>,
   nowMs: number,
 ): Promise<{ readonly startOffset: number; readonly rows: number }> {
-  let excess = retentionBytes < 0 ? -1 : log.sizeInBytes - retentionBytes;
+  let excessBytes = retentionBytes < 0 ? -1 : log.sizeInBytes - retentionBytes;
   const isExpired = ({ maxTimestamp }: Span): boolean =>
     retentionMs >= 0 && nowMs - (maxTimestamp >= 0 ? maxTimestamp : log.openedMs) > retentionMs;
   let startOffset = log.startOffset;
   let rows = 0;
-  if (excess < 0 && retentionMs < 0) return { startOffset, rows };
+  if (excessBytes < 0 && retentionMs < 0) return { startOffset, rows };
   for (let limit = 1; rows < MAX_RETENTION_ROWS; limit = MAX_RETENTION_ROWS) {
     // Query a single row first, because most logs have nothing to delete.
     const spans = await sequencer.spans(log.logId, startOffset, limit);
     for (const span of spans) {
-      excess -= span.length;
-      if ((excess < 0 && !isExpired(span)) || span.nextOffset > log.durableEndOffset)
+      excessBytes -= span.length;
+      if ((excessBytes < 0 && !isExpired(span)) || span.nextOffset > log.durableEndOffset)
         return { startOffset, rows };
       startOffset = span.nextOffset;
       rows += 1;
@@ -157,12 +157,12 @@ async function findMaxTimestamp(
 
 async function findInRow(
   stored: StoredBatches,
-  partition: number,
+  logId: number,
   from: number,
   end: number,
   timestamp: number,
 ): Promise<FoundBatch | undefined> {
-  for await (const { bytes, starts, byteLength } of readChunks(stored, partition, from, end)) {
+  for await (const { bytes, starts, byteLength } of readChunks(stored, logId, from, end)) {
     const index = starts.findIndex(
       (at) => recordsMaxTimestamp(bytes, at) >= timestamp && batchLastOffset(bytes, at) >= from,
     );
@@ -176,13 +176,13 @@ async function findInRow(
 
 async function* readChunks(
   stored: StoredBatches,
-  partition: number,
+  logId: number,
   from: number,
   end: number,
 ): AsyncGenerator<StoredChunk> {
   let chunk: StoredChunk | undefined;
   for (let offset = from; offset < end; offset = chunk.toOffset) {
-    chunk = await stored.read(partition, offset, chunk);
+    chunk = await stored.read(logId, offset, chunk);
     if (chunk === undefined) return;
     yield chunk;
   }
@@ -243,7 +243,7 @@ export class ClusterPartitionLog
   /** True if the start offset has advanced since the last `#deleteRowsBeforeStart`. */
   #startMoved = false;
   /** Why the log was fenced or closed. Undefined while the log is active. */
-  #endReason: LogError | undefined;
+  #terminationError: LogError | undefined;
   readonly #observer: LogObserver;
   readonly #context: ClusterLogContext;
 
@@ -274,7 +274,7 @@ export class ClusterPartitionLog
   }
 
   get inactive(): boolean {
-    return this.#endReason !== undefined;
+    return this.#terminationError !== undefined;
   }
 
   get latestEpoch(): number | undefined {
@@ -287,12 +287,12 @@ export class ClusterPartitionLog
 
   append(batches: readonly AppendedBatch[]): void {
     if (batches.some(({ leaderEpoch }) => leaderEpoch !== this.leaderEpoch))
-      throw this.#endReason ?? this.#fencedError();
+      throw this.#terminationError ?? this.#fencedError();
     this.importBatches(batches);
   }
 
   importBatches(batches: readonly AppendedBatch[]): void {
-    const error = this.#endReason ?? this.#context.appendError();
+    const error = this.#terminationError ?? this.#context.appendError();
     if (error !== undefined) throw error;
     if (batches.length === 0) return;
     let bytes = 0;
@@ -311,7 +311,7 @@ export class ClusterPartitionLog
 
   async confirmLeadership(): Promise<void> {
     if (!(await this.#wrapReadErrors(() => this.#context.sequencer.isLeader(this)))) this.fenced();
-    if (this.#endReason !== undefined) throw this.#endReason;
+    if (this.#terminationError !== undefined) throw this.#terminationError;
   }
 
   committed(upTo: number): void {
@@ -334,8 +334,8 @@ export class ClusterPartitionLog
 
   /** Stops accepting appends and discards the uncommitted batches. */
   terminate(reason: LogError): void {
-    if (this.#endReason !== undefined) return;
-    this.#endReason = reason;
+    if (this.#terminationError !== undefined) return;
+    this.#terminationError = reason;
     const { tail } = this;
     if (tail.end > tail.durable) {
       const bytes = tail.discard();
@@ -421,7 +421,7 @@ export class ClusterPartitionLog
     this.#pendingStartOffset = Math.max(this.#pendingStartOffset, offset);
     const start = await this.#moveStart(offset);
     if (start === undefined) this.fenced();
-    if (this.#endReason !== undefined) throw this.#endReason;
+    if (this.#terminationError !== undefined) throw this.#terminationError;
     this.sizeInBytes -= start!.freedBytes;
     if (start!.startOffset <= this.startOffset) return;
     this.#startMoved = true;
@@ -434,7 +434,7 @@ export class ClusterPartitionLog
    * Deletes rows below the start offset. A merge of rows may have recreated such a row if it ran while the
    * start offset was changing.
    */
-  async #dropLeftovers(): Promise<void> {
+  async #deleteRowsBeforeStart(): Promise<void> {
     if (!this.#startMoved) return;
     this.#startMoved = false;
     const start = await this.#moveStart(this.startOffset);
@@ -447,7 +447,7 @@ export class ClusterPartitionLog
    */
   async #moveStart(offset: number): Promise<MoveStartResult | undefined> {
     const { sequencer, database, snapshots, commit } = this.#context;
-    for (let attempt = 1; this.#endReason === undefined; attempt++) {
+    for (let attempt = 1; this.#terminationError === undefined; attempt++) {
       try {
         // Save a newer snapshot before deleting past the current one. The next leader replays from the
         // snapshot, so if a marker after the snapshot were deleted, its transaction would stay open forever.
@@ -457,12 +457,12 @@ export class ClusterPartitionLog
         await database.backOff(attempt, error);
       }
     }
-    throw this.#endReason;
+    throw this.#terminationError;
   }
 
   async applyRetention(nowMs: number): Promise<number> {
-    if (this.#endReason !== undefined) return 0;
-    await this.#dropLeftovers();
+    if (this.#terminationError !== undefined) return 0;
+    await this.#deleteRowsBeforeStart();
     if (!this.config.deletes) return 0;
     const found = await findRetentionStart(this.#context.sequencer, this, this.config, nowMs);
     await this.deleteBefore(found.startOffset);

@@ -93,10 +93,10 @@ export class UploadPacer {
   readonly #config: UploadPacerConfig;
   #inFlight = 0;
   /** When the last upload finished, or when the first in-flight upload started. */
-  #sinceMs = -Infinity;
+  #lastProgressMs = -Infinity;
   #nextCheckMs = 0;
   /** The pending bytes at the last check. */
-  #seenBytes = 0;
+  #bytesAtLastCheck = 0;
 
   constructor(clock: Clock, config: UploadPacerConfig) {
     this.#clock = clock;
@@ -109,11 +109,11 @@ export class UploadPacer {
    */
   get stalledInMs(): number {
     if (this.#inFlight === 0) return Infinity;
-    return Math.max(0, this.#sinceMs + this.#config.uploadStalledMs - this.#clock.monotonic());
+    return Math.max(0, this.#lastProgressMs + this.#config.uploadStalledMs - this.#clock.monotonic());
   }
 
   onUploadStarted(): void {
-    if (this.#inFlight === 0) this.#sinceMs = this.#clock.monotonic();
+    if (this.#inFlight === 0) this.#lastProgressMs = this.#clock.monotonic();
     this.#inFlight += 1;
   }
 
@@ -121,9 +121,9 @@ export class UploadPacer {
   onUploadsFinished(count: number): void {
     if (count === 0) return;
     this.#inFlight -= count;
-    this.#sinceMs = this.#clock.monotonic();
-    this.#nextCheckMs = this.#sinceMs + this.#config.uploadIdleMs;
-    this.#seenBytes = 0;
+    this.#lastProgressMs = this.#clock.monotonic();
+    this.#nextCheckMs = this.#lastProgressMs + this.#config.uploadIdleMs;
+    this.#bytesAtLastCheck = 0;
   }
 
   /** Returns how many ms to linger with this many pending bytes. 0 means upload now. */
@@ -132,10 +132,10 @@ export class UploadPacer {
     if (bytes >= objectBytes) return 0;
     if (this.#inFlight > 0) return this.stalledInMs;
     const now = this.#clock.monotonic();
-    if (now >= this.#sinceMs + uploadWaitMs) return 0;
+    if (now >= this.#lastProgressMs + uploadWaitMs) return 0;
     if (now < this.#nextCheckMs) return this.#nextCheckMs - now;
-    if (bytes <= this.#seenBytes) return 0;
-    this.#seenBytes = bytes;
+    if (bytes <= this.#bytesAtLastCheck) return 0;
+    this.#bytesAtLastCheck = bytes;
     this.#nextCheckMs = now + uploadIdleMs;
     return uploadIdleMs;
   }
@@ -290,14 +290,16 @@ export class GroupCommit {
   #upload(maxPartitionBytes: number): number {
     const { config, uploads } = this.#deps;
     // A small write that follows an upload is committed inline once that upload finishes.
-    const bulk = this.#pending.filter(
+    const uploadCandidates = this.#pending.filter(
       (member) => member.uploads === 0 || member.untakenBytes > maxPartitionBytes,
     );
-    if (bulk.length === 0 || uploads.count >= config.maxUploads) return Infinity;
-    const waitMs = this.#pacer.lingerMs(bulk.reduce((sum, member) => sum + member.untakenBytes, 0));
+    if (uploadCandidates.length === 0 || uploads.count >= config.maxUploads) return Infinity;
+    const waitMs = this.#pacer.lingerMs(
+      uploadCandidates.reduce((sum, member) => sum + member.untakenBytes, 0),
+    );
     if (waitMs > 0) return waitMs;
     this.#pacer.onUploadStarted();
-    uploads.begin(takeSections(bulk, config.objectMaxBytes));
+    uploads.begin(takeSections(uploadCandidates, config.objectMaxBytes));
     return Infinity;
   }
 

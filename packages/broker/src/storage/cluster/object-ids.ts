@@ -25,7 +25,7 @@ export interface ObjectIdAllocatorDeps {
    * Resolves to true if every broker can read checksums that incorporate the object ID. After it first
    * returns true, it is not called again. If it is omitted, support is assumed.
    */
-  readonly mayBind?: (() => Promise<boolean>) | undefined;
+  readonly supportsIdChecksums?: (() => Promise<boolean>) | undefined;
   readonly config: Pick<ClusterLogConfig, 'reservedObjects' | 'reservationMs'>;
 }
 
@@ -38,12 +38,12 @@ export interface ObjectId {
 export class ObjectIdAllocator {
   readonly #deps: ObjectIdAllocatorDeps;
   #ids: ObjectId[] = [];
-  #binds: boolean;
+  #usesIdChecksums: boolean;
   #reserving: Promise<void> | undefined;
 
   constructor(deps: ObjectIdAllocatorDeps) {
     this.#deps = deps;
-    this.#binds = deps.mayBind === undefined;
+    this.#usesIdChecksums = deps.supportsIdChecksums === undefined;
   }
 
   /**
@@ -81,10 +81,10 @@ export class ObjectIdAllocator {
   }
 
   async #reserveNow(): Promise<void> {
-    const { sequencer, clock, random, config, mayBind } = this.#deps;
+    const { sequencer, clock, random, config, supportsIdChecksums } = this.#deps;
 
-    if (!this.#binds) this.#binds = await mayBind!();
-    const suffix = this.#binds ? BOUND_SUFFIX : '';
+    if (!this.#usesIdChecksums) this.#usesIdChecksums = await supportsIdChecksums!();
+    const suffix = this.#usesIdChecksums ? BOUND_SUFFIX : '';
     const ids = Array.from({ length: config.reservedObjects }, () => {
       const id = newObjectId(random);
       return id.slice(0, id.length - suffix.length) + suffix;

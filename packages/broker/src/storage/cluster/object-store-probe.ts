@@ -32,7 +32,7 @@ export async function probeObjectStore(
   const nowMs = clock.now();
   const prefix = `probe/${nowMs}-${Buffer.from(random.bytes(8)).toString('hex')}`;
   const keys = Array.from({ length: PROBE_OBJECTS }, (_, index) => `${prefix}/${index}`);
-  const contested = `${prefix}/contested`;
+  const contestedKey = `${prefix}/contested`;
   try {
     const existing = (await store.list('probe/')).map(({ key }) => key);
     const stale = existing.filter(
@@ -43,11 +43,11 @@ export async function probeObjectStore(
     await Promise.all([
       probeList(store, prefix, keys),
       probeRange(store, keys[0]!),
-      probeConditionalPut(store, contested),
+      probeConditionalPut(store, contestedKey),
     ]);
   } finally {
     // Leftover objects are harmless.
-    await store.remove([...keys, contested]).catch(() => {});
+    await store.remove([...keys, contestedKey]).catch(() => {});
   }
 }
 
@@ -90,14 +90,14 @@ async function probeConditionalPut(store: ObjectStore, key: string): Promise<voi
     bodies.map((body) => store.put(key, [body], { ifAbsent: true }).then(() => body, asOutcome)),
   );
   const winners = outcomes.filter((outcome) => typeof outcome !== 'string');
-  const unknown = outcomes.find((outcome) => outcome === 'UNAVAILABLE');
+  const unansweredWrite = outcomes.find((outcome) => outcome === 'UNAVAILABLE');
   if (winners.length > 1)
     throw unsuitableStoreError(
       store,
       `allowed ${winners.length} writers to create the same object (If-None-Match: * has no effect)`,
     );
   // A writer that got no response may have been the winner.
-  if (winners.length === 0 && unknown === undefined)
+  if (winners.length === 0 && unansweredWrite === undefined)
     throw unsuitableStoreError(store, 'rejected every attempt to create a new object with If-None-Match: *');
   if (winners.length === 1 && !winners[0]!.equals(await store.get(key)))
     throw unsuitableStoreError(store, 'stored the data of a writer that it had rejected (If-None-Match: *)');

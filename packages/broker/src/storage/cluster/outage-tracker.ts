@@ -24,7 +24,7 @@ export class OutageTracker {
   readonly #service: Service;
   readonly #deps: OutageTrackerDeps;
   /** Monotonic time of the first failure since the last success, or undefined if there was none. */
-  #since: number | undefined;
+  #firstFailureMs: number | undefined;
   #logged = false;
 
   constructor(service: Service, deps: OutageTrackerDeps) {
@@ -35,7 +35,7 @@ export class OutageTracker {
   /** Records a failure and resolves when the caller should retry. `attempt` counts from 1. */
   async backOff(attempt: number, error: unknown): Promise<void> {
     const { clock, random, config } = this.#deps;
-    this.#since ??= clock.monotonic();
+    this.#firstFailureMs ??= clock.monotonic();
     // One failure is not an outage: a connection may have been closed, or the server may be busy.
     if (attempt > 1) this.recordFailure(error);
     await sleep(clock, backoff({ initial: config.retryMs, max: config.maxRetryMs }, attempt, random));
@@ -43,7 +43,7 @@ export class OutageTracker {
 
   /** Records a failure that persisted despite retries. */
   recordFailure(err: unknown): void {
-    this.#since ??= this.#deps.clock.monotonic();
+    this.#firstFailureMs ??= this.#deps.clock.monotonic();
     if (this.#logged) return;
     this.#logged = true;
     const { logger } = this.#deps;
@@ -53,15 +53,15 @@ export class OutageTracker {
   }
 
   recordSuccess(): void {
-    if (this.#since === undefined) return;
+    if (this.#firstFailureMs === undefined) return;
     if (this.#logged) {
-      const ms = Math.round(this.#deps.clock.monotonic() - this.#since);
+      const ms = Math.round(this.#deps.clock.monotonic() - this.#firstFailureMs);
       const { logger } = this.#deps;
       if (this.#service === 'postgres')
         logger?.info?.({ event: 'postgres.available', ms }, 'PostgreSQL is available again');
       else logger?.info?.({ event: 'object_store.available', ms }, 'object storage is available again');
     }
-    this.#since = undefined;
+    this.#firstFailureMs = undefined;
     this.#logged = false;
   }
 }

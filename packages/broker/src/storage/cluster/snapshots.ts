@@ -102,9 +102,9 @@ export class SnapshotManager {
    * @param waitForCommit returns a promise that resolves after the next group commit
    * @throws DatabaseError
    */
-  async saveNow(member: SnapshotMember, committed: () => Promise<void>): Promise<void> {
+  async saveNow(member: SnapshotMember, waitForCommit: () => Promise<void>): Promise<void> {
     const pending = this.#createSnapshot(member);
-    while (!member.inactive && member.durableEndOffset < pending.offset) await committed();
+    while (!member.inactive && member.durableEndOffset < pending.offset) await waitForCommit();
     if (!member.inactive) await this.#store([pending]);
   }
 
@@ -154,25 +154,25 @@ export class SnapshotManager {
    * snapshot is ready.
    */
   async #save(): Promise<boolean> {
-    const saved = new Map<number, PendingSnapshot>();
+    const toSave = new Map<number, PendingSnapshot>();
     const remaining: PendingSnapshot[] = [];
     let bytes = 0;
     for (const snapshot of this.#pending) {
       const { member, logId, offset, content } = snapshot;
-      const isFull = saved.size === MAX_SNAPSHOTS_PER_STATEMENT || bytes >= MAX_BYTES_PER_STATEMENT;
+      const isFull = toSave.size === MAX_SNAPSHOTS_PER_STATEMENT || bytes >= MAX_BYTES_PER_STATEMENT;
       if (isFull || offset > member.durableEndOffset) {
         if (!member.inactive) remaining.push(snapshot);
         continue;
       }
       bytes += content?.length ?? 0;
-      saved.set(logId, snapshot);
+      toSave.set(logId, snapshot);
     }
     this.#pending = remaining;
-    if (saved.size === 0) return false;
+    if (toSave.size === 0) return false;
     try {
-      await this.#store([...saved.values()]);
+      await this.#store([...toSave.values()]);
     } catch (error) {
-      this.#pending.unshift(...saved.values());
+      this.#pending.unshift(...toSave.values());
       throw error;
     }
     return true;

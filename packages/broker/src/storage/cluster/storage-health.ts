@@ -70,7 +70,7 @@ export class StorageHealth {
     const [commit, roundTrip, missing] = await Promise.allSettled([
       this.#track(outages.database, database.query(AWAIT_REPLICATION)),
       readOnly ? undefined : this.#track(outages.store, this.#writeAndRead()),
-      this.#withinLimit(this.#findMissing()),
+      this.#withTimeout(this.#findMissing()),
     ]);
     const problems: StorageProblem[] = [];
     const report = (location: string, description: string, { reason }: PromiseRejectedResult): void =>
@@ -118,7 +118,7 @@ export class StorageHealth {
 
   async #track(outage: OutageTracker, work: Promise<unknown>): Promise<void> {
     try {
-      await this.#withinLimit(work);
+      await this.#withTimeout(work);
       outage.recordSuccess();
     } catch (error) {
       outage.recordFailure(error);
@@ -126,7 +126,7 @@ export class StorageHealth {
     }
   }
 
-  #withinLimit<Result>(work: Promise<Result>): Promise<Result> {
+  #withTimeout<Result>(work: Promise<Result>): Promise<Result> {
     return new Promise((resolve, reject) => {
       const timeout = (): void => reject(new Error(`no response within ${TIME_LIMIT_MS} ms`));
       const timer = this.#deps.clock.setTimer(TIME_LIMIT_MS, timeout);

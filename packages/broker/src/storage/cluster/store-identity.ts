@@ -10,7 +10,7 @@ import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
 import type { Queries, Statement } from '../postgres/database.ts';
 import { objectKey } from './object-ids.ts';
 
-const MARKERS = 'cluster/';
+const MARKER_PREFIX = 'cluster/';
 const MARKER_TEXT =
   'A cluster of Moldau keeps its records here. Without this object its processes do not start.\n';
 
@@ -51,7 +51,7 @@ export async function hasStore(database: Queries): Promise<boolean> {
  */
 export async function checkStoreIdentity(database: Queries, objects: ObjectStore): Promise<string> {
   const id = (await readStoreId(database)) ?? (await register(database, objects));
-  const marker = MARKERS + id;
+  const marker = MARKER_PREFIX + id;
   if (await exists(objects, marker)) return id;
   const recent = await database.query<{ id: string }>(RECENT_OBJECTS, []);
   const found = await Promise.all(recent.map((object) => exists(objects, objectKey(object.id))));
@@ -68,7 +68,7 @@ export async function checkStoreIdentity(database: Queries, objects: ObjectStore
  * @throws ObjectStoreError
  */
 export function hasMarker(objects: ObjectStore, storeId: string): Promise<boolean> {
-  return exists(objects, MARKERS + storeId);
+  return exists(objects, MARKER_PREFIX + storeId);
 }
 
 /**
@@ -76,8 +76,8 @@ export function hasMarker(objects: ObjectStore, storeId: string): Promise<boolea
  * @throws ObjectStoreError
  */
 export async function otherClusters(objects: ObjectStore, storeId: string): Promise<string[]> {
-  const markers = await objects.list(MARKERS);
-  return markers.map(({ key }) => key.slice(MARKERS.length)).filter((id) => id !== storeId);
+  const markers = await objects.list(MARKER_PREFIX);
+  return markers.map(({ key }) => key.slice(MARKER_PREFIX.length)).filter((id) => id !== storeId);
 }
 
 async function exists(objects: ObjectStore, key: string): Promise<boolean> {
@@ -101,7 +101,7 @@ async function register(database: Queries, objects: ObjectStore): Promise<string
       'REFUSED',
       `${objects.name} belongs to another cluster, and this database is empty. Check that --cluster names the right database. To recover that cluster, restore a backup of its database. For a new cluster, use an unused prefix.`,
     );
-  await objects.put(MARKERS + id, [Buffer.from(MARKER_TEXT)]);
+  await objects.put(MARKER_PREFIX + id, [Buffer.from(MARKER_TEXT)]);
   await database.query(REGISTER, [id]);
   return id;
 }

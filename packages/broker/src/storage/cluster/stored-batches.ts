@@ -99,15 +99,15 @@ export class ObjectBlockCache {
   }
 
   #block(key: string, index: number): Promise<Uint8Array> {
-    const name = `${index} ${key}`;
-    const cached = this.#blocks.get(name);
-    this.#blocks.delete(name);
+    const blockKey = `${index} ${key}`;
+    const cached = this.#blocks.get(blockKey);
+    this.#blocks.delete(blockKey);
     const block = cached ?? this.#objects.get(key, { start: index * BLOCK_BYTES, length: BLOCK_BYTES });
-    this.#blocks.set(name, block);
+    this.#blocks.set(blockKey, block);
     if (cached === undefined) {
       // Do not cache failures.
       block.catch(() => {
-        if (this.#blocks.get(name) === block) this.#blocks.delete(name);
+        if (this.#blocks.get(blockKey) === block) this.#blocks.delete(blockKey);
       });
       for (const [oldest] of this.#blocks) {
         if (this.#blocks.size <= this.capacity) break;
@@ -172,19 +172,19 @@ export class StoredBatches {
    * @param previous the chunk that ends at `offset`, if known
    * @throws LogError `CORRUPT` or `IO`
    */
-  async read(partition: number, offset: number, previous?: StoredChunk): Promise<StoredChunk | undefined> {
+  async read(logId: number, offset: number, previous?: StoredChunk): Promise<StoredChunk | undefined> {
     const { firstReadBytes, readAheadBytes, readAttempts } = this.#deps.config;
-    const wanted = previous === undefined ? firstReadBytes : readAheadBytes;
+    const wantedBytes = previous === undefined ? firstReadBytes : readAheadBytes;
     let rest = previous?.rest;
     for (let attempt = 1; ; attempt++) {
       try {
-        const cursors = await this.#cursorsFrom(partition, offset, rest, wanted);
-        return cursors.length === 0 ? undefined : await this.#readChunk(partition, cursors, offset, wanted);
+        const cursors = await this.#cursorsFrom(logId, offset, rest, wantedBytes);
+        return cursors.length === 0 ? undefined : await this.#readChunk(logId, cursors, offset, wantedBytes);
       } catch (error) {
         const isMissing = error instanceof ObjectStoreError && error.code === 'NOT_FOUND';
         const isCorrupt = error instanceof CorruptRowError;
-        if (!(isMissing || isCorrupt) || attempt >= readAttempts) throw readError(partition, offset, error);
-        if (isCorrupt) logBadRead(this.#deps.logger, partition, attempt, error);
+        if (!(isMissing || isCorrupt) || attempt >= readAttempts) throw readError(logId, offset, error);
+        if (isCorrupt) logBadRead(this.#deps.logger, logId, attempt, error);
         rest = undefined;
       }
     }
@@ -192,29 +192,29 @@ export class StoredBatches {
 
   /** Returns cursors for the rest of the current row, plus enough following rows to reach `wantedBytes`. */
   async #cursorsFrom(
-    partition: number,
+    logId: number,
     offset: number,
     rest: RowCursor | undefined,
-    wanted: number,
+    wantedBytes: number,
   ): Promise<RowCursor[]> {
-    if (rest === undefined) return this.#find(partition, offset, wanted);
+    if (rest === undefined) return this.#find(logId, offset, wantedBytes);
     const remaining = rest.row.length - rest.position;
-    if (remaining >= wanted) return [rest];
+    if (remaining >= wantedBytes) return [rest];
     const { nextOffset } = rest.row;
-    const next = await this.#find(partition, nextOffset, wanted - remaining);
+    const next = await this.#find(logId, nextOffset, wantedBytes - remaining);
     // Use the following rows only if they start where this row ends. A background merge may have combined
     // this row with the next one.
     return next[0]?.row.baseOffset === nextOffset ? [rest, ...next] : [rest];
   }
 
-  async #find(partition: number, offset: number, maxBytes: number): Promise<RowCursor[]> {
+  async #find(logId: number, offset: number, maxBytes: number): Promise<RowCursor[]> {
     const limits = { maxRows: MAX_ROWS, maxBytes };
-    const rows = await this.#deps.sequencer.rows(partition, offset, limits);
+    const rows = await this.#deps.sequencer.rows(logId, offset, limits);
     const [first] = rows;
     if (first !== undefined && first.baseOffset > offset) {
       throw new LogError(
         'CORRUPT',
-        `Log ${partition} has a gap: no data is stored for offsets ${offset} to ${first.baseOffset - 1}.`,
+        `Log ${logId} has a gap: no data is stored for offsets ${offset} to ${first.baseOffset - 1}.`,
       );
     }
     return rows.map((row) => {
@@ -225,39 +225,39 @@ export class StoredBatches {
 
   /** Keeps reading until it finds a batch at or after `offset`. */
   async #readChunk(
-    partition: number,
+    logId: number,
     cursors: readonly RowCursor[],
     offset: number,
     initialBytes: number,
   ): Promise<StoredChunk | undefined> {
     let remaining = cursors;
-    let wanted = initialBytes;
+    let wantedBytes = initialBytes;
     while (remaining.length > 0) {
-      const chunk = await this.#readVerified(partition, remaining, wanted, offset);
+      const chunk = await this.#readVerified(logId, remaining, wantedBytes, offset);
       if (chunk.starts.length > 0) return chunk;
       chunk.memory?.release();
       const { rest } = chunk;
       // No complete batch was read, so the next batch is larger than the read size.
       if (rest !== undefined && rest.row === remaining[0]!.row && rest.position === remaining[0]!.position)
-        wanted *= 2;
+        wantedBytes *= 2;
       // Compaction may have removed the last offsets of a row.
-      remaining = rest === undefined ? await this.#find(partition, chunk.toOffset, wanted) : [rest];
+      remaining = rest === undefined ? await this.#find(logId, chunk.toOffset, wantedBytes) : [rest];
     }
     return undefined;
   }
 
   /** Reads these rows concurrently, up to `wantedBytes` in total, and verifies their batches. */
   async #readVerified(
-    partition: number,
+    logId: number,
     cursors: readonly RowCursor[],
-    wanted: number,
+    wantedBytes: number,
     offset: number,
   ): Promise<StoredChunk> {
     const ranges: ReadRange[] = [];
     let length = 0;
     for (const part of cursors) {
-      if (length >= wanted || ranges.length === this.#maxRowsPerRead) break;
-      const size = Math.min(part.row.length - part.position, wanted - length);
+      if (length >= wantedBytes || ranges.length === this.#maxRowsPerRead) break;
+      const size = Math.min(part.row.length - part.position, wantedBytes - length);
       ranges.push({ ...part, at: length, size });
       length += size;
     }
@@ -269,7 +269,7 @@ export class StoredBatches {
       await Promise.all(
         ranges.map((part) => this.#readRange(part, bytes.subarray(part.at, part.at + part.size))),
       );
-      return buildChunk(partition, { ranges, bytes, memory }, offset);
+      return buildChunk(logId, { ranges, bytes, memory }, offset);
     } catch (error) {
       // Evict the blocks of all ranges. Verification stops at the first failure, so none of the blocks is
       // known to be good.
@@ -316,22 +316,18 @@ interface FetchedRanges {
 }
 
 /** Verifies the bytes and builds a chunk. Batches that end below `offset` are omitted. */
-function buildChunk(
-  partition: number,
-  { ranges: deps, bytes, memory }: FetchedRanges,
-  offset: number,
-): StoredChunk {
-  const [first] = deps;
+function buildChunk(logId: number, { ranges, bytes, memory }: FetchedRanges, offset: number): StoredChunk {
+  const [first] = ranges;
   const starts: number[] = [];
   const baseOffsets: number[] = [];
   let at = 0;
   let next = first!.offset;
   let rest: RowCursor | undefined;
-  for (const { row, position, at: partAt, size: partSize } of deps) {
-    const end = partAt + partSize;
-    const seed = maskSeed(row.object, partition);
+  for (const { row, position, at: rangeStart, size: rangeSize } of ranges) {
+    const end = rangeStart + rangeSize;
+    const seed = maskSeed(row.object, logId);
     while (at < end) {
-      const size = verifyBatch(bytes, at, end, next, row, position + at - partAt, seed);
+      const size = verifyBatch(bytes, at, end, next, row, position + at - rangeStart, seed);
       if (size === undefined) break;
       next = batchLastOffset(bytes, at) + 1;
       if (next > offset) {
@@ -340,7 +336,7 @@ function buildChunk(
       }
       at += size;
     }
-    const reached = position + at - partAt;
+    const reached = position + at - rangeStart;
     if (reached < row.length) {
       // Only the last row can be partly read.
       rest = { row, position: reached, offset: next };
@@ -371,7 +367,7 @@ function buildChunk(
  */
 export async function fetchVerifiedRow(
   { objects, logger }: Pick<StoredBatchesDeps, 'objects' | 'logger'>,
-  partition: number,
+  logId: number,
   row: Span & RowLocation,
   fetched?: Uint8Array,
 ): Promise<{ readonly bytes: Uint8Array; readonly starts: readonly number[] }> {
@@ -380,7 +376,7 @@ export async function fetchVerifiedRow(
   let bytes = fetched ?? (await fetch());
   for (let attempt = 1; ; attempt++) {
     try {
-      return { bytes, starts: verifyRow(partition, row, bytes) };
+      return { bytes, starts: verifyRow(logId, row, bytes) };
     } catch (error) {
       if (
         !(error instanceof CorruptRowError) ||
@@ -388,7 +384,7 @@ export async function fetchVerifiedRow(
         attempt >= DEFAULT_CLUSTER_LOG_CONFIG.readAttempts
       )
         throw error;
-      logBadRead(logger, partition, attempt, error);
+      logBadRead(logger, logId, attempt, error);
     }
     bytes = await fetch();
   }
@@ -400,10 +396,10 @@ export async function fetchVerifiedRow(
  *
  * @throws LogError CORRUPT
  */
-export function verifyRow(partition: number, row: Span & RowLocation, bytes: Uint8Array): readonly number[] {
+export function verifyRow(logId: number, row: Span & RowLocation, bytes: Uint8Array): readonly number[] {
   if (bytes.length < row.length) throw corruptRowError(row, bytes.length, 'the data is truncated');
   const starts: number[] = [];
-  const seed = maskSeed(row.object, partition);
+  const seed = maskSeed(row.object, logId);
   let next = row.baseOffset;
   for (let at = 0; at < row.length;) {
     const size = verifyBatch(bytes, at, row.length, next, row, at, seed);
@@ -424,21 +420,21 @@ function verifyBatch(
   bytes: Uint8Array,
   at: number,
   end: number,
-  expected: number,
+  expectedOffset: number,
   row: Span & RowLocation,
   position: number,
   seed: number | undefined,
 ): number | undefined {
   const reachesRowEnd = position + end - at >= row.length;
-  const size = plausibleBatchSize(bytes.subarray(0, end), at, expected);
+  const size = plausibleBatchSize(bytes.subarray(0, end), at, expectedOffset);
   if (size === undefined) {
     if (!reachesRowEnd && end - at < RECORD_BATCH_OVERHEAD) return undefined;
     throw corruptRowError(row, position, 'invalid batch header');
   }
   const baseOffset = batchBaseOffset(bytes, at);
   // Level 2 marks a compacted row, which may have gaps between its batches.
-  const follows = row.level === 2 ? baseOffset >= expected : baseOffset === expected;
-  if (!follows || batchLastOffset(bytes, at) >= row.nextOffset)
+  const isExpectedOffset = row.level === 2 ? baseOffset >= expectedOffset : baseOffset === expectedOffset;
+  if (!isExpectedOffset || batchLastOffset(bytes, at) >= row.nextOffset)
     throw corruptRowError(row, position, 'unexpected batch offsets');
   if (at + size > end) {
     if (position + size <= row.length) return undefined;
@@ -468,9 +464,9 @@ function corruptRowError(row: Span & RowLocation, position: number, reason: stri
   );
 }
 
-function readError(partition: number, offset: number, error: unknown): unknown {
+function readError(logId: number, offset: number, error: unknown): unknown {
   if (!(error instanceof ObjectStoreError || error instanceof DatabaseError)) return error;
-  return new LogError('IO', `Cannot read log ${partition} at offset ${offset}: ${error.message}`, {
+  return new LogError('IO', `Cannot read log ${logId} at offset ${offset}: ${error.message}`, {
     cause: error,
   });
 }

@@ -139,7 +139,7 @@ export class UploadQueue {
   done(uploads: readonly Upload[]): void {
     for (const { sections, inlined } of uploads) {
       for (const section of sections) if (!inlined.has(section)) section.member.uploads -= 1;
-      for (const held of inlined.values()) for (const memory of held) memory.release();
+      for (const retainedBuffers of inlined.values()) for (const memory of retainedBuffers) memory.release();
     }
   }
 
@@ -159,9 +159,9 @@ export class UploadQueue {
           length > Math.min(availableBytes, maxPartitionBytes)
         )
           continue;
-        const held = section.buffers.flatMap((_, i) => member.tail.at(from + i).memory ?? []);
-        for (const memory of held) memory.retain();
-        inlined.set(section, held);
+        const retainedBuffers = section.buffers.flatMap((_, i) => member.tail.at(from + i).memory ?? []);
+        for (const memory of retainedBuffers) memory.retain();
+        inlined.set(section, retainedBuffers);
         member.uploads -= 1;
         availableBytes -= length;
         taken.push(section);
@@ -174,10 +174,10 @@ export class UploadQueue {
    * Returns uploads to the queue after a failed commit. Uploads whose object ID is in `lostIds` are uploaded
    * again under a new ID.
    */
-  requeue(uploads: readonly Upload[], lost: ReadonlySet<string>): void {
+  requeue(uploads: readonly Upload[], lostIds: ReadonlySet<string>): void {
     this.#uploads.unshift(...uploads);
     for (const upload of uploads) {
-      if (upload.id === undefined || !lost.has(upload.id.id)) continue;
+      if (upload.id === undefined || !lostIds.has(upload.id.id)) continue;
       upload.id = undefined;
       upload.finished = false;
       void this.#write(upload);

@@ -131,22 +131,22 @@ export async function filterBatch(
   const count = batchRecordCount(bytes, at);
   if (dropAll || count === 0) return filterEmptyBatch(bytes, at, count, rules);
   const records = await loadRecords(bytes, at);
-  const flags = new Uint8Array(count);
+  const keepFlags = new Uint8Array(count);
   let kept = 0;
-  let tombstones = false;
+  let hasTombstones = false;
   let index = 0;
   for (const cursor = openCursor(bytes, at, records); cursor.next(); index++) {
     if (throttler.countRecord()) await throttler.yieldIfNeeded();
     if (!control && !isKept(cursor, horizon, rules)) continue;
-    flags[index] = 1;
+    keepFlags[index] = 1;
     kept += 1;
-    tombstones ||= !cursor.hasValue;
+    hasTombstones ||= !cursor.hasValue;
   }
   if (kept === 0) return filterEmptyBatch(bytes, at, count, rules);
-  const getsHorizon = horizon === undefined && (control ? removable : tombstones);
+  const getsHorizon = horizon === undefined && (control ? removable : hasTombstones);
   if (kept === count && !getsHorizon) return 'keep';
   const newHorizon = getsHorizon ? rules.nowMs + rules.deleteRetentionMs : undefined;
-  return rewriteBatch(bytes, at, openCursor(bytes, at, records), flags, newHorizon, rules.scratch);
+  return rewriteBatch(bytes, at, openCursor(bytes, at, records), keepFlags, newHorizon, rules.scratch);
 }
 
 function isKept(cursor: RecordCursor, horizon: number | undefined, rules: FilterRules): boolean {
@@ -192,12 +192,12 @@ async function rewriteBatch(
   bytes: Uint8Array,
   at: number,
   cursor: RecordCursor,
-  flags: Uint8Array,
+  keepFlags: Uint8Array,
   horizon: number | undefined,
   scratch: ScratchBuffer,
 ): Promise<Uint8Array> {
   const records = new KeptRecords(horizon, scratch);
-  for (const flag of flags) {
+  for (const flag of keepFlags) {
     cursor.next();
     if (flag === 1) records.add(cursor);
   }

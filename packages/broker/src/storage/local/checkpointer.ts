@@ -57,7 +57,7 @@ export interface CheckpointerDeps {
 
 export class Checkpointer {
   readonly #deps: CheckpointerDeps;
-  readonly #markDirty = new Set<CheckpointMember>();
+  readonly #dirtyLogs = new Set<CheckpointMember>();
   /** Callers that are waiting for a checkpoint, by the partition that it must cover. */
   #waitersByLog = new Map<
     CheckpointMember | undefined,
@@ -67,7 +67,7 @@ export class Checkpointer {
   #running: Promise<void> | undefined;
   #rerun = false;
   #stopped = false;
-  #inTime: () => boolean = () => true;
+  #hasTimeLeft: () => boolean = () => true;
   #removed: RemovedPartition[] = [];
   /** True if the checkpoint file is out of date, for example because a partition was removed. */
   changed = false;
@@ -77,12 +77,12 @@ export class Checkpointer {
   }
 
   markDirty(log: CheckpointMember): void {
-    this.#markDirty.add(log);
+    this.#dirtyLogs.add(log);
   }
 
   /** Records that a partition was removed, so that recovery ignores its remaining WAL frames. */
   recordRemoval(log: CheckpointMember, key: string): void {
-    this.#markDirty.delete(log);
+    this.#dirtyLogs.delete(log);
     this.#removed.push({ key, sequence: this.#deps.commit.nextSequence });
     this.changed = true;
   }
@@ -154,9 +154,9 @@ export class Checkpointer {
   }
 
   /** Writes the final checkpoint. Syncs partitions for as long as `hasTimeLeft` returns true. */
-  async finish(inTime: () => boolean): Promise<void> {
+  async finish(hasTimeLeft: () => boolean): Promise<void> {
     this.#stopped = true;
-    this.#inTime = inTime;
+    this.#hasTimeLeft = hasTimeLeft;
     await this.#flushing;
     await this.#running;
     await this.#run(true);
@@ -182,7 +182,7 @@ export class Checkpointer {
     }
   }
 
-  async #run(everything: boolean): Promise<void> {
+  async #run(isFinal: boolean): Promise<void> {
     const { commit, wal, disk, directory, config } = this.#deps;
     const waitersByLog = this.#waitersByLog;
     this.#waitersByLog = new Map();
@@ -190,23 +190,23 @@ export class Checkpointer {
       this.#throwIfFailed();
       // Direct writes bypass the WAL, and crash recovery has to reread them. After many of them, sync all
       // partitions. Otherwise sync only the partitions that still need a full WAL file.
-      const direct = commit.directBytes >= config.directCheckpointBytes;
-      const before = direct ? commit.nextSequence : wal.sealedUpTo;
+      const hasManyDirectWrites = commit.directBytes >= config.directCheckpointBytes;
+      const syncUpToSequence = hasManyDirectWrites ? commit.nextSequence : wal.sealedUpTo;
       commit.directBytes = 0;
       const logs = new Set<CheckpointMember>();
       for (const log of waitersByLog.keys()) if (log !== undefined) logs.add(log);
-      for (const log of this.#markDirty) {
-        if (everything || (log.dirtyFrom !== 0 && log.dirtyFrom <= before)) logs.add(log);
+      for (const log of this.#dirtyLogs) {
+        if (isFinal || (log.dirtyFrom !== 0 && log.dirtyFrom <= syncUpToSequence)) logs.add(log);
       }
-      const due = everything || waitersByLog.size > 0 || logs.size > 0 || this.changed || wal.sealedBytes > 0;
+      const due = isFinal || waitersByLog.size > 0 || logs.size > 0 || this.changed || wal.sealedBytes > 0;
       const synced = [...logs];
       await this.#syncLogs(synced);
       this.#throwIfFailed();
       if (due) {
-        if (everything) wal.seal();
+        if (isFinal) wal.seal();
         let walSequence = commit.nextSequence;
-        for (const log of this.#markDirty) {
-          if (log.dirtyFrom === 0) this.#markDirty.delete(log);
+        for (const log of this.#dirtyLogs) {
+          if (log.dirtyFrom === 0) this.#dirtyLogs.delete(log);
           else walSequence = Math.min(walSequence, log.dirtyFrom);
         }
         this.changed = false;
@@ -244,7 +244,7 @@ export class Checkpointer {
 
   async #syncLogs(logs: readonly CheckpointMember[]): Promise<void> {
     await forEachConcurrent(logs.toReversed(), SYNC_CONCURRENCY, async (log) => {
-      if (this.#inTime() && this.#deps.failure() === undefined) await log.sync(true);
+      if (this.#hasTimeLeft() && this.#deps.failure() === undefined) await log.sync(true);
     });
   }
 }

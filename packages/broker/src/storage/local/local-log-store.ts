@@ -167,7 +167,7 @@ export class LocalLogStore implements LogStore {
   readonly #files: FilePool;
   readonly #wal: WalFiles;
   readonly #commit: GroupCommit;
-  readonly #disk: DiskState;
+  readonly #diskState: DiskState;
   readonly #reserve: SpaceReserve;
   readonly #checkpointer: Checkpointer;
   readonly #context: LogContext;
@@ -208,8 +208,8 @@ export class LocalLogStore implements LogStore {
       nextSequence: recovered.nextSequence,
       durableSequence: recovered.nextSequence - 1,
     });
-    this.#disk = new DiskState(disk, clock, directory, config);
-    const writeFailed = (error: unknown): LogError => this.#disk.writeFailed(error);
+    this.#diskState = new DiskState(disk, clock, directory, config);
+    const writeFailed = (error: unknown): LogError => this.#diskState.writeFailed(error);
     this.#checkpointer = new Checkpointer({
       disk,
       directory,
@@ -219,8 +219,8 @@ export class LocalLogStore implements LogStore {
       wal: this.#wal,
       partitions: () => this.#checkpoints(),
       writeFailed,
-      failure: () => (this.#disk.failed ? this.#disk.writeError : undefined),
-      writeError: () => this.#disk.writeError,
+      failure: () => (this.#diskState.failed ? this.#diskState.writeError : undefined),
+      writeError: () => this.#diskState.writeError,
     });
     this.#context = {
       disk,
@@ -240,7 +240,7 @@ export class LocalLogStore implements LogStore {
     };
     this.#connectCallbacks();
     if (this.#carried !== undefined) this.#checkpointer.markDirty(this.#carried);
-    if (isFull) this.#disk.markFullAtStartup();
+    if (isFull) this.#diskState.markFullAtStartup();
     this.#scheduleRetention();
     this.#scheduleFileCheck();
     this.#compactor = new Compactor({
@@ -319,14 +319,14 @@ export class LocalLogStore implements LogStore {
       log.close();
       // An in-flight commit may reference the log's batches, so wait for it. Later commits will not include
       // the log.
-      while (log.tail.taken > log.tail.durable && !this.#disk.failed) await this.#commit.next();
+      while (log.tail.taken > log.tail.durable && !this.#diskState.failed) await this.#commit.next();
       // The remaining batches will never be committed, so fail their waiters now.
       log.discard(new LogError('CLOSED', `The log ${log.state.directory} was removed.`));
       await log.detach();
       log.release();
       await removePartitionDirectory(this.#options.disk, this.#options.directory, id);
     } catch (error) {
-      throw this.#disk.writeFailed(error);
+      throw this.#diskState.writeFailed(error);
     } finally {
       this.#open.delete(key);
       this.#stored.delete(key);
@@ -360,21 +360,21 @@ export class LocalLogStore implements LogStore {
   async #close(): Promise<void> {
     this.#retention?.cancel();
     this.#fileCheckTimer?.cancel();
-    this.#disk.close();
-    while (!this.#commit.idle && !this.#disk.failed) await this.#commit.next();
+    this.#diskState.close();
+    while (!this.#commit.idle && !this.#diskState.failed) await this.#commit.next();
     // Record in the WAL that the last commit is durable, in case there is no time to flush it to segments.
     await this.#commit.writeIdleMark();
     this.#commit.stop();
     for (const log of this.#open.values()) log.close();
     await this.#compactor.stop();
-    if (this.#disk.failed || (this.#commit.untouched && !this.#checkpointer.changed)) {
+    if (this.#diskState.failed || (this.#commit.untouched && !this.#checkpointer.changed)) {
       await this.#checkpointer.stop();
     } else {
-      const end = this.#options.clock.monotonic() + this.#config.closeTimeoutMs;
-      const inTime = (): boolean => this.#options.clock.monotonic() < end;
-      await this.#checkpointer.finish(inTime);
+      const deadline = this.#options.clock.monotonic() + this.#config.closeTimeoutMs;
+      const hasTimeLeft = (): boolean => this.#options.clock.monotonic() < deadline;
+      await this.#checkpointer.finish(hasTimeLeft);
       // Missing index entries are rebuilt from the segment later.
-      for (const log of this.#open.values()) if (inTime()) await log.writeAllIndexes();
+      for (const log of this.#open.values()) if (hasTimeLeft()) await log.writeAllIndexes();
     }
     await this.#reserve.close();
     await this.#files.close();
@@ -387,17 +387,17 @@ export class LocalLogStore implements LogStore {
       this.#checkpointer.committed();
     };
     this.#commit.onFailure = (error) => {
-      const reason = this.#disk.writeFailed(error);
+      const reason = this.#diskState.writeFailed(error);
       for (const log of this.#open.values()) log.discard(reason);
       this.#commit.clearPending();
     };
     this.#wal.onSealed = () => this.#checkpointer.committed();
-    this.#disk.onFull = (reason) =>
+    this.#diskState.onFull = (reason) =>
       this.#options.logger?.warn(
         { event: 'storage.disk_full', directory: this.#options.directory, err: reason },
         'disk is full, rejecting appends',
       );
-    this.#disk.onSpaceAvailable = () => {
+    this.#diskState.onSpaceAvailable = () => {
       this.#options.logger?.warn(
         { event: 'storage.disk_space_available', directory: this.#options.directory },
         'disk space is available again, accepting appends',
@@ -405,7 +405,7 @@ export class LocalLogStore implements LogStore {
       this.#checkpointer.start();
       this.#checkpointer.flush();
     };
-    this.#disk.onFailed = (reason) => {
+    this.#diskState.onFailed = (reason) => {
       this.#commit.stop();
       for (const log of this.#open.values()) log.discard(reason);
       this.#options.onFatal(reason);
@@ -413,7 +413,7 @@ export class LocalLogStore implements LogStore {
   }
 
   #appendError(): LogError | undefined {
-    if (this.#disk.writeError !== undefined) return this.#disk.writeError;
+    if (this.#diskState.writeError !== undefined) return this.#diskState.writeError;
     return this.#memory.exhausted
       ? new LogError(
           'NO_SPACE',
@@ -426,7 +426,7 @@ export class LocalLogStore implements LogStore {
   #throwIfClosed(): void {
     if (this.#closing !== undefined)
       throw new LogError('CLOSED', `The log store in ${this.#options.directory} is closed.`);
-    if (this.#disk.failed) throw this.#disk.writeError!;
+    if (this.#diskState.failed) throw this.#diskState.writeError!;
   }
 
   #checkpoints(): PartitionCheckpoint[] {

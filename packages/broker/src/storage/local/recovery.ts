@@ -361,10 +361,10 @@ class StoreRecovery {
   /** Logs with batches that may not have been flushed. */
   readonly #unwritten = new Set<LocalPartitionLog>();
   /** Logs for which a direct write or a new log start offset was replayed. */
-  readonly #changed = new Set<LocalPartitionLog>();
+  readonly #logsWithOtherChanges = new Set<LocalPartitionLog>();
   readonly #context: LogContext;
   /** The direct writes of the last frame. No later frame confirms that their fsync succeeded. */
-  #lastSections: { readonly log: LocalPartitionLog; readonly section: SegmentSection }[] = [];
+  #lastDirectWrites: { readonly log: LocalPartitionLog; readonly section: SegmentSection }[] = [];
   /** Direct writes whose data is lost, with the reason. */
   readonly #lost = new Map<SegmentSection, string>();
   /** The max timestamps of directly written batches that have been verified but not yet applied. */
@@ -403,7 +403,7 @@ class StoreRecovery {
   async replayFrame({ header, body, partitions }: ScannedFrame): Promise<void> {
     let at = 0;
     this.frames += 1;
-    this.#lastSections = [];
+    this.#lastDirectWrites = [];
     for (const section of header.sections) {
       const id = partitions.get(section.walNumber);
       if (id === undefined) {
@@ -468,7 +468,7 @@ class StoreRecovery {
    * Flushes the replayed batches to segments. Returns the logs whose batches must be carried over instead.
    */
   async finish(): Promise<ReadonlyMap<string, LocalPartitionLog>> {
-    for (const { log, section } of this.#lastSections)
+    for (const { log, section } of this.#lastDirectWrites)
       if (log.offlineError === undefined) await rewriteSegment(log.state, section);
     const carried = new Map(this.#logs.entries().filter(([, log]) => this.#mayBeCarried(log)));
     if (carried.size <= this.#context.config.maxFlushedAtStartup) carried.clear();
@@ -487,12 +487,17 @@ class StoreRecovery {
   /** Returns true if the log's state consists only of its checkpoint and its in-memory batches. */
   #mayBeCarried(log: LocalPartitionLog): boolean {
     const { tail } = log;
-    return log.offlineError === undefined && !this.#changed.has(log) && tail.written === 0 && tail.end > 0;
+    return (
+      log.offlineError === undefined &&
+      !this.#logsWithOtherChanges.has(log) &&
+      tail.written === 0 &&
+      tail.end > 0
+    );
   }
 
   async #apply(id: PartitionId, section: FrameSection, body: Uint8Array, sequence: number): Promise<void> {
     const log = this.#log(id);
-    if (section.kind !== 'batches') this.#changed.add(log);
+    if (section.kind !== 'batches') this.#logsWithOtherChanges.add(log);
     switch (section.kind) {
       case 'batches': {
         this.#unwritten.add(log);
@@ -537,7 +542,7 @@ class StoreRecovery {
       log.state.takeOffline(error);
     }
     this.#timestamps.delete(section);
-    if (log.offlineError === undefined) this.#lastSections.push({ log, section });
+    if (log.offlineError === undefined) this.#lastDirectWrites.push({ log, section });
     else resumeAt(log.state, (section.batches.at(-1)?.lastOffset ?? -1) + 1);
   }
 

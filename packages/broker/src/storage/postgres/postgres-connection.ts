@@ -172,7 +172,7 @@ export async function connectPostgres(
 
 async function connectTo(
   { name, config }: PostgresAddress,
-  configs: ConnectionConfig,
+  connectionConfig: ConnectionConfig,
   ordered: boolean,
 ): Promise<Connection> {
   const client = new Client({
@@ -181,16 +181,16 @@ async function connectTo(
     pipeline: ordered,
     keepAlive: true,
     keepAliveInitialDelayMillis: KEEP_ALIVE_AFTER_MS,
-    connectionTimeoutMillis: configs.connectMs,
-    query_timeout: configs.statementMs + CLIENT_TIMEOUT_MARGIN_MS,
+    connectionTimeoutMillis: connectionConfig.connectMs,
+    query_timeout: connectionConfig.statementMs + CLIENT_TIMEOUT_MARGIN_MS,
     types: PARSERS,
   });
-  const connection = new PostgresConnection(name, client, configs.clock, ordered);
+  const connection = new PostgresConnection(name, client, connectionConfig.clock, ordered);
   try {
     await client.connect();
     const [session] = await connection.query<{ standby: boolean }>(BEGIN_SESSION, [
-      configs.schema,
-      configs.statementMs,
+      connectionConfig.schema,
+      connectionConfig.statementMs,
       IDLE_IN_TRANSACTION_MS,
     ]);
     if (session?.standby === true) {

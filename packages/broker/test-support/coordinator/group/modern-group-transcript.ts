@@ -112,7 +112,7 @@ export abstract class ModernGroupTranscript<Coordinator extends OffsetCoordinato
       clientId: 'client',
       clientHost: '/127.0.0.1',
       mayDescribe: () => true,
-      pause: () => undefined,
+      yieldIfNeeded: () => undefined,
     };
   }
 }

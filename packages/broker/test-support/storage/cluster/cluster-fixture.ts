@@ -26,7 +26,7 @@ export class ClusterFixture {
   readonly faults = databaseFaults();
   cleaner: Partial<CleanerConfig> = {};
   /** See `ObjectIdAllocatorDeps.supportsIdChecksums`. Applies to processes that start later. */
-  mayBind: (() => Promise<boolean>) | undefined;
+  supportsIdChecksums: (() => Promise<boolean>) | undefined;
   readonly objects: SimulatedObjectStore;
   readonly #config: Partial<ClusterLogConfig>;
 
@@ -88,7 +88,7 @@ export class ClusterProcess {
       {
         sequencer: this.database.wrap(fixture.sequencer),
         maintenance: this.database.wrap(fixture.maintenance),
-        mayBind: fixture.mayBind,
+        supportsIdChecksums: fixture.supportsIdChecksums,
       },
     );
   }

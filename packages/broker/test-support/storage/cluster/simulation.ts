@@ -297,7 +297,7 @@ class Simulation {
       this.#random.fork(),
       disabledChecks ?? {},
     );
-    if (disabledChecks?.boundChecksums === true) this.#fixture.mayBind = async () => false;
+    if (disabledChecks?.boundChecksums === true) this.#fixture.supportsIdChecksums = async () => false;
     for (let i = 0; i < PROCESSES; i++) {
       this.#clocks.push(this.#clocksAndReads.processClock());
       this.#processes.push(this.#fixture.start({}, this.#clocks[i]));

@@ -42,18 +42,18 @@ export const RESOURCE_TYPES: readonly ConfigResourceType[] = Object.keys(
 
 /** @throws KafkaError INVALID_ARGUMENT */
 export function resourceTypeId(type: ConfigResourceType): number {
-  const number: number | undefined = RESOURCE_TYPE_IDS[type];
-  if (number === undefined) {
+  const typeId: number | undefined = RESOURCE_TYPE_IDS[type];
+  if (typeId === undefined) {
     throw clientError(
       'INVALID_ARGUMENT',
       `\`type\` must be one of ${RESOURCE_TYPES.join(', ')}, not ${JSON.stringify(type)}`,
     );
   }
-  return number;
+  return typeId;
 }
 
-export function resourceTypeFromId(number: number): ConfigResourceType | undefined {
-  return RESOURCE_TYPES.find((type) => RESOURCE_TYPE_IDS[type] === number);
+export function resourceTypeFromId(typeId: number): ConfigResourceType | undefined {
+  return RESOURCE_TYPES.find((type) => RESOURCE_TYPE_IDS[type] === typeId);
 }
 
 /**

@@ -42,7 +42,7 @@ export class AdminContext {
 
   /** Whether the topic was created so recently that its metadata may not have reached all brokers. */
   isNewTopic(name: string): boolean {
-    const at = this.#createdAt.get(name);
-    return at !== undefined && this.cluster.clock.monotonic() - at < NEW_TOPIC_GRACE_MS;
+    const createdAtMs = this.#createdAt.get(name);
+    return createdAtMs !== undefined && this.cluster.clock.monotonic() - createdAtMs < NEW_TOPIC_GRACE_MS;
   }
 }

@@ -110,10 +110,10 @@ export async function executeBatch<Item, Value>(
     await runAttempt(operation, pending, outcomes, { timeout, signal: call.signal });
     pending = pending.filter((index) => shouldRetry(outcomes[index]!));
     if (pending.length === 0) break;
-    const wait = backoff(cluster.retryBackoff, attempt, cluster.random);
-    if (wait >= deadline.remainingMs) break;
+    const backoffMs = backoff(cluster.retryBackoff, attempt, cluster.random);
+    if (backoffMs >= deadline.remainingMs) break;
     await refreshRouting(context, operation, pending, outcomes);
-    await cancellableSleep(cluster, wait, call.signal, operation.description);
+    await cancellableSleep(cluster, backoffMs, call.signal, operation.description);
   }
   return new Results(operation.items.map((item, index) => toItemResult(operation, item, outcomes[index]!)));
 }
@@ -137,14 +137,14 @@ export async function executeOne<Value>(
       items: [target],
       route: (items) => Promise.resolve(items.map((item) => ({ target: item }))),
       send: async (to, _, options) => [await send(to, options)],
-      onRetry: (item, code) => coordinatorMoved(context, item, code),
+      onRetry: (item, code) => invalidateMovedCoordinator(context, item, code),
     },
     call,
   );
   return results.orThrow()[0]!;
 }
 
-function coordinatorMoved(context: AdminContext, target: Target, errorCode: number): void {
+function invalidateMovedCoordinator(context: AdminContext, target: Target, errorCode: number): void {
   const hasMoved =
     errorCode === ErrorCode.NOT_COORDINATOR || errorCode === ErrorCode.COORDINATOR_NOT_AVAILABLE;
   if (hasMoved && typeof target === 'object')

@@ -213,14 +213,14 @@ function isUnresolved(outcome: Outcome<GroupDescription> | undefined): boolean {
   );
 }
 
-interface Described {
+interface DescribedGroup {
   readonly groupId: string;
   readonly errorCode: number;
   readonly errorMessage: string | null;
   readonly authorizedOperations: number;
 }
 
-function createDescriber<Request, Group extends Described>(
+function createDescriber<Request, Group extends DescribedGroup>(
   api: ApiCodecs<Request, { readonly groups: readonly Group[] }>,
   message: (groups: string[], includeAuthorizedOperations: boolean) => Request,
   describe: (group: Group) => GroupDescription | undefined,

@@ -76,7 +76,7 @@ export function committedOffsets(
         send: async (target, batch, request) => {
           const version = await context.cluster.version(target, offsetFetchApi, request);
           if (version !== undefined && version >= BATCHED_FETCH_MIN_VERSION)
-            return fetchAll(context, target, batch, options, request);
+            return fetchBatched(context, target, batch, options, request);
           const outcomes: Outcome<readonly CommittedOffset[]>[] = [];
           for (const group of batch) outcomes.push(await fetchOne(context, target, group, options, request));
           return outcomes;
@@ -88,7 +88,7 @@ export function committedOffsets(
   );
 }
 
-async function fetchAll(
+async function fetchBatched(
   context: AdminContext,
   target: Target,
   groups: readonly string[],

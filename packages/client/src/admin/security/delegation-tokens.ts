@@ -156,7 +156,10 @@ function createToken(context: AdminContext, options: CreateTokenOptions): Promis
           tokenId: response.tokenId,
           hmac: response.hmac,
           owner: `${response.principalType}:${response.principalName}`,
-          requester: requester(response.tokenRequesterPrincipalType, response.tokenRequesterPrincipalName),
+          requester: formatRequester(
+            response.tokenRequesterPrincipalType,
+            response.tokenRequesterPrincipalName,
+          ),
           renewers: options.renewers ?? [],
           issuedAt: response.issueTimestampMs,
           expiresAt: response.expiryTimestampMs,
@@ -187,7 +190,7 @@ function listTokens(
           tokenId: token.tokenId,
           hmac: token.hmac,
           owner: `${token.principalType}:${token.principalName}`,
-          requester: requester(token.tokenRequesterPrincipalType, token.tokenRequesterPrincipalName),
+          requester: formatRequester(token.tokenRequesterPrincipalType, token.tokenRequesterPrincipalName),
           renewers: token.renewers.map(
             ({ principalType, principalName }) => `${principalType}:${principalName}`,
           ),
@@ -201,7 +204,7 @@ function listTokens(
   );
 }
 
-function requester(type: string, name: string): string | undefined {
+function formatRequester(type: string, name: string): string | undefined {
   return name === '' ? undefined : `${type}:${name}`;
 }
 

@@ -33,7 +33,8 @@ const AUTHORIZED_OPERATIONS_OMITTED = -(2 ** 31);
 export function decodeOperations(bits: number): readonly AclOperation[] | undefined {
   if (bits === AUTHORIZED_OPERATIONS_OMITTED) return undefined;
   return OPERATIONS.filter(
-    (name, number): name is AclOperation => isAclOperation(name) && (bits & (1 << number)) !== 0,
+    (name, protocolValue): name is AclOperation =>
+      isAclOperation(name) && (bits & (1 << protocolValue)) !== 0,
   );
 }
 

@@ -186,11 +186,17 @@ async function toUpsertion(context: AdminContext, input: UserToSet): Promise<Scr
       `\`iterations\` must be at most ${MAX_ITERATIONS}, not ${iterations}`,
     );
   }
-  const number = mechanismId(mechanism);
+  const wireMechanism = mechanismId(mechanism);
   const salt = context.cluster.random.bytes(SALT_BYTES);
   const password = requireNonEmpty(input.password, 'a password');
   const saltedPassword = await saltPassword(password, salt, iterations, mechanism);
-  return { name: requireNonEmpty(input.user, 'a user'), mechanism: number, iterations, salt, saltedPassword };
+  return {
+    name: requireNonEmpty(input.user, 'a user'),
+    mechanism: wireMechanism,
+    iterations,
+    salt,
+    saltedPassword,
+  };
 }
 
 /** Computes the SaltedPassword of RFC 5802. The password is normalized to NFKC, as SASLprep requires. */

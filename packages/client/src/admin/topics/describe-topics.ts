@@ -91,12 +91,14 @@ export function describeTopics(
         send: async (target, batch, request) => {
           const names = batch.filter((item) => !item.byId).map((item) => item.text);
           const ids = batch.filter((item) => item.byId).map((item) => item.text);
-          const [named, identified] = await Promise.all([
+          const [outcomesByName, outcomesById] = await Promise.all([
             describeByName(context, target, names, options, request),
             describeById(context, target, ids, options, request),
           ]);
           return batch.map(
-            (item) => (item.byId ? identified : named).get(item.text) ?? unknownTopicOutcome(context, item),
+            (item) =>
+              (item.byId ? outcomesById : outcomesByName).get(item.text) ??
+              unknownTopicOutcome(context, item),
           );
         },
         errorDetails: (item) => (item.byId ? {} : { topic: item.text }),
@@ -149,14 +151,14 @@ async function describeByName(
 
 /** Returns the next cursor. Throws if it has not advanced, which would cause an infinite loop. */
 function advanceCursor(
-  before: DescribeTopicPartitionsRequestCursor | null,
+  previous: DescribeTopicPartitionsRequestCursor | null,
   next: DescribeTopicPartitionsRequestCursor | null,
 ): DescribeTopicPartitionsRequestCursor | null {
   if (
     next !== null &&
-    before !== null &&
-    before.topicName === next.topicName &&
-    before.partitionIndex === next.partitionIndex
+    previous !== null &&
+    previous.topicName === next.topicName &&
+    previous.partitionIndex === next.partitionIndex
   ) {
     throw clientError(
       'PROTOCOL_ERROR',
@@ -179,7 +181,7 @@ function addPage(
     found.set(name, { errorCode: topic.errorCode, retry });
     return;
   }
-  const before = found.get(name);
+  const previous = found.get(name);
   const partitions = topic.partitions.map((partition) => ({
     partition: partition.partitionIndex,
     leader: partition.leaderId,
@@ -191,7 +193,9 @@ function addPage(
     lastKnownEligibleLeaders: partition.lastKnownElr ?? undefined,
   }));
   const all =
-    before !== undefined && 'value' in before ? [...before.value.partitions, ...partitions] : partitions;
+    previous !== undefined && 'value' in previous
+      ? [...previous.value.partitions, ...partitions]
+      : partitions;
   found.set(name, { value: toTopicDescription({ ...topic, name }, all, options) });
 }
 

@@ -96,7 +96,7 @@ export interface TopicsAdmin {
 
 export function topicsAdmin(context: AdminContext): TopicsAdmin {
   const describe = describeTopics(context);
-  const remove = deleteRecords(context);
+  const deleteRecordsBefore = deleteRecords(context);
   return {
     list: async ({ internal = false, ...call } = {}) => {
       const topics = await context.cluster.allTopics(call);
@@ -115,10 +115,10 @@ export function topicsAdmin(context: AdminContext): TopicsAdmin {
     create: createTopics(context),
     delete: deleteTopics(context),
     addPartitions: addPartitions(context),
-    deleteRecords: remove,
+    deleteRecords: deleteRecordsBefore,
     empty: async (topic, options) => {
       const { name, partitions } = await describe(topicName(topic), options);
-      return remove(
+      return deleteRecordsBefore(
         partitions.map(({ partition }) => ({ topic: name, partition, before: 'end' as const })),
         options,
       );

@@ -93,7 +93,7 @@ const MIN_ITERATIONS = 4_096;
 const MAX_ITERATIONS = 1_000_000;
 const NONCE_BYTES = 24;
 /** The channel binding value: `n,,` in base64, which means no channel binding. */
-const CHANNEL = 'biws';
+const NO_CHANNEL_BINDING = 'biws';
 
 export interface ScramOptions {
   readonly username: string;
@@ -141,7 +141,7 @@ export function scramWithNonce(
 ): SaslExchange {
   // Kafka's extension for delegation tokens.
   const extension = delegationToken ? ',tokenauth=true' : '';
-  const bare = `n=${saslName(username)},r=${nonce}${extension}`;
+  const clientFirstBare = `n=${saslName(username)},r=${nonce}${extension}`;
   let expected: Buffer | undefined;
   let done = false;
 
@@ -152,15 +152,15 @@ export function scramWithNonce(
     const salted = await passwords.get(hash, password, salt, iterations);
     const clientKey = hmac(hash, salted, 'Client Key');
     const storedKey = crypto().createHash(hash).update(clientKey).digest();
-    const withoutProof = `c=${CHANNEL},r=${combinedNonce}`;
-    const signed = `${bare},${text},${withoutProof}`;
-    const proof = xor(clientKey, hmac(hash, storedKey, signed));
-    expected = hmac(hash, hmac(hash, salted, 'Server Key'), signed);
+    const withoutProof = `c=${NO_CHANNEL_BINDING},r=${combinedNonce}`;
+    const authMessage = `${clientFirstBare},${text},${withoutProof}`;
+    const proof = xor(clientKey, hmac(hash, storedKey, authMessage));
+    expected = hmac(hash, hmac(hash, salted, 'Server Key'), authMessage);
     return Buffer.from(`${withoutProof},p=${proof.toString('base64')}`);
   };
 
   return {
-    first: () => Buffer.from(`n,,${bare}`),
+    first: () => Buffer.from(`n,,${clientFirstBare}`),
     async next(challenge) {
       const text = Buffer.from(challenge).toString('utf8');
       if (done)

@@ -15,14 +15,14 @@ import type { FetchedRecord } from '../fetch/fetched-record.ts';
 import type { OwnedPartition } from '../record-source.ts';
 import type { BufferedSource, PolledSlice } from './buffered-source.ts';
 
-const NONE: readonly FetchedRecord[] = [];
+const NO_RECORDS: readonly FetchedRecord[] = [];
 
 export class Delivery {
   readonly #source: BufferedSource;
   readonly #only: AssignedPartition | undefined;
   #slice: PolledSlice | undefined;
   /** The deliverable records of `#slice`. `deliveredCount` of them have been delivered. */
-  records: readonly FetchedRecord[] = NONE;
+  records: readonly FetchedRecord[] = NO_RECORDS;
   deliveredCount = 0;
   /** The offset after the current record, if interrupt() returned the rest of the slice to the buffer. */
   #interruptedAt: number | undefined;
@@ -105,7 +105,7 @@ export class Delivery {
     this.reportProgress();
     const current = this.records[this.deliveredCount - 1];
     this.#putBack(slice, this.deliveredCount);
-    this.records = NONE;
+    this.records = NO_RECORDS;
     if (current === undefined) {
       this.#slice = undefined;
       this.#clear();
@@ -159,16 +159,16 @@ export class Delivery {
     this.#slice = slice;
     this.#interruptedAt = undefined;
     this.deliveredCount = 0;
-    this.records = slice?.read.records ?? NONE;
+    this.records = slice?.read.records ?? NO_RECORDS;
     return slice;
   }
 
   #clear(): void {
-    this.records = NONE;
+    this.records = NO_RECORDS;
     this.deliveredCount = 0;
     this.#interruptedAt = undefined;
     this.#deliveredAsBatch = false;
-    for (const idleWaiters of this.#idleWaiters.splice(0)) idleWaiters();
+    for (const resolve of this.#idleWaiters.splice(0)) resolve();
   }
 
   async #onRevoke(partitions: readonly OwnedPartition[], deadline: AbortSignal): Promise<void> {

@@ -72,8 +72,8 @@ export function planFetches(
       leaderless.push(partition);
       continue;
     }
-    const follower = partition.preferredUntil > now && image.brokers.has(partition.preferredReplica);
-    const broker = follower ? partition.preferredReplica : info.leader;
+    const usesFollower = partition.preferredUntil > now && image.brokers.has(partition.preferredReplica);
+    const broker = usesFollower ? partition.preferredReplica : info.leader;
     let plan = brokers.get(broker);
     if (plan === undefined) {
       plan = { requested: new Map(), partitions: new Map(), draining: [], withIds: true };

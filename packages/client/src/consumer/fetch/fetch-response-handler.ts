@@ -126,11 +126,12 @@ export class FetchResponseHandler {
   ): void {
     const names = new Map<string, string>();
     for (const { topic, topicId } of plan.requested.values()) names.set(uuidToString(topicId), topic);
-    let total = 0;
+    let responseBytes = 0;
     for (const { partitions } of message.responses) {
-      for (const { records } of partitions) if (records instanceof Uint8Array) total += records.length;
+      for (const { records } of partitions)
+        if (records instanceof Uint8Array) responseBytes += records.length;
     }
-    const responseBuffer = new ResponseBuffer(this.#budget, total);
+    const responseBuffer = new ResponseBuffer(this.#budget, responseBytes);
     responseBuffer.retain();
     for (const { topic, topicId, partitions } of message.responses) {
       const name = topic === '' ? names.get(uuidToString(topicId)) : topic;
@@ -143,7 +144,7 @@ export class FetchResponseHandler {
         // Skip a partition whose position is being validated after a leader change. Its records are fetched
         // again from the new leader.
         if (partition.state.phase !== 'ready') continue;
-        this.#handlePartition(broker, partition, data, message, responseBuffer, total);
+        this.#handlePartition(broker, partition, data, message, responseBuffer, responseBytes);
       }
     }
     responseBuffer.release();
@@ -165,12 +166,12 @@ export class FetchResponseHandler {
     data: PartitionData,
     message: FetchResponse,
     responseBuffer: ResponseBuffer,
-    total: number,
+    responseBytes: number,
   ): void {
     const fromFollower = partition.preferredReplica === broker && partition.preferredUntil > 0;
     switch (classifyPartitionData(data)) {
       case 'records':
-        this.#records(partition, data, responseBuffer, total);
+        this.#bufferRecords(partition, data, responseBuffer, responseBytes);
         return;
       case 'other-replica':
         partition.preferredReplica = data.preferredReadReplica;
@@ -197,7 +198,7 @@ export class FetchResponseHandler {
         this.#events.onReceived(partition);
         return;
       case 'topic-moved':
-        this.#refresh();
+        this.#refreshMetadata();
         this.#backOff(partition, toFetchError(partition, data.errorCode, broker));
         return;
       case 'retry':
@@ -205,11 +206,11 @@ export class FetchResponseHandler {
     }
   }
 
-  #records(
+  #bufferRecords(
     partition: AssignedPartition,
     data: PartitionData,
     responseBuffer: ResponseBuffer,
-    total: number,
+    responseBytes: number,
   ): void {
     if (this.#options.isolation === 'read_uncommitted' || data.lastStableOffset >= data.highWatermark)
       partition.blockedByTransactionSince = undefined;
@@ -227,7 +228,7 @@ export class FetchResponseHandler {
     const { end, nextOffset, leaderEpoch } = scanCompleteBatches(all);
     if (end === 0) {
       // The broker truncated the first batch to the size limit. Request the full batch next time.
-      const before = partition.oversizedBatchBytes;
+      const previousSize = partition.oversizedBatchBytes;
       if (all.length >= RECORD_BATCH_OVERHEAD) partition.oversizedBatchBytes = batchSizeInBytes(all, 0);
       else
         partition.oversizedBatchBytes = Math.max(
@@ -237,7 +238,7 @@ export class FetchResponseHandler {
         );
       // The full batch size was already requested, and the batch is still truncated. Back off to avoid a busy
       // loop.
-      if (partition.oversizedBatchBytes === before)
+      if (partition.oversizedBatchBytes === previousSize)
         this.#backOff(partition, toFetchError(partition, ErrorCode.CORRUPT_MESSAGE, undefined));
       return;
     }
@@ -250,7 +251,7 @@ export class FetchResponseHandler {
     }
     let bytes = all.subarray(0, end);
     let chunkBuffer = responseBuffer;
-    if (bytes.length * MAX_RETENTION_RATIO < total) {
+    if (bytes.length * MAX_RETENTION_RATIO < responseBytes) {
       // `Buffer.slice()` would return a view, not a copy.
       bytes = new Uint8Array(bytes);
       chunkBuffer = new ResponseBuffer(this.#budget, bytes.length);
@@ -279,7 +280,7 @@ export class FetchResponseHandler {
     const { leaderId, leaderEpoch } = data.currentLeader;
     if (leaderId < 0 || leaderEpoch < 0) {
       const error = toFetchError(partition, data.errorCode, undefined);
-      this.#refresh();
+      this.#refreshMetadata();
       this.#backOff(partition, error);
       return;
     }
@@ -298,13 +299,13 @@ export class FetchResponseHandler {
     else partition.failures++;
   }
 
-  #refresh(): void {
+  #refreshMetadata(): void {
     void this.#cluster.refreshMetadata().catch(() => {});
   }
 
   #backOff(partition: AssignedPartition, error: KafkaError): void {
-    const wait = backoff(this.#cluster.retryBackoff, partition.failures + 1, this.#jitter);
-    partition.backOff(this.#cluster.clock.monotonic() + wait, error);
+    const backoffMs = backoff(this.#cluster.retryBackoff, partition.failures + 1, this.#jitter);
+    partition.backOff(this.#cluster.clock.monotonic() + backoffMs, error);
   }
 
   #publish(partition: AssignedPartition, bytes: Uint8Array, highWatermark: number): void {

@@ -150,9 +150,9 @@ export class Fetcher {
   }
 
   async #endSession(broker: number, state: BrokerFetchState): Promise<void> {
-    const end = state.session.close();
-    if (end === undefined) return;
-    const request = this.#request(end, 0, 1);
+    const closingRequest = state.session.close();
+    if (closingRequest === undefined) return;
+    const request = this.#buildRequest(closingRequest, 0, 1);
     try {
       // Use the main connection, so as not to queue after a long poll. Sessions are not tied to a connection.
       await this.#cluster.request(broker, API, request, { timeout: CLOSE_TIMEOUT_MS, minVersion: 7 });
@@ -257,7 +257,7 @@ export class Fetcher {
         API,
         (version) => {
           session ??= state.session.next(plan.requested, version > LAST_VERSION_WITH_NAMES);
-          return this.#request(session, wait, requestMaxBytes, version);
+          return this.#buildRequest(session, wait, requestMaxBytes, version);
         },
         {
           connectionKey: this.#connectionKey.name,
@@ -359,7 +359,12 @@ export class Fetcher {
     return until;
   }
 
-  #request(session: SessionRequest, maxWaitMs: number, maxBytes: number, version = Infinity): FetchRequest {
+  #buildRequest(
+    session: SessionRequest,
+    maxWaitMs: number,
+    maxBytes: number,
+    version = Infinity,
+  ): FetchRequest {
     const { minBytes, isolation, rack } = this.#options;
     return newFetchRequest({
       maxWaitMs,

@@ -15,7 +15,7 @@
 import type { FetchResponseSize } from './fetch-sizer.ts';
 
 /** The heap bytes that must be allocated per response byte for minor GCs to free the responses in time. */
-const OBJECTS_PER_BYTE = 3 / 8;
+const HEAP_BYTES_PER_RESPONSE_BYTE = 3 / 8;
 /** Heap bytes that one record allocates: the record, its value view and the iterator result. */
 const BYTES_PER_RECORD = 300;
 /** The minimum amount of garbage to allocate in one go. Smaller amounts accumulate in `#deficit`. */
@@ -35,7 +35,10 @@ export class MinorGcTrigger {
 
   /** Accounts for a received response. */
   onResponse({ bytes, records }: FetchResponseSize): void {
-    this.#deficit = Math.max(0, this.#deficit + bytes * OBJECTS_PER_BYTE - records * BYTES_PER_RECORD);
+    this.#deficit = Math.max(
+      0,
+      this.#deficit + bytes * HEAP_BYTES_PER_RESPONSE_BYTE - records * BYTES_PER_RECORD,
+    );
     if (this.#deficit < MIN_ALLOCATION_BYTES) return;
     this.#allocate(this.#deficit);
     this.#deficit = 0;

@@ -305,7 +305,7 @@ export class PartitionBuffer {
   /** Byte position of the next batch in the current chunk. */
   #at = 0;
   #cursor: RecordCursor | undefined;
-  #cursorNext = 0;
+  #cursorNextOffset = 0;
   #cursorEpoch = -1;
   #putBack: ReadRecords | undefined;
   #failure: KafkaError | undefined;
@@ -498,7 +498,7 @@ export class PartitionBuffer {
       bytesLeft -= cursor.sizeInBytes;
       if (records.length === max || bytesLeft <= 0) {
         this.#position = offset + 1;
-        if (offset + 1 >= this.#cursorNext) this.#endBatch();
+        if (offset + 1 >= this.#cursorNextOffset) this.#endBatch();
         return bytesLeft;
       }
     }
@@ -523,7 +523,7 @@ export class PartitionBuffer {
 
   #endBatch(): void {
     this.#cursor = undefined;
-    this.#position = Math.max(this.#position, this.#cursorNext);
+    this.#position = Math.max(this.#position, this.#cursorNextOffset);
   }
 
   /**
@@ -555,7 +555,7 @@ export class PartitionBuffer {
       const cursor = this.#opener.open(chunk, at);
       if (cursor === undefined) return false;
       this.#cursor = cursor;
-      this.#cursorNext = next;
+      this.#cursorNextOffset = next;
       this.#cursorEpoch = batchLeaderEpoch(bytes, at);
       this.#advance(bytes, at);
       this.#opener.prefetch(chunk, this.#at);

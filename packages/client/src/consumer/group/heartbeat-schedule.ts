@@ -13,7 +13,7 @@ const INITIAL_DELAY_MS = 100;
 
 export class HeartbeatSchedule {
   #interval: number;
-  #wait = INITIAL_DELAY_MS;
+  #delayMs = INITIAL_DELAY_MS;
 
   /** @param interval the interval in ms to use until the coordinator sends one */
   constructor(interval: number) {
@@ -22,14 +22,14 @@ export class HeartbeatSchedule {
 
   /** Restarts the fast heartbeats after a change of epoch, assignment, subscription or owned partitions. */
   reset(): void {
-    this.#wait = INITIAL_DELAY_MS;
+    this.#delayMs = INITIAL_DELAY_MS;
   }
 
   /** Returns the delay in ms until the next heartbeat, given the interval from the last response. */
   next(interval: number): number {
     if (interval > 0) this.#interval = interval;
-    const wait = Math.min(this.#wait, this.#interval);
-    this.#wait = 2 * wait;
-    return wait;
+    const delayMs = Math.min(this.#delayMs, this.#interval);
+    this.#delayMs = 2 * delayMs;
+    return delayMs;
   }
 }

@@ -25,7 +25,7 @@ export interface Member {
 export function applyOwnershipEffect(
   effect: OwnershipEffect,
   handler: MembershipHandler,
-  revoked: (revocation: number) => void,
+  onRevoked: (revocation: number) => void,
 ): void {
   switch (effect.type) {
     case 'assigned':
@@ -39,7 +39,7 @@ export function applyOwnershipEffect(
       void handler
         .revoke(effect.partitions, effect.deadline)
         .catch(() => {})
-        .then(() => revoked(effect.revocation));
+        .then(() => onRevoked(effect.revocation));
       break;
     }
   }

@@ -178,12 +178,12 @@ function parseOffsetFetchResponse(
   const returned: TopicPartition[] = [];
   for (const { name, partitions } of topics) {
     for (const { partitionIndex, committedOffset, committedLeaderEpoch, metadata, errorCode } of partitions) {
-      const at = { topic: name, partition: partitionIndex };
-      returned.push(at);
-      if (errorCode !== 0) failed.push({ ...at, errorCode });
+      const topicPartition = { topic: name, partition: partitionIndex };
+      returned.push(topicPartition);
+      if (errorCode !== 0) failed.push({ ...topicPartition, errorCode });
       else if (committedOffset >= 0) {
         offsets.push({
-          ...at,
+          ...topicPartition,
           offset: committedOffset,
           leaderEpoch: committedLeaderEpoch,
           metadata: metadata ?? '',
@@ -197,9 +197,9 @@ function parseOffsetFetchResponse(
 }
 
 function checkAllReturned(requested: readonly TopicPartition[], returned: readonly TopicPartition[]): void {
-  const mentioned = new Set(returned.map(({ topic, partition }) => `${partition} ${topic}`));
+  const returnedKeys = new Set(returned.map(({ topic, partition }) => `${partition} ${topic}`));
   for (const { topic, partition } of requested) {
-    if (mentioned.has(`${partition} ${topic}`)) continue;
+    if (returnedKeys.has(`${partition} ${topic}`)) continue;
     throw clientError('PROTOCOL_ERROR', "the coordinator's response omits the partition", {
       topic,
       partition,
@@ -342,9 +342,11 @@ export class GroupOffsets implements OffsetStore {
       if (Array.isArray(outcome)) {
         const first = outcome[0];
         if (first === undefined) return;
-        const memberCode = outcome.find(({ errorCode }) => MEMBERSHIP_ERRORS.has(errorCode))?.errorCode;
-        if (memberCode !== undefined) {
-          await this.#owner.onRejected(memberCode, member, signal);
+        const membershipErrorCode = outcome.find(({ errorCode }) =>
+          MEMBERSHIP_ERRORS.has(errorCode),
+        )?.errorCode;
+        if (membershipErrorCode !== undefined) {
+          await this.#owner.onRejected(membershipErrorCode, member, signal);
         } else {
           this.#invalidateStale(outcome);
           const fatal = outcome.find(
@@ -399,10 +401,10 @@ export class GroupOffsets implements OffsetStore {
           ...(hasAllTopicIds(topicNames(partitions), ids) ? {} : { maxVersion: TOPIC_IDS_VERSION - 1 }),
         },
       );
-      const { errorCode, offsets, failed: failedKeys } = parseOffsetFetchResponse(message, ids, partitions);
+      const { errorCode, offsets, failed } = parseOffsetFetchResponse(message, ids, partitions);
       if (errorCode !== 0) return partitions.map((partition) => ({ ...partition, errorCode }));
       found = offsets;
-      return [...failedKeys];
+      return [...failed];
     });
     if (!Array.isArray(outcome)) {
       if (outcome.retriable) return { found, pending: partitions, error: outcome };
@@ -453,9 +455,9 @@ export class GroupOffsets implements OffsetStore {
    */
   #checkNotRecreated(ids: TopicIds, originalIds: Map<string, Uint8Array>): void {
     for (const [topic, id] of ids) {
-      const first = originalIds.get(topic);
-      if (first === undefined) originalIds.set(topic, id);
-      else if (!isZeroUuid(first) && !uuidEquals(first, id)) {
+      const originalId = originalIds.get(topic);
+      if (originalId === undefined) originalIds.set(topic, id);
+      else if (!isZeroUuid(originalId) && !uuidEquals(originalId, id)) {
         throw brokerError(ErrorCode.UNKNOWN_TOPIC_ID, {
           topic,
           group: this.#groupId,

@@ -36,7 +36,7 @@ export class Ownership {
   readonly #owned = new PartitionSet();
   readonly #assignmentIds = new Map<string, number>();
   #revocation: Revocation | undefined;
-  #counter = 0;
+  #lastId = 0;
 
   get owned(): PartitionSet {
     return this.#owned;
@@ -61,14 +61,14 @@ export class Ownership {
     if (partitions.length === 0) return [];
     for (const partition of partitions) {
       this.#owned.add(partition);
-      this.#assignmentIds.set(partitionKey(partition), ++this.#counter);
+      this.#assignmentIds.set(partitionKey(partition), ++this.#lastId);
     }
     return [{ type: 'assigned', partitions }];
   }
 
   revoke(partitions: readonly TopicPartition[], deadline: number): OwnershipEffect[] {
     if (partitions.length === 0) return [];
-    const id = ++this.#counter;
+    const id = ++this.#lastId;
     this.#revocation = { id, partitions, deadline };
     return [{ type: 'revoke', revocation: id, partitions, deadline }];
   }

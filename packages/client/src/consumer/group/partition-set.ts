@@ -3,7 +3,8 @@
 
 import type { TopicPartition } from '../../record.ts';
 
-export const partitionKey = (at: TopicPartition): string => `${at.topic}/${at.partition}`;
+export const partitionKey = (topicPartition: TopicPartition): string =>
+  `${topicPartition.topic}/${topicPartition.partition}`;
 
 /** Orders by topic, then by partition. */
 export const byTopicAndPartition = (a: TopicPartition, b: TopicPartition): number =>

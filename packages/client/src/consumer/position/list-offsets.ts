@@ -75,8 +75,8 @@ export async function listOffsets(
     const [firstError] = errors.values();
     if (remainingMs <= 0)
       throw firstError ?? clientError('TIMED_OUT', 'ListOffsets timed out', { retriable: true });
-    const wait = Math.min(backoff(cluster.retryBackoff, attempt + 1, cluster.random), remainingMs);
-    await cancellableSleep(cluster, wait, options.signal, 'ListOffsets');
+    const delayMs = Math.min(backoff(cluster.retryBackoff, attempt + 1, cluster.random), remainingMs);
+    await cancellableSleep(cluster, delayMs, options.signal, 'ListOffsets');
   }
 }
 
@@ -163,7 +163,7 @@ async function sendToLeader(
   const results = new Map<string, FoundOffset>();
   const broker = String(leader);
   const omitted = 'the response omits the partition';
-  let firstError = clientError('PROTOCOL_ERROR', omitted, { broker, retriable: true });
+  let fallbackError = clientError('PROTOCOL_ERROR', omitted, { broker, retriable: true });
   try {
     const { message } = await cluster.request(
       leader,
@@ -187,11 +187,11 @@ async function sendToLeader(
     }
   } catch (error) {
     if (!(error instanceof KafkaError && error.retriable) || signal?.aborted === true) throw error;
-    firstError = error;
+    fallbackError = error;
   }
   for (const { topic, partition } of queries) {
     const key = partitionKey(topic, partition);
-    if (!results.has(key) && !errors.has(key)) errors.set(key, firstError);
+    if (!results.has(key) && !errors.has(key)) errors.set(key, fallbackError);
   }
   return results;
 }

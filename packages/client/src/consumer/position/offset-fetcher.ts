@@ -203,11 +203,11 @@ export class OffsetFetcher {
     const now = this.#cluster.clock.monotonic();
     const finding: AssignedPartition[] = [];
     const resetting: AssignedPartition[] = [];
-    let next = Infinity;
+    let nextRetryAt = Infinity;
     for (const partition of this.#partitions.values()) {
       const { phase } = partition.state;
       if (phase === 'ready' || partition.closed || this.#inFlight.has(partition)) continue;
-      if (partition.retryAt > now) next = Math.min(next, partition.retryAt);
+      if (partition.retryAt > now) nextRetryAt = Math.min(nextRetryAt, partition.retryAt);
       else if (phase === 'finding') finding.push(partition);
       else if (phase === 'resetting') resetting.push(partition);
       else void this.#run([partition], () => this.#validate(partition));
@@ -215,8 +215,8 @@ export class OffsetFetcher {
     if (finding.length > 0) void this.#run(finding, () => this.#fetchCommitted(finding));
     if (resetting.length > 0) void this.#run(resetting, () => this.#reset(resetting));
     this.#timer?.cancel();
-    if (next !== Infinity) {
-      this.#timer = this.#cluster.clock.setTimer(Math.max(1, next - now), () => this.wake());
+    if (nextRetryAt !== Infinity) {
+      this.#timer = this.#cluster.clock.setTimer(Math.max(1, nextRetryAt - now), () => this.wake());
     }
   }
 
@@ -286,13 +286,20 @@ export class OffsetFetcher {
         this.#events.onFatalError(noOffsetError(partition, lost));
         return;
       }
-      const { topic, partition: number, positionVersion } = partition;
+      const { topic, partition: partitionIndex, positionVersion } = partition;
       // For an out-of-range position (`lost`), look up the log start first, to learn whether the position is
       // below or above the log. For a timestamp, look up the log end first. The log end is the fallback if no
       // record matches, and looking it up afterwards could skip new records.
-      const first =
+      const firstLookup =
         lost !== undefined ? 'earliest' : typeof from === 'object' && end === undefined ? 'latest' : from;
-      queries.push({ topic, partition: number, at: first, assigned: partition, positionVersion, from });
+      queries.push({
+        topic,
+        partition: partitionIndex,
+        at: firstLookup,
+        assigned: partition,
+        positionVersion,
+        from,
+      });
     }
     const options = { isolation: this.#options.isolation, signal: this.#closing.signal };
     const errors = await listOffsetsOnce(this.#cluster, queries, options, (found) => {
@@ -321,9 +328,9 @@ export class OffsetFetcher {
     // The reset policy changed because the topic was recreated. Repeat the lookup.
     if (from !== (to ?? this.#options.from(partition.topic))) return;
     if (offset < 0 && typeof at !== 'object') {
-      const { topic, partition: number } = partition;
+      const { topic, partition: partitionIndex } = partition;
       const reason = `ListOffsets returned the invalid offset ${offset}`;
-      const details = { topic, partition: number, retriable: true };
+      const details = { topic, partition: partitionIndex, retriable: true };
       this.#handleFailure([partition], clientError('PROTOCOL_ERROR', reason, details));
     } else if (lost !== undefined && chooseOutOfRangeReset(lost, offset, from) === 'latest') {
       partition.resetTo('latest');
@@ -361,8 +368,8 @@ export class OffsetFetcher {
       leaderEpoch: info.leaderEpoch,
       offsetEpoch,
     };
-    const unknown = offsetEpoch < 0 || info.leaderEpoch < 0;
-    const end = unknown
+    const isEpochUnknown = offsetEpoch < 0 || info.leaderEpoch < 0;
+    const end = isEpochUnknown
       ? undefined
       : await fetchEpochEnd(this.#cluster, info.leader, query, this.#closing.signal);
     if (partition.positionVersion !== positionVersion || partition.state.phase !== 'validating') return;

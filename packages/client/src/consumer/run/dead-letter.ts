@@ -66,8 +66,8 @@ export function deadLetter(
 }
 
 /** Longer error messages and stack traces are truncated to these numbers of characters. */
-const MAX_MESSAGE = 1_000;
-const MAX_STACK = 4_000;
+const MAX_MESSAGE_LENGTH = 1_000;
+const MAX_STACK_LENGTH = 4_000;
 /**
  * Maximum number of headers copied from the original record. It leaves space for the added headers, so that
  * the dead letter itself is not rejected.
@@ -99,8 +99,8 @@ function failureHeaders(record: RawRecord, failure: ProcessingFailure): (readonl
     ['group', failure.group],
     ['error.code', code],
     ['error.name', name],
-    ['error.message', truncate(message, MAX_MESSAGE)],
-    ['error.stack', truncate(stack, MAX_STACK)],
+    ['error.message', truncate(message, MAX_MESSAGE_LENGTH)],
+    ['error.stack', truncate(stack, MAX_STACK_LENGTH)],
     ['attempts', String(failure.attempts)],
   ];
   return all.flatMap(([key, value]) => (value === undefined ? [] : [[`moldau.dlt.${key}`, value] as const]));

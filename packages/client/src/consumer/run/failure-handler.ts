@@ -109,8 +109,8 @@ export class FailureHandler<R extends ConsumerRecord> {
     }
   }
 
-  #getProducer(policy: DeadLetter): DeadLetterProducer {
-    this.#producer ??= policy.producer ?? this.#context.deadLetters?.();
+  #getProducer(deadLetter: DeadLetter): DeadLetterProducer {
+    this.#producer ??= deadLetter.producer ?? this.#context.deadLetters?.();
     if (this.#producer === undefined)
       throw clientError(
         'INVALID_ARGUMENT',

@@ -74,7 +74,7 @@ class LazySignal {
 
 export class ProcessingWatchdog<W> {
   readonly #clock: Clock;
-  readonly #after: number;
+  readonly #thresholdMs: number;
   readonly #onOverdue: (task: W, elapsed: number) => void;
   /** Monotonic start time of each call, oldest first. */
   readonly #startedAt = new Map<W, number>();
@@ -82,16 +82,16 @@ export class ProcessingWatchdog<W> {
   #timer: Timer | undefined;
 
   /** @param onOverdue called once for each call that runs longer than `thresholdMs` */
-  constructor(clock: Clock, after: number, onOverdue: (task: W, elapsed: number) => void) {
+  constructor(clock: Clock, thresholdMs: number, onOverdue: (task: W, elapsed: number) => void) {
     this.#clock = clock;
-    this.#after = after;
+    this.#thresholdMs = thresholdMs;
     this.#onOverdue = onOverdue;
   }
 
   begin(task: W): void {
-    if (!Number.isFinite(this.#after)) return;
+    if (!Number.isFinite(this.#thresholdMs)) return;
     this.#startedAt.set(task, this.#clock.monotonic());
-    this.#timer ??= this.#clock.setTimer(this.#after, () => this.#check());
+    this.#timer ??= this.#clock.setTimer(this.#thresholdMs, () => this.#check());
   }
 
   end(task: W): void {
@@ -109,18 +109,18 @@ export class ProcessingWatchdog<W> {
   #check(): void {
     this.#timer = undefined;
     const now = this.#clock.monotonic();
-    let next: number | undefined;
+    let nextCheckMs: number | undefined;
     const overdue: [W, number][] = [];
     for (const [task, startedAt] of this.#startedAt) {
       if (this.#reported.has(task)) continue;
-      if (now - startedAt < this.#after) {
-        next = startedAt + this.#after - now;
+      if (now - startedAt < this.#thresholdMs) {
+        nextCheckMs = startedAt + this.#thresholdMs - now;
         break;
       }
       this.#reported.add(task);
       overdue.push([task, now - startedAt]);
     }
-    if (next !== undefined) this.#timer = this.#clock.setTimer(next, () => this.#check());
+    if (nextCheckMs !== undefined) this.#timer = this.#clock.setTimer(nextCheckMs, () => this.#check());
     for (const [task, elapsed] of overdue) this.#onOverdue(task, elapsed);
   }
 }

@@ -114,7 +114,7 @@ class ConsumerRun<R extends ConsumerRecord> {
         if (signal.aborted) return;
         if (!this.#scheduleUndecodable(error)) return this.#end({ error });
       }
-      this.#apply();
+      this.#applyEffects();
     }
   }
 
@@ -137,7 +137,7 @@ class ConsumerRun<R extends ConsumerRecord> {
   }
 
   /** Performs the scheduler's effects until there are none left. */
-  #apply(): void {
+  #applyEffects(): void {
     for (;;) {
       const effects = this.#scheduler.drain();
       if (effects.length === 0) break;
@@ -166,7 +166,7 @@ class ConsumerRun<R extends ConsumerRecord> {
       this.#scheduler.abandon(task);
       this.#end({ error });
     }
-    this.#apply();
+    this.#applyEffects();
   }
 
   async #attempt(task: Task<RunRecord<R>>): Promise<void> {
@@ -194,7 +194,7 @@ class ConsumerRun<R extends ConsumerRecord> {
     const retry = (): void => {
       this.#backoffs.delete(task);
       this.#scheduler.retry(task);
-      this.#apply();
+      this.#applyEffects();
     };
     this.#backoffs.set(task, this.#context.clock.setTimer(delay, retry));
     return true;
@@ -218,7 +218,7 @@ class ConsumerRun<R extends ConsumerRecord> {
           return this.#stopAt(task, outcome.error);
       }
       this.#scheduler.finishEntry(task, entry);
-      this.#apply();
+      this.#applyEffects();
     }
     this.#scheduler.finish(task);
   }
@@ -230,7 +230,7 @@ class ConsumerRun<R extends ConsumerRecord> {
     attempts: number,
   ): Promise<void> {
     this.#scheduler.startRecovery(task);
-    this.#apply();
+    this.#applyEffects();
     if (await this.#failures.recover(task, entry.record, error, attempts)) this.#scheduler.finish(task);
     else this.#stopAt(task, error);
   }
@@ -257,7 +257,7 @@ class ConsumerRun<R extends ConsumerRecord> {
         this.#scheduler.moved(partition);
         this.#partitions.delete(partition);
       } else this.#abortPartitions([partition], partition.signal.reason);
-      this.#apply();
+      this.#applyEffects();
     };
     partition.signal.addEventListener('abort', onAbort, { once: true });
     this.#partitions.set(partition, () => partition.signal.removeEventListener('abort', onAbort));
@@ -269,13 +269,13 @@ class ConsumerRun<R extends ConsumerRecord> {
       this.#scheduler.revoke(partition);
       this.#invoker.requestStop(partition, reason);
     }
-    this.#apply();
+    this.#applyEffects();
     await this.#waitUntil(
       () => partitions.every((partition) => this.#scheduler.activeTasks(partition) === 0),
       deadline,
     );
     this.#abortPartitions(partitions, deadline.aborted ? deadline.reason : reason);
-    this.#apply();
+    this.#applyEffects();
   }
 
   /** Aborts the partitions' running calls and ignores their results. */
@@ -298,7 +298,7 @@ class ConsumerRun<R extends ConsumerRecord> {
     this.#scheduler.stop();
     this.#invoker.requestStopAll(reason);
     this.#stopping.abort(reason);
-    this.#apply();
+    this.#applyEffects();
   }
 
   /** Waits up to `drainTimeout` for running tasks. */
@@ -314,7 +314,7 @@ class ConsumerRun<R extends ConsumerRecord> {
       clientError('TIMED_OUT', `the handler did not finish within ${timeout} ms after the run stopped`),
     );
     this.#scheduler.dropOutdated();
-    this.#apply();
+    this.#applyEffects();
     for (const partition of partitions) this.#source.redeliver(partition);
   }
 
@@ -322,7 +322,7 @@ class ConsumerRun<R extends ConsumerRecord> {
     if (condition() || deadline.aborted) return Promise.resolve();
     return new Promise((resolve) => {
       this.#waiters.push({ condition: () => deadline.aborted || condition(), resolve });
-      deadline.addEventListener('abort', () => this.#apply(), { once: true });
+      deadline.addEventListener('abort', () => this.#applyEffects(), { once: true });
     });
   }
 

@@ -47,12 +47,12 @@ export function runRecordTraits<R extends ConsumerRecord>(
     },
     bytes: (record) => {
       const { key, value } = record instanceof UndecodableRecord ? record.raw : record;
-      return RECORD_OVERHEAD + estimate(key) + estimate(value);
+      return RECORD_OVERHEAD + estimateBytes(key) + estimateBytes(value);
     },
   };
 }
 
-function estimate(part: unknown): number {
+function estimateBytes(part: unknown): number {
   if (part instanceof Uint8Array) return part.length;
   if (typeof part === 'string') return part.length;
   return typeof part === 'object' && part !== null ? OBJECT_ESTIMATE : 8;

@@ -305,8 +305,8 @@ export class TaskScheduler<R> {
     }
     for (const record of polled.records) this.#addRecord(partition, record);
     if (partition.prefix.skipTo(polled.nextOffset)) this.#dirty.add(partition);
-    this.#setFull();
-    this.#setHeld(partition);
+    this.#updateFull();
+    this.#updateHeld(partition);
     this.#startReadyTasks();
   }
 
@@ -317,8 +317,8 @@ export class TaskScheduler<R> {
     this.#records--;
     this.#bytes -= entry.bytes;
     if (partition.prefix.finish(entry, ignore) && !partition.moved) this.#dirty.add(partition);
-    if (this.#full) this.#setFull();
-    this.#setHeld(partition);
+    if (this.#full) this.#updateFull();
+    this.#updateHeld(partition);
   }
 
   /** Ends a task and marks its records as processed. */
@@ -388,7 +388,7 @@ export class TaskScheduler<R> {
       this.#effects.push({ kind: 'cancel', task });
       this.#end(task);
     }
-    this.#setFull();
+    this.#updateFull();
   }
 
   /** Removes a partition and ignores the results of its running tasks. */
@@ -402,7 +402,7 @@ export class TaskScheduler<R> {
       this.#partitions.delete(owned);
       this.#dirty.delete(partition);
     }
-    this.#setFull();
+    this.#updateFull();
     this.#startReadyTasks();
   }
 
@@ -506,10 +506,10 @@ export class TaskScheduler<R> {
   }
 
   /** Unblocks the queue that replaced the queue of an outdated task. */
-  #unblockSuccessor(before: OrderedQueue<R>): void {
+  #unblockSuccessor(outdatedQueue: OrderedQueue<R>): void {
     for (const [owned, partition] of this.#partitions) {
-      const queue = isSamePartition(owned, before.partition.partition)
-        ? partition.queues.get(before.id)
+      const queue = isSamePartition(owned, outdatedQueue.partition.partition)
+        ? partition.queues.get(outdatedQueue.id)
         : undefined;
       if (queue !== undefined) this.#markReady(queue);
     }
@@ -520,21 +520,21 @@ export class TaskScheduler<R> {
     this.#bytes -= entry.bytes;
   }
 
-  #setFull(): void {
+  #updateFull(): void {
     const { maxRecords, maxBytes } = this.#limits;
     const full = this.#full
       ? this.#records > maxRecords / 2 || this.#bytes > maxBytes / 2
       : this.#records >= maxRecords || this.#bytes >= maxBytes;
     if (full === this.#full) return;
     this.#full = full;
-    for (const partition of this.#partitions.values()) this.#setHeld(partition);
+    for (const partition of this.#partitions.values()) this.#updateHeld(partition);
   }
 
   /**
    * Holds a partition that has reached its record limit, and releases it once it is down to half of the
    * limit.
    */
-  #setHeld(partition: PartitionTasks<R>): void {
+  #updateHeld(partition: PartitionTasks<R>): void {
     if (partition.revoking) return;
     const limit = this.#full ? 1 : this.#limits.maxRecordsPerPartition;
     const { size } = partition.prefix;

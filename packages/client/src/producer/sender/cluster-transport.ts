@@ -64,10 +64,10 @@ export class ClusterTransport implements ProduceTransport {
       timeoutMs: requestTimeout,
       topicData: topics,
     });
-    const withoutId = topics.some((topic) => isZeroUuid(topic.topicId));
-    const limit = Math.min(
+    const lacksTopicId = topics.some((topic) => isZeroUuid(topic.topicId));
+    const maxVersion = Math.min(
       this.#identity.maxProduceVersion ?? Infinity,
-      withoutId ? TOPIC_IDS_VERSION - 1 : Infinity,
+      lacksTopicId ? TOPIC_IDS_VERSION - 1 : Infinity,
     );
     if (acks === 0) for (const { batch } of outgoing) batch.bufferPinned = true;
     let unsent = true;
@@ -85,7 +85,7 @@ export class ClusterTransport implements ProduceTransport {
         noResponse: acks === 0,
         // Without responses, a write timeout is the only sign that the broker has stopped reading.
         disconnectOnTimeout: acks === 0,
-        ...(limit === Infinity ? {} : { maxVersion: limit }),
+        ...(maxVersion === Infinity ? {} : { maxVersion }),
         ...(this.#config.codec === 'zstd' ? { minVersion: ZSTD_VERSION } : {}),
       })
       .then(

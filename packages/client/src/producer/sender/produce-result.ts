@@ -149,36 +149,38 @@ export function expiredError(
   deliveryTimeout: number,
   transactional: boolean,
 ): KafkaError {
-  const { lastError: last, count } = batch;
+  const { lastError, count } = batch;
   const attempts = batch.attempts - (batch.inFlight && !batch.written ? 1 : 0);
   const stored = batch.possiblyStored ? '; the broker may have stored them' : '';
   return clientError(
     'TIMED_OUT',
     `${count} ${count === 1 ? 'record' : 'records'} not acknowledged within deliveryTimeout (${deliveryTimeout} ms), after ${attempts} ${attempts === 1 ? 'attempt' : 'attempts'}` +
-      `${last === undefined ? '' : `; the last error was ${last.code}${connectionDetails(last)}`}${stored}`,
+      `${lastError === undefined ? '' : `; the last error was ${lastError.code}${connectionDetails(lastError)}`}${stored}`,
     {
       topic: batch.topic,
       partition: batch.partition,
       retriable: true,
       abortable: transactional,
-      cause: last,
-      hint: last?.hint ?? (attempts === 0 ? 'Check that the partition leader is reachable.' : undefined),
+      cause: lastError,
+      hint: lastError?.hint ?? (attempts === 0 ? 'Check that the partition leader is reachable.' : undefined),
     },
   );
 }
 
 /** Returns the details of a connection error, because its code does not name the host. */
-function connectionDetails(last: KafkaError): string {
-  const { cause } = last;
-  return last.code === 'CONNECTION_FAILED'
-    ? `: ${withoutHint(cause instanceof KafkaError ? cause : last)}`
+function connectionDetails(lastError: KafkaError): string {
+  const { cause } = lastError;
+  return lastError.code === 'CONNECTION_FAILED'
+    ? `: ${withoutHint(cause instanceof KafkaError ? cause : lastError)}`
     : '';
 }
 
 /** Creates the error for a batch that was pending when the producer closed. */
 export function closedBatchError(batch: ProducerBatch, reason: string): KafkaError {
   const { topic, partition, lastError: cause } = batch;
-  const outcome = batch.possiblyStored ? 'the broker may have stored it' : 'it was not stored';
+  const outcome = batch.possiblyStored
+    ? 'the broker may have stored the record'
+    : 'the record was not stored';
   return clientError('CLOSED', `${reason}; ${outcome}`, { topic, partition, fatal: true, cause });
 }
 

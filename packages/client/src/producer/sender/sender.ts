@@ -242,12 +242,12 @@ export class BatchOutcomeHandler {
         toError(recordError.batchIndexErrorMessage ?? response.errorMessage),
       ]),
     );
-    const others = toError(
+    const batchError = toError(
       'another record in the same batch was rejected, which fails the whole batch',
       errorsByIndex.values().next().value,
     );
     if (!batch.settled) this.#deps.counters.failedRecords += batch.count;
-    batch.fail(error, (index) => errorsByIndex.get(index) ?? others);
+    batch.fail(error, (index) => errorsByIndex.get(index) ?? batchError);
     this.fail(queue, batch, error, batch.uncertain);
   }
 
@@ -259,13 +259,13 @@ export class BatchOutcomeHandler {
     }
     counters.splits++;
     queue.batchLimit = Math.ceil(batch.records.end / 2);
-    const halves = splitBatch(batch);
-    for (const part of halves) {
+    const parts = splitBatch(batch);
+    for (const part of parts) {
       pool.charge(part.records.bytes.length);
       this.#deps.seal(part);
     }
-    queue.replace(batch, halves, identity.transactional);
-    batch.replacedBy(halves);
+    queue.replace(batch, parts, identity.transactional);
+    batch.replacedBy(parts);
     this.#deps.release(batch);
   }
 
@@ -359,7 +359,7 @@ export class Sender {
   readonly #outcomeHandler: BatchOutcomeHandler;
   readonly #sealer: BatchSealer;
   readonly #nodes = new Map<number, NodeState>();
-  readonly #busy = new Set<PartitionQueue>();
+  readonly #nonEmptyQueues = new Set<PartitionQueue>();
   readonly counters: SenderCounters = {
     requests: 0,
     batches: 0,
@@ -416,7 +416,7 @@ export class Sender {
 
   /** Yields all queued and in-flight batches. */
   *pending(): Generator<ProducerBatch> {
-    for (const queue of this.#busy) {
+    for (const queue of this.#nonEmptyQueues) {
       yield* queue.unacked;
       yield* queue.waiting;
     }
@@ -424,8 +424,8 @@ export class Sender {
 
   /** Called after a batch was added to the queue. */
   batchAdded(queue: PartitionQueue, batch: ProducerBatch): void {
-    if (!this.#busy.has(queue)) {
-      this.#busy.add(queue);
+    if (!this.#nonEmptyQueues.has(queue)) {
+      this.#nonEmptyQueues.add(queue);
       this.#node(queue.leader).queues.add(queue);
     }
     if (queue.leader === NO_LEADER) this.#events.refreshMetadata();
@@ -473,7 +473,7 @@ export class Sender {
     const moved = queue.leader !== leader;
     const newer = leaderEpoch > queue.leaderEpoch;
     queue.leaderEpoch = leaderEpoch;
-    if (moved && this.#busy.has(queue)) {
+    if (moved && this.#nonEmptyQueues.has(queue)) {
       this.#node(queue.leader).queues.delete(queue);
       this.#node(leader).queues.add(queue);
     }
@@ -503,7 +503,7 @@ export class Sender {
 
   /** Fails all batches that have no sequence yet. */
   abortUnsent(error: KafkaError): void {
-    for (const queue of this.#busy) this.#failWaiting(queue, error);
+    for (const queue of this.#nonEmptyQueues) this.#failWaiting(queue, error);
     this.#events.released();
   }
 
@@ -512,14 +512,14 @@ export class Sender {
     this.#stopped = true;
     this.#wake?.cancel();
     this.#deadline?.cancel();
-    for (const queue of this.#busy) {
+    for (const queue of this.#nonEmptyQueues) {
       for (const batch of [...queue.unacked, ...queue.waiting]) {
         batch.closed = true;
         this.counters.failedRecords += batch.settled ? 0 : batch.count;
         batch.fail(closedBatchError(batch, reason));
       }
       queue.waiting.length = 0;
-      this.#busy.delete(queue);
+      this.#nonEmptyQueues.delete(queue);
     }
   }
 
@@ -607,7 +607,7 @@ export class Sender {
   }
 
   #failBatch(batch: ProducerBatch, error: KafkaError): void {
-    for (const queue of this.#busy) {
+    for (const queue of this.#nonEmptyQueues) {
       if (!queue.waiting.includes(batch)) continue;
       this.#outcomeHandler.fail(queue, batch, error, false);
       this.#removeIfIdle(queue);
@@ -624,7 +624,7 @@ export class Sender {
   }
 
   #removeIfIdle(queue: PartitionQueue): void {
-    if (!queue.idle || !this.#busy.delete(queue)) return;
+    if (!queue.idle || !this.#nonEmptyQueues.delete(queue)) return;
     this.#node(queue.leader).queues.delete(queue);
   }
 
@@ -649,7 +649,7 @@ export class Sender {
     if (this.#stopped) return;
     const now = this.#clock.monotonic();
     let next = Infinity;
-    for (const queue of this.#busy) {
+    for (const queue of this.#nonEmptyQueues) {
       for (const batch of [...queue.unacked, ...queue.waiting]) {
         if (batch.settled) continue;
         if (batch.deadline > now) {

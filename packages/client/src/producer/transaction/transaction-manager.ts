@@ -298,10 +298,10 @@ export class TransactionManager implements ProducerIdentity {
   }
 
   #closedError(): KafkaError {
-    const unknown = this.#state.phase === 'committing' || this.#state.phase === 'aborting';
+    const isOutcomeUnknown = this.#state.phase === 'committing' || this.#state.phase === 'aborting';
     return clientError(
       'CLOSED',
-      unknown
+      isOutcomeUnknown
         ? `the producer was closed while the transaction of ${this.transactionalId} was ending, so its ` +
             'outcome is not known'
         : 'the producer was closed',

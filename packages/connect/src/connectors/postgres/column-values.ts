@@ -114,8 +114,8 @@ function encodeMoment(
   const time = stored - days * NANOS_PER_DAY;
   const [, year = '', monthAndDay] = /^([+-]?\d+)(.*)$/.exec(formatDate(days))!;
   // PostgreSQL has no year 0: ISO 8601's year 0 is 1 BC.
-  const [number, era] = Number(year) > 0 ? [Number(year), ''] : [1 - Number(year), ' BC'];
-  const date = `${String(number).padStart(4, '0')}${monthAndDay}`;
+  const [yearOfEra, era] = Number(year) > 0 ? [Number(year), ''] : [1 - Number(year), ' BC'];
+  const date = `${String(yearOfEra).padStart(4, '0')}${monthAndDay}`;
   if (column.name === 'date') {
     if (time !== 0n) throw new DataError(`A date column would drop the time of ${describeValue(value)}.`);
     return `${date}${era}`;
@@ -415,10 +415,10 @@ function encodeMoney(number: Numeric): string {
  * Encodes a value for a `float4` or `float8` column. A decimal such as 0.1 is accepted if the nearest float
  * prints as the same decimal.
  */
-function encodeFloat(number: Numeric, single: boolean): string {
+function encodeFloat(number: Numeric, isFloat4: boolean): string {
   const double = isExactBinary(number) ? Number(number) : toDouble(number);
   if (
-    single &&
+    isFloat4 &&
     Number.isFinite(double) &&
     Math.fround(double) !== double &&
     shortestFloat32(double) !== double

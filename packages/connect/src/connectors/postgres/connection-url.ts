@@ -103,10 +103,10 @@ export function parseConnectionUrl(url: string): ConnectionUrl {
     applicationName:
       parameters.take('ApplicationName') ?? parameters.take('application_name') ?? 'moldau connect',
     connectTimeoutMs: Math.max(
-      parameters.takeSeconds('connectTimeout') ?? parameters.takeSeconds('connect_timeout') ?? 10_000,
-      parameters.takeSeconds('loginTimeout') ?? 0,
+      parameters.takeSecondsAsMs('connectTimeout') ?? parameters.takeSecondsAsMs('connect_timeout') ?? 10_000,
+      parameters.takeSecondsAsMs('loginTimeout') ?? 0,
     ),
-    socketTimeoutMs: parameters.takeSeconds('socketTimeout') ?? 120_000,
+    socketTimeoutMs: parameters.takeSecondsAsMs('socketTimeout') ?? 120_000,
     keepAlive: parameters.takeBoolean('tcpKeepAlive') ?? true,
     ssl: parseSsl(parameters),
   };
@@ -182,7 +182,7 @@ class Parameters {
   }
 
   /** Consumes a parameter that is given in seconds, and returns its value in milliseconds. */
-  takeSeconds(name: string): number | undefined {
+  takeSecondsAsMs(name: string): number | undefined {
     const value = this.take(name);
     if (value === undefined) return undefined;
     if (!/^\d{1,6}$/.test(value)) throw new RangeError(`The parameter ${name} must be a number of seconds.`);

@@ -225,17 +225,17 @@ function eventToChange(record: SinkRecord, rules: ChangeRules, config: DebeziumC
     throw new RecordError('The record is a schema change event. Exclude its topic from "topics".');
   if (!isEnvelope(record)) return toChange(record, rules);
   const table = tableFor(record, rules);
-  const forTable = { ...rules, tableName: () => table };
+  const tableRules = { ...rules, tableName: () => table };
   const operation = getField(value as object, 'op');
   if (operation === 't')
     return config['truncate.enabled']
       ? { table, action: 'truncate', key: new Map(), fields: new Map() }
       : undefined;
-  if (operation === 'd') return rules.deletes ? toChange({ ...record, value: null }, forTable) : undefined;
+  if (operation === 'd') return rules.deletes ? toChange({ ...record, value: null }, tableRules) : undefined;
   const after = getField(value as object, 'after');
   if (!isPlainObject(after)) throw new RecordError('The change event has no row in its field "after".');
   const schema = valueSchema?.fields?.find(({ field }) => field === 'after');
-  return toChange({ ...record, value: after, valueSchema: schema }, forTable);
+  return toChange({ ...record, value: after, valueSchema: schema }, tableRules);
 }
 
 function isEnvelope({ value, valueSchema }: SinkRecord): boolean {

@@ -135,13 +135,13 @@ export class PostgresDatabase {
     const { Pool } = await import('pg');
     const { url } = options;
     const tls = await loadTlsOptions(url.ssl);
-    const attempts: Partial<Record<string, readonly (ConnectionOptions | false)[]>> = {
+    const sslOptionsByMode: Partial<Record<string, readonly (ConnectionOptions | false)[]>> = {
       disable: [false],
       allow: [false, tls],
       prefer: [tls, false],
     };
     const servers = url.servers.map(({ host, port }) =>
-      (attempts[url.ssl.mode] ?? [tls]).map((ssl) => {
+      (sslOptionsByMode[url.ssl.mode] ?? [tls]).map((ssl) => {
         const pool = new Pool({
           host,
           port,
@@ -182,7 +182,9 @@ export class PostgresDatabase {
     let failed = true;
     try {
       if (this.#searchPath !== undefined && !this.#initialized.has(connection)) {
-        await query("select set_config('search_path', $1, false)", [this.#searchPath]).catch(notRecordError);
+        await query("select set_config('search_path', $1, false)", [this.#searchPath]).catch(
+          rethrowAsConnectorFailure,
+        );
         this.#initialized.add(connection);
       }
       const result = await work(query);
@@ -242,8 +244,8 @@ async function connectToServer(routes: Route[]): Promise<{ connection: PoolClien
     // 28000: pg_hba.conf has no entry for this kind of connection.
     if (fallback === undefined || !(noTls || sqlState(error) === '28000'))
       throw classifyError(error, preferred.address, 'connect');
-    const connection = await fallback.pool.connect().catch((second: unknown) => {
-      const relevant = /does not support SSL/.test(errorMessage(second)) ? error : second;
+    const connection = await fallback.pool.connect().catch((fallbackError: unknown) => {
+      const relevant = /does not support SSL/.test(errorMessage(fallbackError)) ? error : fallbackError;
       throw classifyError(relevant, fallback.address, 'connect');
     });
     routes.splice(0, 2, fallback, preferred);
@@ -255,7 +257,7 @@ async function connectToServer(routes: Route[]): Promise<{ connection: PoolClien
  * Rethrows the error of a statement that contains no record data. A data error there is caused by the
  * configuration, so it becomes a ConnectorFailure.
  */
-export function notRecordError(error: unknown): never {
+export function rethrowAsConnectorFailure(error: unknown): never {
   if (error instanceof RecordError)
     throw new ConnectorFailure(errorMessage(error.cause), { cause: error.cause });
   throw error;

@@ -31,7 +31,12 @@ import { errorMessage, probeDestination } from '../../sink/retry.ts';
 import type { Change } from './changes.ts';
 import { parseTimeZone, type TimeZone } from './column-values.ts';
 import { parseConnectionUrl } from './connection-url.ts';
-import { notRecordError, type PostgresDatabase, type Query, sqlState } from './postgres-database.ts';
+import {
+  rethrowAsConnectorFailure,
+  type PostgresDatabase,
+  type Query,
+  sqlState,
+} from './postgres-database.ts';
 import {
   ddlStatement,
   groupRows,
@@ -87,7 +92,7 @@ const MAX_DDL_ROUNDS = 3;
 class PostgresWriter implements PartitionWriter {
   readonly #options: WriterOptions;
   readonly #id: readonly [connector: string, topic: string, partition: number];
-  readonly #offsets: string;
+  readonly #quotedOffsetsTable: string;
   #position = 0;
   #next = 0;
   #pending: readonly Pending[] = [];
@@ -98,23 +103,23 @@ class PostgresWriter implements PartitionWriter {
   constructor(options: WriterOptions, { topic, partition }: TopicPartition) {
     this.#options = options;
     this.#id = [options.connector, topic, partition];
-    this.#offsets = quoteTable(options.offsetsTable);
+    this.#quotedOffsetsTable = quoteTable(options.offsetsTable);
   }
 
   async open(): Promise<this> {
     const { rows } = await this.#options.database
       .use(async (query) => {
-        if (!(await tableExists(query, this.#offsets)))
+        if (!(await tableExists(query, this.#quotedOffsetsTable)))
           await runDdl(
             query,
-            `create table if not exists ${this.#offsets} (connector text, topic text, "partition" int, next bigint not null, primary key (connector, topic, "partition"))`,
+            `create table if not exists ${this.#quotedOffsetsTable} (connector text, topic text, "partition" int, next bigint not null, primary key (connector, topic, "partition"))`,
           );
         return query<{ next: string }>(
-          `insert into ${this.#offsets} as t values ($1, $2, $3, 0) on conflict (connector, topic, "partition") do update set next = t.next returning t.next`,
+          `insert into ${this.#quotedOffsetsTable} as t values ($1, $2, $3, 0) on conflict (connector, topic, "partition") do update set next = t.next returning t.next`,
           this.#id,
         );
       })
-      .catch(notRecordError);
+      .catch(rethrowAsConnectorFailure);
     this.#position = Number(rows[0]!.next);
     return this;
   }
@@ -148,7 +153,7 @@ class PostgresWriter implements PartitionWriter {
     if (this.#dirty) {
       await this.#options.database
         .use(async (query) => this.#commit(query, await this.#prepare(query)))
-        .catch(notRecordError);
+        .catch(rethrowAsConnectorFailure);
       this.#position = this.#next;
       await this.discard();
     }
@@ -246,13 +251,15 @@ class PostgresWriter implements PartitionWriter {
    */
   async #advanceOffset(query: Query): Promise<boolean> {
     const where = 'where connector = $1 and topic = $2 and "partition" = $3';
-    const { rowCount } = await query(`update ${this.#offsets} set next = $4 ${where} and next = $5`, [
-      ...this.#id,
-      this.#next,
-      this.#position,
-    ]);
+    const { rowCount } = await query(
+      `update ${this.#quotedOffsetsTable} set next = $4 ${where} and next = $5`,
+      [...this.#id, this.#next, this.#position],
+    );
     if (rowCount !== 0) return true;
-    const { rows } = await query<{ next: string }>(`select next from ${this.#offsets} ${where}`, this.#id);
+    const { rows } = await query<{ next: string }>(
+      `select next from ${this.#quotedOffsetsTable} ${where}`,
+      this.#id,
+    );
     await query('rollback');
     if (Number(rows[0]?.next) === this.#next) return false;
     throw new RewindError('Another worker has written records of this partition.');
@@ -293,11 +300,11 @@ export async function deleteOffsets(
   connector: string,
   partitions: readonly TopicPartition[] | undefined,
 ): Promise<void> {
-  const offsets = quoteTable(table);
+  const quotedOffsetsTable = quoteTable(table);
   await database.use(async (query) => {
-    if (!(await tableExists(query, offsets))) return;
+    if (!(await tableExists(query, quotedOffsetsTable))) return;
     await query(
-      `delete from ${offsets} where connector = $1 and ($2::json is null or (topic, "partition") in (select topic, "partition" from json_populate_recordset(null::${offsets}, $2)))`,
+      `delete from ${quotedOffsetsTable} where connector = $1 and ($2::json is null or (topic, "partition") in (select topic, "partition" from json_populate_recordset(null::${quotedOffsetsTable}, $2)))`,
       [connector, partitions === undefined ? null : JSON.stringify(partitions)],
     );
   });

@@ -241,9 +241,11 @@ function asTimestamp(data: Data, unit: keyof typeof TIMESTAMP_NAMES): Data {
     const name = /:.*[Z+-]/.test(value) ? 'ZonedTimestamp' : 'IsoTimestamp';
     return { schema: { type: 'string', name: `io.debezium.time.${name}` }, value: value.replace(' ', 'T') };
   }
-  const count = typeof value === 'string' ? BigInt(value) : value;
+  const epochValue = typeof value === 'string' ? BigInt(value) : value;
   return {
     schema: { type: 'int64', name: TIMESTAMP_NAMES[unit] },
-    value: isNumeric(count) ? fromBigInt(toBigInt(count) * (unit === 'seconds' ? 1000n : 1n)) : count,
+    value: isNumeric(epochValue)
+      ? fromBigInt(toBigInt(epochValue) * (unit === 'seconds' ? 1000n : 1n))
+      : epochValue,
   };
 }

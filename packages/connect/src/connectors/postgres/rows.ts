@@ -94,14 +94,20 @@ export class TablePlan {
     return this.existing?.columns.get(name) ?? this.added.get(name);
   }
 
-  #checkNewColumn(table: string, name: string, pending: number, isKey: boolean, mayAdd: boolean): void {
+  #checkNewColumn(
+    table: string,
+    name: string,
+    pendingColumns: number,
+    isKey: boolean,
+    mayAdd: boolean,
+  ): void {
     const missing = `The table ${table} has no column ${JSON.stringify(name)}`;
     if (isKey && (this.existing !== undefined || this.primaryKey !== undefined))
       throw new RecordError(`${missing}, and a primary key column cannot be added.`);
     if (!mayAdd) throw new RecordError(`${missing}. ${this.#options.evolutionHint}`);
     if (SYSTEM_COLUMNS.has(name))
       throw new RecordError(`${missing}, and PostgreSQL reserves that name. Rename the field.`);
-    if ((this.existing?.usedSlots ?? 0) + this.added.size + pending >= MAX_COLUMNS)
+    if ((this.existing?.usedSlots ?? 0) + this.added.size + pendingColumns >= MAX_COLUMNS)
       throw new RecordError(`${missing}, and PostgreSQL allows at most ${MAX_COLUMNS} columns.`);
   }
 
@@ -145,21 +151,21 @@ export interface Statement {
 export function groupRows(rows: readonly Row[]): readonly (readonly Row[])[] {
   const groups: Row[][] = [];
   /** The index of the latest group for each shape. */
-  const open = new Map<string, number>();
+  const groupByShape = new Map<string, number>();
   /** For each primary key, the index of the group with its latest change. */
-  const newest = new Map<string, number>();
+  const groupByKey = new Map<string, number>();
   for (const row of rows) {
-    if (row.action === 'truncate') open.clear();
+    if (row.action === 'truncate') groupByShape.clear();
     const shape = `${row.table}\0${row.action}\0${row.keyCount}\0${row.columns.join('\0')}`;
-    let group = open.get(shape);
-    const earlier = row.identity === undefined ? undefined : newest.get(row.identity);
+    let group = groupByShape.get(shape);
+    const earlier = row.identity === undefined ? undefined : groupByKey.get(row.identity);
     // Joining an older group would overtake the earlier change of this row.
     if (group === undefined || (earlier !== undefined && earlier > group)) {
       group = groups.push([]) - 1;
-      open.set(shape, group);
+      groupByShape.set(shape, group);
     }
     groups[group]!.push(row);
-    if (row.identity !== undefined) newest.set(row.identity, group);
+    if (row.identity !== undefined) groupByKey.set(row.identity, group);
   }
   return groups;
 }
@@ -186,22 +192,22 @@ export function writeStatement(
   const keyCasts = casts.slice(0, keyCount).join(', ');
   const selected = casts.map((cast, index) => `${cast} as ${names[index]}`).join(', ');
   const from = `from unnest(${columns.map((_, index) => `$${index + 1}::text[]`).join(', ')}) with ordinality as u(${columns.map((_, index) => `c${index}`).join(', ')}, position)`;
-  const all = `select ${selected} ${from}`;
+  const selectAll = `select ${selected} ${from}`;
   // The last row of each key wins. PostgreSQL compares the keys, with the equality of the column's type.
-  const newest = `select distinct on (${keyCasts}) ${selected} ${from} order by ${keyCasts}, u.position desc`;
+  const selectLatest = `select distinct on (${keyCasts}) ${selected} ${from} order by ${keyCasts}, u.position desc`;
   const sameKey = keys.map((key) => `t.${key} = r.${key}`).join(' and ');
   const assign = (source: string): string =>
     fields.map((field) => `${field} = ${source}.${field}`).join(', ');
   const insert = `insert into ${table} (${names.join(', ')})`;
   if (action === 'delete')
-    return { text: `delete from ${table} t using (${all}) r where ${sameKey}`, values };
-  if (mode === 'insert') return { text: `${insert} ${all}`, values };
+    return { text: `delete from ${table} t using (${selectAll}) r where ${sameKey}`, values };
+  if (mode === 'insert') return { text: `${insert} ${selectAll}`, values };
   if (mode === 'update')
     return fields.length === 0
       ? undefined
-      : { text: `update ${table} t set ${assign('r')} from (${newest}) r where ${sameKey}`, values };
+      : { text: `update ${table} t set ${assign('r')} from (${selectLatest}) r where ${sameKey}`, values };
   const resolution = fields.length === 0 ? 'nothing' : `update set ${assign('excluded')}`;
-  return { text: `${insert} ${newest} on conflict (${keys.join(', ')}) do ${resolution}`, values };
+  return { text: `${insert} ${selectLatest} on conflict (${keys.join(', ')}) do ${resolution}`, values };
 }
 
 /** Returns the CREATE TABLE or ALTER TABLE statement of a plan, or undefined if the table is sufficient. */

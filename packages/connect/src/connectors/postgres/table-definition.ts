@@ -36,7 +36,7 @@ const MAX_IDENTIFIER_BYTES = 63;
 
 // The query for a table's columns. The recursion steps from a domain to its base type, and at most once from
 // an array to its element type.
-const COLUMNS = `
+const COLUMNS_QUERY = `
 with recursive resolved as (
   select attnum, atttypid as type, atttypmod as modifier, false as is_array, 0 as depth
   from pg_attribute where attrelid = to_regclass($1) and attnum > 0 and not attisdropped
@@ -59,7 +59,7 @@ where c.oid = to_regclass($1) order by b.attnum`;
 
 /** Returns undefined if the table does not exist. */
 export async function readTable(query: Query, table: string): Promise<TableDefinition | undefined> {
-  const { rows } = await query<Column & { slots: number; column: string | null }>(COLUMNS, [
+  const { rows } = await query<Column & { slots: number; column: string | null }>(COLUMNS_QUERY, [
     quoteTable(table),
   ]);
   if (rows.length === 0) return undefined;

@@ -231,9 +231,11 @@ export function readResponse(response: unknown, sent: readonly BulkAction[]): re
       0,
       1000,
     );
-    const stored = status === 409 && version !== undefined ? /current version \[(\d+)\]/.exec(reason) : null;
+    const versionMatch =
+      status === 409 && version !== undefined ? /current version \[(\d+)\]/.exec(reason) : null;
     const rejection = new RecordError(`The search engine rejected the document: ${detail}`);
-    if (stored !== null) return { outcome: 'conflict', error: rejection, storedVersion: BigInt(stored[1]!) };
+    if (versionMatch !== null)
+      return { outcome: 'conflict', error: rejection, storedVersion: BigInt(versionMatch[1]!) };
     if (kind === 'security_exception')
       throw new ConnectorFailure(
         `The search engine denied the write: ${detail}. Check the user's privileges.`,

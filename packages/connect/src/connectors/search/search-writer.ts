@@ -87,7 +87,7 @@ export class SearchWriter implements SinkWriter {
     for (const [index, indexActions] of Map.groupBy(actions, (action) => action.index)) {
       for (let remaining: readonly BulkAction[] = indexActions; remaining.length > 0;) {
         const encoded = await this.#prepare(index, remaining, reject, signal);
-        const count = safePrefix(encoded);
+        const count = safePrefixLength(encoded);
         const items = encoded.map(({ item }) => item);
         for (const part of splitBySize(items.slice(0, count), this.#options.maxRequestBytes))
           await bisectBatch(
@@ -202,19 +202,19 @@ function firstWithEachField(encoded: readonly Encoded[]): readonly EncodedDocume
   const objects = new Set<string>();
   // A field is either an object or a scalar. If documents disagree, the first use wins. Mapping a later use
   // would make the search engine reject the earlier documents.
-  const isFree = (path: string): boolean =>
+  const hasNoConflict = (path: string): boolean =>
     !objects.has(path) && !parentPaths(path).some((parent) => seen.has(parent));
   return encoded.flatMap(({ document }) => {
     if (document === undefined) return [];
-    const first = [...document.newFields].filter(([path, { type }]) =>
-      seen.has(path) ? seen.get(path) === 'long' && type === 'double' : isFree(path),
+    const introduced = [...document.newFields].filter(([path, { type }]) =>
+      seen.has(path) ? seen.get(path) === 'long' && type === 'double' : hasNoConflict(path),
     );
-    for (const [path, { type }] of first) {
+    for (const [path, { type }] of introduced) {
       seen.set(path, type);
       for (const parent of parentPaths(path)) objects.add(parent);
     }
-    return first.some(([, { type }]) => type !== undefined)
-      ? [{ ...document, newFields: new Map(first) }]
+    return introduced.some(([, { type }]) => type !== undefined)
+      ? [{ ...document, newFields: new Map(introduced) }]
       : [];
   });
 }
@@ -229,7 +229,7 @@ function parentPaths(path: string): readonly string[] {
  * Returns how many documents can be sent before the mapping must be read again. Dynamic mapping can create an
  * integer field for one document, and that field would truncate a fraction in a later document.
  */
-function safePrefix(encoded: readonly Encoded[]): number {
+function safePrefixLength(encoded: readonly Encoded[]): number {
   const integers = new Set<string>();
   for (const [position, { document }] of encoded.entries()) {
     for (const [path, { number }] of document?.newFields ?? []) {

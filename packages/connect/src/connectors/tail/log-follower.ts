@@ -77,7 +77,7 @@ interface TrackedFile extends LogPosition {
 }
 
 /** How long a program may keep writing to a rotated file. */
-const ROTATED_MS = 30_000;
+const ROTATED_IDLE_TIMEOUT_MS = 30_000;
 const MARK_BYTES = 1024;
 const NEWLINE = 10;
 
@@ -151,17 +151,17 @@ export class FollowedLog {
       const found = await this.#locate(tracked);
       this.#replaceRotated(tracked, found);
       if (found === undefined) continue;
-      const isIdle = this.#reader.now() - found.grewAt >= ROTATED_MS;
-      const { next, full } = await this.#readLines(found, isIdle);
-      hasMore ||= full;
+      const isIdle = this.#reader.now() - found.grewAt >= ROTATED_IDLE_TIMEOUT_MS;
+      const { next, isBufferFull } = await this.#readLines(found, isIdle);
+      hasMore ||= isBufferFull;
       const isDone = isIdle && next === found;
       this.#replaceRotated(found, isDone ? undefined : next);
       if (isDone) await found.file?.close();
     }
     if (this.#current === undefined) return hasMore;
-    const { next, full } = await this.#readLines(this.#current, false);
+    const { next, isBufferFull } = await this.#readLines(this.#current, false);
     this.#current = next;
-    return hasMore || full;
+    return hasMore || isBufferFull;
   }
 
   async close(): Promise<void> {
@@ -232,22 +232,25 @@ export class FollowedLog {
    *
    * @param isFinal the file will not grow, so its last line needs no newline
    */
-  async #readLines(tracked: TrackedFile, isFinal: boolean): Promise<{ next: TrackedFile; full: boolean }> {
+  async #readLines(
+    tracked: TrackedFile,
+    isFinal: boolean,
+  ): Promise<{ next: TrackedFile; isBufferFull: boolean }> {
     const { buffer, store, rejectLongLine, now } = this.#reader;
     const file = tracked.file!;
     const bytes = buffer.subarray(0, await file.read(buffer, tracked.position));
-    const full = bytes.length === buffer.length;
+    const isBufferFull = bytes.length === buffer.length;
     const linesEnd = bytes.lastIndexOf(NEWLINE) + 1;
-    const midLine = linesEnd === 0 && (full || tracked.midLine === true);
+    const midLine = linesEnd === 0 && (isBufferFull || tracked.midLine === true);
     const end = midLine || (linesEnd === 0 && isFinal) ? bytes.length : linesEnd;
-    if (end === 0) return { next: tracked, full: false };
+    if (end === 0) return { next: tracked, isBufferFull: false };
     const position = tracked.position + end;
     const mark = await markAt(file, position);
     if (!midLine) {
       const start = tracked.midLine === true ? bytes.indexOf(NEWLINE) + 1 : 0;
       if (start < end) await store(this.path, bytes.subarray(start, end));
     } else if (tracked.midLine !== true) rejectLongLine(this.path, bytes);
-    return { next: { position, mark, midLine: midLine || undefined, file, grewAt: now() }, full };
+    return { next: { position, mark, midLine: midLine || undefined, file, grewAt: now() }, isBufferFull };
   }
 }
 

@@ -59,15 +59,15 @@ export function readLine(line: string, format: LogFormat): SourceRecord {
   const timeField = TIME_FIELD.exec(line) ?? fail();
   const { vhost, host, proxies, user } = parseClient(line.slice(0, timeField.index)) ?? fail();
   const time = TIME.parse(timeField[1]!);
-  const [request, afterRequest] = quoted(line.slice(timeField.index + timeField[0].length - 1)) ?? fail();
+  const [request, afterRequest] = readQuoted(line.slice(timeField.index + timeField[0].length - 1)) ?? fail();
   const [numbers, status, size] = STATUS_AND_SIZE.exec(afterRequest) ?? fail();
   const [referrer, afterReferrer] =
-    format === 'common' ? ['-', ''] : (quoted(afterRequest.slice(numbers.length)) ?? fail());
-  const [agent] = format === 'common' ? ['-'] : (quoted(afterReferrer) ?? fail());
+    format === 'common' ? ['-', ''] : (readQuoted(afterRequest.slice(numbers.length)) ?? fail());
+  const [agent] = format === 'common' ? ['-'] : (readQuoted(afterReferrer) ?? fail());
   const [, method, path, protocol] = /^([A-Z]+) (\S+)(?: (HTTP\/\S+))?$/.exec(request) ?? [];
   const value = {
     host,
-    user: present(user),
+    user: nullIfAbsent(user),
     time: time.toISOString(),
     request,
     method: method ?? null,
@@ -75,8 +75,8 @@ export function readLine(line: string, format: LogFormat): SourceRecord {
     protocol: protocol ?? null,
     status: status === '-' ? null : Number(status),
     size: size === '-' ? null : Number(size),
-    referrer: present(referrer),
-    agent: present(agent),
+    referrer: nullIfAbsent(referrer),
+    agent: nullIfAbsent(agent),
     vhost,
     proxies,
   };
@@ -91,10 +91,10 @@ function parseClient(
   const words = text.split(' ');
   const [first = '', second = ''] = words;
   // Without a vhost, the second word is the ident, which is "-" or a user name.
-  const startsList = second.includes('.') || second.includes(',') || isIP(second) !== 0;
+  const isSecondWordHost = second.includes('.') || second.includes(',') || isIP(second) !== 0;
   const isForwardedForEmpty =
     second === '-' && words[2] === '-' && /^[^:]*[a-z][^:]*(?::\d+)?$/i.test(first.slice(0, 300));
-  const hasVhost = words.length >= 4 && !first.includes(',') && (startsList || isForwardedForEmpty);
+  const hasVhost = words.length >= 4 && !first.includes(',') && (isSecondWordHost || isForwardedForEmpty);
   const start = hasVhost ? 1 : 0;
   let end = start;
   while (words[end]?.endsWith(',') === true) end++;
@@ -114,14 +114,14 @@ function parseClient(
 }
 
 /** Reads ` "text"` at the start of `text`. Returns the unescaped content and the remainder. */
-function quoted(text: string): readonly [content: string, rest: string] | undefined {
+function readQuoted(text: string): readonly [content: string, rest: string] | undefined {
   if (!text.startsWith(' "')) return undefined;
   for (let index = 2; index < text.length; index += text[index] === '\\' ? 2 : 1)
     if (text[index] === '"') return [unescape(text.slice(2, index)), text.slice(index + 1)];
   return undefined;
 }
 
-const present = (text: string): string | null => (text === '-' || text === '' ? null : text);
+const nullIfAbsent = (text: string): string | null => (text === '-' || text === '' ? null : text);
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const ESCAPES: Readonly<Record<string, string>> = { b: '\b', n: '\n', r: '\r', t: '\t', v: '\v' };

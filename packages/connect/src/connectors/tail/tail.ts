@@ -71,7 +71,7 @@ export const tail = defineSource({
 });
 
 /** How many characters of a rejected line a message shows. */
-const MAX_SHOWN = 200;
+const MAX_SHOWN_CHARS = 200;
 /**
  * Maximum number of sends in flight. One buffer can hold a million empty lines, and a pending send takes far
  * more memory than its line.
@@ -87,7 +87,7 @@ function lineSender({
     // JSON.stringify() escapes control characters, which a line could use to forge log entries or to control
     // a terminal.
     const message = JSON.stringify(
-      `${asSentence(errorMessage(error))} The line starts with: ${line.slice(0, MAX_SHOWN)}`,
+      `${asSentence(errorMessage(error))} The line starts with: ${line.slice(0, MAX_SHOWN_CHARS)}`,
     );
     if (config['errors.tolerance'] === 'all')
       return logger.info({ event: 'tail.line_skipped', path, reason: message }, 'line skipped');
@@ -128,7 +128,7 @@ function lineSender({
     },
     rejectLongLine(path, start) {
       const reason = `The line is longer than max.line.bytes (${config['max.line.bytes']}).`;
-      reject(path, Buffer.from(start.subarray(0, MAX_SHOWN)).toString(), new Error(reason));
+      reject(path, Buffer.from(start.subarray(0, MAX_SHOWN_CHARS)).toString(), new Error(reason));
     },
   };
 }

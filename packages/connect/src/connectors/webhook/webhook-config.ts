@@ -181,15 +181,15 @@ export function validateWebhookConfig(config: WebhookConfig): readonly string[] 
 
 export function webhookWarnings(config: WebhookConfig): readonly string[] {
   const warnings: string[] = [];
-  const unused = (name: keyof WebhookConfig, reason: string): void => {
+  const warnIfSet = (name: keyof WebhookConfig, reason: string): void => {
     if ((config[name] ?? '') !== '') warnings.push(`"${name}" has no effect: ${reason}.`);
   };
-  if (authType(config) !== 'basic') unused('connection.user', '"auth.type" is not basic');
-  if (authType(config) !== 'oauth2') unused('oauth2.client.id', '"auth.type" is not oauth2');
+  if (authType(config) !== 'basic') warnIfSet('connection.user', '"auth.type" is not basic');
+  if (authType(config) !== 'oauth2') warnIfSet('oauth2.client.id', '"auth.type" is not oauth2');
   if (config['http.authorization.type'] === 'none')
-    unused('http.headers.authorization', '"http.authorization.type" is none');
-  if (config['request.body.format'] === 'json') unused('batch.prefix', '"request.body.format" is json');
-  else if (!config['batching.enabled']) unused('batch.prefix', '"batching.enabled" is false');
+    warnIfSet('http.headers.authorization', '"http.authorization.type" is none');
+  if (config['request.body.format'] === 'json') warnIfSet('batch.prefix', '"request.body.format" is json');
+  else if (!config['batching.enabled']) warnIfSet('batch.prefix', '"batching.enabled" is false');
   return warnings;
 }
 
@@ -296,7 +296,7 @@ function signingSecret(doc: string): ConfigKey<Buffer> {
 
 export const HTTP_V2_CLASS = 'io.confluent.connect.http.sink.GenericHttpSinkConnector';
 
-const UNCHANGED = [
+const SAME_NAME_IN_V1 = [
   'batch.json.as.array',
   'batch.key.pattern',
   'batch.prefix',
@@ -315,7 +315,7 @@ const UNCHANGED = [
 ];
 
 const V1_NAMES = new Map([
-  ...UNCHANGED.map((name) => [`api1.${name}`, name] as const),
+  ...SAME_NAME_IN_V1.map((name) => [`api1.${name}`, name] as const),
   ['api1.http.request.method', 'request.method'],
   ['api1.http.request.headers', 'headers'],
   ['api1.http.request.sensitive.headers', 'sensitive.headers'],

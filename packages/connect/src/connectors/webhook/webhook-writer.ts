@@ -263,8 +263,8 @@ export class WebhookWriter implements SinkWriter {
         for (const { record } of batch) this.#outcomes.set(record, response);
         return;
       }
-      const retried = config['retry.on.status.codes']?.(status) ?? isTransient(status);
-      throw retried ? new RetriableError(this.#describe(response)) : this.#permanentError(response);
+      const shouldRetry = config['retry.on.status.codes']?.(status) ?? isTransient(status);
+      throw shouldRetry ? new RetriableError(this.#describe(response)) : this.#permanentError(response);
     } catch (error) {
       if (!(error instanceof RetriableError)) throw error;
       failure = error;

@@ -73,8 +73,11 @@ export const webhook = defineSink({
       transport: createTransport(WEBHOOK_TRANSPORT, config),
     };
     // Any response shows that the receiver is reachable.
-    const probed = requests.isTemplate ? new URL(requests.url).origin : requests.url;
-    await probeDestination(() => exchange(endpoint, probed, { method: 'HEAD', redirect: 'manual' }), logger);
+    const probeUrl = requests.isTemplate ? new URL(requests.url).origin : requests.url;
+    await probeDestination(
+      () => exchange(endpoint, probeUrl, { method: 'HEAD', redirect: 'manual' }),
+      logger,
+    );
     const oauth = authType(config) === 'oauth2' ? createOAuthClient(config, endpoint) : undefined;
     return new WebhookWriter({ name, config, clock, logger, produce, endpoint, requests, oauth });
   },

@@ -52,8 +52,8 @@ export function adaptScalar(value: unknown, source: DataSchema | undefined, targ
   if (source === undefined || value === null || value === undefined) return conform(target, value);
   if (source.type === 'json') {
     if (source !== JSON_VALUE && target.type === 'string') return stringifyJson(value);
-    const base64 = target.type === 'bytes' && target.name === undefined && typeof value === 'string';
-    return base64 ? fromBase64(value) : conform(target, value);
+    const isBase64 = target.type === 'bytes' && target.name === undefined && typeof value === 'string';
+    return isBase64 ? fromBase64(value) : conform(target, value);
   }
   if (source.name === target.name) return conform(target, value);
   if (getLogicalType(source)?.kind === 'decimal') return conform(target, decimalValue(source, value));
@@ -64,8 +64,11 @@ export function adaptScalar(value: unknown, source: DataSchema | undefined, targ
     return conform(target, isTime(source) ? temporalCount(source, value) : value);
   if (to !== undefined && to.kind !== from.kind)
     throw new DataError(`Expected a ${to.kind}, but found a ${from.kind}.`);
-  const sameKind = to !== undefined && 'unit' in to && target.type !== 'string';
-  return conform(target, sameKind ? temporalCount(source, value, to.unit) : temporalText(source, value));
+  const isNumericTarget = to !== undefined && 'unit' in to && target.type !== 'string';
+  return conform(
+    target,
+    isNumericTarget ? temporalCount(source, value, to.unit) : temporalText(source, value),
+  );
 }
 
 /**

@@ -427,11 +427,11 @@ class Encoder {
       this.#output.long(type.branches.indexOf(only));
       return this.#value(only, value, source, depth);
     }
-    const set = isPlainObject(value)
+    const nonNullFields = isPlainObject(value)
       ? Object.entries(value).filter(([, item]) => (item ?? null) !== null)
       : [];
-    const [name = '', member] = set[0] ?? [];
-    const index = set.length === 1 ? type.members.get(name) : undefined;
+    const [name = '', member] = nonNullFields[0] ?? [];
+    const index = nonNullFields.length === 1 ? type.members.get(name) : undefined;
     if (index === undefined)
       throw mismatch(
         `a struct with exactly one of the fields ${[...type.members.keys()].slice(0, 10).join(', ')}`,

@@ -243,8 +243,9 @@ function scalar(kind: keyof typeof PRIMITIVES, attributes: Attributes): AvroScal
       Number.isSafeInteger(precision) && (precision as number) > 0 ? (precision as number) : undefined;
     // Confluent's converter writes precision 64 if the Connect schema has no precision. `connect.parameters`
     // therefore takes priority over the Avro attributes.
-    const described = declared.name === DECIMAL && declared.parameters?.['scale'] === String(scale);
-    const schema = described
+    const hasConnectParameters =
+      declared.name === DECIMAL && declared.parameters?.['scale'] === String(scale);
+    const schema = hasConnectParameters
       ? declared
       : decimalSchema(isNumeric(scale) ? Number(scale) : Number.NaN, digits);
     checkScale(getScale(schema));
@@ -411,15 +412,15 @@ class AvroSchemaBuilder {
   }
 
   buildType(schema: DataSchema): unknown {
-    const type = this.#required(schema);
+    const type = this.#buildRequiredType(schema);
     if (schema.optional !== true) return type;
     // Before Avro 1.12, a default must match the first branch.
     return defaultJson(schema) === undefined ? ['null', type] : [type, 'null'];
   }
 
-  #required(schema: DataSchema): unknown {
+  #buildRequiredType(schema: DataSchema): unknown {
     const { type, keys, values } = schema;
-    if (type === 'json') return this.#required({ type: 'string', name: JSON_TEXT, version: 1 });
+    if (type === 'json') return this.#buildRequiredType({ type: 'string', name: JSON_TEXT, version: 1 });
     const attributes = this.#metadata ? toConnectAttributes(schema) : {};
     if (type === 'struct') return this.#record(schema, schema.name ?? DEFAULT_NAME, attributes);
     if (type === 'array') return { type, items: this.buildType(schema.items!), ...attributes };
@@ -440,13 +441,15 @@ class AvroSchemaBuilder {
       };
     }
     const narrow = type === 'int8' || type === 'int16' ? { 'connect.type': type } : {};
-    const all = { type: TYPES[type] ?? type, ...narrow, ...logicalAttributes(schema), ...attributes };
-    return Object.values(all).filter((item) => item !== undefined).length === 1 ? all.type : all;
+    const avroType = { type: TYPES[type] ?? type, ...narrow, ...logicalAttributes(schema), ...attributes };
+    return Object.values(avroType).filter((item) => item !== undefined).length === 1
+      ? avroType.type
+      : avroType;
   }
 
-  #record(schema: DataSchema, wanted: string, attributes: Record<string, unknown>): unknown {
+  #record(schema: DataSchema, preferredName: string, attributes: Record<string, unknown>): unknown {
     const definition = JSON.stringify([schema.fields, attributes]);
-    const base = wanted.split('.').map(validName).join('.');
+    const base = preferredName.split('.').map(validName).join('.');
     let name = base;
     for (let suffix = 2; this.#records.has(name); suffix++) {
       if (this.#records.get(name) === definition) return name;

@@ -8,12 +8,12 @@ type Metadata = Pick<DataSchema, 'name' | 'version' | 'parameters'>;
 /** Reads the attributes of a registered type. Malformed ones are ignored. */
 export function connectAttributes(attributes: Readonly<Record<string, unknown>>): Metadata {
   const { 'connect.name': name, 'connect.version': version, 'connect.parameters': parameters } = attributes;
-  const valid =
+  const hasValidParameters =
     isPlainObject(parameters) && Object.values(parameters).every((item) => typeof item === 'string');
   return {
     ...(typeof name === 'string' ? { name } : {}),
     ...(Number.isSafeInteger(version) ? { version: version as number } : {}),
-    ...(valid ? { parameters: parameters as Readonly<Record<string, string>> } : {}),
+    ...(hasValidParameters ? { parameters: parameters as Readonly<Record<string, string>> } : {}),
   };
 }
 

@@ -83,14 +83,14 @@ class JsonSchemaReader {
     }
     const alternatives = node.oneOf ?? node.anyOf;
     if (Array.isArray(alternatives) && node.properties === undefined) {
-      const others = alternatives.filter((item) => !isPlainObject(item) || item.type !== 'null');
-      return others.length === 1
-        ? { ...this.toDataSchema(others[0], document, depth + 1), optional: true }
+      const nonNullAlternatives = alternatives.filter((item) => !isPlainObject(item) || item.type !== 'null');
+      return nonNullAlternatives.length === 1
+        ? { ...this.toDataSchema(nonNullAlternatives[0], document, depth + 1), optional: true }
         : ANY;
     }
     const types = [node.type ?? (isPlainObject(node.properties) ? 'object' : [])].flat();
-    const [type, another] = types.filter((item) => item !== 'null');
-    if (another !== undefined) return ANY;
+    const [type, secondType] = types.filter((item) => item !== 'null');
+    if (secondType !== undefined) return ANY;
     const schema = this.#typed(type, node, (inner) => this.toDataSchema(inner, document, depth + 1));
     return types.includes('null') ? { ...schema, optional: true } : schema;
   }
@@ -166,12 +166,12 @@ const fieldIndexes = memoizeBySchema(
  * @throws DataError if that takes more than MAX_WIDENINGS changes
  */
 function widen(schema: DataSchema, value: unknown, changes = { count: 0 }): DataSchema {
-  const changed = (wider: DataSchema): DataSchema => {
+  const countChange = (wider: DataSchema): DataSchema => {
     if (++changes.count <= MAX_WIDENINGS) return wider;
     throw new DataError(`The value differs from its JSON Schema in more than ${MAX_WIDENINGS} places.`);
   };
   if (value === null || value === undefined)
-    return schema.optional === true ? schema : changed({ ...schema, optional: true });
+    return schema.optional === true ? schema : countChange({ ...schema, optional: true });
   if (schema.type === 'json') return schema;
   if (schema.type === 'array' && Array.isArray(value)) {
     const items = value.reduce<DataSchema>((wider, item) => widen(wider, item, changes), schema.items!);
@@ -184,7 +184,8 @@ function widen(schema: DataSchema, value: unknown, changes = { count: 0 }): Data
     );
     return values === schema.values ? schema : { ...schema, values };
   }
-  if (schema.type !== 'struct' || !isPlainObject(value)) return holds(schema, value) ? schema : changed(ANY);
+  if (schema.type !== 'struct' || !isPlainObject(value))
+    return canRepresent(schema, value) ? schema : countChange(ANY);
   let fields: FieldSchema[] | undefined;
   const names = [
     ...requiredNames(schema).filter((name) => !Object.hasOwn(value, name)),
@@ -194,7 +195,7 @@ function widen(schema: DataSchema, value: unknown, changes = { count: 0 }): Data
     const index = fieldIndexes(schema).get(name);
     const item = getField(value, name);
     const wider = widen(
-      index === undefined ? changed(inferSchema(item)) : schema.fields![index]!,
+      index === undefined ? countChange(inferSchema(item)) : schema.fields![index]!,
       item,
       changes,
     );
@@ -209,7 +210,7 @@ const requiredNames = memoizeBySchema(({ fields = [] }) =>
   fields.filter(({ optional }) => optional !== true).map(({ field }) => field),
 );
 
-function holds(schema: DataSchema, value: unknown): boolean {
+function canRepresent(schema: DataSchema, value: unknown): boolean {
   // Keep the logical type, so that fromPayload() rejects a malformed date or decimal. Widening to `json`
   // would lose the value's meaning.
   if (getLogicalType(schema) !== undefined && !(isDecimal(schema) && isNumeric(value))) return true;
@@ -229,7 +230,7 @@ function holds(schema: DataSchema, value: unknown): boolean {
  */
 function jsonSchemaFor(schema: DataSchema, plainDecimals: boolean): Node {
   const { name, ...metadata } = schema;
-  const described = {
+  const jsonSchema = {
     ...typeAttributes(schema, plainDecimals),
     title: name,
     description: schema.doc,
@@ -237,8 +238,8 @@ function jsonSchemaFor(schema: DataSchema, plainDecimals: boolean): Node {
     ...toConnectAttributes(metadata),
   };
   return schema.optional === true && schema.type !== 'json'
-    ? { oneOf: [{ type: 'null' }, described] }
-    : described;
+    ? { oneOf: [{ type: 'null' }, jsonSchema] }
+    : jsonSchema;
 }
 
 function typeAttributes(schema: DataSchema, plainDecimals: boolean): Node {

@@ -352,7 +352,7 @@ class Encoder {
     checkDepth(depth + 1);
     const { fields, byNumber } = getLayout(type);
     if (known !== undefined) {
-      const values = known.encode(adaptKnown(value, source, known.schema));
+      const values = known.encode(adaptWellKnown(value, source, known.schema));
       for (const [index, field] of [...byNumber.values()].entries())
         this.#field(field, values[index], undefined, depth + 1);
       return;
@@ -429,7 +429,7 @@ class Encoder {
   }
 }
 
-function adaptKnown(value: unknown, source: DataSchema | undefined, target: DataSchema): unknown {
+function adaptWellKnown(value: unknown, source: DataSchema | undefined, target: DataSchema): unknown {
   if (target.type === 'json') return toPayload(source, value, READABLE);
   // A decimal without a declared scale accepts a number unchanged.
   if (target.type === 'struct' && (source?.type !== 'struct' || value === null)) return value;

@@ -56,7 +56,7 @@ const MAX_SECONDS = 253_402_300_799n;
 
 const JSON_VALUE: DataSchema = { type: 'json', optional: true };
 
-function check(valid: boolean, type: string, fields: readonly unknown[]): void {
+function checkInRange(valid: boolean, type: string, fields: readonly unknown[]): void {
   if (!valid) throw new DataError(`The ${type} (${fields.map(String).join(', ')}) is out of range.`);
 }
 
@@ -64,7 +64,7 @@ const timestamp: KnownType = {
   schema: { type: 'string', name: PROTOBUF_TIMESTAMP },
   decode(fields) {
     const [seconds = 0n, nanos = 0n] = fields.map(toBigInt);
-    check(
+    checkInRange(
       seconds >= MIN_SECONDS && seconds <= MAX_SECONDS && nanos >= 0n && nanos < NANOS_PER_SECOND,
       PROTOBUF_TIMESTAMP,
       fields,
@@ -74,7 +74,7 @@ const timestamp: KnownType = {
   encode(value) {
     const nanos = temporalCount(this.schema, value);
     const seconds = floorDiv(nanos, NANOS_PER_SECOND);
-    check(seconds >= MIN_SECONDS && seconds <= MAX_SECONDS, PROTOBUF_TIMESTAMP, [value]);
+    checkInRange(seconds >= MIN_SECONDS && seconds <= MAX_SECONDS, PROTOBUF_TIMESTAMP, [value]);
     return [seconds, nanos - seconds * NANOS_PER_SECOND];
   },
 };
@@ -84,13 +84,13 @@ const date: KnownType = {
   decode(fields) {
     // A field of 0 marks a partial date, such as a birthday without a year. A Date cannot represent a partial
     // date.
-    check(!fields.includes(0), 'google.type.Date', fields);
+    checkInRange(!fields.includes(0), 'google.type.Date', fields);
     const text = fields.map((part, index) => String(part).padStart(index === 0 ? 4 : 2, '0')).join('-');
     return temporalValue(this.schema, parseDate(text));
   },
   encode(value) {
     const text = formatDate(temporalCount(this.schema, value));
-    check(/^(?!0000)\d/.test(text), 'google.type.Date', [text]);
+    checkInRange(/^(?!0000)\d/.test(text), 'google.type.Date', [text]);
     return text.split('-').map(Number);
   },
 };
@@ -101,12 +101,12 @@ const timeOfDay: KnownType = {
     const [hours = 0n, minutes = 0n, seconds = 0n, nanos = 0n] = fields.map(toBigInt);
     const total = ((hours * 60n + minutes) * 60n + seconds) * NANOS_PER_SECOND + nanos;
     const valid = minutes < 60n && seconds < 60n && nanos < NANOS_PER_SECOND && total <= NANOS_PER_DAY;
-    check(valid && fields.every((part) => (part as number) >= 0), 'google.type.TimeOfDay', fields);
+    checkInRange(valid && fields.every((part) => (part as number) >= 0), 'google.type.TimeOfDay', fields);
     return fromBigInt(total);
   },
   encode(value) {
     const nanos = toBigInt(value);
-    check(nanos >= 0n && nanos <= NANOS_PER_DAY, 'google.type.TimeOfDay', [value]);
+    checkInRange(nanos >= 0n && nanos <= NANOS_PER_DAY, 'google.type.TimeOfDay', [value]);
     const seconds = nanos / NANOS_PER_SECOND;
     return [seconds / 3600n, (seconds / 60n) % 60n, seconds % 60n, nanos % NANOS_PER_SECOND];
   },
@@ -134,8 +134,8 @@ function wrapper(schema: DataSchema): KnownType {
 
 function decimal(parameters: ReadonlyMap<string, string>): KnownType {
   const precision = parameters.has('precision') ? Number(parameters.get('precision')) : undefined;
-  const fixed = parameters.has('scale');
-  const schema: DataSchema = fixed
+  const hasFixedScale = parameters.has('scale');
+  const schema: DataSchema = hasFixedScale
     ? decimalSchema(Number(parameters.get('scale')), precision)
     : {
         type: 'struct',
@@ -151,11 +151,11 @@ function decimal(parameters: ReadonlyMap<string, string>): KnownType {
     decode([bytes, , scale]) {
       const value = (bytes as Uint8Array).length === 0 ? Uint8Array.of(0) : (bytes as Uint8Array);
       const number = fromUnscaled(bigIntFromBytes(value), scale as number);
-      return fixed ? decimalValue(schema, number) : { scale, value };
+      return hasFixedScale ? decimalValue(schema, number) : { scale, value };
     },
     encode(value) {
       const { unscaled, scale } = decimalParts(
-        fixed || !isNumeric(value) ? decimalValue(schema, value) : value,
+        hasFixedScale || !isNumeric(value) ? decimalValue(schema, value) : value,
       );
       // The second field is the precision. Confluent's reader rounds the value to that precision unless it is
       // 0.

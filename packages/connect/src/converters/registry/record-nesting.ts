@@ -19,8 +19,8 @@ class TooManyFields extends Error {}
 /** The typed records that enclose the current position. Use one instance per traversal. */
 export class RecordNesting {
   readonly #typedDepth: number;
-  readonly #open: object[] = [];
-  #fields = 0;
+  readonly #enclosingTypes: object[] = [];
+  #fieldCount = 0;
 
   constructor(typedDepth: number) {
     this.#typedDepth = typedDepth;
@@ -28,19 +28,19 @@ export class RecordNesting {
 
   /** Enters a record and returns true, or returns false if the record is untyped here. */
   enter(type: object): boolean {
-    if (this.#open.length >= this.#typedDepth || this.#open.includes(type)) return false;
-    this.#open.push(type);
+    if (this.#enclosingTypes.length >= this.#typedDepth || this.#enclosingTypes.includes(type)) return false;
+    this.#enclosingTypes.push(type);
     return true;
   }
 
   leave(): void {
-    this.#open.pop();
+    this.#enclosingTypes.pop();
   }
 
   /** Counts the fields that a schema builder has expanded. */
   countFields(count: number): void {
-    this.#fields += count;
-    if (this.#fields > MAX_SCHEMA_FIELDS) throw new TooManyFields();
+    this.#fieldCount += count;
+    if (this.#fieldCount > MAX_SCHEMA_FIELDS) throw new TooManyFields();
   }
 }
 

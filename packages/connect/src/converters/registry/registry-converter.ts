@@ -93,16 +93,16 @@ export class RegistryConverter implements Converter {
    */
   #writerFor(schema: DataSchema | undefined, topic: string): WriterSchema | Promise<WriterSchema> {
     const { register, latest, schemaId, part } = this.#options;
-    const registered = async (found: Promise<RegisteredSchema>): Promise<WriterSchema> => ({
+    const toWriterSchema = async (found: Promise<RegisteredSchema>): Promise<WriterSchema> => ({
       id: (await found).id,
       codec: await this.#createCodec(await found),
     });
     if (schema === undefined || !register) {
       if (schemaId !== undefined)
-        return this.#writers.get(schemaId, () => registered(this.#registry.schema(schemaId)));
+        return this.#writers.get(schemaId, () => toWriterSchema(this.#registry.schema(schemaId)));
       if (latest) {
         const subject = this.#subjectName(topic, schema);
-        return this.#writers.get(subject, () => registered(this.#registry.latest(subject)));
+        return this.#writers.get(subject, () => toWriterSchema(this.#registry.latest(subject)));
       }
     }
     const subject = this.#subjectName(topic, schema);

@@ -102,18 +102,18 @@ export class SchemaRegistry {
     isValid: (body: Readonly<Record<string, unknown>>) => boolean,
   ): Promise<Readonly<Record<string, unknown>>> {
     const index = this.#current;
-    const unavailable = (message: string, cause?: unknown): Error => {
+    const failOver = (message: string, cause?: unknown): Error => {
       this.#current = (index + 1) % this.#urls.length;
       return new RegistryUnavailableError(message, { cause });
     };
     const { status, body } = await this.#send(`${this.#urls[index]}${path}`, init).catch((error: unknown) => {
-      throw error instanceof ConnectorFailure ? error : unavailable(errorMessage(error), error);
+      throw error instanceof ConnectorFailure ? error : failOver(errorMessage(error), error);
     });
     const success = status >= 200 && status < 300;
     if (success && isValid(body)) return body;
     const detail = typeof body.message === 'string' ? body.message.slice(0, 500) : 'unexpected response body';
     const message = `The schema registry returned ${status} for ${init.method} ${path}: ${detail}`;
-    if (success || status === 408 || status === 429 || status >= 500) throw unavailable(message);
+    if (success || status === 408 || status === 429 || status >= 500) throw failOver(message);
     if (status === 401 || status === 403)
       throw new ConnectorFailure(
         `${message}. Check "basic.auth.user.info" or "bearer.auth.token", and the principal's permissions.`,

@@ -319,10 +319,10 @@ export function findMember(
   groupInstanceId: string | null,
 ): ClassicMember | MembershipError {
   if (groupInstanceId !== null) {
-    const holder = group.members.getByInstanceId(groupInstanceId);
-    if (holder === undefined) return 'UNKNOWN_MEMBER_ID';
-    if (holder.memberId !== memberId) return 'FENCED_INSTANCE_ID';
-    return holder;
+    const instanceOwner = group.members.getByInstanceId(groupInstanceId);
+    if (instanceOwner === undefined) return 'UNKNOWN_MEMBER_ID';
+    if (instanceOwner.memberId !== memberId) return 'FENCED_INSTANCE_ID';
+    return instanceOwner;
   }
   return group.members.get(memberId) ?? 'UNKNOWN_MEMBER_ID';
 }
@@ -409,7 +409,7 @@ export function parseSubscribedTopics(metadata: Uint8Array): string[] | undefine
   let position = 6;
   if (count < 0 || count > (metadata.byteLength - position) / 2) return undefined;
   const topics: string[] = [];
-  for (let left = count; left > 0; left--) {
+  for (let remaining = count; remaining > 0; remaining--) {
     if (position + 2 > metadata.byteLength) return undefined;
     const length = view.getInt16(position);
     position += 2;

@@ -64,11 +64,11 @@ const SKIP_ASSIGNMENT_VERSION = 9;
 function replaceStaticMember(
   transition: ClassicGroupTransition,
   request: JoinRequest,
-  holder: ClassicMember,
+  oldMember: ClassicMember,
   memberId: string,
 ): void {
   const previousLeaderId = transition.group.leaderId;
-  swapMember(transition, request, holder, memberId);
+  swapMember(transition, request, oldMember, memberId);
   switch (transition.group.state) {
     case 'Stable':
       if (selectProtocol(transition.group) === transition.group.protocolName)
@@ -88,14 +88,14 @@ function replaceStaticMember(
 function swapMember(
   transition: ClassicGroupTransition,
   request: JoinRequest,
-  holder: ClassicMember,
+  oldMember: ClassicMember,
   memberId: string,
 ): void {
-  transition.replyToJoin(holder, { error: 'FENCED_INSTANCE_ID', memberId: holder.memberId });
-  transition.replyToSync(holder, { error: 'FENCED_INSTANCE_ID' });
+  transition.replyToJoin(oldMember, { error: 'FENCED_INSTANCE_ID', memberId: oldMember.memberId });
+  transition.replyToSync(oldMember, { error: 'FENCED_INSTANCE_ID' });
   const { group } = transition;
-  const members = group.members.without(holder.memberId).with({
-    ...holder,
+  const members = group.members.without(oldMember.memberId).with({
+    ...oldMember,
     memberId,
     protocols: request.protocols,
     rebalanceTimeoutMs: request.rebalanceTimeoutMs,
@@ -106,13 +106,13 @@ function swapMember(
   });
   const pendingSync = new Set(group.pendingSync);
   // As in Kafka, the new member may continue in this generation without sending SyncGroup.
-  pendingSync.delete(holder.memberId);
+  pendingSync.delete(oldMember.memberId);
   transition.update({
     members,
     pendingSync,
-    leaderId: isLeader(group, holder.memberId) ? memberId : group.leaderId,
+    leaderId: isLeader(group, oldMember.memberId) ? memberId : group.leaderId,
   });
-  transition.startSession(memberId, holder.sessionTimeoutMs);
+  transition.startSession(memberId, oldMember.sessionTimeoutMs);
 }
 
 /**
@@ -131,7 +131,7 @@ function keepGeneration(
   const { group } = transition;
   transition.store();
   const supportsSkipAssignment = request.apiVersion >= SKIP_ASSIGNMENT_VERSION;
-  const isSkippingLeader = supportsSkipAssignment && isLeader(group, memberId);
+  const skipAssignment = supportsSkipAssignment && isLeader(group, memberId);
   transition.reply({
     memberId,
     generationId: group.generationId,
@@ -140,8 +140,8 @@ function keepGeneration(
     // An older client would compute a needless assignment if it saw itself as leader, so it gets the old
     // leader ID.
     leader: (supportsSkipAssignment ? group.leaderId : previousLeaderId) ?? '',
-    skipAssignment: isSkippingLeader,
-    members: isSkippingLeader ? joinedMembers(group) : [],
+    skipAssignment,
+    members: skipAssignment ? joinedMembers(group) : [],
   });
 }
 
@@ -210,9 +210,9 @@ function joinWithoutId(transition: ClassicGroupTransition, request: JoinRequest)
   const { context, group, config } = transition;
   const memberId = newMemberId(context.random, request.groupInstanceId ?? request.clientId);
   if (request.groupInstanceId !== null) {
-    const holder = group.members.getByInstanceId(request.groupInstanceId);
-    if (holder === undefined) addMember(transition, request, memberId);
-    else replaceStaticMember(transition, request, holder, memberId);
+    const oldMember = group.members.getByInstanceId(request.groupInstanceId);
+    if (oldMember === undefined) addMember(transition, request, memberId);
+    else replaceStaticMember(transition, request, oldMember, memberId);
   } else if (request.apiVersion < MEMBER_ID_REQUIRED_VERSION) addMember(transition, request, memberId);
   else if (group.pendingJoin.size >= config.maxPendingMembers)
     transition.reply({ error: 'GROUP_MAX_SIZE_REACHED', memberId: '' });

@@ -28,7 +28,7 @@ function assignRanges(
         const size =
           Math.floor(total / subscriberCount) + (progress.members < total % subscriberCount ? 1 : 0);
         if (size > 0)
-          target.set(topicId, new Set(Array.from({ length: size }, (_, at) => progress.next + at)));
+          target.set(topicId, new Set(Array.from({ length: size }, (_, index) => progress.next + index)));
         progressByTopic.set(topicId, { members: progress.members + 1, next: progress.next + size });
       }
       return [memberId, target];
@@ -116,14 +116,14 @@ function assignUniformly(
 function balanceTopic(topicId: string, topicSubscribers: readonly MemberLoad[], total: number): boolean {
   const quotas = computeQuotas(topicId, topicSubscribers, total);
   const free = new Set(Array.from({ length: total }, (_, partition) => partition));
-  for (const [at, memberLoad] of topicSubscribers.entries()) {
+  for (const [index, memberLoad] of topicSubscribers.entries()) {
     const owned = memberLoad.byTopic.get(topicId) ?? new Set<number>();
     // As in Kafka, a member that owns more partitions than its quota keeps the lowest-numbered ones.
     let kept = 0;
     for (const partition of owned) {
       // The input can list a partition under two members while it is being moved. Only the first member keeps
       // it.
-      if (kept < (quotas[at] ?? 0) && free.delete(partition)) kept++;
+      if (kept < (quotas[index] ?? 0) && free.delete(partition)) kept++;
       else {
         owned.delete(partition);
         memberLoad.load--;
@@ -132,9 +132,9 @@ function balanceTopic(topicId: string, topicSubscribers: readonly MemberLoad[], 
   }
   if (free.size === 0) return false;
   const unassigned = free.values();
-  for (const [at, memberLoad] of topicSubscribers.entries()) {
+  for (const [index, memberLoad] of topicSubscribers.entries()) {
     const owned = memberLoad.byTopic.get(topicId);
-    const missing = (quotas[at] ?? 0) - (owned?.size ?? 0);
+    const missing = (quotas[index] ?? 0) - (owned?.size ?? 0);
     for (const partition of unassigned.take(Math.max(0, missing))) owned?.add(partition);
     memberLoad.load += Math.max(0, missing);
   }
@@ -148,7 +148,7 @@ function balanceTopic(topicId: string, topicSubscribers: readonly MemberLoad[], 
  */
 function computeQuotas(topicId: string, topicSubscribers: readonly MemberLoad[], total: number): number[] {
   const owned = topicSubscribers.map((memberLoad) => memberLoad.byTopic.get(topicId)?.size ?? 0);
-  const baseLoads = topicSubscribers.map((memberLoad, at) => memberLoad.load - (owned[at] ?? 0));
+  const baseLoads = topicSubscribers.map((memberLoad, index) => memberLoad.load - (owned[index] ?? 0));
   const sorted = baseLoads.toSorted((left, right) => left - right);
   let remaining = total;
   let filledCount = 1;
@@ -164,15 +164,15 @@ function computeQuotas(topicId: string, topicSubscribers: readonly MemberLoad[],
   let remainder = remaining % filledCount;
   const quotas = baseLoads.map((base) => Math.max(0, level - base));
   const candidates = baseLoads
-    .map((_, at) => at)
-    .filter((at) => (baseLoads[at] ?? 0) <= level)
+    .map((_, index) => index)
+    .filter((index) => (baseLoads[index] ?? 0) <= level)
     .toSorted((left, right) => surplus(right) - surplus(left) || left - right);
-  function surplus(at: number): number {
-    return (owned[at] ?? 0) > (quotas[at] ?? 0) ? 1 : 0;
+  function surplus(index: number): number {
+    return (owned[index] ?? 0) > (quotas[index] ?? 0) ? 1 : 0;
   }
-  for (const at of candidates) {
+  for (const index of candidates) {
     if (remainder === 0) break;
-    quotas[at] = (quotas[at] ?? 0) + 1;
+    quotas[index] = (quotas[index] ?? 0) + 1;
     remainder--;
   }
   return quotas;

@@ -33,18 +33,21 @@ export function decideConsumerHeartbeat(
   groupId: string,
   request: ConsumerHeartbeat,
 ): GroupDecision {
-  const found = beginTransition(state, context, groupId, request.memberEpoch === 0);
-  if (!(found instanceof ConsumerGroupTransition)) return respondWith(context, found);
+  const transition = beginTransition(state, context, groupId, request.memberEpoch === 0);
+  if (!(transition instanceof ConsumerGroupTransition)) return respondWith(context, transition);
   const { version } = state.topics;
   const result = consumerHeartbeat(
-    found,
+    transition,
     request,
     !state.consumerGroups.hasCheckedMetadata(groupId, version),
   );
   if ('error' in result) return respondWith(context, result);
-  if (!state.hasMemoryFor(found.growth())) return respondWith(context, MEMORY_LIMIT_ERROR);
-  found.reply({ ...result, heartbeatIntervalMs: nextHeartbeatIntervalMs(state, context, groupId, result) });
-  return toConsumerDecision(found, { version, groupEpoch: found.epochs.groupEpoch });
+  if (!state.hasMemoryFor(transition.growth())) return respondWith(context, MEMORY_LIMIT_ERROR);
+  transition.reply({
+    ...result,
+    heartbeatIntervalMs: nextHeartbeatIntervalMs(state, context, groupId, result),
+  });
+  return toConsumerDecision(transition, { version, groupEpoch: transition.epochs.groupEpoch });
 }
 
 /**
@@ -71,17 +74,17 @@ export function decideConsumerLeave(
   groupId: string,
   request: ConsumerLeave,
 ): GroupDecision {
-  const found = beginTransition(state, context, groupId, false);
-  if (!(found instanceof ConsumerGroupTransition)) return respondWith(context, found);
-  const member = findLeavingConsumer(found, request);
+  const transition = beginTransition(state, context, groupId, false);
+  if (!(transition instanceof ConsumerGroupTransition)) return respondWith(context, transition);
+  const member = findLeavingConsumer(transition, request);
   if (isGroupError(member)) return respondWith(context, member);
   const { memberId, memberEpoch } = request;
   const leaveResult: HeartbeatResult = { memberId, memberEpoch, heartbeatIntervalMs: 0, assigned: undefined };
   if (memberEpoch !== LEAVE_GROUP_STATIC_MEMBER_EPOCH)
-    return decideRemoval(found, new Set([memberId]), leaveResult);
-  leaveTemporarily(found, member);
-  found.reply(leaveResult);
-  return toConsumerDecision(found);
+    return decideRemoval(transition, new Set([memberId]), leaveResult);
+  leaveTemporarily(transition, member);
+  transition.reply(leaveResult);
+  return toConsumerDecision(transition);
 }
 
 /** Handles a classic JoinGroup for a non-empty consumer group. */

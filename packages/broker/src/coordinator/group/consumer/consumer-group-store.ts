@@ -151,7 +151,7 @@ function applyTo(group: ConsumerGroup, record: ConsumerRecord): void {
     case 'target-epoch':
       group.epochs = { ...epochs, ...(record.value ?? { assignmentEpoch: -1, assignedAtMs: 0 }) };
       return;
-    case 'identity':
+    case 'member-metadata':
       if (record.value === undefined) group.members.delete(record.memberId);
       else {
         const member = group.members.get(record.memberId) ?? newConsumerMember(record.memberId);

@@ -161,7 +161,7 @@ export class ConsumerGroupTransition {
   removeMember(member: ConsumerMember): void {
     const { groupId, records } = this;
     const { memberId } = member;
-    for (const kind of ['assignment', 'target', 'identity'] as const)
+    for (const kind of ['assignment', 'target', 'member-metadata'] as const)
       records.push(memberRecordTombstone(kind, groupId, memberId));
     this.#setOwner(memberId, member.assigned, undefined);
     this.#setOwner(memberId, member.revoking, undefined);

@@ -88,7 +88,7 @@ export const isReconciledTo = (member: CurrentAssignment, assignmentEpoch: numbe
   member.state === 'STABLE' && member.memberEpoch === assignmentEpoch;
 
 export const sameTopics = (left: readonly string[], right: readonly string[]): boolean =>
-  left === right || (left.length === right.length && left.every((topic, at) => topic === right[at]));
+  left === right || (left.length === right.length && left.every((topic, index) => topic === right[index]));
 
 /** Whether both members would produce the same member metadata record. */
 export const sameMetadata = (left: ConsumerMember, right: ConsumerMember): boolean =>

@@ -71,7 +71,7 @@ class Group {
       ...overrides,
     });
     consumer.lostResponse = false;
-    const client = { ...this.fixture.client(1), mayDescribe: () => true, pause: () => undefined };
+    const client = { ...this.fixture.client(1), mayDescribe: () => true, yieldIfNeeded: () => undefined };
     const reply = this.fixture.coordinator.consumerGroupHeartbeat(request, client);
     // Let the regular expressions resolve before flushing.
     await this.fixture.tick();

@@ -78,7 +78,7 @@ export type ConsumerRecord =
       readonly value: Pick<GroupEpochs, 'assignmentEpoch' | 'assignedAtMs'> | undefined;
     }
   | {
-      readonly kind: 'identity';
+      readonly kind: 'member-metadata';
       readonly groupId: string;
       readonly memberId: string;
       readonly value: MemberMetadata | undefined;
@@ -114,7 +114,7 @@ const GROUP_KEYS = {
 };
 
 const MEMBER_KEYS = {
-  identity: (groupId: string, memberId: string) =>
+  'member-metadata': (groupId: string, memberId: string) =>
     encode(consumerGroupMemberMetadataKey, consumerGroupMemberMetadataType, VERSION, { groupId, memberId }),
   target: (groupId: string, memberId: string) =>
     encode(consumerGroupTargetAssignmentMemberKey, consumerGroupTargetAssignmentMemberType, VERSION, {
@@ -170,7 +170,7 @@ export const targetEpochRecord = (
 });
 
 export const memberMetadataRecord = (groupId: string, member: ConsumerMember): CoordinatorRecord => ({
-  key: MEMBER_KEYS.identity(groupId, member.memberId),
+  key: MEMBER_KEYS['member-metadata'](groupId, member.memberId),
   value: encode(consumerGroupMemberMetadataValue, VERSION, VERSION, {
     instanceId: member.groupInstanceId,
     rackId: member.rackId,
@@ -272,7 +272,7 @@ export function readConsumerRecord({ key: bytes, value }: CoordinatorRecord): Co
       };
     case consumerGroupMemberMetadataType:
       return {
-        kind: 'identity',
+        kind: 'member-metadata',
         ...consumerGroupMemberMetadataKey.decode(key, VERSION),
         value: decode(consumerGroupMemberMetadataValue, (message) => ({
           groupInstanceId: message.instanceId,
@@ -343,20 +343,23 @@ const readOwned = (topics: readonly TopicPartitions[], memberEpoch: number): Own
     topics.map(({ topicId, partitions, assignmentEpochs }) => [
       uuidToString(topicId),
       new Map(
-        partitions.map((partition, at) => [partition, assignmentEpochs?.[at] ?? Math.max(memberEpoch, 0)]),
+        partitions.map((partition, index) => [
+          partition,
+          assignmentEpochs?.[index] ?? Math.max(memberEpoch, 0),
+        ]),
       ),
     ]),
   );
 
 /** Returns the tombstones for all records of a consumer group. */
 export function consumerGroupTombstones({ groupId, members, patterns }: ConsumerGroup): CoordinatorRecord[] {
-  const memberTombstones = (kind: 'assignment' | 'target' | 'identity'): CoordinatorRecord[] =>
+  const memberTombstones = (kind: 'assignment' | 'target' | 'member-metadata'): CoordinatorRecord[] =>
     [...members.keys()].map((memberId) => memberRecordTombstone(kind, groupId, memberId));
   return [
     ...memberTombstones('assignment'),
     ...memberTombstones('target'),
     groupRecordTombstone('target-epoch', groupId),
-    ...memberTombstones('identity'),
+    ...memberTombstones('member-metadata'),
     ...[...patterns.keys()].map((pattern) => patternTombstone(groupId, pattern)),
     groupRecordTombstone('topics', groupId),
     groupRecordTombstone('epoch', groupId),

@@ -218,10 +218,10 @@ function namedPartitions(
   topics: TopicCatalog,
   partitions: ReadonlyMap<string, { keys(): Iterable<number> }>,
 ): TopicPartitions[] {
-  return [...partitions].flatMap(([topicId, ofTopic]) => {
+  return [...partitions].flatMap(([topicId, topicPartitions]) => {
     const topicName = topics.topicName(topicId);
     return topicName === undefined
       ? []
-      : [{ topicId: uuidFromString(topicId), topicName, partitions: [...ofTopic.keys()] }];
+      : [{ topicId: uuidFromString(topicId), topicName, partitions: [...topicPartitions.keys()] }];
   });
 }

@@ -20,7 +20,7 @@ async function joinConsumer(
     subscribedTopicNames: ['orders'],
     topicPartitions: [],
   });
-  const client = { ...fixture.client(1), mayDescribe: () => true, pause: () => undefined };
+  const client = { ...fixture.client(1), mayDescribe: () => true, yieldIfNeeded: () => undefined };
   const response = fixture.coordinator.consumerGroupHeartbeat(request, client);
   await fixture.tick();
   return fixture.flushAndAwait(response);

@@ -87,9 +87,9 @@ function writeAssignment(
     new Reader(subscription).int16('version'),
     consumerProtocolAssignment.highestVersion,
   );
-  const assignedPartitions = [...partitions].flatMap(([topicId, ofTopic]) => {
+  const assignedPartitions = [...partitions].flatMap(([topicId, topicPartitions]) => {
     const topic = topics.topicName(topicId);
-    return topic === undefined ? [] : [{ topic, partitions: [...ofTopic.keys()] }];
+    return topic === undefined ? [] : [{ topic, partitions: [...topicPartitions.keys()] }];
   });
   return encode(consumerProtocolAssignment, version, version, { assignedPartitions, userData: null });
 }
@@ -100,9 +100,9 @@ function byTopicId(
   partitions: readonly { readonly topic: string; readonly partitions: readonly number[] }[],
 ): TargetPartitions {
   const ids = new Map<string, ReadonlySet<number>>();
-  for (const { topic, partitions: ofTopic } of partitions) {
+  for (const { topic, partitions: topicPartitions } of partitions) {
     const id = topics.topic(topic)?.id;
-    if (id !== undefined) ids.set(id, new Set(ofTopic));
+    if (id !== undefined) ids.set(id, new Set(topicPartitions));
   }
   return ids;
 }
@@ -118,8 +118,8 @@ export function classicJoin(
   topicsChanged: boolean,
 ): JoinGroupResult {
   const { config, context } = transition;
-  const isUnknown = request.memberId === '';
-  const memberId = isUnknown ? newUuid(context.random) : request.memberId;
+  const hasNoMemberId = request.memberId === '';
+  const memberId = hasNoMemberId ? newUuid(context.random) : request.memberId;
   const failed = (error: ErrorName): JoinGroupResult => ({ error, memberId: '' });
   if (config.consumer.migrationPolicy === 'disabled') return failed('INCONSISTENT_GROUP_PROTOCOL');
   if (transition.size >= config.consumer.maxSize && transition.member(memberId) === undefined)
@@ -129,11 +129,11 @@ export function classicJoin(
   if (protocol === undefined || !supportsClassicProtocols(transition, request))
     return failed('INCONSISTENT_GROUP_PROTOCOL');
   const isStatic = request.groupInstanceId !== null;
-  if (isUnknown && !isStatic && request.apiVersion >= MEMBER_ID_REQUIRED_VERSION)
+  if (hasNoMemberId && !isStatic && request.apiVersion >= MEMBER_ID_REQUIRED_VERSION)
     return { error: 'MEMBER_ID_REQUIRED', memberId };
   // As in Kafka, the subscription is validated only once the member has an id.
   if (subscription === undefined) return failed('INCONSISTENT_GROUP_PROTOCOL');
-  const member = joiningMember(transition, request.groupInstanceId, memberId, isUnknown);
+  const member = joiningMember(transition, request.groupInstanceId, memberId, hasNoMemberId);
   if (isGroupError(member)) return failed(member.error);
   const updated: ConsumerMember = {
     ...member,
@@ -177,10 +177,11 @@ function joiningMember(
   transition: ConsumerGroupTransition,
   groupInstanceId: string | null,
   memberId: string,
-  isUnknown: boolean,
+  hasNoMemberId: boolean,
 ): ConsumerMember | GroupError {
   const holder = groupInstanceId === null ? undefined : transition.getByInstanceId(groupInstanceId);
-  if (groupInstanceId !== null && !isUnknown) return validateStaticMember(holder, groupInstanceId, memberId);
+  if (groupInstanceId !== null && !hasNoMemberId)
+    return validateStaticMember(holder, groupInstanceId, memberId);
   return holder === undefined
     ? (transition.member(memberId) ?? newConsumerMember(memberId))
     : replaceMember(transition, holder, memberId);

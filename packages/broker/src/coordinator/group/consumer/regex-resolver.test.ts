@@ -15,7 +15,7 @@ async function heartbeat(
   mayDescribe: (topic: string) => boolean = () => true,
 ): Promise<ConsumerGroupHeartbeatResponse> {
   const request = newConsumerGroupHeartbeatRequest({ groupId: 'g', memberId: 'a', ...overrides });
-  const client = { ...fixture.client(1), mayDescribe, pause: () => undefined };
+  const client = { ...fixture.client(1), mayDescribe, yieldIfNeeded: () => undefined };
   const response = fixture.coordinator.consumerGroupHeartbeat(request, client);
   // Let the regular expressions resolve before flushing.
   await fixture.tick();

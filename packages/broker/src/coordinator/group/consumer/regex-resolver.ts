@@ -32,7 +32,7 @@ export interface PatternClient {
    */
   mayDescribe(topic: string): boolean;
   /** Yields to the event loop if the current time slice is used up. */
-  pause(): Promise<void> | undefined;
+  yieldIfNeeded(): Promise<void> | undefined;
 }
 
 const NO_MATCHES: ReadonlyMap<string, ResolvedPattern> = new Map();
@@ -62,8 +62,8 @@ export class RegexResolver {
   ): ReadonlyMap<string, ResolvedPattern> | GroupError | Promise<ReadonlyMap<string, ResolvedPattern>> {
     const group = state.consumerGroups.get(groupId);
     const toResolve = new Set<string>();
-    const isNew = subscribedTopicRegex !== null && subscribedTopicRegex !== '';
-    if (isNew && group?.patterns.has(subscribedTopicRegex) !== true) {
+    const hasRegex = subscribedTopicRegex !== null && subscribedTopicRegex !== '';
+    if (hasRegex && group?.patterns.has(subscribedTopicRegex) !== true) {
       if (compileBoundedPattern(subscribedTopicRegex) === undefined)
         return groupError(
           'INVALID_REGULAR_EXPRESSION',
@@ -118,7 +118,7 @@ export class RegexResolver {
     let scanned = 0;
     for (const name of this.#topics.names()) {
       if (compiled?.matches(name) === true) matched.push(name);
-      if (++scanned % NAMES_PER_YIELD === 0) await client.pause();
+      if (++scanned % NAMES_PER_YIELD === 0) await client.yieldIfNeeded();
     }
     return matched.toSorted();
   }

@@ -86,7 +86,7 @@ export function maybeUpdateTargetAssignment(transition: ConsumerGroupTransition)
   const { assignmentIntervalMs } = transition.config.consumer.forGroup(transition.groupId);
   const isTooSoon = transition.context.nowMs < assignedAtMs + assignmentIntervalMs;
   if (assignedAtMs !== 0 && assignmentIntervalMs !== 0 && isTooSoon) return;
-  const partitions = new Map<string, number>();
+  const partitionCounts = new Map<string, number>();
   const members = [...transition.members()].map((member) => ({
     memberId: member.memberId,
     groupInstanceId: member.groupInstanceId,
@@ -94,10 +94,10 @@ export function maybeUpdateTargetAssignment(transition: ConsumerGroupTransition)
     current: transition.target(member.memberId),
   }));
   const targets = ASSIGNORS[preferredAssignor(transition)](members, (topicId) => {
-    let count = partitions.get(topicId);
+    let count = partitionCounts.get(topicId);
     if (count === undefined) {
       count = transition.topics.topic(transition.topics.topicName(topicId) ?? '')?.partitions ?? 0;
-      partitions.set(topicId, count);
+      partitionCounts.set(topicId, count);
     }
     return count;
   });

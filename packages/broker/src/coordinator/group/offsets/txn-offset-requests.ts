@@ -96,7 +96,7 @@ async function commit(
     for (;;) {
       const state = shards.latestState(groupId);
       if (state.pendingOffsets.isOpen(producer)) {
-        const result = await decide(shards, request, (latest) => latest.pendingOffsets.isOpen(producer));
+        const result = await commitIf(shards, request, (latest) => latest.pendingOffsets.isOpen(producer));
         if (result !== undefined) return result;
       }
       const verification = state.verifications.begin(producer.producerId);
@@ -105,7 +105,9 @@ async function commit(
         const target = { transactionalId, ...producer, topic: GROUP_METADATA_TOPIC, partition };
         const error = await verifier.verifyOrAdd(target, mode);
         if (error !== ErrorCode.NONE) return toVerificationError(error);
-        const result = await decide(shards, request, (latest) => latest.verifications.isValid(verification));
+        const result = await commitIf(shards, request, (latest) =>
+          latest.verifications.isValid(verification),
+        );
         if (result !== undefined) return result;
       } finally {
         state.verifications.end(verification);
@@ -120,7 +122,7 @@ async function commit(
 /**
  * Commits if `mayCommit` still holds. Resolves with undefined if the transaction has ended in the meantime.
  */
-const decide = (
+const commitIf = (
   shards: GroupShards,
   request: TxnCommitRequest,
   mayCommit: (state: GroupMetadataManager) => boolean,

@@ -84,8 +84,8 @@ export function decideShareHeartbeat(
   if (isGroupError(update)) return respondWith(context, update);
   const { member, assigned, uninitialized } = update;
   // Persist the partitions before initializing them, so that deleting the group also deletes their state.
-  const isNew = withoutTopics(uninitialized, update.group.initializing).size > 0;
-  const after = isNew
+  const hasNewPartitions = withoutTopics(uninitialized, update.group.initializing).size > 0;
+  const after = hasNewPartitions
     ? { ...update.group, initializing: withTopics(update.group.initializing, uninitialized) }
     : update.group;
   if (!state.hasMemoryFor(state.shareGroups.growthTo(after))) return respondWith(context, MEMORY_LIMIT_ERROR);

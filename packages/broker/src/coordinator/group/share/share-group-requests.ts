@@ -132,7 +132,7 @@ async function initializePartitions(
   { uninitialized, groupEpoch: stateEpoch }: ShareHeartbeatResult,
 ): Promise<ShareTopics> {
   const initialized = new Map<string, { name: string; partitions: Set<number> }>();
-  const all = [...uninitialized].flatMap(([topicId, { name, partitions }]) =>
+  const initializations = [...uninitialized].flatMap(([topicId, { name, partitions }]) =>
     [...partitions].map(async (partition) => {
       const error = await persister.initializeState({
         groupId,
@@ -147,7 +147,7 @@ async function initializePartitions(
       initialized.set(topicId, topic);
     }),
   );
-  await Promise.all(all);
+  await Promise.all(initializations);
   return initialized;
 }
 
@@ -193,11 +193,11 @@ export async function handleShareGroupDescribe(
   shards: GroupShards,
   message: ShareGroupDescribeRequest,
 ): Promise<ShareGroupDescribeResponse> {
-  const groups = await describeGroupsByShard(shards, message.groupIds, describe, newDescribedGroup);
+  const groups = await describeGroupsByShard(shards, message.groupIds, describeShareGroup, newDescribedGroup);
   return newShareGroupDescribeResponse({ groups });
 }
 
-function describe(state: GroupMetadataManager, groupId: string): DescribedGroup {
+function describeShareGroup(state: GroupMetadataManager, groupId: string): DescribedGroup {
   const group = state.shareGroups.get(groupId);
   if (group === undefined)
     return newDescribedGroup({
@@ -243,12 +243,12 @@ export async function handleDescribeShareGroupOffsets(
   message: DescribeShareGroupOffsetsRequest,
 ): Promise<DescribeShareGroupOffsetsResponse> {
   const groups = await Promise.all(
-    message.groups.map((requested) => describeGroup(shards, persister, topics, requested)),
+    message.groups.map((requested) => describeGroupOffsets(shards, persister, topics, requested)),
   );
   return newDescribeShareGroupOffsetsResponse({ groups });
 }
 
-async function describeGroup(
+async function describeGroupOffsets(
   shards: GroupShards,
   persister: Persister,
   topics: TopicCatalog,
@@ -261,9 +261,9 @@ async function describeGroup(
     group = await shards.decide(groupId, (state, context) => {
       // Treat an unknown group as a share group without offsets. If the request names topics, treat a group
       // of another type that way too.
-      const unknown =
+      const fallbackGroup =
         requested === null && isOtherGroupType(state, groupId) ? undefined : newShareGroup(groupId);
-      return respondWith(context, state.shareGroups.get(groupId) ?? unknown);
+      return respondWith(context, state.shareGroups.get(groupId) ?? fallbackGroup);
     });
   } catch (error) {
     return failed(ErrorCode[toKafkaError(error)]);
@@ -307,12 +307,12 @@ async function describePartition(
   // at the first fetch, so that a restart skips no records. Before the first acknowledgement we also report
   // -1, unless there is lag that an operator should see.
   const isUnused = deliveryCompleteCount < 0 && end !== undefined && end <= startOffset;
-  const isKnown = end !== undefined && startOffset >= 0 && !isUnused;
+  const isLagKnown = end !== undefined && startOffset >= 0 && !isUnused;
   return newDescribeShareGroupOffsetsResponsePartition({
     partitionIndex: id.partition,
     startOffset: isUnused ? -1 : startOffset,
     leaderEpoch,
-    lag: isKnown ? Math.max(0, end - startOffset - Math.max(0, deliveryCompleteCount)) : -1,
+    lag: isLagKnown ? Math.max(0, end - startOffset - Math.max(0, deliveryCompleteCount)) : -1,
     errorCode,
   });
 }

@@ -129,35 +129,41 @@ export function shareHeartbeat(
   if (isUnchanged && UP_TO_DATE_GROUPS.get(group) === version)
     return { group, member: existingMember, assigned: undefined, uninitialized: new Map() };
   const before: ShareMember = existingMember ?? { ...NEW_MEMBER, memberId };
-  const subscribing: ShareMember = {
+  const updatedMember: ShareMember = {
     ...before,
     rackId: request.rackId ?? before.rackId,
     clientId: request.clientId,
     clientHost: request.clientHost,
     subscribedTopics: request.subscribedTopics ?? before.subscribedTopics,
   };
-  const existing = withoutDeletedTopics(group, groupContext.topics);
-  const subscribed = {
-    ...existing,
-    members: new Map(group.members).set(memberId, subscribing),
+  const prunedGroup = withoutDeletedTopics(group, groupContext.topics);
+  const groupWithMember = {
+    ...prunedGroup,
+    members: new Map(group.members).set(memberId, updatedMember),
   };
-  const isChanged =
+  const subscriptionChanged =
     existingMember === undefined ||
-    !sameTopics(existingMember.subscribedTopics, subscribing.subscribedTopics);
-  const current = maybeReassign(maybeBumpEpoch(subscribed, isChanged, groupContext), groupContext);
+    !sameTopics(existingMember.subscribedTopics, updatedMember.subscribedTopics);
+  const current = maybeReassign(
+    maybeBumpEpoch(groupWithMember, subscriptionChanged, groupContext),
+    groupContext,
+  );
   const target = current.targets.get(memberId) ?? NO_ASSIGNMENT;
   const { assignmentEpoch } = current;
-  const isNew = subscribing.memberEpoch !== assignmentEpoch;
+  const hasNewEpoch = updatedMember.memberEpoch !== assignmentEpoch;
   const member: ShareMember = {
-    ...subscribing,
+    ...updatedMember,
     memberEpoch: assignmentEpoch,
-    previousMemberEpoch: isNew ? subscribing.memberEpoch : subscribing.previousMemberEpoch,
+    previousMemberEpoch: hasNewEpoch ? updatedMember.memberEpoch : updatedMember.previousMemberEpoch,
     assigned: target,
   };
   const isAssignmentKnown = receivedEpoch === member.memberEpoch && samePartitions(before.assigned, target);
   const uninitialized = findUninitialized(current, groupContext.topics);
   const isUpToDate =
-    isUnchanged && existing === group && current.groupEpoch === assignmentEpoch && uninitialized.size === 0;
+    isUnchanged &&
+    prunedGroup === group &&
+    current.groupEpoch === assignmentEpoch &&
+    uninitialized.size === 0;
   if (isUpToDate && current.groupEpoch === group.groupEpoch) UP_TO_DATE_GROUPS.set(group, version);
   return {
     group: { ...current, members: new Map(current.members).set(memberId, member) },

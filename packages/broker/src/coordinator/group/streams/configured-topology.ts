@@ -24,11 +24,11 @@ type PartitionCountLookup = (topic: string) => number | undefined;
  */
 function computeInternalPartitions(
   topology: Topology,
-  existing: PartitionCountLookup,
+  existingCount: PartitionCountLookup,
 ): ReadonlyMap<string, number> | GroupError | Status {
-  const resolved = repartitionTopics(topology, existing);
+  const resolved = resolveRepartitionTopics(topology, existingCount);
   if ('error' in resolved) return resolved;
-  const partitionCount = (topic: string): number => existing(topic) ?? resolved.get(topic) ?? 0;
+  const partitionCount = (topic: string): number => existingCount(topic) ?? resolved.get(topic) ?? 0;
   const isFixed = new Map(
     topology.subtopologies.flatMap(({ repartitionSourceTopics }) =>
       repartitionSourceTopics.map(({ name, partitions }) => [name, partitions !== 0] as const),
@@ -61,15 +61,15 @@ const largest = (counts: readonly number[]): number => counts.reduce((max, count
 
 const invalid = (text: string): GroupError => groupError('STREAMS_INVALID_TOPOLOGY', text);
 
-function repartitionTopics(
+function resolveRepartitionTopics(
   { subtopologies }: Topology,
-  existing: PartitionCountLookup,
+  existingCount: PartitionCountLookup,
 ): Map<string, number> | GroupError {
   const resolved = new Map<string, number>();
   for (const { repartitionSourceTopics } of subtopologies)
     for (const { name, partitions } of repartitionSourceTopics)
       if (partitions !== 0) resolved.set(name, partitions);
-  resolveSinks(subtopologies, existing, resolved);
+  resolveSinks(subtopologies, existingCount, resolved);
   const hasUnresolvedSink = subtopologies.some(({ repartitionSinkTopics }) =>
     repartitionSinkTopics.some((sink) => !resolved.has(sink)),
   );
@@ -77,10 +77,10 @@ function repartitionTopics(
     return invalid(
       'Failed to compute number of partitions for all repartition topics. There may be loops in the topology that cannot be resolved.',
     );
-  const isWritten = subtopologies.every(({ repartitionSourceTopics }) =>
+  const allSourcesResolved = subtopologies.every(({ repartitionSourceTopics }) =>
     repartitionSourceTopics.every(({ name }) => resolved.has(name)),
   );
-  return isWritten
+  return allSourcesResolved
     ? resolved
     : invalid(
         'Failed to compute number of partitions for all repartition topics, because a repartition source topic is never used as a sink topic.',
@@ -94,13 +94,13 @@ function repartitionTopics(
  */
 function resolveSinks(
   subtopologies: Topology['subtopologies'],
-  existing: PartitionCountLookup,
+  existingCount: PartitionCountLookup,
   resolved: Map<string, number>,
 ): void {
   const readers = new Map<string, number[]>();
   const queue = new PriorityQueue<number>();
   for (const [index, { sourceTopics, repartitionSourceTopics }] of subtopologies.entries()) {
-    const exists = (topic: string): boolean => existing(topic) !== undefined;
+    const exists = (topic: string): boolean => existingCount(topic) !== undefined;
     if (sourceTopics.some(exists) || repartitionSourceTopics.some(({ name }) => resolved.has(name)))
       queue.set(index, index);
     for (const { name } of repartitionSourceTopics) {
@@ -117,7 +117,7 @@ function resolveSinks(
     const { sourceTopics, repartitionSourceTopics, repartitionSinkTopics } = subtopologies[index]!;
     const inputs = [
       ...repartitionSourceTopics.map(({ name }) => resolved.get(name)),
-      ...sourceTopics.map(existing),
+      ...sourceTopics.map(existingCount),
     ];
     const partitions = largest(inputs.filter((count) => count !== undefined));
     for (const sink of repartitionSinkTopics) {
@@ -219,7 +219,7 @@ export function configureTopology(topology: Topology, topics: TopicCatalog): Con
 }
 
 function configure(topology: Topology, topics: TopicCatalog): Configured {
-  const existing = (topic: string): number | undefined => topics.topic(topic)?.partitions;
+  const existingCount = (topic: string): number | undefined => topics.topic(topic)?.partitions;
   const metadataHash = hashTopologyTopics(topology, topics);
   const notReady = (notReadyStatus: Status): ConfiguredTopology => ({
     metadataHash,
@@ -229,18 +229,18 @@ function configure(topology: Topology, topics: TopicCatalog): Configured {
     notReadyStatus,
   });
   const sources = new Set(topology.subtopologies.flatMap(({ sourceTopics }) => sourceTopics));
-  const absent = [...sources].filter((topic) => existing(topic) === undefined).toSorted();
+  const absent = [...sources].filter((topic) => existingCount(topic) === undefined).toSorted();
   if (absent.length > 0)
     return notReady(status('MISSING_SOURCE_TOPICS', `Source topics ${summarizeTopics(absent)} are missing.`));
-  const internalPartitions = computeInternalPartitions(topology, existing);
+  const internalPartitions = computeInternalPartitions(topology, existingCount);
   if ('error' in internalPartitions) return internalPartitions;
   if ('statusCode' in internalPartitions) return notReady(internalPartitions);
-  const partitions = new Map([...sources].map((topic) => [topic, existing(topic) ?? 0]));
+  const partitions = new Map([...sources].map((topic) => [topic, existingCount(topic) ?? 0]));
   const missing: InternalTopic[] = [];
   for (const topic of listInternalTopics(topology)) {
     const { name } = topic;
     const expected = topic.partitions === 0 ? (internalPartitions.get(name) ?? 0) : topic.partitions;
-    const found = existing(name);
+    const found = existingCount(name);
     if (found === undefined) missing.push({ ...topic, partitions: expected });
     else if (found !== expected)
       return notReady(

@@ -156,8 +156,9 @@ export function decideStreamsHeartbeat(
   }
   const config = state.config.streams.forGroup(groupId);
   const delayMs = config.initialRebalanceDelayMs;
-  const isFirst = (before?.members.size ?? 0) === 0 && delayMs > 0;
-  const isDelayed = isFirst || state.streamsGroups.timers.isRunning(groupId, GROUP_TIMER_ID, 'delay');
+  const startsInitialDelay = (before?.members.size ?? 0) === 0 && delayMs > 0;
+  const isDelayed =
+    startsInitialDelay || state.streamsGroups.timers.isRunning(groupId, GROUP_TIMER_ID, 'delay');
   const update = streamsHeartbeat(
     before ?? newStreamsGroup(groupId),
     request,
@@ -175,7 +176,7 @@ export function decideStreamsHeartbeat(
     return respondWith(context, MEMORY_LIMIT_ERROR);
   const { memberId, memberEpoch, assigned } = member;
   const timers: TimerStart[] = [{ memberId, kind: 'session', timeoutMs: config.sessionTimeoutMs }];
-  if (isFirst)
+  if (startsInitialDelay)
     timers.push({ memberId: GROUP_TIMER_ID, kind: 'delay', timeoutMs: delayMs, unlessRunning: true });
   if (before?.members.get(memberId)?.state !== member.state)
     timers.push({

@@ -273,15 +273,15 @@ export function streamsHeartbeat(
 
   const updated = updatedMember(before, request);
   const statuses = staleTopologyStatus(updated, topology);
-  const current = maybeBumpEpoch(
+  const bumpedGroup = maybeBumpEpoch(
     group.topology === topology ? group : { ...group, topology },
     updated,
     instanceId === undefined ? updated !== group.members.get(memberId) : affectsAssignment(before, updated),
     configured,
     groupContext,
   );
-  const assigned = maybeReassign(current, configured, groupContext, statuses);
-  const member = reconcileTasks(group, assigned, updated, request.reported, groupContext.isDelayed);
+  const reassignedGroup = maybeReassign(bumpedGroup, configured, groupContext, statuses);
+  const member = reconcileTasks(group, reassignedGroup, updated, request.reported, groupContext.isDelayed);
   if (configured.notReadyStatus !== undefined) statuses.push(configured.notReadyStatus);
   const hasNewTasks = !sameOwned(before.assigned, member.assigned);
   const shutdownRequestedBy =
@@ -299,14 +299,14 @@ export function streamsHeartbeat(
     !isDeepStrictEqual(before.userEndpoint, member.userEndpoint);
   return {
     group:
-      assigned === group &&
+      reassignedGroup === group &&
       member === before &&
       !endpointsChanged &&
       shutdownRequestedBy === group.shutdownRequestedBy
         ? group
         : {
-            ...assigned,
-            members: new Map(assigned.members).set(member.memberId, member),
+            ...reassignedGroup,
+            members: new Map(reassignedGroup.members).set(member.memberId, member),
             endpointEpoch: group.endpointEpoch + (endpointsChanged ? 1 : 0),
             shutdownRequestedBy,
           },

@@ -37,8 +37,8 @@ type AssignedRole = Exclude<TaskRole, 'warmup'>;
 
 interface Process {
   readonly workers: PriorityQueue<Worker>;
-  size: number;
-  tasks: number;
+  memberCount: number;
+  taskCount: number;
   /** Average number of tasks per member. */
   load: number;
 }
@@ -59,12 +59,12 @@ class Workers {
     for (const { memberId, processId } of members) {
       let process = processes.get(processId);
       if (process === undefined) {
-        process = { workers: new PriorityQueue(), size: 0, tasks: 0, load: 0 };
+        process = { workers: new PriorityQueue(), memberCount: 0, taskCount: 0, load: 0 };
         processes.set(processId, process);
         this.#processes.set(process, 0);
       }
       const worker: Worker = { process, tasks: new Map(), count: 0 };
-      process.size++;
+      process.memberCount++;
       process.workers.set(worker, 0);
       this.#workers.set(memberId, worker);
     }
@@ -84,9 +84,9 @@ class Workers {
     if (partitions === undefined) tasks.set(key, new Set([task.partition]));
     else partitions.add(task.partition);
     task.processes.push(process);
-    process.tasks++;
+    process.taskCount++;
     process.workers.set(worker, ++worker.count);
-    process.load = process.tasks / process.size;
+    process.load = process.taskCount / process.memberCount;
     this.#processes.set(process, process.load);
     return worker.count;
   }

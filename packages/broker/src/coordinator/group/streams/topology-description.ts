@@ -121,11 +121,11 @@ function toStoredDescription(uploaded: TopologyDescription): StoredDescription |
       'STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED',
       `The topology description has more than ${MAX_ELEMENTS} nodes and names.`,
     );
-  const unknown = allNodes(uploaded).find(
+  const invalidNode = allNodes(uploaded).find(
     ({ nodeType }) => nodeType < NodeType.SOURCE || nodeType > NodeType.SINK,
   );
-  if (unknown !== undefined)
-    return groupError('INVALID_REQUEST', `Unknown topology node type: ${unknown.nodeType}`);
+  if (invalidNode !== undefined)
+    return groupError('INVALID_REQUEST', `Unknown topology node type: ${invalidNode.nodeType}`);
   const { subtopologies, globalStores } = uploaded;
   if (
     globalStores.some(

@@ -160,27 +160,27 @@ interface CleanableRows extends Dirtiness {
  * @throws DatabaseError
  */
 export async function findCleanableRows(
-  { sequencer, config: configs }: Pick<CompactionDeps, 'sequencer' | 'config'>,
+  { sequencer, config: clusterConfig }: Pick<CompactionDeps, 'sequencer' | 'config'>,
   log: CompactableRows,
   nowMs: number,
 ): Promise<CleanableRows> {
   const { config, startOffset, compactableEnd } = log;
   const spans = await sequencer.spans(log.logId, startOffset, MAX_SPANS);
-  const clean = spans.findLastIndex(({ level }) => level === 2) + 1;
+  const cleanCount = spans.findLastIndex(({ level }) => level === 2) + 1;
   const isTooRecent = ({ maxTimestamp }: Span): boolean =>
     config.minCompactionLagMs > 0 &&
     (maxTimestamp >= 0 ? maxTimestamp : log.openedMs) > nowMs - config.minCompactionLagMs;
-  let end = clean;
+  let end = cleanCount;
   while (end < spans.length && spans[end]!.nextOffset <= compactableEnd && !isTooRecent(spans[end]!))
     end += 1;
   const totalBytes = (list: readonly Span[]): number => list.reduce((sum, { length }) => sum + length, 0);
-  const dirtyBytes = totalBytes(spans.slice(clean, end));
-  const firstDirty = spans[clean - 1]?.nextOffset ?? startOffset;
-  const ratio = dirtyBytes === 0 ? 0 : dirtyBytes / (dirtyBytes + totalBytes(spans.slice(0, clean)));
-  const oldest =
-    spans.slice(clean, end).find(({ maxTimestamp }) => maxTimestamp >= 0)?.maxTimestamp ?? Infinity;
-  const isTooOld = oldest < nowMs - Math.max(0, config.maxCompactionLagMs);
-  const isLargeEnough = dirtyBytes >= Math.min(configs.compactMinBytes, config.segmentBytes);
+  const dirtyBytes = totalBytes(spans.slice(cleanCount, end));
+  const firstDirty = spans[cleanCount - 1]?.nextOffset ?? startOffset;
+  const ratio = dirtyBytes === 0 ? 0 : dirtyBytes / (dirtyBytes + totalBytes(spans.slice(0, cleanCount)));
+  const oldestTimestamp =
+    spans.slice(cleanCount, end).find(({ maxTimestamp }) => maxTimestamp >= 0)?.maxTimestamp ?? Infinity;
+  const isTooOld = oldestTimestamp < nowMs - Math.max(0, config.maxCompactionLagMs);
+  const isLargeEnough = dirtyBytes >= Math.min(clusterConfig.compactMinBytes, config.segmentBytes);
   return {
     isDue: dirtyBytes > 0 && (isTooOld || (isLargeEnough && ratio > config.minCleanableDirtyRatio)),
     ratio,
@@ -206,16 +206,16 @@ export async function compactRows(
   const { startOffset } = log;
   const cleanable = await findCleanableRows(deps, log, nowMs);
   const compaction = new RowCompaction(deps, log, nowMs);
-  let foundRows = true;
+  let rowsUnchanged = true;
   try {
-    foundRows = await compaction.run(cleanable);
+    rowsUnchanged = await compaction.run(cleanable);
   } catch (error) {
     // Retention may have deleted rows during the compaction. Real corruption will be reported by the next
     // run.
     const startAdvanced = error instanceof LogError && log.firstOffset > startOffset;
     if (!(error instanceof CompactionAbortedError) && !log.closed && !startAdvanced) throw error;
   }
-  if (!foundRows && attempts > 1) return compactRows(deps, log, nowMs, attempts - 1);
+  if (!rowsUnchanged && attempts > 1) return compactRows(deps, log, nowMs, attempts - 1);
   return compaction.result(cleanable.firstDirty);
 }
 
@@ -294,8 +294,8 @@ class RowCompaction {
       const keys = new KeyMap(maxBytes, dedupeLoadFactor, upTo - from);
       const mappedTo = await this.#fillKeyMap(keys, from, upTo);
       if (mappedTo >= upTo) return { keys, upTo };
-      const fitting = spans.findLast(({ nextOffset }) => nextOffset > from && nextOffset <= mappedTo);
-      if (fitting === undefined) maxBytes *= 2;
+      const lastFittingSpan = spans.findLast(({ nextOffset }) => nextOffset > from && nextOffset <= mappedTo);
+      if (lastFittingSpan === undefined) maxBytes *= 2;
       if (maxBytes > dedupeBufferBytes * MAX_GROWTH) {
         throw new LogError(
           'NO_SPACE',
@@ -303,7 +303,7 @@ class RowCompaction {
             'Increase log.cleaner.dedupe.buffer.size.',
         );
       }
-      upTo = (fitting ?? spans.find(({ nextOffset }) => nextOffset > from)!).nextOffset;
+      upTo = (lastFittingSpan ?? spans.find(({ nextOffset }) => nextOffset > from)!).nextOffset;
     }
   }
 

@@ -107,18 +107,18 @@ const totalRowBytes = (rows: Rows): number => rows.reduce((sum, { length }) => s
  * Splits `items` into consecutive groups of at most `maxBytes`. An item larger than that forms its own group.
  */
 export function packBySize<Item extends { readonly length: number }>(
-  runs: readonly Item[],
+  items: readonly Item[],
   maxBytes: number,
 ): Item[][] {
   const packs: Item[][] = [];
   let bytes = Infinity;
-  for (const run of runs) {
-    if (bytes + run.length > maxBytes) {
+  for (const item of items) {
+    if (bytes + item.length > maxBytes) {
       packs.push([]);
       bytes = 0;
     }
-    packs.at(-1)!.push(run);
-    bytes += run.length;
+    packs.at(-1)!.push(item);
+    bytes += item.length;
   }
   return packs;
 }
@@ -372,15 +372,15 @@ export class Merger {
     const inline: Uint8Array[] = [];
     const body: PartitionBatches[] = [];
     const [inlineEnd, bodyEnd] = [{ bytes: 0 }, { bytes: 0 }];
-    const isBulk = ({ length }: MergeRun): boolean => length > config.mergedInlineMaxBytes;
-    const id = runs.some(isBulk) ? await ids.allocate() : undefined;
+    const needsObject = ({ length }: MergeRun): boolean => length > config.mergedInlineMaxBytes;
+    const id = runs.some(needsObject) ? await ids.allocate() : undefined;
     const object = id?.id;
     const replacing: ReplacingRow[] = [];
     const throttler = new Throttler(this.#deps.clock, () => Infinity);
     for (const run of runs) {
       const partition = run.member.logId;
-      const [target, end] = isBulk(run) ? [[], bodyEnd] : [inline, inlineEnd];
-      if (isBulk(run)) body.push({ partition, buffers: target });
+      const [target, end] = needsObject(run) ? [[], bodyEnd] : [inline, inlineEnd];
+      if (needsObject(run)) body.push({ partition, buffers: target });
       const rowParts = new RowPartsBuilder();
       for (const row of run.rows) {
         // Verifying checksums is CPU-heavy, so yield to produce and fetch requests.
@@ -395,7 +395,7 @@ export class Merger {
         baseOffset: run.rows[0]!.baseOffset,
         nextOffset: run.rows.at(-1)!.nextOffset,
         maxTimestamp: rowParts.maxTimestamp,
-        object: isBulk(run) ? object : undefined,
+        object: needsObject(run) ? object : undefined,
         position: end.bytes,
         length: run.length,
         replaces: run.rows.length,

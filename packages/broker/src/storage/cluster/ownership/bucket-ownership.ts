@@ -229,14 +229,14 @@ export class BucketOwnership {
     this.#stopped = true;
     this.#timer?.cancel();
     if (!wasRunning) return;
-    let limit: Timer | undefined;
+    let closeTimer: Timer | undefined;
     await Promise.race([
       // A failure is harmless. If the next startup is on another server instance, it just has to wait for the
       // probation.
       this.#winGeneration([], true).catch(() => undefined),
-      new Promise<void>((resolve) => (limit = this.#options.clock.setTimer(CLOSE_TIMEOUT_MS, resolve))),
+      new Promise<void>((resolve) => (closeTimer = this.#options.clock.setTimer(CLOSE_TIMEOUT_MS, resolve))),
     ]);
-    limit?.cancel();
+    closeTimer?.cancel();
   }
 
   async #awaitProbation(): Promise<Inspection> {

@@ -119,10 +119,10 @@ export class Generations {
 
   async #list(): Promise<readonly string[]> {
     const keys: string[] = [];
-    for (let isFull = true; isFull;) {
+    for (let mayHaveMore = true; mayHaveMore;) {
       const page = await this.#objects.list(this.#prefix, keys.at(-1));
       keys.push(...page.map(({ key }) => key));
-      isFull = page.length >= PAGE_KEYS;
+      mayHaveMore = page.length >= PAGE_KEYS;
     }
     this.#listed = keys.filter((key) => /^\d{16}$/.test(key.slice(this.#prefix.length)));
     return this.#listed;

@@ -45,12 +45,12 @@ const CAUSES: Readonly<Record<OwnershipErrorCode, string>> = {
   empty: 'The database has no cluster, and --read-only is for copies. Restore a backup into it first.',
 };
 
-const CHOICES =
+const REMEDIES =
   'If the up-to-date database still exists, point the brokers at it. Otherwise there are two choices. ' +
   'For a drill, start with --read-only, which never changes the bucket. To make this database the owner, ' +
   'run "moldau cluster takeover", which shows what is lost and fences the old cluster.';
 
 /** Returns the cause of the error and the remedy, in full sentences. */
 export function explainOwnership(code: OwnershipErrorCode): string {
-  return ['superseded', 'owner', 'empty'].includes(code) ? CAUSES[code] : `${CAUSES[code]} ${CHOICES}`;
+  return ['superseded', 'owner', 'empty'].includes(code) ? CAUSES[code] : `${CAUSES[code]} ${REMEDIES}`;
 }

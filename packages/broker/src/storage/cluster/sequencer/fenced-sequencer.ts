@@ -90,8 +90,8 @@ export class FollowedJournal {
   async poll(logIds: readonly number[]): Promise<ReadonlyMap<number, OffsetRange>> {
     // If a partition was added, read the whole journal again. Commits seen earlier may contain rows of that
     // partition.
-    const isNew = logIds.some((logId) => !this.#rows.has(logId));
-    const fencingTokens = new Map(isNew ? [] : this.#fencingTokens);
+    const hasNewPartition = logIds.some((logId) => !this.#rows.has(logId));
+    const fencingTokens = new Map(hasNewPartition ? [] : this.#fencingTokens);
     const { materialized, commits } = await this.#tables.follow(logIds, fencingTokens);
     const newRows: PendingRow[] = [];
     for (const { writer, fencingToken, rows } of commits) {
@@ -101,7 +101,7 @@ export class FollowedJournal {
     const rows = new Map<number, readonly PendingRow[]>();
     const ends = new Map<number, OffsetRange>();
     for (const [logId, { startOffset, nextOffset }] of materialized) {
-      const known = isNew ? [] : this.#rows.get(logId)!;
+      const known = hasNewPartition ? [] : this.#rows.get(logId)!;
       const candidates = [...known, ...newRows.filter((row) => row.logId === logId)];
       const remaining = candidates.filter(({ baseOffset }) => baseOffset >= nextOffset);
       rows.set(logId, remaining);
@@ -175,7 +175,7 @@ export class FencedSequencer implements Sequencer {
   /** This writer's current fencing token, or undefined while it is unknown. */
   #fencingToken: number | undefined;
   /** The fencing token at the last `claim` call. */
-  #claimedAt = -1;
+  #lastClaimToken = -1;
   readonly #followed: FollowedJournal;
   readonly materializer: JournalMaterializer;
 
@@ -195,15 +195,15 @@ export class FencedSequencer implements Sequencer {
     const tables = this.#tables;
     if (await tables.assign(this.#writer, requested)) await this.materializer.materializeAll();
     const { fencingToken, partitions } = await tables.open(this.#writer, requested);
-    if (this.#claimedAt === -1 && partitions.some((found) => found !== undefined)) {
+    if (this.#lastClaimToken === -1 && partitions.some((found) => found !== undefined)) {
       // These are the writer's first partitions, so it has no commits yet.
-      this.#claimedAt = fencingToken;
+      this.#lastClaimToken = fencingToken;
       this.#fencingToken = fencingToken;
     }
     for (const [i, found] of partitions.entries()) {
       if (found === undefined) continue;
       const { logId, claim, nextOffset } = found;
-      if (fencingToken < this.#claimedAt) this.#held.delete(logId);
+      if (fencingToken < this.#lastClaimToken) this.#held.delete(logId);
       else
         this.#held.set(logId, {
           logId,
@@ -221,7 +221,7 @@ export class FencedSequencer implements Sequencer {
     await this.materializer.materializeUpTo({ writer: this.#writer, fencingToken: Number.MAX_SAFE_INTEGER });
     const { fencingToken, held } = await this.#tables.claim(this.#writer, requested);
     this.#fencingToken = fencingToken;
-    this.#claimedAt = fencingToken;
+    this.#lastClaimToken = fencingToken;
     for (const [logId, known] of this.#held) if (known.fencingToken < fencingToken) this.#held.delete(logId);
     for (const partition of held)
       if (!this.#held.has(partition.logId)) this.#held.set(partition.logId, { ...partition, fencingToken });
@@ -337,11 +337,11 @@ export class FencedSequencer implements Sequencer {
   }
 
   aborted(
-    partition: number,
+    logId: number,
     fromOffset: number,
     endOffset: number,
     upToOffset: number,
   ): Promise<readonly AbortedTransaction[]> {
-    return this.#tables.aborted(partition, fromOffset, endOffset, upToOffset);
+    return this.#tables.aborted(logId, fromOffset, endOffset, upToOffset);
   }
 }

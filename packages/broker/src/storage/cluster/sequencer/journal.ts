@@ -59,13 +59,13 @@ export function encodeEntries(rows: readonly CommitRow[], objects: readonly stri
 export function decodeEntries(
   entries: Uint8Array,
   objects: readonly string[],
-  wanted?: ReadonlySet<number>,
+  wantedLogIds?: ReadonlySet<number>,
 ): CommitRow[] {
   const view = Buffer.from(entries.buffer, entries.byteOffset, entries.length);
   const rows: CommitRow[] = [];
   for (let at = 0; at < view.length; at += ENTRY_BYTES) {
     const logId = view.readUInt32BE(at);
-    if (wanted?.has(logId) === false) continue;
+    if (wantedLogIds?.has(logId) === false) continue;
     const baseOffset = view.readDoubleBE(at + 4);
     rows.push({
       logId,

@@ -64,7 +64,7 @@ export class JournalMaterializer {
   /** The first unmaterialized offset of each partition, by log ID. */
   readonly #firstOffsets = new Map<number, number>();
   #bytes = 0;
-  #materializeInBackground: Promise<void> | undefined;
+  #backgroundRun: Promise<void> | undefined;
   #uploadsToSkip = 0;
   #stopped = false;
   #abandonUpload: (() => void) | undefined;
@@ -87,7 +87,7 @@ export class JournalMaterializer {
   track(entry: JournalEntry): void {
     this.#addEntry(entry);
     // Ignore a failure here. The materialization is retried later, at the latest by the next read.
-    if (this.#bytes >= this.#options.config.materializeBytes && this.#materializeInBackground === undefined)
+    if (this.#bytes >= this.#options.config.materializeBytes && this.#backgroundRun === undefined)
       this.materializeInBackground().catch(() => {});
   }
 
@@ -112,10 +112,10 @@ export class JournalMaterializer {
    * already in progress, returns its promise.
    */
   materializeInBackground(): Promise<void> {
-    this.#materializeInBackground ??= this.#materializeViaObject().finally(() => {
-      this.#materializeInBackground = undefined;
+    this.#backgroundRun ??= this.#materializeViaObject().finally(() => {
+      this.#backgroundRun = undefined;
     });
-    return this.#materializeInBackground;
+    return this.#backgroundRun;
   }
 
   /**

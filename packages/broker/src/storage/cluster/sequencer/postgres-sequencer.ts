@@ -352,9 +352,9 @@ export class PostgresSequencer implements SequencerTables {
     return { done: result!.done, lostObjects: result!.lost?.split(' ') ?? [] };
   }
 
-  async rows(partition: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]> {
+  async rows(logId: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]> {
     const { maxRows, maxBytes } = limits;
-    const rows = await this.#database.query<BatchesRow>(ROWS, [partition, offset, maxRows, maxBytes]);
+    const rows = await this.#database.query<BatchesRow>(ROWS, [logId, offset, maxRows, maxBytes]);
     return rows.map((row) => ({
       ...toSpan(row),
       object: row.object_id ?? undefined,
@@ -380,17 +380,12 @@ export class PostgresSequencer implements SequencerTables {
   }
 
   async aborted(
-    partition: number,
+    logId: number,
     fromOffset: number,
     endOffset: number,
     upToOffset: number,
   ): Promise<readonly AbortedTransaction[]> {
-    const rows = await this.#database.query<AbortedRow>(ABORTED, [
-      partition,
-      fromOffset,
-      endOffset,
-      upToOffset,
-    ]);
+    const rows = await this.#database.query<AbortedRow>(ABORTED, [logId, fromOffset, endOffset, upToOffset]);
     return rows.map((row) => ({
       producerId: row.producer_id,
       firstOffset: row.first_offset,
@@ -399,17 +394,17 @@ export class PostgresSequencer implements SequencerTables {
     }));
   }
 
-  async spans(partition: number, offset: number, maxRows: number): Promise<readonly Span[]> {
-    return (await this.#database.query<SpanRow>(SPANS, [partition, offset, maxRows])).map(toSpan);
+  async spans(logId: number, offset: number, maxRows: number): Promise<readonly Span[]> {
+    return (await this.#database.query<SpanRow>(SPANS, [logId, offset, maxRows])).map(toSpan);
   }
 
-  async findByTimestamp(partition: number, offset: number, timestamp: number): Promise<Span | undefined> {
-    const [row] = await this.#database.query<SpanRow>(FIND_BY_TIMESTAMP, [partition, offset, timestamp]);
+  async findByTimestamp(logId: number, offset: number, timestamp: number): Promise<Span | undefined> {
+    const [row] = await this.#database.query<SpanRow>(FIND_BY_TIMESTAMP, [logId, offset, timestamp]);
     return row && toSpan(row);
   }
 
-  async findMaxTimestamp(partition: number, offset: number): Promise<Span | undefined> {
-    const [row] = await this.#database.query<SpanRow>(FIND_MAX_TIMESTAMP, [partition, offset]);
+  async findMaxTimestamp(logId: number, offset: number): Promise<Span | undefined> {
+    const [row] = await this.#database.query<SpanRow>(FIND_MAX_TIMESTAMP, [logId, offset]);
     return row && toSpan(row);
   }
 

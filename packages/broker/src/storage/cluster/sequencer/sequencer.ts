@@ -56,7 +56,7 @@ export interface Sequencer {
    */
   commit(group: CommitGroup): Promise<CommitOutcome>;
   /** Returns rows in offset order, starting with the row that contains `offset` or the first row after it. */
-  rows(partition: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]>;
+  rows(logId: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]>;
   /**
    * Saves producer snapshots, so that the next leader need not replay the whole log. Never overwrites a newer
    * snapshot.
@@ -67,17 +67,17 @@ export interface Sequencer {
    * whose last stable offset reaches `upToOffset`.
    */
   aborted(
-    partition: number,
+    logId: number,
     fromOffset: number,
     endOffset: number,
     upToOffset: number,
   ): Promise<readonly AbortedTransaction[]>;
   /** Returns rows without their bytes, starting with the row that contains `offset`. */
-  spans(partition: number, offset: number, maxRows: number): Promise<readonly Span[]>;
+  spans(logId: number, offset: number, maxRows: number): Promise<readonly Span[]>;
   /** Returns the first row at or after `offset` whose max timestamp is at least `timestamp`. */
-  findByTimestamp(partition: number, offset: number, timestamp: number): Promise<Span | undefined>;
+  findByTimestamp(logId: number, offset: number, timestamp: number): Promise<Span | undefined>;
   /** Among the rows at or after `offset`, returns the first one that has the largest max timestamp. */
-  findMaxTimestamp(partition: number, offset: number): Promise<Span | undefined>;
+  findMaxTimestamp(logId: number, offset: number): Promise<Span | undefined>;
   /**
    * Advances the log start offset and deletes the rows below it. The start offset never decreases. Returns
    * undefined if the leader has changed.

@@ -74,7 +74,7 @@ export async function findCleanableRange(log: LogState, nowMs: number): Promise<
   let cleanBytes = 0;
   let cleanableBytes = 0;
   let endOffset = firstDirty;
-  let oldest = Infinity;
+  let oldestTimestamp = Infinity;
   for (const { segment, end } of sealed) {
     if (end <= firstDirty) {
       cleanBytes += segment.planned.size;
@@ -85,11 +85,11 @@ export async function findCleanableRange(log: LogState, nowMs: number): Promise<
     endOffset = end;
     const planned = segment.planned.firstTimestamp;
     const first = planned >= 0 ? planned : await segment.firstTimestamp();
-    if (first > 0) oldest = Math.min(oldest, first);
+    if (first > 0) oldestTimestamp = Math.min(oldestTimestamp, first);
   }
   const totalBytes = cleanBytes + cleanableBytes;
   const ratio = totalBytes === 0 ? 0 : cleanableBytes / totalBytes;
-  const tooOld = oldest < nowMs - Math.max(0, log.config.maxCompactionLagMs);
+  const tooOld = oldestTimestamp < nowMs - Math.max(0, log.config.maxCompactionLagMs);
   const isDue = cleanableBytes > 0 && (tooOld || ratio > log.config.minCleanableDirtyRatio);
   return { log, firstDirty, endOffset, cleanBytes, cleanableBytes, ratio, isDue };
 }
@@ -160,7 +160,7 @@ class CleanedSegmentWriter {
     const { segment } = this;
     await this.#write();
     this.#block = new Uint8Array(0);
-    await this.#guarded(async () => {
+    await this.#runWrite(async () => {
       // Create the file even if it is empty. An empty segment stays until it is merged with a neighbor.
       await segment.prepareToWrite();
       if (this.aborted.length > 0) await writeAborted(segment, 0, this.aborted);
@@ -184,7 +184,7 @@ class CleanedSegmentWriter {
 
   async #write(): Promise<void> {
     if (this.#batches.length === 0) return;
-    await this.#guarded(() => this.segment.write(this.#batches, this.#log.config.indexIntervalBytes));
+    await this.#runWrite(() => this.segment.write(this.#batches, this.#log.config.indexIntervalBytes));
     this.#batches = [];
     this.#used = 0;
   }
@@ -193,7 +193,7 @@ class CleanedSegmentWriter {
    * Runs a write and classifies its error. A full disk only aborts the compaction. Any other error fails the
    * engine.
    */
-  async #guarded(work: () => Promise<void>): Promise<void> {
+  async #runWrite(work: () => Promise<void>): Promise<void> {
     try {
       await work();
     } catch (error) {
@@ -377,9 +377,9 @@ class LogCompaction {
     return newest?.baseOffset ?? 0;
   }
 
-  #newKeyMap(offsets: number): KeyMap {
+  #newKeyMap(maxKeys: number): KeyMap {
     const { dedupeBufferBytes, dedupeLoadFactor } = this.#log.context.cleaner();
-    return new KeyMap(dedupeBufferBytes, dedupeLoadFactor, offsets);
+    return new KeyMap(dedupeBufferBytes, dedupeLoadFactor, maxKeys);
   }
 
   /**

@@ -70,8 +70,8 @@ async function finishSwap(
     const parsed = parseOffsetName(name);
     const kind = SEGMENT_FILES.find((file) => file === `.${parsed?.suffix}`);
     if (parsed === undefined || kind === undefined || parsed.offset < base || parsed.offset >= end) continue;
-    const isNew = parsed.offset === base && files.includes(kind) && !awaitsRename(kind);
-    if (!isNew) await disk.remove(`${directory}/${name}`);
+    const belongsToNewSegment = parsed.offset === base && files.includes(kind) && !awaitsRename(kind);
+    if (!belongsToNewSegment) await disk.remove(`${directory}/${name}`);
   }
   for (const kind of [...SEGMENT_FILES].reverse()) {
     if (awaitsRename(kind)) await disk.rename(stem + kind + CLEANED_SUFFIX, stem + kind);

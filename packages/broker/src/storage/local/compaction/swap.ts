@@ -52,16 +52,16 @@ export async function swapIn(
   cleaned.entryDurable = true;
   log.segments.replace(replaced, cleaned);
   log.aborted.compacted(cleaned.baseOffset, end, aborted);
-  let before = 0;
+  let replacedBytes = 0;
   for (const segment of replaced) {
     segment.replaced = true;
-    before += segment.written.size;
+    replacedBytes += segment.written.size;
     log.context.cache.invalidate(segment);
   }
   // Evict the in-memory copies of the replaced batches. They may contain aborted records whose `.txnindex`
   // entries were just removed.
   log.context.memory.released(log.tail.evictTo(log.tail.writtenBelow(end)), 0);
-  log.resized(cleaned.written.size - before);
+  log.resized(cleaned.written.size - replacedBytes);
   scheduleDeletion(log, replaced);
 }
 

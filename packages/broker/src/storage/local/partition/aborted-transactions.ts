@@ -39,7 +39,7 @@ async function scanAborted(
   segment: Segment,
   endOffset: number,
 ): Promise<AbortedTransaction[]> {
-  const open = new Map<number, number>();
+  const openTransactions = new Map<number, number>();
   const aborted: AbortedTransaction[] = [];
   const visit = (bytes: Uint8Array, at: number): boolean => {
     const offset = batchBaseOffset(bytes, at);
@@ -47,16 +47,16 @@ async function scanAborted(
     const producerId = batchProducerId(bytes, at);
     if (!batchIsTransactional(bytes, at) || producerId < 0) return true;
     if (!batchIsControl(bytes, at)) {
-      if (!open.has(producerId)) open.set(producerId, offset);
+      if (!openTransactions.has(producerId)) openTransactions.set(producerId, offset);
       return true;
     }
     const marker = readMarker(bytes, at);
-    const firstOffset = open.get(producerId);
+    const firstOffset = openTransactions.get(producerId);
     if (marker === undefined || firstOffset === undefined) return true;
-    open.delete(producerId);
+    openTransactions.delete(producerId);
     if (!marker.committed && offset >= segment.baseOffset) {
       // The map is in offset order, so its first value is the lowest.
-      const lastStableOffset = open.values().next().value ?? offset + 1;
+      const lastStableOffset = openTransactions.values().next().value ?? offset + 1;
       aborted.push({ producerId, firstOffset, lastOffset: offset, lastStableOffset });
     }
     return true;
@@ -95,7 +95,7 @@ export class AbortedTransactions {
    * The offset of the checkpoint's producer snapshot. Index entries below it are durable. If a newer snapshot
    * exists, the entries below that snapshot were also synced.
    */
-  readonly #checkpointed: number;
+  readonly #checkpointedOffset: number;
   #replayedFrom = 0;
   /** True once the files have been reconciled with the replay. */
   #reconciled = false;
@@ -110,7 +110,7 @@ export class AbortedTransactions {
     this.#io = io;
     this.#logger = logger;
     this.#expected = checkpoint.aborted;
-    this.#checkpointed = checkpoint.snapshot?.offset ?? 0;
+    this.#checkpointedOffset = checkpoint.snapshot?.offset ?? 0;
   }
 
   /** The newest segment that has an index, with its entry count. Stored in the checkpoint. */
@@ -296,7 +296,7 @@ export class AbortedTransactions {
 
   /** Returns true if invalid bytes could be a torn write of entries that the replay has recreated. */
   #mayBeTorn(segment: Segment, replayedFrom: number): boolean {
-    return replayedFrom <= this.#checkpointed && segment.baseOffset >= (this.#expected?.segment ?? 0);
+    return replayedFrom <= this.#checkpointedOffset && segment.baseOffset >= (this.#expected?.segment ?? 0);
   }
 
   /** Rebuilds a segment's index from the log and returns its entry count. */

@@ -19,7 +19,7 @@ export class SegmentList {
   readonly directory: string;
   #segments: Segment[] = [];
   /** True if the directory may hold older segments that have not been loaded. */
-  #older: boolean;
+  #mayHaveOlderSegments: boolean;
   #loading: Promise<void> | undefined;
 
   /** The end offset at the last checkpoint. Unknown segment files at or after it are leftovers. */
@@ -38,7 +38,7 @@ export class SegmentList {
     this.#files = files;
     this.directory = directory;
     this.#checkpointEnd = checkpoint.endOffset;
-    this.#older = checkpoint.endOffset > 0;
+    this.#mayHaveOlderSegments = checkpoint.endOffset > 0;
     this.#gapsBelow = checkpoint.compaction?.gapsBelow ?? 0;
     if (active !== undefined) {
       this.#segments.push(new Segment(files, directory, active.baseOffset, active.progress));
@@ -122,7 +122,7 @@ export class SegmentList {
 
   /** Loads all segments. Also deletes files left by removed segments or a crash. */
   load(): Promise<readonly Segment[]> {
-    if (!this.#older) return Promise.resolve(this.#segments);
+    if (!this.#mayHaveOlderSegments) return Promise.resolve(this.#segments);
     this.#loading ??= this.#loadOlder().finally(() => {
       this.#loading = undefined;
     });
@@ -133,9 +133,9 @@ export class SegmentList {
     const { disk } = this.#files;
     const firstKnown = Math.min(this.#segments[0]?.baseOffset ?? Infinity, this.#checkpointEnd);
     const olderSegments: Segment[] = [];
-    const indexed = new Set<number>();
+    const withTransactionIndex = new Set<number>();
     if (!(await disk.exists(this.directory))) {
-      this.#older = false;
+      this.#mayHaveOlderSegments = false;
       return;
     }
     await finishSwaps(disk, this.directory);
@@ -148,7 +148,7 @@ export class SegmentList {
       if (parsed.suffix.endsWith('.deleted')) {
         await disk.remove(`${this.directory}/${entry.name}`);
       } else if (parsed.suffix === 'txnindex' && (known || parsed.offset < firstKnown)) {
-        indexed.add(parsed.offset);
+        withTransactionIndex.add(parsed.offset);
       } else if (parsed.suffix === 'log' && parsed.offset < firstKnown) {
         const segment = await Segment.sealed(this.#files, this.directory, parsed.offset);
         segment.compacted = parsed.offset < this.#gapsBelow;
@@ -159,8 +159,8 @@ export class SegmentList {
     });
     olderSegments.sort((a, b) => a.baseOffset - b.baseOffset);
     this.#segments = [...olderSegments, ...this.#segments];
-    for (const segment of this.#segments) segment.hasAborted ??= indexed.has(segment.baseOffset);
-    this.#older = false;
+    for (const segment of this.#segments) segment.hasAborted ??= withTransactionIndex.has(segment.baseOffset);
+    this.#mayHaveOlderSegments = false;
     this.onLoaded();
   }
 }

@@ -78,7 +78,7 @@ class ChunkParser {
    */
   parse(bytes: Uint8Array, memory: PoolAllocation | undefined): SegmentChunk | undefined {
     const segment = this.#segment;
-    const first = this.position;
+    const readPosition = this.position;
     const starts: number[] = [];
     const baseOffsets: number[] = [];
     let lastOffset = -1;
@@ -87,12 +87,12 @@ class ChunkParser {
     while (at < bytes.length) {
       // End the chunk before a corrupt batch, so that the preceding batches are still served. The next read
       // reports the corruption.
-      const size = this.#sizeAt(bytes, at, first, starts.length > 0);
+      const size = this.#sizeAt(bytes, at, readPosition, starts.length > 0);
       if (size === undefined) break;
       if (batchLastOffset(bytes, at) >= this.#offset) {
         if (this.#verify && !hasValidCrc(bytes, at)) {
           if (starts.length > 0) break;
-          throw corruptFileError(segment.log, first + at, 'batch checksum mismatch');
+          throw corruptFileError(segment.log, readPosition + at, 'batch checksum mismatch');
         }
         starts.push(at);
         baseOffsets.push(batchBaseOffset(bytes, at));
@@ -102,7 +102,7 @@ class ChunkParser {
       this.#baseOffset = lastOffset + 1;
       this.#lastOffset = undefined;
     }
-    this.position = first + at;
+    this.position = readPosition + at;
     if (starts.length === 0) return undefined;
     return {
       segment,
@@ -120,9 +120,9 @@ class ChunkParser {
    * Validates the batch at `at`, except for its CRC, and returns its size. Returns undefined if the batch is
    * incomplete, or is invalid but follows valid batches.
    */
-  #sizeAt(bytes: Uint8Array, at: number, first: number, afterValidBatch: boolean): number | undefined {
+  #sizeAt(bytes: Uint8Array, at: number, readPosition: number, afterValidBatch: boolean): number | undefined {
     const segment = this.#segment;
-    const remaining = segment.written.size - first - at;
+    const remaining = segment.written.size - readPosition - at;
     if (bytes.length - at < RECORD_BATCH_OVERHEAD && remaining >= RECORD_BATCH_OVERHEAD) {
       this.neededBytes = RECORD_BATCH_OVERHEAD;
       return undefined;
@@ -134,10 +134,10 @@ class ChunkParser {
       !segment.follows(this.#baseOffset, batchBaseOffset(bytes, at))
     ) {
       if (afterValidBatch) return undefined;
-      throw corruptFileError(segment.log, first + at, 'invalid batch header');
+      throw corruptFileError(segment.log, readPosition + at, 'invalid batch header');
     }
     if (this.#lastOffset !== undefined && batchLastOffset(bytes, at) !== this.#lastOffset) {
-      throw corruptFileError(segment.log, first + at, 'the batch does not match the index');
+      throw corruptFileError(segment.log, readPosition + at, 'the batch does not match the index');
     }
     if (at + size > bytes.length) {
       this.neededBytes = size;

@@ -315,8 +315,8 @@ class WalScan {
   ): Promise<{ file: ScannedFile; sequence: number; position: number } | undefined> {
     for (const file of this.#files) {
       const { first } = file;
-      const mayHold = first === undefined ? !file.blank : first.sequence > this.expected;
-      if (file !== brokenIn && !mayHold) continue;
+      const mayHoldLaterFrames = first === undefined ? !file.blank : first.sequence > this.expected;
+      if (file !== brokenIn && !mayHoldLaterFrames) continue;
       const proof = await this.#findConfirmingFrame(file, file === brokenIn ? brokenAt : 0);
       if (proof !== undefined) return { file, ...proof };
     }

@@ -163,7 +163,7 @@ class MixedSticky {
   readonly #previous: PreviousOwners;
   /** The sorted member ids that subscribe to each topic. */
   readonly #subscribers = new Map<string, string[]>();
-  readonly #sizes = new Map<string, number>();
+  readonly #partitionCounts = new Map<string, number>();
   readonly #owners = new Map<string, string>();
   readonly #retained = new PartitionSet();
 
@@ -174,7 +174,7 @@ class MixedSticky {
     for (const { memberId, topics: subscribed } of members.toSorted((a, b) =>
       a.memberId < b.memberId ? -1 : 1,
     )) {
-      this.#sizes.set(memberId, 0);
+      this.#partitionCounts.set(memberId, 0);
       for (const topic of new Set(subscribed)) {
         const subscribers = this.#subscribers.get(topic);
         if (subscribers === undefined) this.#subscribers.set(topic, [memberId]);
@@ -196,7 +196,9 @@ class MixedSticky {
     }
     this.#balance(unowned);
     this.#balance(all);
-    const assignment: GroupAssignment = new Map([...this.#sizes.keys()].map((memberId) => [memberId, []]));
+    const assignment: GroupAssignment = new Map(
+      [...this.#partitionCounts.keys()].map((memberId) => [memberId, []]),
+    );
     for (const partition of all.toSorted(byTopicAndPartition)) {
       assignment.get(this.#owners.get(partitionKey(partition))!)!.push(partition);
     }
@@ -226,10 +228,10 @@ class MixedSticky {
       moved = false;
       for (const partition of partitions) {
         const owner = this.#owners.get(partitionKey(partition))!;
-        const size = this.#sizes.get(owner)!;
+        const size = this.#partitionCounts.get(owner)!;
         const better = this.#subscribers
           .get(partition.topic)!
-          .filter((subscriber) => this.#sizes.get(subscriber)! + 1 < size);
+          .filter((subscriber) => this.#partitionCounts.get(subscriber)! + 1 < size);
         if (better.length === 0) continue;
         const rackLocal = this.#racks.isRackLocal(owner, partition)
           ? better.filter((subscriber) => this.#racks.isRackLocal(subscriber, partition))
@@ -242,15 +244,15 @@ class MixedSticky {
 
   #leastLoaded(memberIds: readonly string[]): string {
     return memberIds.reduce((best, candidate) =>
-      this.#sizes.get(candidate)! < this.#sizes.get(best)! ? candidate : best,
+      this.#partitionCounts.get(candidate)! < this.#partitionCounts.get(best)! ? candidate : best,
     );
   }
 
   #move(partition: TopicPartition, to: string): void {
     const key = partitionKey(partition);
     const from = this.#owners.get(key);
-    if (from !== undefined) this.#sizes.set(from, this.#sizes.get(from)! - 1);
-    this.#sizes.set(to, this.#sizes.get(to)! + 1);
+    if (from !== undefined) this.#partitionCounts.set(from, this.#partitionCounts.get(from)! - 1);
+    this.#partitionCounts.set(to, this.#partitionCounts.get(to)! + 1);
     this.#owners.set(key, to);
   }
 }
@@ -296,7 +298,7 @@ class UniformSticky {
   readonly #minQuota: number;
   readonly #maxQuota: number;
   /** How many more members may reach `#maxQuota`. Always 0 if the quotas are equal. */
-  #extras: number;
+  #extrasLeft: number;
   /** Members with fewer than `#minQuota` partitions. */
   #belowMinQuota: string[] = [];
   /** Members with exactly `#minQuota` partitions that may get one more. */
@@ -311,7 +313,7 @@ class UniformSticky {
     for (const racks of topics.values()) partitions += racks.length;
     this.#minQuota = Math.floor(partitions / members.length);
     this.#maxQuota = Math.ceil(partitions / members.length);
-    this.#extras = partitions % members.length;
+    this.#extrasLeft = partitions % members.length;
   }
 
   assign(): StickyAssignment {
@@ -335,12 +337,12 @@ class UniformSticky {
     let keepCount = owned.length;
     if (owned.length < this.#minQuota) {
       this.#belowMinQuota.push(memberId);
-    } else if (owned.length >= this.#maxQuota && this.#extras > 0) {
+    } else if (owned.length >= this.#maxQuota && this.#extrasLeft > 0) {
       keepCount = this.#maxQuota;
       this.#takeExtra();
     } else {
       keepCount = this.#minQuota;
-      if (this.#extras > 0) this.#atMinQuota.push(memberId);
+      if (this.#extrasLeft > 0) this.#atMinQuota.push(memberId);
     }
     for (const [index, partition] of owned.entries()) {
       if (index < keepCount) {
@@ -357,8 +359,8 @@ class UniformSticky {
    * `#minQuota` get no further partitions.
    */
   #takeExtra(): void {
-    this.#extras--;
-    if (this.#extras === 0) this.#atMinQuota = [];
+    this.#extrasLeft--;
+    if (this.#extrasLeft === 0) this.#atMinQuota = [];
   }
 
   #unassigned(): TopicPartition[] {
@@ -382,7 +384,7 @@ class UniformSticky {
         const size = this.#assignTo(partition, memberId);
         if (size >= this.#minQuota) {
           this.#belowMinQuota.splice(index, 1);
-          if (size < this.#maxQuota && this.#extras > 0) this.#atMinQuota.push(memberId);
+          if (size < this.#maxQuota && this.#extrasLeft > 0) this.#atMinQuota.push(memberId);
         } else {
           index++;
         }

@@ -66,13 +66,13 @@ async function assignAndValidate(
 ): Promise<GroupAssignment> {
   const invalid = (problem: string, cause?: unknown): KafkaError =>
     clientError('INVALID_ARGUMENT', `the assignor ${custom.name} ${problem}`, { fatal: true, cause });
-  const sizes = new Map([...topics].map(([topic, partitions]) => [topic, partitions.length]));
+  const partitionCounts = new Map([...topics].map(([topic, partitions]) => [topic, partitions.length]));
   const publicMembers = members.map(({ memberId, groupInstanceId, topics: subscribed, userData, rack }) => {
     return { memberId, groupInstanceId, topics: subscribed, userData, rack };
   });
   let assigned: [string, readonly TopicPartition[]][];
   try {
-    assigned = [...(await custom.assign(sizes, publicMembers))];
+    assigned = [...(await custom.assign(partitionCounts, publicMembers))];
   } catch (error) {
     throw invalid(`failed: ${error instanceof Error ? error.message : String(error)}`, error);
   }
@@ -86,7 +86,7 @@ async function assignAndValidate(
       const name = `${topic}-${partition}`;
       if (subscribed.get(memberId)?.has(topic) !== true)
         throw invalid(`assigned ${name} to ${memberId}, which did not subscribe to the topic`);
-      if (!Number.isInteger(partition) || partition < 0 || partition >= (sizes.get(topic) ?? 0))
+      if (!Number.isInteger(partition) || partition < 0 || partition >= (partitionCounts.get(topic) ?? 0))
         throw invalid(`assigned ${name}, which does not exist, to ${memberId}`);
       if (assignedNames.has(name)) throw invalid(`assigned ${name} to two members`);
       assignedNames.add(name);

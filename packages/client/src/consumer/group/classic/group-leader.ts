@@ -22,7 +22,7 @@ export class GroupLeader {
    * existing assignment, and the leader only watches the topics.
    */
   readonly #skipAssignment: boolean;
-  #sizes: ReadonlyMap<string, number> | undefined;
+  #assignedPartitionCounts: ReadonlyMap<string, number> | undefined;
 
   constructor(response: JoinGroupResponse) {
     this.#members = response.members.map(({ memberId, groupInstanceId, metadata }) =>
@@ -59,7 +59,7 @@ export class GroupLeader {
     topics: GroupTopics,
     customAssignment: GroupAssignment | undefined,
   ): [string, readonly TopicPartition[]][] {
-    this.#sizes = partitionCounts(topics);
+    this.#assignedPartitionCounts = partitionCounts(topics);
     if (this.#skipAssignment) return [];
     if ('assign' in assignor) return [...assignor.assign(topics, this.#members)];
     assert(customAssignment !== undefined, 'an asynchronous assignor runs before assign()');
@@ -68,7 +68,7 @@ export class GroupLeader {
 
   /** Whether partitions or topics were added or removed since `assign()`. */
   topicsChanged(topics: GroupTopics): boolean {
-    const before = this.#sizes;
+    const before = this.#assignedPartitionCounts;
     if (before === undefined) return false;
     const after = partitionCounts(topics);
     return before.size !== after.size || [...after].some(([topic, size]) => before.get(topic) !== size);

@@ -50,15 +50,15 @@ export function decodeSubscription(
   groupInstanceId: string | null,
   bytes: Uint8Array,
 ): MemberSubscription {
-  const read = readVersioned(consumerProtocolSubscription, bytes);
+  const decoded = readVersioned(consumerProtocolSubscription, bytes);
   return {
     memberId,
     groupInstanceId,
-    topics: read === undefined ? [] : [...new Set(read.topics)],
-    owned: read === undefined ? [] : flatten(read.ownedPartitions),
-    generation: read?.generationId ?? -1,
-    userData: read?.userData ?? null,
-    rack: read?.rackId ?? null,
+    topics: decoded === undefined ? [] : [...new Set(decoded.topics)],
+    owned: decoded === undefined ? [] : flatten(decoded.ownedPartitions),
+    generation: decoded?.generationId ?? -1,
+    userData: decoded?.userData ?? null,
+    rack: decoded?.rackId ?? null,
   };
 }
 
@@ -76,8 +76,8 @@ export function encodeAssignment(partitions: readonly TopicPartition[]): Uint8Ar
  */
 export function decodeAssignment(bytes: Uint8Array): TopicPartition[] | undefined {
   if (bytes.length === 0) return [];
-  const read = readVersioned(consumerProtocolAssignment, bytes);
-  return read === undefined ? undefined : flatten(read.assignedPartitions);
+  const decoded = readVersioned(consumerProtocolAssignment, bytes);
+  return decoded === undefined ? undefined : flatten(decoded.assignedPartitions);
 }
 
 const flatten = (

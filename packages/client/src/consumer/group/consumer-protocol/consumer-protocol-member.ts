@@ -76,9 +76,9 @@ export type ConsumerMemberEffect =
   | { readonly type: 'state'; readonly state: MembershipState };
 
 /** Special member epoch values. */
-const JOIN = 0;
-const LEAVE = -1;
-const LEAVE_STATIC = -2;
+const JOIN_EPOCH = 0;
+const LEAVE_EPOCH = -1;
+const LEAVE_STATIC_EPOCH = -2;
 
 /** Number of consecutive failed heartbeats after which the member reports the state `stalled`. */
 const STALL_THRESHOLD = 3;
@@ -107,7 +107,7 @@ export class ConsumerProtocolMember {
    * client-generated `#memberId`.
    */
   #assignedMemberId: string | undefined;
-  #epoch = JOIN;
+  #epoch = JOIN_EPOCH;
   #everMember = false;
   readonly #schedule: HeartbeatSchedule;
   #attempt = 0;
@@ -238,17 +238,17 @@ export class ConsumerProtocolMember {
     }
     this.#inFlight = true;
     this.#heartbeatAt = Infinity;
-    const all = this.#sendAll || this.#phase === 'joining';
+    const sendAllFields = this.#sendAll || this.#phase === 'joining';
     const request = newConsumerGroupHeartbeatRequest({
       groupId: this.#options.groupId,
       memberId: this.#assignedMemberId ?? this.#memberId,
       memberEpoch: this.#epoch,
       instanceId: this.#options.groupInstanceId ?? null,
-      rackId: all ? (this.#options.rack ?? null) : null,
-      rebalanceTimeoutMs: all ? this.#options.rebalanceTimeout : -1,
-      subscribedTopicNames: all || this.#sendTopics ? [...this.#topics].toSorted() : null,
-      serverAssignor: all ? (this.#options.remoteAssignor ?? null) : null,
-      topicPartitions: all || this.#sendOwned ? this.#ownedById() : null,
+      rackId: sendAllFields ? (this.#options.rack ?? null) : null,
+      rebalanceTimeoutMs: sendAllFields ? this.#options.rebalanceTimeout : -1,
+      subscribedTopicNames: sendAllFields || this.#sendTopics ? [...this.#topics].toSorted() : null,
+      serverAssignor: sendAllFields ? (this.#options.remoteAssignor ?? null) : null,
+      topicPartitions: sendAllFields || this.#sendOwned ? this.#ownedById() : null,
     });
     this.#sendAll = false;
     this.#sendTopics = false;
@@ -288,7 +288,7 @@ export class ConsumerProtocolMember {
         id: Uint8Array.from(topicId),
         partitions: [...partitions],
       }));
-      this.#report();
+      this.#reportOwned();
     }
     this.#reconcile(sentAt);
   }
@@ -338,7 +338,7 @@ export class ConsumerProtocolMember {
 
   #resetForJoin(): void {
     this.#phase = 'joining';
-    this.#epoch = JOIN;
+    this.#epoch = JOIN_EPOCH;
     this.#target = undefined;
     this.#sendAll = true;
   }
@@ -349,16 +349,16 @@ export class ConsumerProtocolMember {
     if (this.#target === undefined || this.ownership.revoking) return;
     this.#loseRecreated();
     const target = new PartitionSet();
-    let unknown = false;
+    let hasUnknownTopicId = false;
     for (const { id, partitions } of this.#target) {
       const topic = this.#resolve(id);
-      if (topic === undefined) unknown = true;
+      if (topic === undefined) hasUnknownTopicId = true;
       else if (!this.#isRecreated(topic, id)) {
         this.#ids.set(topic, id);
         for (const partition of partitions) target.add({ topic, partition });
       }
     }
-    if (unknown) this.#effects.push({ type: 'refresh metadata' });
+    if (hasUnknownTopicId) this.#effects.push({ type: 'refresh metadata' });
     const revoked = this.ownership.owned.minus(target);
     if (revoked.length > 0) {
       this.#effects.push(...this.ownership.revoke(revoked, since + this.#options.rebalanceTimeout));
@@ -367,7 +367,7 @@ export class ConsumerProtocolMember {
     const added = target.minus(this.ownership.owned);
     if (added.length === 0) return;
     this.#effects.push(...this.ownership.assign(added));
-    this.#report();
+    this.#reportOwned();
   }
 
   /** Drops the partitions of recreated topics without a commit, which would apply to the new topic. */
@@ -377,7 +377,7 @@ export class ConsumerProtocolMember {
       .filter(({ topic }) => this.#isRecreated(topic, this.#ids.get(topic)!));
     if (recreated.length === 0) return;
     this.#effects.push(...this.ownership.lose(recreated));
-    this.#report();
+    this.#reportOwned();
   }
 
   /** Whether the topic has been recreated with another id. */
@@ -388,12 +388,12 @@ export class ConsumerProtocolMember {
 
   #onRevoked(): void {
     if (this.#phase !== 'member') return;
-    this.#report();
+    this.#reportOwned();
     this.#reconcile(this.#now);
   }
 
   /** Reports the owned partitions in an immediate heartbeat. */
-  #report(): void {
+  #reportOwned(): void {
     this.#sendOwned = true;
     this.#schedule.reset();
     this.#heartbeatAt = this.#now;
@@ -409,11 +409,11 @@ export class ConsumerProtocolMember {
   // Shutdown
 
   #leave(notify: boolean): void {
-    if (notify && (this.#epoch > JOIN || this.#inFlight)) {
+    if (notify && (this.#epoch > JOIN_EPOCH || this.#inFlight)) {
       const request = newConsumerGroupHeartbeatRequest({
         groupId: this.#options.groupId,
         memberId: this.#assignedMemberId ?? this.#memberId,
-        memberEpoch: this.#options.groupInstanceId === undefined ? LEAVE : LEAVE_STATIC,
+        memberEpoch: this.#options.groupInstanceId === undefined ? LEAVE_EPOCH : LEAVE_STATIC_EPOCH,
         instanceId: this.#options.groupInstanceId ?? null,
       });
       this.#effects.push({ type: 'leave', request });
@@ -458,10 +458,10 @@ export class ConsumerProtocolMember {
     if (this.#stallError !== undefined)
       this.#setState({ state: 'stalled', reason: this.#stallError.message, error: this.#stallError });
     else if (this.#failures >= STALL_THRESHOLD) {
-      const stallError =
+      const reason =
         `could not reach the coordinator of group ${this.#options.groupId} after ${STALL_THRESHOLD} ` +
         `attempts: ${this.#failure}`;
-      this.#setState({ state: 'stalled', reason: stallError });
+      this.#setState({ state: 'stalled', reason });
     } else if (this.#phase === 'joining')
       this.#setState({ state: this.#everMember ? 'rebalancing' : 'joining' });
     else this.#setState({ state: this.ownership.revoking ? 'rebalancing' : 'running' });
