@@ -3,7 +3,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { test } from 'node:test';
-import { WorkerClient } from './worker-client.ts';
+import { Command } from 'commander';
+import { WorkerClient, workerCommand } from './worker-client.ts';
 
 void test('accepts a worker URL with or without a scheme, and sends the credentials in the URL', async (t) => {
   const server = createServer(({ url, headers }, response) =>
@@ -20,4 +21,16 @@ void test('accepts a worker URL with or without a scheme, and sends the credenti
     '/connectors/shop',
     Buffer.from('ann:a@b').toString('base64'),
   ]);
+});
+
+void test('uses MOLDAU_CONNECT_WORKER unless --worker is passed, and omits its value from the help', (t) => {
+  const original = process.env;
+  const url = 'https://ann:s3cret@host:8083';
+  process.env = { ...original, MOLDAU_CONNECT_WORKER: url };
+  t.after(() => (process.env = original));
+  const parse = (...args: string[]): Command =>
+    workerCommand(new Command(), 'status').parse(args, { from: 'user' });
+  assert.doesNotMatch(parse().helpInformation(), /s3cret/);
+  assert.equal(parse().getOptionValue('worker'), url);
+  assert.equal(parse('--worker', 'other:8083').getOptionValue('worker'), 'other:8083');
 });

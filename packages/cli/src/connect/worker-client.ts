@@ -1,6 +1,6 @@
 // A small client for the Kafka Connect REST API. It works with Moldau workers and Kafka Connect workers.
 
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { localCommand } from '../command/client-command.ts';
 import { CommandFailure, notFound } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
@@ -13,10 +13,13 @@ const TIMEOUT_MS = 90_000;
 
 /** Adds a subcommand with the --worker option. */
 export function workerCommand(parent: Command, nameAndArguments: string): Command {
-  return localCommand(parent, nameAndArguments).option(
-    '-w, --worker <url>',
-    'worker URL, with credentials if needed: https://user:password@host:port (env: MOLDAU_CONNECT_WORKER)',
-    process.env.MOLDAU_CONNECT_WORKER ?? 'http://127.0.0.1:8083',
+  return localCommand(parent, nameAndArguments).addOption(
+    new Option(
+      '-w, --worker <url>',
+      'worker URL, with credentials if needed: https://user:password@host:port',
+    )
+      .env('MOLDAU_CONNECT_WORKER')
+      .default('http://127.0.0.1:8083'),
   );
 }
 
