@@ -82,3 +82,12 @@ test('replaces an oversized header list with a count', () => {
   const sent = deadLetterRecord(deadLetter('dlt', { plain: true }), oversized, failure);
   assert.deepEqual(sent.headers, [['moldau.dlt.dropped.headers', '70000']]);
 });
+
+test('adds the headers that the policy returns as a Map or another iterable', () => {
+  const map = new Map([['team', 'a']]);
+  for (const headers of [map, { [Symbol.iterator]: () => map.entries() }]) {
+    const policy = deadLetter('dlt', { plain: true, headers: () => headers });
+    const sent = deadLetterRecord(policy, record, { error: 'x', attempts: 1, group: undefined });
+    assert.deepEqual(sent.headers, [...record.headers, ['team', 'a']]);
+  }
+});

@@ -132,11 +132,9 @@ function truncate(text: string | undefined, max: number): string | undefined {
 }
 
 function toHeaderPairs(headers: HeadersToSend): (readonly [string, HeaderValue])[] {
-  if (Array.isArray(headers)) return [...(headers as readonly (readonly [string, HeaderValue])[])];
+  if (Symbol.iterator in headers) return [...headers];
   const all: (readonly [string, HeaderValue])[] = [];
-  for (const [name, value] of Object.entries(
-    headers as Readonly<Record<string, HeaderValue | readonly HeaderValue[]>>,
-  )) {
+  for (const [name, value] of Object.entries(headers)) {
     if (Array.isArray(value)) for (const item of value as readonly HeaderValue[]) all.push([name, item]);
     else all.push([name, value as HeaderValue]);
   }
