@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { commandAction, localCommand } from '../command/client-command.ts';
 import { notFound, usageFailure } from '../command/command-failure.ts';
-import { readProfiles, withoutSecrets } from './profile-store.ts';
+import { type ProfileTls, readProfiles, withoutSecrets } from './profile-store.ts';
 
 export function addProfileShow(parent: Command): void {
   localCommand(parent, 'show [name]')
@@ -27,12 +27,7 @@ export function addProfileShow(parent: Command): void {
                 ['brokers', brokers.join(', ')],
                 ['client id', clientId],
                 ['timeout', timeout === undefined ? undefined : `${timeout} ms`],
-                [
-                  'tls',
-                  tls === undefined
-                    ? 'no'
-                    : [...Object.entries(tls).map(([key, value]) => `${key} ${String(value)}`), 'yes'].at(0),
-                ],
+                ['tls', describeTls(tls)],
                 ['sasl', sasl?.mechanism],
                 ['user', sasl?.user],
                 ['password from', describePasswordSource(sasl)],
@@ -42,6 +37,12 @@ export function addProfileShow(parent: Command): void {
         });
       }),
     );
+}
+
+function describeTls(tls: ProfileTls | undefined): string {
+  if (tls === undefined) return 'no';
+  const fields = Object.entries(tls).map(([key, value]) => `${key} ${String(value)}`);
+  return fields.length === 0 ? 'yes' : fields.join(', ');
 }
 
 function describePasswordSource(sasl: ReturnType<typeof withoutSecrets>['sasl']): string | undefined {

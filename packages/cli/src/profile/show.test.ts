@@ -1,0 +1,24 @@
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { type ProfileTls, writeProfiles } from './profile-store.ts';
+
+const MAIN = join(import.meta.dirname, '../main.ts');
+
+test('shows every TLS field of a profile, or "yes" if TLS has no fields', (t) => {
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-profile-'));
+  t.after(() => rmSync(directory, { recursive: true, force: true }));
+  const path = join(directory, 'profiles.json');
+  const show = (tls: ProfileTls): string => {
+    writeProfiles({ profiles: { prod: { brokers: ['a:9092'], tls } } }, path);
+    return execFileSync(process.execPath, [MAIN, 'profile', 'show', 'prod'], {
+      encoding: 'utf8',
+      env: { ...process.env, MOLDAU_CONFIG: path },
+    });
+  };
+  assert.match(show({ ca: '/ca.pem', insecure: true }), /tls\W+ca \/ca\.pem, insecure true/);
+  assert.match(show({}), /tls\W+yes/);
+});
