@@ -461,7 +461,8 @@ export async function findHanging(
   );
   const cutoff = context.cluster.clock.now() - olderThan;
   const open: HangingTransaction[] = [];
-  for (const { item, value } of await describeProducers(context)(partitions, call)) {
+  for (const { item, value, error } of await describeProducers(context)(partitions, call)) {
+    if (error !== undefined && error.errorCode !== ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) throw error;
     for (const producer of value ?? []) {
       if (producer.transactionStart !== undefined && producer.lastTimestamp < cutoff) {
         open.push(toHangingTransaction(item, producer, producer.transactionStart));
@@ -477,6 +478,11 @@ export async function findHanging(
     listed.map(({ transactionalId }) => transactionalId),
     call,
   );
+  // Only TRANSACTIONAL_ID_NOT_FOUND proves that the coordinator no longer tracks a transaction.
+  const failure = described.errors.find(
+    ({ errorCode }) => errorCode !== ErrorCode.TRANSACTIONAL_ID_NOT_FOUND,
+  );
+  if (failure !== undefined) throw failure;
   const trackedByCoordinators = new Set(
     described.values.flatMap(({ producerId, partitions: topicPartitions }) =>
       topicPartitions.map(({ topic, partition }) => `${producerId} ${partitionKey(topic, partition)}`),
