@@ -51,7 +51,9 @@ class LogFixture {
         return Promise.resolve();
       },
       rejectLongLine: (path: string) => void this.logged.push(`long line in ${path}`),
-      logger: createConnectorLogger('', (event) => this.logged.push(formatLogEvent(event))),
+      logger: createConnectorLogger('', (event) =>
+        this.logged.push(`${event.level} ${formatLogEvent(event)}`),
+      ),
     };
     return new LogFollower({ reader, offsets, patterns: this.patterns, fromEnd });
   }
@@ -177,7 +179,7 @@ void test('stops tracking an idle rotated file, and sends its unterminated last 
   assert.equal(fixture.stored.size, 0);
 });
 
-void test('logs a message if the old file was deleted before it was fully read', async () => {
+void test('logs a warning if the old file was deleted before it was fully read', async () => {
   const fixture = new LogFixture();
   await fixture.write(LOG, 'one');
   await fixture.pollAll();
@@ -187,7 +189,7 @@ void test('logs a message if the old file was deleted before it was fully read',
   assert.deepEqual(await fixture.pollAll(), ['another file']);
   assert.match(
     fixture.logged.join(),
-    /rotated file not found.*were not read \(path=\S*access.log position=4\)/,
+    /warn rotated file not found.*were not read \(path=\S*access.log position=4\)/,
   );
 });
 
@@ -203,7 +205,7 @@ void test('retries lines that could not be stored', async () => {
   await fixture.write(LOG, 'one');
   fixture.down = true;
   assert.deepEqual(await fixture.pollAll(), []);
-  assert.deepEqual(fixture.logged, [`following the file failed, will retry (path=${LOG}): no broker`]);
+  assert.deepEqual(fixture.logged, [`info following the file failed, will retry (path=${LOG}): no broker`]);
   fixture.down = false;
   assert.deepEqual(await fixture.pollAll(), ['one']);
 });

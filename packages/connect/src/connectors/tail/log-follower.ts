@@ -196,7 +196,7 @@ export class FollowedLog {
     await tracked.file?.close();
     if (file !== undefined) return { ...tracked, file };
     if (tracked.position > 0)
-      this.#reader.logger.info(
+      this.#reader.logger.warn(
         { event: 'tail.rotated_file_missing', path: this.path, position: tracked.position },
         'rotated file not found, any lines after this byte position were not read',
       );
