@@ -21,7 +21,7 @@ test('the limits page describes every Moldau-specific limit', () => {
 test('each config is in exactly one table or listed as ignored', () => {
   const [broker, moldau, topic, ignored] = Object.values(CONFIG_SECTIONS).map((render) => render());
   assert.match(broker ?? '', /^\| `num\.partitions` \| int \| `1` \| `\[1,\.\.\.\]` \| no \|/m);
-  assert.doesNotMatch(broker ?? '', /`moldau\./);
+  assert.doesNotMatch(broker ?? '', /^\| `moldau\./m);
   assert.match(moldau ?? '', /^\| `moldau\.max\.partitions` \|/m);
   assert.match(topic ?? '', /^\| `retention\.ms` \| long \| `604800000` \|/m);
   assert.match(ignored ?? '', /^Broker configs: [^:]*`controller\.quorum\.voters`/m);

@@ -77,7 +77,7 @@ function configTable(config: ConfigDef): string {
 function configRows(config: ConfigDef): readonly (readonly string[])[] {
   return Object.entries(config).map(([name, definition]) => [
     `\`${name}\``,
-    capitalize(definition.doc),
+    capitalize(quoteConfigs(definition.doc)),
     formatDefault(definition),
   ]);
 }
@@ -92,6 +92,13 @@ function formatDefault(definition: ConfigKey): string {
     ? 'a temporary directory'
     : `\`${text.replaceAll('\n', String.raw`\n`)}\``;
 }
+
+/** Puts backticks around dotted config names and `name=value` pairs that are not yet in backticks. */
+const quoteConfigs = (text: string): string =>
+  text.replaceAll(
+    /`[^`]*`|(?<=^|[ (])([a-z]\w+(?:\.[a-z]\w*)+(?:=[\w-]+)?|acks=\w+)(?=[.,;:)]*(?: |$))/g,
+    (match, name?: string) => (name === undefined ? match : `\`${name}\``),
+  );
 
 const capitalize = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
 
@@ -136,7 +143,7 @@ export const REST_SECTIONS: Readonly<Record<string, () => string>> = {
   'rest-differences': () =>
     markdownTable(
       ['Call', 'Difference'],
-      INTENDED_DIFFERENCES.map(({ calls, reason }) => [capitalize(calls.join('; ')), reason]),
+      INTENDED_DIFFERENCES.map(({ title, reason }) => [title, reason]),
     ),
 };
 
@@ -168,7 +175,7 @@ function definitionTable(definitions: readonly ConfigDefinition[]): string {
       formatConfigValue(text),
       valid === undefined ? '' : `\`${valid}\``,
       dynamic === 'read-only' ? 'no' : dynamic,
-      documentation,
+      quoteConfigs(documentation),
     ]),
   );
 }
@@ -272,9 +279,10 @@ export const STORAGE_SECTIONS: Readonly<Record<string, () => string>> = {
           'further records are written to object storage first',
         ],
         [
-          'records in the PostgreSQL journal, also held in memory',
+          'records committed to PostgreSQL but not yet ' +
+            '[materialized](../operations/cluster.md#sizing-postgresql), also held in memory',
           formatMegabytes(config.materializeBytes),
-          'the journal is materialized; at twice the limit, commits wait for that',
+          'the broker materializes them; at twice the limit, new commits wait until it has finished',
         ],
         [
           'size of an object of new records; of a merged object',

@@ -2,6 +2,8 @@
 // difference that is not listed, and on an entry that no longer differs.
 
 export interface IntendedDifference {
+  /** Describes the calls in the documentation. */
+  readonly title: string;
   readonly calls: readonly string[];
   /** Prefix of the field's path. An empty string matches all fields. */
   readonly path: string;
@@ -10,11 +12,13 @@ export interface IntendedDifference {
 
 export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
   {
+    title: '`GET /`',
     calls: ['worker info'],
     path: 'body.commit',
-    reason: 'The value identifies the worker as Moldau.',
+    reason: 'The field `commit` is `moldau` instead of a commit hash.',
   },
   {
+    title: '`POST /connectors` with a malformed body, or a validation request without `connector.class`',
     calls: [
       'create: invalid JSON',
       'create: array body',
@@ -29,6 +33,7 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
       'exception from its library.',
   },
   {
+    title: 'Creating or updating a connector with missing or invalid configs',
     calls: [
       'create: no class',
       'create: unknown class',
@@ -40,11 +45,13 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     reason: 'Each invalid config is reported once, with the values that it accepts.',
   },
   {
+    title: '`GET /connectors/NAME/tasks`',
     calls: ['tasks'],
     path: 'body.config.task.class',
     reason: 'Tasks have no Java class.',
   },
   {
+    title: '`GET /connector-plugins`',
     calls: ['plugins'],
     path: 'body',
     reason:
@@ -52,6 +59,7 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
       'are accepted as aliases.',
   },
   {
+    title: '`GET /connector-plugins/NAME/config` and `PUT /connector-plugins/NAME/config/validate`',
     calls: ['plugin', 'validate', 'validate: invalid', 'validate: null config value'],
     path: 'body',
     reason: 'Each connector has different configs, and ignored configs are not listed.',

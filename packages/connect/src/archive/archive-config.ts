@@ -67,8 +67,8 @@ export const ARCHIVE_CONFIG_DEF = {
     { default: 'NONE' },
   ),
   'behavior.on.null.values': oneOf(
-    'how to handle a null value: write it (a record error in formats with columns), ignore it, or ' +
-      'treat it as a record error',
+    'how to handle a null value. `write` writes it, but rejects the record in formats with columns. ' +
+      '`ignore` skips the record, and `fail` rejects it',
     ['write', 'ignore', 'fail'],
     { default: 'write' },
   ),
@@ -119,7 +119,7 @@ export const ARCHIVE_CONFIG_DEF = {
     integer('the time partitioner rounds the local time down to a multiple of this', { min: -1 }),
   ),
   timezone: nonEmptyString('the time zone of directories and of the rotation schedule', { default: 'UTC' }),
-  locale: nonEmptyString('the language of month and day names in path.format; only English has names', {
+  locale: nonEmptyString('the locale for path.format. Month and day names are supported only in English', {
     default: 'en',
   }),
   'timestamp.extractor': optional(
@@ -142,7 +142,8 @@ export const ARCHIVE_CONFIG_DEF = {
     max: 20,
   }),
   'file.conventions': oneOf(
-    'the conventions for file names, the JSON encoding of times, and the meaning of rotate.interval.ms',
+    "whether file names, times in JSON and rotate.interval.ms follow Moldau's conventions " +
+      "(`moldau`) or those of Confluent's sinks (`confluent-s3`, `confluent-hdfs`)",
     ['moldau', 'confluent-s3', 'confluent-hdfs'],
     { default: 'moldau' },
   ),

@@ -133,7 +133,7 @@ export const s3 = defineSink({
       }),
     ),
     ...ARCHIVE_CONFIG_DEF,
-    's3.compression.type': oneOf('gzip has the same effect as gzip=true', ['none', 'gzip'], {
+    's3.compression.type': oneOf('setting this to `gzip` is equivalent to `gzip=true`', ['none', 'gzip'], {
       default: 'none',
     }),
     's3.compression.level': integer('the gzip level; -1 is the default of zlib', {

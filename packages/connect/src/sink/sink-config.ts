@@ -33,7 +33,7 @@ export const SINK_CONFIG_DEF = {
   'value.converter': nonEmptyString('the converter for record values', { default: 'json' }),
   ...TRANSFORM_CONFIG_DEF,
   'errors.tolerance': oneOf(
-    'whether a rejected record fails the connector (none) or is skipped (all)',
+    'whether a rejected record fails the connector (`none`) or is skipped (`all`)',
     ['none', 'all'],
     { default: 'none' },
   ),

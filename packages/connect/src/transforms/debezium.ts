@@ -43,13 +43,14 @@ import {
 const CONFIG_DEF = {
   'delete.tombstone.handling.mode': optional(
     oneOf(
-      'what a deleted row becomes: nothing (drop), a tombstone, its last state with __deleted (rewrite), or both of these',
+      'what a deleted row becomes. `drop`: no record. `tombstone`: a tombstone. `rewrite`: its last' +
+        ' state with `__deleted`. `rewrite-with-tombstone`: that record, then a tombstone',
       ['drop', 'tombstone', 'rewrite', 'rewrite-with-tombstone'],
     ),
   ),
   'delete.handling.mode': oneOf(
-    'if delete.tombstone.handling.mode is not set, what a delete event becomes: nothing (drop), a ' +
-      'tombstone (none), or the last state with __deleted (rewrite)',
+    'if delete.tombstone.handling.mode is not set, what a delete event becomes: nothing (`drop`), a ' +
+      'tombstone (`none`), or the last state with __deleted (`rewrite`)',
     ['drop', 'none', 'rewrite'],
     { default: 'drop' },
   ),
@@ -216,7 +217,7 @@ export const extractNewDocumentState = defineTransform({
   doc: 'replaces a Debezium change event from MongoDB with the document after the change',
   configDef: {
     'delete.handling.mode': oneOf(
-      'what a delete event becomes: nothing (drop) or a tombstone (none)',
+      'what a delete event becomes: nothing (`drop`) or a tombstone (`none`)',
       ['drop', 'none'],
       { default: 'drop' },
     ),

@@ -20,7 +20,7 @@ export const tombstoneHandler = defineTransform({
   doc: 'drops or rejects tombstones',
   configDef: {
     behavior: oneOf(
-      'ignore drops a tombstone, and fail rejects it. warn drops it too, and is not logged',
+      '`ignore` and `warn` both drop a tombstone without logging it. `fail` rejects it',
       ['ignore', 'warn', 'fail'],
       {
         default: 'warn',

@@ -19,7 +19,7 @@ import {
 const HEADER_FROM_CONFIG_DEF = {
   fields: list('the fields'),
   headers: list('the names of the headers, in the same order'),
-  operation: oneOf('move removes the fields, and copy keeps them', ['move', 'copy']),
+  operation: oneOf('`move` removes the fields. `copy` keeps them', ['move', 'copy']),
   ...NULL_TO_DEFAULT,
 };
 

@@ -216,7 +216,10 @@ export const GENERAL_CONFIGS = {
   }),
   maxIncrementalFetchSessionCacheSlots: int('max.incremental.fetch.session.cache.slots', 1000, {
     valid: '[0,...]',
-    doc: 'The maximum number of incremental fetch sessions (KIP-227). Further clients fetch without a session.',
+    doc:
+      'The maximum number of incremental fetch sessions (KIP-227). At the limit, the broker evicts ' +
+      'an idle or smaller session, or one of the client that has the most. If none qualifies, it ' +
+      'serves the fetch without a session.',
   }),
   maxWaitingFetches: int('moldau.max.waiting.fetches', 100_000, {
     valid: '[1,...]',
@@ -288,6 +291,6 @@ export const NODE_CONFIGS = {
     dynamic: 'cluster-wide',
     doc:
       'Names of the providers (env, file, directory) that resolve placeholders in broker configs. Unlike ' +
-      'in Kafka, it can be set only in the static config.',
+      'in Kafka, it can be set only in the static config, although it is reported as dynamic.',
   }),
 };

@@ -151,7 +151,8 @@ export const TOPIC_CONFIGS = {
     valid: '[1,...]',
     doc:
       'The minimum number of replicas that a partition needs for acks=all to succeed. Unlike in Kafka, all ' +
-      'replicas use the same stored data, so a replica is in sync even while its broker is unavailable.',
+      'replicas use the same stored data, so a replica counts toward this minimum even while its ' +
+      'broker is unavailable. The ISR reported to clients lists only the available brokers.',
     synonyms: [{ name: 'min.insync.replicas', dynamic: 'cluster-wide' }],
   }),
   compressionType: oneOf('compression.type', 'producer', {

@@ -73,10 +73,12 @@ const CONFIG_DEF = {
   'collection.naming.strategy': TABLE_NAMING,
   'table.naming.strategy': TABLE_NAMING,
   'column.naming.strategy': optional(oneOf('how columns are named', [DEFAULT_COLUMN_NAMING])),
-  'schema.evolution': oneOf('basic: missing tables and columns are created', ['none', 'basic'], {
+  'schema.evolution': oneOf('with `basic`, the sink creates missing tables and columns', ['none', 'basic'], {
     default: 'none',
   }),
-  'quote.identifiers': boolean('false: table and column names are folded to lower case', { default: false }),
+  'quote.identifiers': boolean('with `false`, table and column names are folded to lower case', {
+    default: false,
+  }),
   'field.include.list': optional(list('the fields of the value that are written, as field or topic:field')),
   'field.exclude.list': optional(
     list('the fields of the value that are not written, as field or topic:field'),

@@ -60,15 +60,18 @@ const CONFIG_DEF = {
   ),
   'topics.to.tables.mapping': optional(list('tables of individual topics, as topic:table')),
   'quote.sql.identifiers': oneOf(
-    'never: table and column names are folded to lower case',
+    'with `never`, table and column names are folded to lower case',
     ['always', 'never'],
     {
       default: 'always',
     },
   ),
-  'sql.quote.identifiers': boolean("false is Aiven's name for quote.sql.identifiers=never", {
-    default: true,
-  }),
+  'sql.quote.identifiers': boolean(
+    "Aiven's config. Setting it to `false` is equivalent to quote.sql.identifiers=never",
+    {
+      default: true,
+    },
+  ),
   'fields.whitelist': optional(list('the fields of the value that are written; by default all')),
   'replace.null.with.default': boolean("whether null is replaced by the default of the field's schema", {
     default: true,
@@ -81,9 +84,13 @@ const CONFIG_DEF = {
   'db.timezone': timeZoneConfig(
     'the time zone of timestamp columns and of times without a zone; UTC by default',
   ),
-  'date.timezone': oneOf('the time zone of dates, which are never shifted', ['UTC', 'DB_TIMEZONE'], {
-    default: 'UTC',
-  }),
+  'date.timezone': oneOf(
+    'accepted for compatibility. The sink never applies a time zone to a date',
+    ['UTC', 'DB_TIMEZONE'],
+    {
+      default: 'UTC',
+    },
+  ),
   'date.calendar.system': oneOf('the calendar of dates before 1582', ['PROLEPTIC_GREGORIAN'], {
     default: 'PROLEPTIC_GREGORIAN',
   }),

@@ -35,7 +35,8 @@ const CONFIG_DEF = {
   'topic.to.external.resource.mapping': optional(list('indexes of individual topics, as topic:index')),
   'topic.index.map': optional(list('the former name of topic.to.external.resource.mapping')),
   'external.resource.usage': oneOf(
-    'the kind of resource that those names refer to; aliases and data streams must already exist',
+    'whether the targets in topic.to.external.resource.mapping are indexes, aliases or data ' +
+      'streams. Aliases and data streams must already exist',
     ['disabled', 'index', 'datastream', 'alias_index', 'alias_datastream'],
     { default: 'disabled' },
   ),
@@ -43,7 +44,7 @@ const CONFIG_DEF = {
     readablePath(nonEmptyString('a JSON file with an index template, which is stored first')),
   ),
   'data.stream.type': nonEmptyString(
-    'the first part of the data stream name, such as logs; none writes to indexes',
+    'the first part of the data stream name, such as `logs`. With `none`, the sink writes to indexes',
     {
       default: 'none',
     },
@@ -59,7 +60,7 @@ const CONFIG_DEF = {
   'data.stream.timestamp.field': optional(
     list("candidate fields for @timestamp; by default the document's own, or the record's timestamp"),
   ),
-  'key.ignore': boolean('true: the document id is topic+partition+offset. false: it is the key', {
+  'key.ignore': boolean('whether the document id is `topic+partition+offset` instead of the record key', {
     default: false,
   }),
   'topic.key.ignore': optional(list('topics for which key.ignore is true')),
@@ -85,9 +86,13 @@ const CONFIG_DEF = {
   'external.version.header': optional(
     nonEmptyString("the header with the document's version; by default the offset"),
   ),
-  'write.method': oneOf('upsert keeps the stored fields that the record lacks', ['insert', 'upsert'], {
-    default: 'insert',
-  }),
+  'write.method': oneOf(
+    'with `upsert`, the document keeps the stored fields that the record lacks',
+    ['insert', 'upsert'],
+    {
+      default: 'insert',
+    },
+  ),
   'index.write.method': optional(oneOf("Aiven's name for write.method", ['insert', 'upsert'])),
   'behavior.on.null.values': oneOf(
     "how to handle a null value. Default with Aiven's class names: ignore",
@@ -101,7 +106,8 @@ const CONFIG_DEF = {
     { default: 'offset' },
   ),
   'behavior.on.malformed.documents': oneOf(
-    'how to handle a document that the index cannot store; fail and report follow errors.tolerance',
+    'how to handle a document that the index cannot store. With `fail` or `report`, ' +
+      'errors.tolerance decides whether the task fails',
     ['fail', 'warn', 'ignore', 'report'],
     { default: 'fail' },
   ),

@@ -24,7 +24,8 @@ const CONFIG_DEF = {
     default: 'beginning',
   }),
   'errors.tolerance': oneOf(
-    'whether a line that cannot be parsed or stored fails the connector (none) or is logged and skipped (all)',
+    'whether a line that cannot be parsed or stored fails the connector (`none`) or is logged and ' +
+      'skipped (`all`)',
     ['none', 'all'],
     { default: 'none' },
   ),

@@ -69,7 +69,8 @@ export const WEBHOOK_CONFIG_DEF = {
   'oauth2.response.token.property': optional(nonEmptyString("Aiven's name for oauth2.token.property")),
   'signature.secret': optional(secret(signingSecret('the secret that signs requests (Standard Webhooks)'))),
   'request.body.format': oneOf(
-    'string: strings and bytes are sent as they are, and other values as JSON. json: every value is sent as JSON',
+    'with `string`, strings and bytes are sent unchanged and other values as JSON. With `json`, ' +
+      'every value is sent as JSON',
     ['string', 'json'],
     { default: 'string' },
   ),
@@ -108,7 +109,8 @@ export const WEBHOOK_CONFIG_DEF = {
     { default: 'send' },
   ),
   'behavior.on.error': oneOf(
-    'how to handle a record that cannot be delivered; fail follows errors.tolerance',
+    'how to handle a record that cannot be delivered. With `fail`, errors.tolerance decides ' +
+      'whether the task fails',
     ['fail', 'log', 'ignore'],
     {
       default: 'fail',

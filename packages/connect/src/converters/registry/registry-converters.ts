@@ -31,7 +31,7 @@ function subjectStrategy(part: string) {
   const prefix = 'io.confluent.kafka.serializers.subject';
   return optional(
     oneOf(
-      `how the subject of a ${part} is named: after the topic (the default), the schema, or both`,
+      `whether subjects are named after the topic (the default), the schema, or both. Applies to ${part}`,
       ['topic', 'record', 'topic-record'],
       {
         aliases: {
@@ -50,11 +50,16 @@ const TRANSPORT = { tls: 'schema.registry.ssl.', proxy: 'proxy.' };
 export const REGISTRY_CONFIG_DEF = {
   'schema.registry.url': urls('the URLs of the schema registry. If one fails, the next is tried'),
   'basic.auth.credentials.source': optional(
-    oneOf('the source of the credentials: basic.auth.user.info', ['USER_INFO']),
+    oneOf(
+      'where the credentials come from. Only `USER_INFO` is supported, which reads basic.auth.user.info',
+      ['USER_INFO'],
+    ),
   ),
   'basic.auth.user.info': optional(secret(nonEmptyString('the credentials, as user:password'))),
   'bearer.auth.credentials.source': optional(
-    oneOf('the source of the token: bearer.auth.token', ['STATIC_TOKEN']),
+    oneOf('where the token comes from. Only `STATIC_TOKEN` is supported, which reads bearer.auth.token', [
+      'STATIC_TOKEN',
+    ]),
   ),
   'bearer.auth.token': optional(secret(nonEmptyString('a bearer token, instead of a user and password'))),
   'auto.register.schemas': boolean("whether a source's schema is registered if it is new", { default: true }),
@@ -70,9 +75,11 @@ export const REGISTRY_CONFIG_DEF = {
     min: -1,
     max: 2 ** 31 - 1,
   }),
-  'key.subject.name.strategy': subjectStrategy('key'),
-  'value.subject.name.strategy': subjectStrategy('value'),
-  'subject.name.strategy': subjectStrategy('key or value without one of the two configs above'),
+  'key.subject.name.strategy': subjectStrategy('keys'),
+  'value.subject.name.strategy': subjectStrategy('values'),
+  'subject.name.strategy': subjectStrategy(
+    'keys and values, unless key.subject.name.strategy or value.subject.name.strategy is set',
+  ),
   'schemas.cache.config': integer('the maximum number of cached schemas', { default: 1000, min: 1 }),
   'request.timeout.ms': integer('the timeout of a request to the registry, in ms', {
     default: 10_000,
@@ -156,7 +163,8 @@ const avroConverter = defineConverter({
     ...REGISTRY_CONFIG_DEF,
     ...IGNORE_DEFAULT,
     'enhanced.avro.schema.support': boolean(
-      "whether the field of a named union branch has the type's full name",
+      "whether the struct field for each named type in an Avro union has the type's fully qualified" +
+        ' name',
       { default: false },
     ),
     'connect.meta.data': boolean('whether a registered schema has the connect.* attributes', {
