@@ -1,4 +1,5 @@
-// `moldau dump-log`: prints Kafka or Moldau log files. It only reads, so the broker may be running.
+// `moldau dump-log`: prints Kafka or Moldau log files. It only reads them, so it is safe to use while the
+// broker is running.
 //
 // Exit codes: 0 all files are readable, 1 a file is corrupt or unreadable, 2 invalid arguments.
 import { resolve } from 'node:path';

@@ -29,7 +29,7 @@ nodeModule.registerHooks({
       : next(specifier, context),
 });
 
-// EPIPE is not an error: the reader (head, less) closed the pipe.
+// EPIPE is not an error. It means that the reading program, such as `head` or `less`, closed the pipe.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code !== 'EPIPE') throw error;
   process.exit();

@@ -73,7 +73,7 @@ async function resolveLocation(
     const { openClusterEndpoint } = await import('@moldau/storage-tools/migrate/cluster');
     return () => openClusterEndpoint({ ...common, postgres: location, bucket, endpoint: s3Endpoint });
   }
-  // Reject any other URL. Otherwise it would become a directory name, password included.
+  // Reject any other URL. Otherwise the URL, including any password, would be used as a directory name.
   if (ANY_URL.test(location))
     throw usageFailure(
       '--from or --to is a URL, but not a PostgreSQL URL.',

@@ -18,11 +18,10 @@ import { collect, parseAddress, parseDuration } from './command/option-values.ts
 import type { SecureMode } from './secure/secure-mode.ts';
 import { VERSION } from './version.ts';
 
-// The `moldau serve` options for the advertised address, the rack and cluster mode.
-
 const DEFAULT_LEASE = '6s';
 const MIN_LEASE_MS = 1000;
 
+/** The options for the advertised address, the rack and cluster mode. */
 interface DeploymentOptions {
   readonly advertise?: Address;
   readonly secure?: boolean;
@@ -111,8 +110,8 @@ async function selectStorage(options: DeploymentOptions): Promise<OpenStorage | 
  */
 const SHUTDOWN_TIMEOUT_MS = 5000;
 /**
- * The delay before the one garbage collection after startup. By then, an idle broker has finished its
- * deferred startup work.
+ * The delay before scheduleStartupGc() collects garbage. By then, an idle broker has finished its deferred
+ * startup work.
  */
 const STARTUP_GC_DELAY_MS = 10_000;
 /** The broker is idle if its event loop utilization is below this fraction. */
@@ -179,8 +178,8 @@ function parseBrokers(text: string): number {
 }
 
 async function serve(options: ServeOptions): Promise<void> {
-  // While startup waits for PostgreSQL or object storage, only a timer keeps the process alive. Every
-  // shutdown path exits the process explicitly.
+  // While startup waits for PostgreSQL or object storage, only a timer keeps the process alive, so timers
+  // need `keepAlive`. They do not block shutdown, which always calls process.exit().
   const clock = new NodeClock({ keepAlive: true });
   const logger = createLogger(options.logLevel, process.stderr.isTTY, clock);
   const userConfig = readConfig(options, logger);
@@ -289,7 +288,9 @@ interface BrokerLocation {
   readonly data: string;
 }
 
-/** Flags override configs, and configs override defaults. */
+/**
+ * Returns the listen address and the data directory. Flags override configs, and configs override defaults.
+ */
 function resolveLocation(options: ServeOptions, config: BrokerConfig): BrokerLocation {
   const address = config.listeners[0]?.address;
   const configured =
@@ -328,7 +329,7 @@ function announce(
     },
     'broker ready, connect any Kafka client to bootstrapServers',
   );
-  // The parent may close stdout after reading the line. The broker must keep running.
+  // The parent process might close stdout after reading the READY line. Ignore the resulting error.
   process.stdout.on('error', () => {});
   process.stdout.write(`READY ${addresses}\n`);
 }
@@ -377,6 +378,6 @@ function stopOnSignal(running: RunningBrokers, logger: Logger): void {
   };
   process.on('SIGTERM', stop);
   process.on('SIGINT', stop);
-  // Fires when a parent Node.js process that started this broker with an IPC channel exits.
+  // Fires if a Node.js parent process started this broker with an IPC channel and then exits.
   process.once('disconnect', () => stop('SIGTERM'));
 }

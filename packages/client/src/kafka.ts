@@ -40,8 +40,8 @@ import type { AnyTopic } from './topic.ts';
 export type ConnectOptions = ClusterOptions;
 
 /**
- * Options for `kafka.exactlyOnce()`. Pass either a transactional `producer` or a `transactionalId`. With an
- * id, the call creates its own producer and closes it at the end.
+ * Options for `kafka.exactlyOnce()`. Pass either a transactional `producer` or a `transactionalId`. Given a
+ * `transactionalId`, the call creates its own producer and closes it at the end.
  */
 export type ExactlyOnceRunOptions = Omit<ExactlyOnceOptions, 'producer'> &
   (
@@ -59,8 +59,9 @@ const CONSUMER_TIMEOUT_FRACTION = 7 / 8;
 export class Kafka {
   readonly #cluster: OpenCluster;
   /**
-   * Producers and consumers created by this client. References are weak, so unused ones can be collected.
-   * Active ones stay reachable through their listener on `cluster.closed`.
+   * Producers and consumers created by this client. The references are weak, so unused producers and
+   * consumers can be garbage-collected. Active ones stay reachable through their listener on
+   * `cluster.closed`.
    */
   readonly #children = new Map<WeakRef<Closable>, 'consumer' | 'producer'>();
   readonly #finalizer = new FinalizationRegistry<WeakRef<Closable>>((reference) =>
@@ -78,8 +79,8 @@ export class Kafka {
   }
 
   /**
-   * Low-level access to broker requests and metadata, for building custom clients. May change between minor
-   * versions.
+   * Low-level access to broker requests and metadata, for building custom clients. This interface is not
+   * stable between minor versions.
    */
   get cluster(): OpenCluster {
     return this.#cluster;
@@ -182,9 +183,9 @@ export class Kafka {
    * When called from a `run()` or `exactlyOnce()` handler, it starts the shutdown and returns immediately.
    * The shutdown continues after the handlers finish.
    *
-   * @throws KafkaError UnacknowledgedRecords if records were not delivered in time, or TIMED_OUT if the final
-   *   commit did not finish. The client is closed regardless. Only the first caller gets the error, so `await
-   *   using` does not throw it again.
+   * @throws KafkaError: an `UnacknowledgedRecords` error if records were not delivered in time, or TIMED_OUT
+   *   if the final commit did not finish. The client is closed regardless. Only the first caller gets the
+   *   error, so `await using` does not throw it again.
    */
   close(options: CloseOptions = {}): Promise<void> {
     const closing = this.#beginClose(options.timeout);
@@ -222,7 +223,7 @@ export class Kafka {
     const { clock } = this.#cluster;
     const deadline = clock.monotonic() + timeout;
     const failures: unknown[] = [];
-    // Close consumers first. A handler would fail its record if its producer were already closed.
+    // Close consumers first. A running handler would fail if it sent a record through a closed producer.
     await this.#closeAll('consumer', timeout * CONSUMER_TIMEOUT_FRACTION, failures);
     await this.#closeAll('producer', deadline - clock.monotonic(), failures);
     await this.#cluster.close();

@@ -46,8 +46,8 @@ export interface StoredRecord {
   readonly topic: string;
   readonly partition: number;
   /**
-   * The record's offset, or -1 if unknown. It is unknown with `acks: 0`, and for some records written just
-   * before a broker crash.
+   * The record's offset, or -1 if unknown. The offset is unknown with `acks: 0`, and for some records written
+   * just before a broker crash.
    */
   readonly offset: number;
   /**

@@ -1,12 +1,14 @@
-// Bounds the connections of an HTTP server without letting idle or slow clients lock out the others.
+// Limits the number of connections to an HTTP server without letting idle or slow clients lock out the
+// others.
 //
-// `server.maxConnections` rejects new connections, so a client that opens that many and sends nothing denies
-// service to everyone. At the limit, this module instead picks the client address with the most connections
-// and closes its oldest waiting connection. A connection counts as waiting unless the server is processing a
-// fully received request on it.
+// `server.maxConnections` rejects new connections, so a client that opens that many connections and sends
+// nothing denies service to everyone. At the limit, this module instead picks the client address with the
+// most connections and closes its oldest waiting connection. A connection counts as waiting unless the server
+// is processing a fully received request on it.
 //
-// Invariants: at most `maxConnections` connections are open; a request that has fully arrived gets its
-// response.
+// Invariants:
+// - At most `maxConnections` connections are open.
+// - A request that has fully arrived gets its response.
 
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';

@@ -1,5 +1,5 @@
-// Limits what a connector's config may reach on the machine that runs it: environment variables, files with
-// secrets, and local paths.
+// Limits what a connector's config is allowed to access on the machine that runs the connector: environment
+// variables, files with secrets, and local paths.
 //
 // `connect run` trusts its config file, so it has no allowlists. A worker receives configs over REST, so it
 // allows nothing that its operator has not listed.
@@ -24,21 +24,26 @@ import {
 import { type RawConfig, ConfigError } from './config/parse-config.ts';
 import type { ConfigDef, ParsedConfig } from './config/config-def.ts';
 
-/** The resources that the connectors of a worker may use. Each list is empty by default. */
+/** The resources that the connectors of a worker are allowed to use. Each list is empty by default. */
 export interface Allowlists {
-  /** Directories and files that connectors such as `files`, `lines` and `tail` may read or write. */
+  /**
+   * Directories and files that connectors such as `files`, `lines` and `tail` are allowed to read or write.
+   */
   readonly paths?: readonly string[];
-  /** Regular expressions for the variables that `${env:NAME}` may read. Each must match the entire name. */
+  /**
+   * Regular expressions for the variables that `${env:NAME}` is allowed to read. An expression must match the
+   * entire variable name.
+   */
   readonly env?: readonly string[];
-  /** Directories and files that `${file:...}` and `${directory:...}` may read. */
+  /** Directories and files that `${file:...}` and `${directory:...}` are allowed to read. */
   readonly secretPaths?: readonly string[];
 }
 
 export interface ConnectorAccess {
   readonly providers: ConfigProviders;
-  /** The local paths that connectors may use. Undefined allows every path. */
+  /** The local paths that connectors are allowed to use. Undefined allows every path. */
   readonly allowedPaths: readonly string[] | undefined;
-  /** Files that no sink may overwrite. */
+  /** Files that sinks are not allowed to overwrite. */
   readonly protectedPaths: readonly string[];
   /** True if the author of the config must not learn the values of its placeholders. */
   readonly hidesResolvedValues: boolean;
@@ -103,8 +108,8 @@ function withFlagHint(flag: string, provider: ConfigProvider): ConfigProvider {
 }
 
 /**
- * Checks the local paths in a parsed config. Default values are exempt, because the config did not choose
- * them.
+ * Checks the local paths in a parsed config, and returns one message per error. Default values are exempt,
+ * because the author of the config did not choose them.
  */
 export function validatePaths(
   definition: { readonly configDef: ConfigDef },
@@ -116,8 +121,8 @@ export function validatePaths(
     if (localPaths === undefined || raw[name] === undefined || config[name] === undefined) return [];
     return localPaths.extract(config[name]).flatMap((path) => {
       if (path.includes('\0')) return `"${name}" contains a NUL character.`;
-      // If `link` is a symlink, the kernel and path.resolve() resolve `link/..` differently. A connector may
-      // use either form, so check both.
+      // If `link` is a symlink, the kernel and path.resolve() resolve `link/..` differently. A connector
+      // might use the path as given or the resolved path, so check both.
       const forms = [path, resolve(path)];
       if (allowedPaths !== undefined && !forms.every((form) => isAllowedPath(form, allowedPaths)))
         return `"${name}" uses ${path}, which this worker does not allow. Start the worker with --allow-path.`;

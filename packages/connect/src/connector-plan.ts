@@ -34,10 +34,11 @@ import { SOURCE_CONFIG_DEF } from './source/source-config.ts';
 
 // Handles config keys that another vendor's connector has but the equivalent built-in sink lacks.
 //
-// Invariants: such a config is rejected, or it is reported as having no effect. It is never dropped silently.
+// Invariants: such a key is either rejected or reported as having no effect. A key that has a value is never
+// dropped silently, unless the value turns an unsupported feature off.
 
 interface VendorConfigs {
-  /** The configs that the built-in sink must still parse, with the defaults that depend on them. */
+  /** The configs that the built-in sink still has to parse, plus the defaults that depend on them. */
   readonly remaining: RawConfig;
   readonly errors: readonly string[];
   readonly warnings: readonly string[];
@@ -47,8 +48,8 @@ const CLIENT_OVERRIDE_REASON =
   "a connector uses the worker's brokers and credentials. Run it on a worker that is configured with them";
 
 /**
- * Consumer overrides that are rejected. If one were ignored, the sink would read from the wrong cluster or as
- * the wrong principal.
+ * Consumer overrides that are rejected. Ignoring such an override would make the sink read from the wrong
+ * cluster or as the wrong principal.
  */
 const CLIENT_OVERRIDES = Object.fromEntries(
   ['bootstrap.servers', 'security.protocol', 'sasl.', 'ssl.'].map((name) => [
@@ -90,8 +91,8 @@ function findReason(reasons: Readonly<Record<string, string>> = {}, name: string
 // of these configs can change which records are delivered, or their content.
 
 /**
- * Each entry has a definition, whose `doc` describes the fixed behaviour, and the value that selects that
- * behaviour.
+ * Maps each config name to its definition and to the one value that matches this runtime's behaviour. The
+ * definition's `doc` describes that behaviour.
  */
 type FixedConfigs = Readonly<Record<string, readonly [definition: ConfigKey, fixed: unknown]>>;
 
@@ -137,7 +138,7 @@ interface PlannedConnector {
   /** Warnings about configs that have no effect. */
   readonly warnings: readonly string[];
   readonly conversion: PlannedConversion;
-  /** The paths that the connector may use. Undefined allows every path. */
+  /** The local paths that the connector is allowed to use. Undefined allows every path. */
   readonly allowedPaths: readonly string[] | undefined;
 }
 
@@ -190,9 +191,9 @@ export async function planConnectors(
 }
 
 /**
- * Replaces each message that depends on the value of a placeholder. Searching messages for the value is not
- * enough, because a check may quote it split, trimmed or escaped. So the config is planned again with every
- * placeholder masked, and only the messages that both plans produce are kept.
+ * Replaces each error message that depends on the value of a placeholder. Searching the messages for the
+ * value is not enough, because a message might quote the value split, trimmed or escaped. So the config is
+ * planned again with every placeholder masked, and only the messages that both plans produce are kept.
  */
 function withoutResolvedValues(
   errors: readonly string[],

@@ -30,7 +30,7 @@ export const CONNECTORS: readonly ConnectorDefinition[] = [
 
 /**
  * Returns the connector, or an error message if there is none with that name. Plugin paths are relative to
- * `directory`. If `directory` is undefined, no plugin is loaded.
+ * `directory`. If `directory` is undefined, plugins cannot be loaded by path.
  */
 export async function findConnector(
   name: unknown,

@@ -49,14 +49,14 @@ export type RejectRecord = (record: SinkRecord, reason: unknown) => void;
 
 export interface WriteContext {
   readonly reject: RejectRecord;
-  /** Aborted when the partition is reassigned to another worker. The write may then be abandoned. */
+  /** Aborted when the partition is reassigned to another worker. The sink can then abandon the write. */
   readonly signal: AbortSignal;
 }
 
 /** A sink whose records are durable in the destination as soon as `write` resolves. */
 export interface SinkWriter {
   /**
-   * Writes records of one partition, in offset order. Calls for different partitions may run concurrently.
+   * Writes records of one partition, in offset order. Calls for different partitions can run concurrently.
    */
   write(records: readonly SinkRecord[], context: WriteContext): Promise<void>;
   close?(): Promise<void> | void;
@@ -72,7 +72,8 @@ export interface BufferingSinkWriter {
 /** Buffers and flushes the records of one partition. The runtime never calls its methods concurrently. */
 export interface PartitionWriter {
   /**
-   * The first offset that the destination does not have, or 0 if it has none. Earlier records are skipped.
+   * The offset of the first record that the destination does not have yet, or 0 if the destination has no
+   * records. The runtime skips earlier records.
    */
   readonly position: number;
   /**
@@ -115,9 +116,10 @@ export interface ConnectorContext<S extends ConfigDef> {
 
 export interface SinkContext<S extends ConfigDef> extends ConnectorContext<S> {
   /**
-   * Produces a record to the cluster that the sink reads, such as a delivery report.
+   * Produces a record, such as a delivery report, to the Kafka cluster that the sink consumes from.
    *
-   * @throws RetriableError if the cluster is unavailable, or ConnectorFailure if it rejects the record
+   * @throws RetriableError if the cluster is unavailable, or ConnectorFailure if the cluster rejects the
+   *   record
    */
   readonly produce: (topic: string, record: { value: Uint8Array; headers: HeadersToSend }) => Promise<void>;
 }
@@ -138,13 +140,19 @@ export interface SinkDefinition<S extends ConfigDef = ConfigDef> {
   /** Other values of `connector.class` that select this connector, such as Java class names. */
   readonly aliases?: readonly string[];
   /**
-   * Configs of the connectors in `aliases` that are accepted with a warning. Maps each name to the reason why
-   * it has no effect. A name that ends with a dot is a prefix.
+   * Configs that the connectors in `aliases` have, and that this sink accepts with a warning. Maps each name
+   * to the reason why the config has no effect. A name that ends with a dot is a prefix.
    */
   readonly ignoredConfigs?: Readonly<Record<string, string>>;
-  /** Like `ignoredConfigs`, for configs that are rejected because ignoring them would change the result. */
+  /**
+   * Configs that are rejected because ignoring them would change the result. Maps each name to the reason. A
+   * name that ends with a dot is a prefix.
+   */
   readonly unsupported?: Readonly<Record<string, string>>;
-  /** Like `unsupported`, for features that a config may turn off with `false` or `none`. */
+  /**
+   * Configs that are accepted only with the value `false` or `none`. Maps each name to the reason why other
+   * values are rejected.
+   */
   readonly mustBeOff?: Readonly<Record<string, string>>;
   /** Rewrites another vendor's config to this sink's keys, and appends validation errors to `errors`. */
   translate?(raw: RawConfig, errors: string[]): RawConfig;
@@ -190,8 +198,8 @@ export interface SourceRecord {
   readonly key?: unknown;
   readonly value: unknown;
   /**
-   * The schema of the key. Converters that write a schema use it, or look one up in a schema registry. The
-   * same applies to `valueSchema`.
+   * The schema of the key. A converter that writes schemas uses this schema, or else looks one up in a schema
+   * registry. The same applies to `valueSchema`.
    */
   readonly keySchema?: DataSchema;
   readonly valueSchema?: DataSchema;
@@ -205,8 +213,8 @@ export interface SourceContext<S extends ConfigDef> extends ConnectorContext<S> 
   /** Aborted when the connector is stopping. */
   readonly signal: AbortSignal;
   /**
-   * Returns the source offsets, which survive restarts and moves to another worker. The first call reads the
-   * offsets topic.
+   * Returns the source offsets. They are preserved when the connector restarts or moves to another worker.
+   * The first call reads the offsets topic.
    */
   readonly offsets: () => Promise<SourceOffsets>;
   /**
@@ -232,8 +240,8 @@ export interface RunningSource {
   /** The address that the source listens on, if any. */
   readonly address?: string;
   /**
-   * For a source that can stop without close(): settles when it stops, and rejects with the cause if it
-   * failed.
+   * A promise that settles if the source stops on its own, without close(). It rejects with the cause if the
+   * source failed. Omit it if the source cannot stop on its own.
    */
   readonly ended?: Promise<void>;
   close(): Promise<void>;
@@ -282,8 +290,8 @@ export class ConnectorFailure extends Error {
 
 /**
  * Thrown by a `PartitionWriter` whose buffered records are no longer usable. The runtime discards the writer,
- * opens a new one, and reads the partition again from the last durable offset. It backs off first if the
- * `cause` is a RetriableError, or if the partition has made no progress since the previous rewind.
+ * opens a new one, and reads the partition again from the last durable offset. The runtime backs off first if
+ * the `cause` is a RetriableError, or if the partition has made no progress since the previous rewind.
  */
 export class RewindError extends Error {
   override readonly name = 'RewindError';

@@ -41,8 +41,8 @@ const CONVERSION_CONFIG_NAME =
   /^(?:(?:transforms|predicates|(?:key|value|header)\.converter)\.|header\.converter$)/;
 
 /**
- * The accepted values of `header.converter`. Headers are always passed through as bytes, which gives the same
- * result as these converters for text headers.
+ * The accepted values of `header.converter`. Headers are always passed through as bytes. For text headers,
+ * that gives the same result as these converters.
  */
 const HEADER_CONVERTERS = [
   'org.apache.kafka.connect.storage.SimpleHeaderConverter',
@@ -57,7 +57,7 @@ export function omitConversionConfigs(raw: RawConfig): RawConfig {
 
 /**
  * Validates the converter and transform configs, and returns a function that builds the pipeline. Appends
- * validation errors to `errors`. If there are any, the result must not be used.
+ * validation errors to `errors`. Do not call the returned function if validation failed.
  */
 export function planConversion(
   config: ConversionConfig,
@@ -101,7 +101,7 @@ function planConverter(
   return (clock) => found.open(config, { part, byClass: name !== found.name, clock });
 }
 
-/** Kafka Connect also accepts a plugin's simple class name. */
+/** Whether `name` is the qualified or the simple name of a Java class. Kafka Connect accepts both. */
 function isClass(name: string, className: string): boolean {
   return className === name || className.endsWith(`.${name}`);
 }

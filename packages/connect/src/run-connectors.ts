@@ -24,7 +24,9 @@ import { type ConnectorLogEvent, createConnectorLogger } from './connector-log.t
 export interface RunOptions {
   /** The config of each connector, by connector name. The keys are those of Kafka Connect. */
   readonly connectors: Readonly<Record<string, RawConfig>>;
-  /** Connection options, or an existing client. An existing client is not closed. */
+  /**
+   * Connection options, or an existing client. The caller remains responsible for closing an existing client.
+   */
   readonly kafka: ConnectOptions | Kafka;
   /** Custom connectors. Select one by setting `connector.class` to its name. */
   readonly plugins?: readonly ConnectorDefinition[];

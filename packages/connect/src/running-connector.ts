@@ -52,7 +52,7 @@ export interface ConnectorDeps {
   readonly kafka: Kafka;
   /** Returns the producer that all connectors in the process share. */
   readonly producer: () => Producer;
-  /** Returns the offsets of a source. */
+  /** Returns the store for a source connector's offsets. */
   readonly offsets: () => Promise<SourceOffsets>;
   readonly logger: ConnectorLogger;
   /** The id of the connector's first task. Default: 0. */

@@ -31,8 +31,8 @@ export function maskConnectorConfig(
 // the key, and a connector inherits the worker's converter configs. If the same request could change the URL,
 // the connector would deliver the secret to a server that the caller controls.
 //
-// The test for a destination config is deliberately broad, because it must cover plugins too. After a false
-// match, the caller only has to send the secret again.
+// The patterns that identify a destination config are deliberately broad, because they must cover plugins
+// too. A false match only forces the caller to send the secret again.
 
 /** Names of configs that choose where a connector connects, or how it authenticates the server. */
 const DESTINATION =

@@ -22,7 +22,9 @@ import type { ConnectorLogEvent } from './connector-log.ts';
 import { ConnectWorker, type WorkerOptions } from './worker/worker.ts';
 
 export interface ServeOptions {
-  /** Connection options, or an existing client. An existing client is not closed. */
+  /**
+   * Connection options, or an existing client. The caller remains responsible for closing an existing client.
+   */
   readonly kafka: ConnectOptions | Kafka;
   /**
    * The listen address of the REST API. Default: 127.0.0.1:8083. Port 0 picks a free port. A non-loopback
@@ -57,7 +59,10 @@ export interface ServeOptions {
   readonly topics?: { readonly configs?: string; readonly offsets?: string; readonly states?: string };
   /** The replication factor for creating the internal topics. Default: the broker's default. */
   readonly replicationFactor?: number;
-  /** How long a worker may miss heartbeats before its tasks are reassigned, in ms. Default: 10,000. */
+  /**
+   * How long the group waits for a worker's heartbeat before it reassigns the worker's tasks, in ms. Default:
+   * 10,000.
+   */
   readonly sessionTimeout?: number;
   /** Custom connectors. Select one by setting `connector.class` to its name. */
   readonly plugins?: readonly ConnectorDefinition[];
@@ -83,7 +88,7 @@ export interface ServedConnectors extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** Maximum number of connections to the REST API. Each connection may buffer a request of up to 1 MiB. */
+/** Maximum number of connections to the REST API. Each connection can buffer a request of up to 1 MiB. */
 const MAX_CONNECTIONS = 256;
 /** Timeout for receiving a complete request. */
 const REQUEST_TIMEOUT_MS = 30_000;

@@ -66,8 +66,8 @@ export function toCustomSasl(
 }
 
 /**
- * KafkaJS's `aws` mechanism, for brokers that run the third-party AWS IAM login module from STACK. Amazon MSK
- * does not support this mechanism.
+ * KafkaJS's `aws` mechanism, for brokers that run a third-party AWS IAM login module. Amazon MSK does not
+ * support this mechanism.
  */
 export function toAwsSasl(options: {
   readonly authorizationIdentity: string;

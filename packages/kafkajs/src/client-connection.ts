@@ -53,7 +53,11 @@ export class ClientConnection {
     return this.#client !== undefined;
   }
 
-  /** @throws KafkaJSNumberOfRetriesExceeded, KafkaJSSASLAuthenticationError, KafkaJSNonRetriableError */
+  /**
+   * Opens the connection, and resolves when a broker has responded.
+   *
+   * @throws KafkaJSNumberOfRetriesExceeded, KafkaJSSASLAuthenticationError or KafkaJSNonRetriableError
+   */
   async connect(): Promise<void> {
     if (this.#client !== undefined) return;
     this.#connecting ??= this.#connect();
@@ -112,7 +116,8 @@ async function resolveConnectOptions(options: ClientConnectionOptions): ReturnTy
 const isTransient = (error: KafkaError): boolean => error.retriable || error.code === 'TIMED_OUT';
 
 /**
- * For a timeout that a connection failure caused, returns the connection error, which is more informative.
+ * If a timeout was caused by a connection failure, returns the more informative connection error. Returns any
+ * other error unchanged.
  */
 function unwrapConnectionError(error: KafkaError): unknown {
   const cause = error.cause as KafkaError | undefined;

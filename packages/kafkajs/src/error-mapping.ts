@@ -104,6 +104,7 @@ const UNREACHABLE_CODES = new Set(['CONNECTION_FAILED', 'TIMED_OUT']);
 /**
  * Throws the first error if every item of a batch request failed because no broker was reachable. KafkaJS
  * also reports this case as a single error.
+ *
  * @throws KafkaError
  */
 export function throwIfUnreachable(results: Iterable<{ readonly error?: KafkaError | undefined }>): void {

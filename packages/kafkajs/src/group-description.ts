@@ -42,7 +42,7 @@ export type GroupDescriptions = { groups: GroupDescription[] };
 const DESCRIBE_GROUPS = { request: describeGroupsRequest, response: describeGroupsResponse };
 /**
  * The highest DescribeGroups version to use. From version 6, an unknown group is an error. Earlier versions
- * report the group as `Dead`, which KafkaJS applications expect.
+ * report an unknown group as `Dead`, and KafkaJS applications expect that.
  */
 const MAX_VERSION = 5;
 const MAX_ATTEMPTS = 10;

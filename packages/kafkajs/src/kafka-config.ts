@@ -62,7 +62,11 @@ const DEFAULT_CONNECTION_TIMEOUT = 1_000;
 const DEFAULT_AUTHENTICATION_TIMEOUT = 10_000;
 const DEFAULT_REQUEST_TIMEOUT = 30_000;
 
-/** Validates the config at construction time, as KafkaJS does. @throws KafkaJSNonRetriableError */
+/**
+ * Validates the config at construction time, as KafkaJS does.
+ *
+ * @throws KafkaJSNonRetriableError if the config is invalid
+ */
 export function checkConfig(config: KafkaConfig): void {
   const { brokers, socketFactory } = config;
   if (brokers === undefined || brokers === null)
@@ -84,7 +88,9 @@ function checkBrokers(brokers: unknown): asserts brokers is string[] {
 }
 
 /**
- * Returns the client's connect options. Calls `brokers` if it is a function. @throws KafkaJSNonRetriableError
+ * Returns the client's connect options. Calls `brokers` if it is a function.
+ *
+ * @throws KafkaJSNonRetriableError if the config is invalid
  */
 export async function toConnectOptions(
   config: KafkaConfig,
@@ -134,8 +140,9 @@ export function requestTimeout(config: KafkaConfig): number {
 }
 
 /**
- * Converts the KafkaJS `sasl` config to the client's SASL options. Pass no `logger` to only validate the
- * config.
+ * Converts the KafkaJS `sasl` config to the client's SASL options.
+ *
+ * @param logger undefined if the caller only validates the config and ignores the result
  */
 function toSaslOptions(sasl: KafkaConfig['sasl'], logger: Logger | undefined): SaslOptions | undefined {
   if (sasl === undefined || sasl === null) return undefined;

@@ -33,7 +33,10 @@ export interface RecordBatchEntry {
   size?: never;
 }
 
-/** The message format before Kafka 0.11. It is never returned and exists only for type compatibility. */
+/**
+ * The message format before Kafka 0.11. This package never returns it. The type exists only for compatibility
+ * with KafkaJS's types.
+ */
 export interface MessageSetEntry {
   key: Buffer | null;
   value: Buffer | null;
@@ -72,9 +75,10 @@ export function toOutgoingRecord(
 }
 
 /**
- * Converts a key, value or header value to a type that the client's producer accepts.
- * @throws TypeError if the value is not a string, bytes or null, as KafkaJS does. An object would otherwise
- *   be stored as `[object Object]`.
+ * Converts a key, value or header value to a type that the client's producer accepts. Like KafkaJS, it
+ * rejects objects, which would otherwise be stored as `[object Object]`.
+ *
+ * @throws TypeError if the value is not a string, bytes, null or undefined
  */
 function toBytes(value: unknown): Uint8Array | string | null {
   if (value === undefined || value === null) return null;

@@ -48,7 +48,11 @@ function nonNegative(name: string, value: number): number {
   throw new KafkaJSNonRetriableError(`retry.${name} must be a non-negative number, but is ${String(value)}`);
 }
 
-/** Returns the backoff in ms after `failures` consecutive failures (at least 1). */
+/**
+ * Returns the backoff in ms.
+ *
+ * @param failures the number of consecutive failures, at least 1
+ */
 export function retryBackoffMs(policy: RetryPolicy, failures: number, random: () => number): number {
   const { initialRetryTime: initial, multiplier: factor, factor: jitter, maxRetryTime } = policy;
   const delay = backoff({ initial, factor, jitter }, failures, {

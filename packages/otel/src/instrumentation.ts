@@ -91,7 +91,7 @@ export interface InstrumentationOptions {
 const NAME = '@moldau/otel';
 const VERSION = '0.1.0';
 
-/** The context of the record being processed, for `inProcessSpan`. */
+/** The OpenTelemetry context of the record that is being processed. `inProcessSpan` reads it. */
 const processContextStore = new AsyncLocalStorage<Context | undefined>();
 /**
  * `processContextStore`, cast for `bindStore`. Node's types say that a bound store holds the channel's
@@ -220,7 +220,7 @@ class Instrumentation {
 
   /**
    * Starts the record's process span, unless it is already started, and returns a context that contains the
-   * span. Both the `bindStore` transform and the channel subscriber may call this method, in either order.
+   * span. The `bindStore` transform and the channel subscriber both call this method, in either order.
    */
   #processStart(processed: ProcessContext): Context {
     const existing = this.#active.get(processed);
@@ -327,7 +327,7 @@ function keyToString(key: unknown): string | undefined {
   }
 }
 
-/** Returns the Kafka error code, or the class name of an application error. */
+/** Returns the error's `code`, such as a Kafka error code. If it has none, returns the error's name. */
 function errorType(error: unknown): string {
   if (typeof error === 'object' && error !== null && 'code' in error && typeof error.code === 'string')
     return error.code;

@@ -1,7 +1,8 @@
-// Checks whether a path is inside one of a list of directories.
+// Checks whether a path is inside an allowed directory.
 //
-// Invariants: paths are compared after resolving `..` and symbolic links, so neither can escape an allowed
-// directory. A path that does not exist yet is compared by its nearest existing ancestor.
+// Invariants:
+// - Paths are compared after resolving `..` and symbolic links, so neither can escape an allowed directory.
+// - For a path that does not exist yet, its nearest existing ancestor is resolved.
 
 import { readlinkSync, realpathSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, relative, sep } from 'node:path';

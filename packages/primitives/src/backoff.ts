@@ -22,10 +22,14 @@ export interface JitterSource {
 
 const JITTER_STEPS = 1 << 16;
 
-/** Returns the delay in ms after `failures` consecutive failures, counted from 1. */
+/**
+ * Returns the delay in ms.
+ *
+ * @param failures the number of consecutive failures, at least 1
+ */
 export function backoff(policy: BackoffPolicy, failures: number, random: JitterSource): number {
   const { initial, max = Infinity, factor = 2, jitter = 0.2 } = policy;
-  // The power overflows after many failures, and 0 * Infinity is NaN.
+  // The exponentiation overflows to Infinity after many failures. Cap it, because 0 * Infinity is NaN.
   const growth = Math.min(factor ** Math.max(failures - 1, 0), Number.MAX_SAFE_INTEGER);
   const spread = (2 * random.integer(JITTER_STEPS)) / JITTER_STEPS - 1;
   return Math.max(0, Math.min(max, initial * growth) * (1 + jitter * spread));

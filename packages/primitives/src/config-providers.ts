@@ -80,8 +80,8 @@ export function resolvePlaceholders(
 /**
  * Creates the provider for `${env:NAME}`.
  *
- * @param allowed the allowlist pattern. A variable may be read only if the pattern matches its name. Default:
- *   all variables are allowed.
+ * @param allowed the allowlist pattern. The provider reads only variables whose name matches it. Default: all
+ *   variables are allowed.
  */
 export function envProvider(environment: Environment, allowed?: RegExp): ConfigProvider {
   return (reference) => {
@@ -97,7 +97,7 @@ export function envProvider(environment: Environment, allowed?: RegExp): ConfigP
 /**
  * Creates the provider for `${file:PATH:KEY}`.
  *
- * @param allowedPaths the files and directories that may be read. Default: all.
+ * @param allowedPaths the files and directories that the provider is allowed to read. Default: all.
  */
 export function fileProvider(allowedPaths?: readonly string[]): ConfigProvider {
   return (reference) => {
@@ -112,7 +112,7 @@ export function fileProvider(allowedPaths?: readonly string[]): ConfigProvider {
 /**
  * Creates the provider for `${directory:PATH:FILE}`.
  *
- * @param allowedPaths the files and directories that may be read. Default: all.
+ * @param allowedPaths the files and directories that the provider is allowed to read. Default: all.
  */
 export function directoryProvider(allowedPaths?: readonly string[]): ConfigProvider {
   return (reference) => {

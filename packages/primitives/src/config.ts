@@ -1,4 +1,5 @@
-// Config parsing. It is separate from the main entry point, which the client loads.
+// The entry point for config parsing. It is separate from the main entry point, so that @moldau/client does
+// not load this code.
 
 export { canonicalPath, isAllowedPath } from './allowed-paths.ts';
 export {

@@ -30,7 +30,7 @@ export interface Codec<T> {
   /**
    * Appends the message to the writer.
    *
-   * @throws EncodeError, after which the writer must be discarded
+   * @throws EncodeError if the version cannot represent the message. The caller must then discard the writer.
    */
   encode(writer: Writer, message: T, version: number): void;
 }

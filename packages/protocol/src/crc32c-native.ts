@@ -1,15 +1,18 @@
 // Computes CRC-32C in Node with a native library that uses SSE 4.2 or the ARM CRC instructions.
 //
 // A native call costs as much as checksumming 200 bytes in JavaScript, so short inputs use JavaScript. The
-// library takes 6 MB of memory, so it is loaded only for the first large input. If it is unavailable, all
-// inputs use JavaScript.
+// library takes 6 MB of memory, so it is not loaded until the first large input. If the library is
+// unavailable, all inputs use JavaScript.
 
 import { crc32Library } from './compression/native-library.ts';
 import { crc32cEngine as tableCrc32c } from './crc32c-table.ts';
 
 /** Inputs shorter than this many bytes are faster in JavaScript. */
 export const NATIVE_CRC_MIN_SIZE = 192;
-/** Inputs shorter than this many bytes (about 4 µs in JavaScript) do not trigger loading the library. */
+/**
+ * The minimum input size in bytes that causes the library to be loaded. Such an input takes about 4 µs in
+ * JavaScript.
+ */
 export const NATIVE_CRC_LOAD_THRESHOLD = 4096;
 
 type Crc32c = (bytes: Uint8Array, previous: number) => number;

@@ -18,7 +18,10 @@ import type { Writer } from './writer.ts';
  */
 export const MAX_SYNC_ELEMENTS = 5000;
 
-/** The server-side incremental codec of one API. A function is undefined if its message has no arrays. */
+/**
+ * The server-side incremental codec of one API. `readRequest` is undefined if the request has no arrays, and
+ * `writeResponse` is undefined if the response has none.
+ */
 export interface IncrementalCodec {
   readonly readRequest: ((reader: Reader, version: number) => Generator<undefined, object>) | undefined;
   readonly writeResponse:

@@ -137,7 +137,7 @@ export class Reader {
     return value < 0 ? Number.MIN_SAFE_INTEGER : Number.MAX_SAFE_INTEGER;
   }
 
-  /** Reads an int64 without loss of precision. Used for hashes. */
+  /** Reads an int64 as a bigint, without loss of precision. Used for hashes. */
   bits64(field: string): bigint {
     const high = this.int32(field);
     return (BigInt(high) << 32n) | BigInt(this.uint32(field));
@@ -239,8 +239,8 @@ export class Reader {
   }
 
   /**
-   * Reads `length` elements. Like the other array methods below, it expects that the caller has already read
-   * and validated the length.
+   * Reads `length` elements. For this method and the other array methods below, the caller must already have
+   * read and validated the length.
    */
   int8Array(length: number, field: string): number[] {
     const array: number[] = [];
@@ -390,8 +390,9 @@ export class Reader {
     if (at + length > this.end) throw this.#truncatedError(field, length);
     this.position = at + length;
     const text = decodeUtf8(this.bytes, at, at + length);
-    // Every decoded string must be encodable again, for example into a record or a response. Each invalid
-    // UTF-8 byte expands to a three-byte replacement character.
+    // Every decoded string must be encodable again, for example into a record or a response. Decoding can
+    // make a string too long for that, because each invalid UTF-8 byte becomes a three-byte replacement
+    // character.
     if (length * 3 > MAX_STRING_LENGTH && utf8Length(text) > MAX_STRING_LENGTH)
       throw new DecodeError(
         field,

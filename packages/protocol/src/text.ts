@@ -65,7 +65,10 @@ export function utf8Length(text: string): number {
   return encoder.encode(text).length;
 }
 
-/** Writes the text at `at` and returns the number of bytes written. The text must fit. */
+/**
+ * Writes the text at index `at` and returns the number of bytes written. The caller must ensure that the text
+ * fits into `bytes`.
+ */
 export function encodeUtf8(text: string, bytes: Uint8Array, at: number): number {
   const length = text.length;
   for (let i = 0; i < length; i++) {
@@ -77,8 +80,8 @@ export function encodeUtf8(text: string, bytes: Uint8Array, at: number): number 
 }
 
 /**
- * Allocates an output buffer that may be uninitialized. The caller must expose only the bytes that it has
- * written.
+ * Allocates an output buffer whose content can be uninitialized memory. The caller must expose only the bytes
+ * that it has written.
  */
 export function allocate(size: number): Uint8Array {
   return nodeBuffer === undefined ? new Uint8Array(size) : nodeBuffer.allocUnsafe(size);

@@ -79,7 +79,10 @@ export class Writer {
     return bytes;
   }
 
-  /** Overwrites four bytes at `offset` in the output. Use it for sizes that are known only later. */
+  /**
+   * Overwrites four bytes at `offset` in the output. Use it for a size prefix whose value is known only after
+   * the content has been written.
+   */
   patchInt32(offset: number, value: number): void {
     let bytes = this.#bytes;
     let at = offset - this.#chunkedBytes + this.#start;
@@ -270,8 +273,8 @@ export class Writer {
   }
 
   /**
-   * Writes the elements of an array. Like the other array methods below, it expects that the caller has
-   * already written the length.
+   * Writes the elements of an array. For this method and the other array methods below, the caller must
+   * already have written the length.
    */
   int8Array(array: readonly number[], field: string): void {
     for (let i = 0; i < array.length; i++) this.int8(array[i]!, field);
@@ -301,8 +304,8 @@ export class Writer {
   }
 
   /**
-   * Starts a tagged field and returns the output offset to pass to `endTag`. Everything written until then is
-   * the field's content.
+   * Starts a tagged field and returns the output offset to pass to `endTag`. Everything written before the
+   * `endTag` call is the field's content.
    */
   beginTag(tag: number): number {
     this.uvarint(tag);
@@ -343,7 +346,10 @@ export class Writer {
     this.unknownTagsBetween(fields, -1, Infinity);
   }
 
-  /** Writes the unknown tagged fields whose tags are between two known tags, in ascending order. */
+  /**
+   * Writes the unknown tagged fields whose tags are greater than `after` and less than `before`, in ascending
+   * order.
+   */
   unknownTagsBetween(fields: readonly UnknownTaggedField[], after: number, before: number): void {
     const between = fields.filter(({ tag }) => tag > after && tag < before);
     for (const { tag, bytes } of between.sort((a, b) => a.tag - b.tag)) {
@@ -439,8 +445,8 @@ export class Writer {
   }
 
   /**
-   * Switches to a larger buffer. Only the unfinished part is copied. Finished chunks keep referring to the
-   * old buffer.
+   * Switches to a larger buffer. Only the bytes that are not yet in a chunk are copied. Finished chunks keep
+   * referring to the old buffer.
    */
   #grow(size: number): void {
     const filled = this.#position - this.#start;
@@ -461,8 +467,8 @@ export class Writer {
 }
 
 /**
- * Truncates the value if the field is `errorMessage`. An error message may quote a maximum-length name from
- * the client, which would otherwise make the response impossible to encode.
+ * Truncates the value if the field is `errorMessage`. An error message can quote a maximum-length name from
+ * the client. Without truncation, such a response would be impossible to encode.
  */
 function truncateErrorMessage(value: string, field: string): string {
   return field === 'errorMessage' && value.length > MAX_ERROR_MESSAGE_LENGTH

@@ -10,11 +10,14 @@ export interface Timer {
 }
 
 export interface Clock {
-  /** Wall-clock time in milliseconds since the Unix epoch, as used for record timestamps. May jump. */
+  /**
+   * Wall-clock time in milliseconds since the Unix epoch, as used for record timestamps. It can jump in
+   * either direction.
+   */
   now(): number;
   /**
-   * Returns how many milliseconds the wall clock has gained through recent forward jumps, which may be clock
-   * errors. `expiryNow` subtracts this amount. Only a clock that detects jumps has this method.
+   * Returns how many milliseconds the wall clock has gained through recent forward jumps. Such a jump might
+   * be a clock error, so `expiryNow` subtracts this amount. Only a clock that detects jumps has this method.
    */
   expiryLagMs?(): number;
   /** Monotonic time in milliseconds from an arbitrary origin. Use it for timeouts and durations. */

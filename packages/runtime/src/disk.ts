@@ -1,6 +1,8 @@
 // The Disk interface and its durability guarantees. The Node disk provides these guarantees. The simulated
 // disk provides these and no stronger ones.
 //
+// Paths use `/` and are absolute or relative to the working directory. All sizes and positions are in bytes.
+//
 // Invariants:
 // - Written bytes survive a power loss only once a `sync` has resolved. That `sync` must start after the
 //   write has resolved.
@@ -8,9 +10,8 @@
 //   writes.
 // - Creating, renaming or removing a file or directory survives only after `syncDirectory` of the parent
 //   directory has resolved.
-// - After a failed sync, all bytes written since the last successful sync may be lost, even if a retry
+// - After a failed sync, all bytes written since the last successful sync might be lost, even if a retry
 //   succeeds. The caller must stop the broker and recover by scanning the file.
-// Paths use `/` and are absolute or relative to the working directory. All sizes and positions are in bytes.
 
 export interface DiskFile {
   readonly path: string;
@@ -43,6 +44,7 @@ export interface DiskFile {
 
 export interface OpenOptions {
   /**
+   * How to open the file:
    * - `read`: read-only. The file must exist.
    * - `write`: read-write. The file must exist.
    * - `create`: read-write. The file is created if it is missing.
@@ -90,8 +92,8 @@ export interface Disk {
   /** Returns the available and total bytes of the file system that contains `path`. */
   space(path: string): Promise<{ readonly free: number; readonly total: number }>;
   /**
-   * Acquires an exclusive lock on the file at `path`. The owner may be recorded in `<path>.owner`. Blocks the
-   * event loop for up to `timeoutMs` while another process holds the lock.
+   * Acquires an exclusive lock on the file at `path`. Some implementations record the lock's owner in
+   * `<path>.owner`. Blocks the event loop for up to `timeoutMs` while another process holds the lock.
    *
    * @throws DiskError with code `LOCKED` if the lock is still held. The message names the owner if it is
    *   known.
@@ -106,6 +108,7 @@ export interface Disk {
 }
 
 /**
+ * The reason for a DiskError:
  * - `NOT_FOUND`: no such file or directory.
  * - `NO_SPACE`: the file system is full or a quota is exceeded.
  * - `LOCKED`: another process holds the lock.

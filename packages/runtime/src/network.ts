@@ -36,8 +36,8 @@ export interface Connection {
   /**
    * Sends the buffers in order. They must not change until they have been sent.
    *
-   * @param onSent called once when the buffers may be reused, because they were either handed to the
-   *   operating system or discarded
+   * @param onSent called once, after the buffers have been handed to the operating system or discarded. The
+   *   caller can then reuse them.
    * @returns false if the caller should wait for `drain`. Further writes are still queued, but use more
    *   memory.
    */
@@ -89,7 +89,8 @@ export interface Listener {
 /** The client side of a Network. */
 export interface Dialer {
   /**
-   * Opens a connection. Rejects if the connection fails or, where supported, soon after `signal` is aborted.
+   * Opens a connection. Rejects if the connection fails. If the implementation supports `signal`, it also
+   * rejects soon after the signal is aborted.
    */
   connect(
     address: Address,

@@ -2,7 +2,7 @@
 //
 // Invariants:
 // - After `put` resolves, the complete object is visible to all readers and survives the loss of any machine.
-// - After `put` rejects with UNAVAILABLE, the object may exist now or appear later. After any other error,
+// - After `put` rejects with UNAVAILABLE, the object might exist now or appear later. After any other error,
 //   the write had no effect.
 // - A key is never reused for different bytes, even after its object is deleted. An abandoned write that
 //   completes late is therefore harmless.
@@ -29,7 +29,7 @@ export interface ObjectStore {
   /**
    * Deletes objects. Missing objects are ignored.
    *
-   * @throws ObjectStoreError, in which case some of the objects may remain
+   * @throws ObjectStoreError, in which case some of the objects might remain
    */
   remove(keys: readonly string[]): Promise<void>;
   /**
@@ -50,8 +50,8 @@ export interface ObjectRange {
 
 export interface PutOptions {
   /**
-   * If true, `put` fails with EXISTS when the key already exists. This includes a key that the same caller
-   * created with an earlier write that it abandoned.
+   * If true, `put` fails with EXISTS when the key already exists. This also happens if the object comes from
+   * the caller's own earlier write, which it had abandoned.
    */
   readonly ifAbsent?: boolean;
 }
@@ -62,7 +62,8 @@ export interface StoredObject {
 }
 
 /**
- * - `UNAVAILABLE`: no response, or a retriable error response. The operation may have taken effect.
+ * The reason for an ObjectStoreError:
+ * - `UNAVAILABLE`: no response, or a retriable error response. The operation might have taken effect.
  * - `NOT_FOUND`: the object does not exist.
  * - `EXISTS`: `ifAbsent` was set and the object already exists.
  * - `REFUSED`: a permanent error, such as invalid credentials, a missing bucket or an unsupported feature.

@@ -1,5 +1,5 @@
-// Builds error responses for `faults.reject`. Each sets the error code for every item of the request and
-// contains no other data.
+// Builds error responses for `faults.reject`. Each response sets the error code for every item of the request
+// and contains no other data.
 import { type ApiKey, ErrorCode } from '@moldau/protocol';
 import { newAddOffsetsToTxnResponse } from '@moldau/protocol/messages/add-offsets-to-txn';
 import {
@@ -188,7 +188,8 @@ const ERROR_RESPONSES = {
     }),
   EndTxn: (errorCode) => newEndTxnResponse({ errorCode }),
   Fetch: (errorCode, { topics, sessionId }: FetchRequest) =>
-    // An incremental fetch may list no partitions, and some errors concern the whole session.
+    // Use the top-level error if the request lists no partitions (an incremental fetch), or if the error
+    // concerns the entire fetch session.
     topics.length === 0 || SESSION_ERRORS.has(errorCode)
       ? newFetchResponse({ errorCode })
       : newFetchResponse({

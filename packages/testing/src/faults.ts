@@ -13,12 +13,14 @@ import { ApiKey, type ApiName, ErrorCode, uuidEquals, ZERO_UUID } from '@moldau/
 import type { Clock } from '@moldau/runtime';
 import { createErrorResponse, isRejectable, type RejectableApi } from './error-responses.ts';
 
-// Extracts the topics from a request of any API, for matching a fault's `topic`.
-
-/** The fields that contain topics, directly or nested. */
+/** The request fields that contain topics, directly or nested. */
 const TOPIC_LIST_FIELDS = ['topicData', 'topics', 'topicNames', 'groups', 'transactions'] as const;
 
-/** @param findTopicName returns the name of a topic id, or undefined if it is unknown */
+/**
+ * Returns the topic names in a request of any API, for comparison with a fault's `topic`.
+ *
+ * @param findTopicName returns the name for a topic id, or undefined if the id is unknown
+ */
 function getRequestTopics(
   message: unknown,
   findTopicName: (id: Uint8Array) => string | undefined,
@@ -198,8 +200,9 @@ export class Faults {
   }
 
   /**
-   * Applies the active faults. The broker calls it for each request. It is not public, because its type would
-   * expose all of the broker's types.
+   * Applies the active faults. The broker calls this interceptor for each request. It is not public, because
+   * its type would expose all of the broker's types.
+   *
    * @internal
    */
   readonly interceptor: RequestInterceptor = (request, handle) => {
@@ -250,5 +253,5 @@ async function dropResponse(pending: unknown): Promise<never> {
   throw disconnectError();
 }
 
-/** Creates an error that makes the broker close the connection when it is thrown. */
+/** Creates an error that, when thrown, makes the broker close the connection. */
 const disconnectError = (): Error => new InvalidRequestError('connection closed by an injected fault');

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import type { Broker } from '@moldau/broker';
 
 /**
- * @param to the id of the new leader (default: the broker after the current leader)
+ * @param to the id of the new leader (default: the broker that follows the current leader in `brokers`)
  * @returns the id of the new leader
  */
 export async function moveLeader(

@@ -32,8 +32,8 @@ export interface StartBrokerOptions {
   /** Broker configs, with the same keys as Kafka's server.properties. */
   readonly config?: Readonly<Record<string, string | number | boolean>>;
   /**
-   * `real`: time passes normally and can also be advanced. `manual`: time passes only when advanced. Default:
-   * `real`.
+   * The clock mode. With `real`, time passes normally and can also be advanced. With `manual`, time passes
+   * only when the test advances it. Default: `real`.
    */
   readonly clock?: ClockMode;
   /**
@@ -58,8 +58,8 @@ const HOST = '127.0.0.1';
 const DIRECTORY = '/data';
 
 /**
- * Defaults for tests. Groups rebalance immediately, session timeouts may be short, and idle connections stay
- * open even if a test advances the clock by hours.
+ * Broker config defaults for tests. Groups rebalance immediately, short session timeouts are allowed, and
+ * idle connections stay open even if a test advances the clock by hours.
  */
 const TEST_CONFIG: Readonly<Record<string, string | number | boolean>> = {
   'group.initial.rebalance.delay.ms': 0,
@@ -125,7 +125,7 @@ export class TestBroker {
     return this.#clock;
   }
 
-  /** Starts the broker. After `stop`, it keeps the same data and ports. */
+  /** Starts the broker. If it was stopped before, it comes back with the same data and ports. */
   async start(): Promise<void> {
     assert(this.#closed === undefined, 'the broker has been closed');
     assert(this.#run === undefined, 'the broker is already running');

@@ -1,12 +1,15 @@
-// The test broker's clock. I/O is real, but the test controls time.
+// The test broker's clock. I/O is real, but the test controls time. There are two modes:
+//
 //   real     time passes normally, and `advance` jumps ahead
 //   manual   time passes only through `advance`, so nothing expires while a debugger is paused
+//
 // In both modes, the wall clock starts at the real time.
 //
 // `advance` fires due timers one by one, each at its own time. After each timer, it lets promises settle and
-// ready I/O run, so that the timer's effects happen before the next one fires. It does not wait for clients.
-// If it advances past a group member's session timeout, that member has had no chance to heartbeat and is
-// removed.
+// pending I/O callbacks run, so that the timer's effects happen before the next timer fires. It does not wait
+// for clients. If it advances past a group member's session timeout, that member has had no chance to
+// heartbeat and is removed.
+//
 // Invariants:
 // - `monotonic` never decreases.
 // - Timers of a killed process never fire.
@@ -120,8 +123,8 @@ export class TestClock implements ControllableClock {
   }
 
   /**
-   * Schedules a real timer for `dueMs`. In manual mode, it does so only for timers that are already due,
-   * because a zero delay needs no time to pass.
+   * Schedules a real timer for `dueMs`. In manual mode, it does so only if `dueMs` has already been reached,
+   * so that timers with a zero delay fire without `advance`.
    */
   #arm(dueMs: number): void {
     const waitMs = dueMs - this.monotonic();

@@ -55,8 +55,8 @@ export class TestNetwork implements Network {
   }
 
   /**
-   * Opens a connection between brokers. It needs no wrapper here, because `pause` and `disconnectAll` act on
-   * its accepting side.
+   * Opens a connection between brokers. This end needs no PausableConnection, because `pause` and
+   * `disconnectAll` act on the accepting end.
    */
   connect(address: Address, open: (connection: Connection) => ConnectionHandler): Promise<Connection> {
     return this.#network.connect(address, open);

@@ -20,7 +20,7 @@ export interface TestSecurity {
 }
 
 const ADMIN = 'admin';
-/** Long enough for tests that advance the clock by years. */
+/** The validity of the certificates, in days. It is long enough for tests that advance the clock by years. */
 const CERTIFICATE_DAYS = 36_500;
 
 export function createTestSecurity(host: string): TestSecurity {

@@ -1,5 +1,5 @@
-// ApiVersions: the supported APIs, versions and features. It is the only API that responds to an unknown
-// version (KIP-511); see network/dispatcher.ts.
+// ApiVersions: reports the supported APIs, versions and features. It is the only API that responds to a
+// request with an unsupported version (KIP-511). See network/dispatcher.ts.
 import { ApiKey, ErrorCode } from '@moldau/protocol';
 import {
   apiVersionsRequest,
@@ -26,9 +26,9 @@ const CLIENT_SOFTWARE_VERSION = 3;
 const FEATURE_LEVEL_ZERO_VERSION = 4;
 
 /**
- * Kafka 4 advertises these ranges instead of the ones it supports, and clients rely on that. librdkafka
- * disables compression unless Produce v0 is advertised (KAFKA-18659). InitProducerId v6 is not stable yet
- * (KIP-939).
+ * Kafka 4 advertises these ranges instead of the ranges that it supports, and clients rely on that.
+ * - librdkafka disables compression unless Produce v0 is advertised (KAFKA-18659).
+ * - InitProducerId v6 is not stable yet (KIP-939).
  */
 const ADVERTISED_VERSION_OVERRIDES: ReadonlyMap<
   number,

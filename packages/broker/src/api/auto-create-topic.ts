@@ -9,10 +9,10 @@ import { propose } from './propose.ts';
 import type { BrokerContext } from './context.ts';
 
 /**
- * Creates the topic with the broker's defaults. Returns NONE if it now exists, else the error.
+ * Creates the topic with the broker's defaults. Returns NONE if the topic now exists, else the error.
  *
- * @param quota the client's mutation quota, if any. While it is exceeded, the topic is not created and the
- *   client retries.
+ * @param quota the client's controller mutation quota, if any. While the quota is exceeded, the topic is not
+ *   created and the result is the retriable UNKNOWN_TOPIC_OR_PARTITION.
  */
 export async function autoCreateTopic(
   broker: BrokerContext,
@@ -44,7 +44,8 @@ export function createDeadLetterTopic(broker: BrokerContext, name: string): Prom
 }
 
 function internalTopicSpec(name: string, config: BrokerConfig, brokerCount: number): TopicToCreate {
-  // The replication factor is capped at the number of brokers. Durability does not depend on it.
+  // The replication factor is capped at the number of brokers. In Moldau, durability does not depend on the
+  // replication factor.
   if (name === SHARE_STATE_TOPIC) {
     const { share } = config;
     const replicationFactor = Math.min(share.topicReplicationFactor, brokerCount);

@@ -22,11 +22,13 @@ export interface ChunkLevel {
   /** The name of the corresponding array in the response. */
   readonly responseField: string;
   /**
-   * The fields that identify an element. If empty, the element is its own key. If undefined, responses are
-   * matched by position and duplicates are kept.
+   * The fields that identify an element. If the list is empty, the element is its own key. If it is
+   * undefined, elements have no key, so duplicates are kept.
    */
   readonly keyFields: readonly string[] | undefined;
-  /** The fields that identify a response element above the last level, if they differ from `keyFields`. */
+  /**
+   * The fields that identify a response element, if they differ from `keyFields`. Not used on the last level.
+   */
   readonly responseKeyFields?: readonly string[];
 }
 
@@ -35,13 +37,13 @@ export interface ChunkSpec {
   /** Elements per chunk. Choose about as many as the handler processes in a millisecond. */
   readonly size: number;
   /**
-   * The name of an array inside the last-level elements that adds to their cost. Every
-   * `INNER_ITEMS_PER_ELEMENT` items count as one element.
+   * The name of an array field of the last-level elements. An element with a long array counts as several
+   * elements towards `size`: one for every `INNER_ITEMS_PER_ELEMENT` items.
    */
   readonly innerField?: string;
   /**
-   * True if the handler rejects duplicates. A duplicated element is then passed to the handler exactly twice.
-   * If not true, only the last occurrence of the element is passed.
+   * True if the handler rejects duplicates. A duplicated element is then passed to the handler exactly twice,
+   * so that the handler can detect it. By default, only the last occurrence of the element is passed.
    */
   readonly rejectsDuplicates?: boolean;
   /**
@@ -57,12 +59,14 @@ export interface ChunkSpec {
 type Struct = Record<string, unknown>;
 type Handle = (request: Struct) => Struct | undefined | Promise<Struct | undefined>;
 
-/** The number of elements processed between yields. */
+/** The number of elements that `deduplicate` processes between yields. */
 const ELEMENTS_PER_STEP = 500;
 /** An element whose inner array has up to this many items counts as one element. */
 const INNER_ITEMS_PER_ELEMENT = 20;
 
-/** An element above the last level, together with its deduplicated children. */
+/**
+ * An element that has nested elements, such as a topic with its partitions. The children are deduplicated.
+ */
 class Parent {
   readonly element: Struct;
   readonly children: Elements = new Map();
@@ -82,8 +86,8 @@ type Elements = Map<unknown, unknown>;
 /**
  * Wraps an API so that its requests are handled in chunks.
  *
- * @param specs one spec for each layout that the request has across its versions. The first spec whose
- *   top-level array is non-empty in the request is used.
+ * @param specs one spec for each layout that the request has across its versions. A request uses the first
+ *   spec for which its top-level array is not empty.
  */
 export function withChunking(api: AnyApi, specs: readonly ChunkSpec[]): AnyApi {
   const { request, response } = api;
@@ -234,7 +238,10 @@ function* splitIntoChunks(
   request: Struct,
   elements: Elements,
 ): Generator<Struct, void> {
-  /** The chunk being built, followed by the current element of each enclosing level. */
+  /**
+   * The path to the arrays being filled: `open[0]` is the current chunk, `open[1]` is its last element, and
+   * so on.
+   */
   let open: Struct[] = [withoutChildren(request, 0)];
   let count = 0;
   yield* walk(elements, 0);
@@ -271,7 +278,7 @@ function* splitIntoChunks(
 /** Merges the chunks' responses, combining entries with the same key. */
 class ResponseMerger {
   readonly #levels: readonly ChunkLevel[];
-  /** An index by key for each response array above the last level. */
+  /** Maps each response array, except those of the last level, to its elements by key. */
   readonly #index = new WeakMap<object, Map<unknown, Struct>>();
   /** The merged response. Its top-level fields come from the last chunk. */
   response: Struct | undefined;

@@ -27,7 +27,7 @@ import type { FetchSessionCache } from './fetch/fetch-session.ts';
 /** The part of the process's state that the storage engine provides. */
 export interface StorageContext {
   /**
-   * The clock for everything above the storage layer. It is protected against jumps of the system time. In a
+   * The clock for all code outside the storage layer. It is protected against jumps of the system time. In a
    * cluster, it follows PostgreSQL's clock.
    */
   readonly clock: Clock;
@@ -56,8 +56,8 @@ export interface ProcessContext extends StorageContext {
   readonly mutationQuotas: MutationQuotas;
   readonly telemetry: ClientTelemetry;
   /**
-   * Lets a long-running handler yield to the event loop. Handlers pass `context.connection` as the owner of
-   * the work.
+   * Lets a long-running handler yield to the event loop. Handlers pass `context.connection` as the `owner`
+   * argument, so that connections are served fairly.
    */
   readonly scheduler: CooperativeScheduler;
   readonly decompression: Decompressor;
@@ -72,7 +72,9 @@ export interface BrokerContext extends ProcessContext {
   readonly transactions: TransactionCoordinator;
   /** Share partitions, share sessions and the share coordinator. */
   readonly shares: ShareGroupServices;
-  /** Verifies transactions with their coordinators, local or remote. */
+  /**
+   * Asks a transaction's coordinator, local or remote, to verify that a partition belongs to the transaction.
+   */
   readonly partitionVerifier: PartitionVerifier;
   /** Sends requests to other brokers. */
   readonly peers: Peers;
@@ -132,12 +134,12 @@ export interface RequestContext {
    */
   throttleForWork(): number;
   /**
-   * Reserves memory before building a large response, and releases the previous reservation. Returns the
-   * number of bytes granted, which is lower for a slow client. Returns a promise if the memory pool is
-   * exhausted.
+   * Reserves memory for a large response before it is built, and releases this request's previous
+   * reservation. Returns the number of bytes granted. A slow client may be granted less than
+   * `requestedBytes`. Returns a promise if the memory pool is exhausted.
    *
-   * Pass 0 before waiting for something else. That releases the reservation, and also the permit that limits
-   * concurrent large requests, if this request holds one.
+   * Call this with 0 before a long wait, to release the reservation. If this request holds one of the permits
+   * that limit concurrent large requests, that permit is released too.
    */
   reserveResponseBytes(requestedBytes: number): number | Promise<number>;
   /** Calls back once when the connection closes. Returns a function that unsubscribes. */

@@ -32,8 +32,9 @@ export type AuditExtractor<Request, Response> = (
 export const succeeded = ({ errorCode }: { readonly errorCode: number }): boolean =>
   errorCode === ErrorCode.NONE;
 
-// Some requests must be processed atomically, such as a subscription, an assignment or a filter. They cannot
-// be split into chunks, so their arrays are limited to a length far above what any client sends.
+// Some requests must be processed as a whole, such as those that carry a subscription, an assignment or a
+// filter. They cannot be split into chunks, so their arrays are limited to a length far above what any client
+// sends.
 
 /**
  * The maximum array length in a request that cannot be chunked. Sorting this many names takes about 10 ms.
@@ -55,8 +56,8 @@ export function checkArrayLengths(request: object): Outcome | undefined {
 /** The definition of one API. */
 export interface Api<Request, Response> extends ApiHandler<Request, Response> {
   /**
-   * The ACL check, which runs if an authorizer is configured. Without a guard, the handler must do any checks
-   * itself.
+   * The ACL check, which runs if an authorizer is configured. Without a guard, the handler must check the
+   * ACLs itself.
    */
   readonly guard?: Guard<Request, Response>;
   /**
@@ -66,7 +67,10 @@ export interface Api<Request, Response> extends ApiHandler<Request, Response> {
   readonly audit?: AuditExtractor<Request, Response>;
   /** How to split a large request into chunks. The guard and the handler run once per chunk. */
   readonly chunking?: ChunkSpec | readonly ChunkSpec[];
-  /** For a request that cannot be chunked: builds the error response if one of its arrays is too long. */
+  /**
+   * Builds the error response for a request with an array longer than `MAX_UNCHUNKED_ELEMENTS`. Ignored if
+   * `chunking` is set.
+   */
   readonly onArrayTooLong?: (error: Outcome) => Response;
 }
 

@@ -39,7 +39,7 @@ const COORDINATOR_TYPES: readonly (CoordinatorType | undefined)[] = [
   { topic: SHARE_STATE_TOPIC, getCoordinator: ({ shares }) => shares.coordinator },
 ];
 const SHARE_KEY_TYPE = 2;
-/** `groupId:topicId:partition` */
+/** The format of a share coordinator key: `groupId:topicId:partition`. */
 const SHARE_KEY_PATTERN = /^.+:[\w-]{22}:\d+$/s;
 /** From this version, a request can contain several keys. */
 const BATCHED_VERSION = 4;
@@ -64,7 +64,8 @@ export const findCoordinator = defineApi<FindCoordinatorRequest, FindCoordinator
     const isAllowed = (key: string): boolean => {
       if (keyType === GROUP_KEY_TYPE) return acl.allowsGroup(AclOperation.DESCRIBE, key);
       if (keyType === TRANSACTION_KEY_TYPE) return acl.allowsTransactionalId(AclOperation.DESCRIBE, key);
-      // Only brokers use the share coordinator, and looking it up creates __share_group_state.
+      // Only brokers may look up the share coordinator. Clients do not use it, and the lookup creates
+      // __share_group_state.
       return keyType !== SHARE_KEY_TYPE || acl.allowsCluster(AclOperation.CLUSTER_ACTION);
     };
     const denial = COORDINATOR_DENIED[keyType];

@@ -115,7 +115,9 @@ export class RequestAuthorizer {
     return broker.access.isAllowedOnAnyResource(context, AclOperation.WRITE, ResourceType.TOPIC);
   }
 
-  /** Filters an authorized-operations bit field (KIP-430) to the operations that the client may perform. */
+  /**
+   * Filters an authorized-operations bit field (KIP-430), keeping the operations that the client may perform.
+   */
   authorizedOperations(field: number, resourceType: number, name: string): number {
     const { broker, context } = this;
     let allowed = 0;
@@ -247,7 +249,10 @@ export const TOPIC_OPERATIONS = bits(
 );
 export const GROUP_OPERATIONS = bits(READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS);
 
-/** Returns the client's authorized cluster operations, or none if it lacks DESCRIBE on the cluster. */
+/**
+ * Returns the bit field of the client's authorized cluster operations, or 0 if the client lacks DESCRIBE on
+ * the cluster.
+ */
 export function authorizedClusterOperations(acl: RequestAuthorizer): number {
   if (!acl.allowsCluster(AclOperation.DESCRIBE)) return 0;
   return acl.authorizedOperations(CLUSTER_OPERATIONS, ResourceType.CLUSTER, CLUSTER_NAME);

@@ -45,8 +45,8 @@ export function checkLeaderEpoch(clientEpoch: number, currentEpoch: number): Err
 }
 
 /**
- * Names the current leader in a partition's response and adds the leader's endpoint to `response` (KIP-951).
- * This saves the client a Metadata request.
+ * Sets the current leader in a partition's response and adds the leader's endpoint to `nodeEndpoints`
+ * (KIP-951). This saves the client a Metadata request.
  */
 export function addCurrentLeader(
   broker: BrokerContext,

@@ -28,8 +28,8 @@ import {
 } from './guard.ts';
 import type { RequestContext, BrokerContext } from './context.ts';
 
-// The ACL check. A topic that the client may not describe is denied if the request names it, and omitted if
-// the request asks for all topics. Auto-creating a topic needs CREATE on the cluster or on the topic.
+// ACLs: a topic that the client may not describe is denied if the request names it, and omitted if the
+// request asks for all topics. Auto-creating a topic needs CREATE on the cluster or on the topic.
 
 /**
  * The first version that can look up topics by id. Versions 10 and 11 have the field, but brokers do not
@@ -60,8 +60,8 @@ const metadataGuard: Guard<MetadataRequest, MetadataResponse> = (acl, request) =
     }),
   );
   const wantsAllTopics = request.topics === null || request.topics.length === 0;
-  // If all named topics are denied, keep one in the request and prevent its creation. An empty list would
-  // mean all topics in version 0.
+  // If all named topics are denied, leave one of them in the request, because an empty list would mean all
+  // topics in version 0. That topic is not auto-created, and `finish` discards its result.
   const allDenied = !wantsAllTopics && allowed.length === 0;
   return {
     allowed: allDenied
@@ -186,8 +186,8 @@ async function describeRequestedTopic(
   }
   const topic = broker.metadata.image.topics.get(topicName);
   if (topic !== undefined) return describeTopic(broker, topic, request);
-  // Check CREATE permission here too. The ACL check before the handler skips it for an existing topic, and
-  // the topic may have been deleted since then.
+  // Check the CREATE permission again. `metadataGuard` skips that check for an existing topic, and the topic
+  // may have been deleted since the guard ran.
   const isAuthorized = broker.access.canCreateTopic(context, topicName);
   const quota = broker.mutationQuotas.forRequest(context, true);
   const error = await autoCreateTopic(broker, topicName, mayCreate && isAuthorized, quota);

@@ -18,7 +18,8 @@ export type ProposalResult<Result> =
  * Proposes a metadata change. Waits until the change is durable, new partitions are open and deleted
  * partitions are removed.
  *
- * @param decide computes the changes, and the result for the caller, from the current metadata image
+ * @param decide receives the current metadata image, and returns the changes to store and the result for the
+ *   caller
  */
 export async function propose<Result>(
   broker: BrokerContext,

@@ -25,10 +25,9 @@ import { errorOutcome, type Outcome, SUCCESS } from './outcome.ts';
 import { brokerLayers } from './resolve-config.ts';
 import { validateTopicConfigs } from './topic-config.ts';
 
-// Limits on the total size of group configs and client metrics subscriptions. A client can create these under
-// any name, and they cost more than their stored size suggests. A group config of 50 bytes takes 300 bytes in
-// memory, and every subscription is matched against each client.
-//
+// Limits on the total size of group configs and client metrics subscriptions. A client can create both under
+// any name, and both are more expensive than their stored size suggests. A group config of 50 bytes takes 300
+// bytes in memory, and every subscription is matched against each client.
 // Invariants: a change that adds nothing is never rejected, so configs that already exceed a limit can still
 // be changed and removed.
 
@@ -41,8 +40,9 @@ interface Limit {
 }
 
 /**
- * The cost of a pattern is normally its length. A pattern with a counted repetition or a Unicode class is
- * expensive even if it is short, so it costs at least this much.
+ * Each regular expression in a subscription's `match` config counts towards a limit, normally by its length.
+ * An expression with a counted repetition or a Unicode class is expensive even if it is short, so it counts
+ * as at least this many characters.
  */
 const EXPENSIVE_PATTERN_COST = 250;
 
@@ -95,7 +95,7 @@ class ConfigLimits {
 
   /**
    * Counts a change towards the limits, or returns an error if it would exceed one. Call this before
-   * validation, because validation compiles the patterns.
+   * validation, because validation compiles the regular expressions in `match`, which is expensive.
    */
   reserve(resource: ConfigResource, current: ConfigOverrides, next: ConfigOverrides): Outcome | undefined {
     const reservations: [Limit, number][] = [];
@@ -125,12 +125,16 @@ export interface AlterContext {
    * to the cluster-wide defaults.
    */
   readonly brokerId: number;
-  /** Configs that the request does not name are kept with `incremental`, and removed with `replace`. */
+  /**
+   * How to treat the configs that the request does not name: `incremental` keeps them, and `replace` removes
+   * them.
+   */
   readonly mode: 'incremental' | 'replace';
   readonly validateOnly: boolean;
   /**
-   * Authorizes a change of a group's dead-letter configs. Returns the error, or the value to store as
-   * `DEAD_LETTER_GRANTOR`. Undefined when there is no authorizer.
+   * Authorizes a change of a group's dead-letter configs. Returns the error, or the encoded identity of the
+   * client, which is stored as `DEAD_LETTER_GRANTOR`. This callback is not set if the broker has no
+   * authorizer.
    */
   readonly authorizeDeadLetters?: ((image: MetadataImage, topic: string) => Outcome | string) | undefined;
 }
@@ -378,7 +382,8 @@ function getDefinitions(resource: ConfigResource): typeof TOPIC_CONFIG_DEFS {
     topic: TOPIC_CONFIG_DEFS,
     broker: BROKER_CONFIG_DEFS,
     group: GROUP_CONFIG_DEFS,
-    // As in Kafka, client metrics lists can be replaced, but APPEND and SUBTRACT are rejected.
+    // As in Kafka, client metrics lists can be replaced, but APPEND and SUBTRACT are rejected. The empty map
+    // has that effect.
     'client-metrics': new Map(),
   }[resource];
 }

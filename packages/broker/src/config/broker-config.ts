@@ -1,9 +1,8 @@
 // Parses server.properties and `--set` into the broker's typed config, and reports all errors together.
-//
 //     file text, key=value ... -> originals (text by name) -> validated -> BrokerConfig
 //
-// `withDynamicConfigs` applies dynamic broker configs (KIP-226) on top of this static config. topic-config.ts
-// applies topic overrides.
+// `withDynamicConfigs` applies dynamic broker configs (KIP-226) on top of this static config. Topic overrides
+// are applied in topic-config.ts.
 import { type Environment, parseProperties } from '@moldau/primitives/config';
 import type { ConfigOverrides } from '../metadata/image/image.ts';
 import type { ConfigOf, ConfigValue } from './config-definition.ts';
@@ -49,8 +48,7 @@ export interface BrokerConfig extends ConfigOf<typeof BROKER_CONFIGS> {
 
 export interface BrokerConfigResult {
   /**
-   * The parsed config. Use it only if `errors` is empty, because each invalid value is replaced by its
-   * default.
+   * The parsed config. Invalid values are replaced by their defaults, so use it only if `errors` is empty.
    */
   readonly config: BrokerConfig;
   /** One message per invalid config. */
@@ -134,8 +132,8 @@ export function withDynamicConfigs(
 }
 
 /**
- * Like `withDynamicConfigs`, but also returns the errors of the resulting configuration. It skips a config
- * whose placeholders cannot be resolved.
+ * Like `withDynamicConfigs`, but also returns the errors of the resulting configuration. A dynamic config
+ * whose placeholders cannot be resolved is skipped.
  */
 export function applyDynamicConfigs(
   { originals, placeholders }: BrokerConfig,

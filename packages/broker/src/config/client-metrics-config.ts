@@ -47,8 +47,8 @@ export function validateClientMetricsConfig(configs: ConfigOverrides): Outcome |
 }
 
 /**
- * Parses a stored subscription. It can be invalid if other code stored it without this validation. An invalid
- * subscription requests no metrics.
+ * Parses a stored subscription. A subscription can be invalid if it was stored without
+ * `validateClientMetricsConfig`. An invalid subscription requests no metrics.
  */
 function clientMetricsSubscription(configs: ConfigOverrides): ClientMetricsSubscription {
   if (validateClientMetricsConfig(configs) !== undefined) {
@@ -105,7 +105,10 @@ function readConfigs(configs: ConfigOverrides) {
   );
 }
 
-/** Parses `selector=regular expression`. The cost of matching is bounded for any pattern. */
+/**
+ * Parses `selector=regular expression`. Returns undefined if the text is invalid. No pattern can make
+ * matching take unbounded time.
+ */
 function parsePattern(text: string): readonly [ClientSelector, TextPattern] | undefined {
   const [selector, expression, ...rest] = text.split('=').map((part) => part.trim());
   const known = CLIENT_SELECTORS.find((name) => name === selector);

@@ -22,7 +22,8 @@ export type ConfigType =
 
 /**
  * A parsed value. BOOLEAN is a boolean, LIST is a string array, the numeric types are numbers, and the others
- * are strings. A LONG is clamped to the safe integer range, which for times and sizes still means unlimited.
+ * are strings. A LONG is clamped to JavaScript's safe integer range, whose maximum is still effectively
+ * unlimited as a time or a size.
  */
 export type ConfigValue = boolean | number | string | readonly string[];
 
@@ -41,8 +42,8 @@ export interface ConfigDefinition {
    */
   readonly valid?: string | undefined;
   /**
-   * True if the broker applies the config. Other configs are stored, described and validated, and cause a
-   * warning at startup.
+   * True if the broker applies the config. An unsupported config is still validated, stored and described,
+   * and setting it causes a warning at startup.
    */
   readonly supported: boolean;
   readonly dynamic: DynamicScope;
@@ -68,7 +69,7 @@ export interface Synonym extends ConfigDefinition {
 
 export type ConfigDefinitions = ReadonlyMap<string, ConfigDefinition>;
 
-/** Returns true for a password or a key, whose value is never shown. */
+/** Returns true for a config of type PASSWORD, whose value is never shown. */
 export function isSensitive(definition: ConfigDefinition): boolean {
   return definition.type === 'PASSWORD';
 }

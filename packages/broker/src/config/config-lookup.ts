@@ -24,7 +24,8 @@ const PER_LISTENER_CONFIGS =
   /^(?:ssl\.|sasl\.|(?:connections\.max\.reauth\.ms|max\.connections|max\.connection\.creation\.rate)$)/;
 
 /**
- * Returns the config that a listener-prefixed name overrides, or undefined if the name has no valid prefix.
+ * Strips the listener and SASL mechanism prefixes from a config name. Returns undefined if the name has no
+ * listener prefix, or if the config does not accept one.
  */
 export function unprefixedName(name: string): string | undefined {
   const suffix = LISTENER_PREFIXED.exec(name)?.[1];
@@ -94,8 +95,8 @@ export class ConfigValues {
   }
 
   /**
-   * Returns the value of the first synonym of a topic or group config. A synonym is a broker config that it
-   * falls back to.
+   * For a topic or group config, returns the value of its first synonym, which is the first broker config
+   * that it falls back to.
    */
   getSynonym<T>(key: ConfigKey<T>): T {
     return key.read(({ synonyms: [first] = [] }) => first && this.lookup(first));

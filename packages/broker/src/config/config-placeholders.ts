@@ -1,8 +1,7 @@
 // Resolves `${provider:path:key}` placeholders in broker configs (KIP-421).
 //
-// Static configs are resolved once, at startup. The metadata stores dynamic configs with their placeholders,
-// and each broker resolves them from its own environment and files.
-//
+// Static configs are resolved once, at startup. Dynamic configs are stored in the metadata with their
+// placeholders unresolved, and each broker resolves them from its own environment and files.
 // Invariants:
 // - The text of a placeholder is never used as a value.
 // - Only the static config declares providers, so a client cannot bypass their allowlists.

@@ -86,8 +86,9 @@ export interface AlterConfigsResource {
 }
 
 /**
- * The maximum number of configs that a resource can have, and that one request can name for a resource.
- * Broker resources accept unknown config names, so the number would otherwise be unbounded.
+ * The maximum number of configs that a resource can have. It also limits how many configs one request can
+ * name for a resource. Broker resources accept unknown config names, so the number would otherwise be
+ * unbounded.
  */
 export const MAX_CONFIGS_PER_RESOURCE = 1_000;
 

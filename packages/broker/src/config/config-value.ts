@@ -68,7 +68,7 @@ function parseNotation(notation: string): Validator {
     `unknown notation of valid values: ${notation}`,
   );
   // Neither notation needs a check. A parsed string is never null. Kafka accepts an empty list despite
-  // "non-empty list", unless its KRaft quorum needs the config.
+  // "non-empty list", except for the configs that its KRaft quorum needs.
   return () => undefined;
 }
 
@@ -159,7 +159,7 @@ export function parseConfigValue(
   return parsed;
 }
 
-/** Returns undefined if there is no text, or if it is invalid. */
+/** Parses `text`. Returns undefined if it is missing or invalid. */
 export function parseIfValid(
   definition: ConfigDefinition,
   text: string | null | undefined,
@@ -229,7 +229,10 @@ function parseDouble(text: string): number | undefined {
     : undefined;
 }
 
-/** Formats a double as Java does: always with a fraction, and with an exponent outside 10^-3 to 10^7. */
+/**
+ * Formats a double as Java does: always with a decimal point, and in scientific notation if its magnitude is
+ * outside the range 10^-3 to 10^7.
+ */
 function formatDouble(number: number): string {
   const magnitude = Math.abs(number);
   if (!Number.isFinite(number)) {

@@ -2,8 +2,8 @@
 // CreateTopics response.
 //
 // A config's synonyms are all sources that could provide its value, in order of precedence. As in Kafka, the
-// list starts at the broker config with the described name. For example, `log.retention.hours` does not list
-// `log.retention.ms`, although that config takes precedence.
+// list omits synonyms that rank above the described config itself. For example, `log.retention.hours` does
+// not list `log.retention.ms`, although that config takes precedence.
 import { hasPlaceholder } from '@moldau/primitives/config';
 import { ErrorCode } from '@moldau/protocol';
 import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
@@ -57,8 +57,8 @@ const IGNORED_NOTE = 'Moldau validates, stores and describes this config, but it
 export interface DescribeContext {
   readonly config: BrokerConfig;
   /**
-   * The ID of the broker that received the request. Of the broker resources, that broker describes only its
-   * own and the cluster-wide defaults.
+   * The ID of the broker that received the request. That broker describes its own configs and the
+   * cluster-wide defaults, but not the configs of other brokers.
    */
   readonly brokerId: number;
   /** The logger's level in lower case. Needed only to describe BROKER_LOGGER resources. */
@@ -132,7 +132,7 @@ export function describeConfigs(
   }
 }
 
-/** Describes the configs of a topic with these overrides. The topic does not need to exist yet. */
+/** Describes the configs that a topic has with the given overrides. The topic does not need to exist yet. */
 export function describeTopic(
   overrides: ConfigOverrides | undefined,
   layers: readonly BrokerConfigLayer[],
@@ -261,7 +261,7 @@ function getDocumentation({ documentation, supported }: ConfigDefinition): strin
   return supported ? documentation : `${documentation} ${IGNORED_NOTE}`.trimStart();
 }
 
-/** An unknown config may be a secret, so its value is hidden. */
+/** Describes a config that has no definition. Its value is hidden, because it might be a secret. */
 function describeUnknown(name: string, synonyms: readonly DescribedSynonym[]): DescribedConfig {
   return {
     name,

@@ -11,9 +11,8 @@ const LISTENER_PREFIX = /^listener\.name\.[^.]+\.(.+)$/;
 
 /**
  * Validates the dynamic configs that a broker resource would have after a change, and returns the first error
- * message. The message never contains the value of a config provider placeholder, because it is sent to the
- * client.
- *
+ * message. The message is sent to the client, so it never contains the resolved value of a config provider
+ * placeholder.
  * @param resourceName the broker id, or '' for the cluster-wide defaults
  */
 export function validateDynamicBrokerConfig(
@@ -55,8 +54,8 @@ function withoutPlaceholders(configs: ConfigOverrides = new Map()): ConfigOverri
 }
 
 /**
- * Returns the errors in the SASL configs that result from `overrides`. SASL configs take effect at the next
- * startup, and an invalid SASL config would prevent the broker from starting.
+ * Returns the errors in the SASL configs that result from `overrides`. They must be checked now, because SASL
+ * configs take effect only at the next startup, where an invalid one would prevent the broker from starting.
  */
 export function findSaslErrors(
   config: BrokerConfig,

@@ -1,5 +1,5 @@
-// Resolves and validates the configs of one group (KIP-848, KIP-932, KIP-1071). They fall back to broker
-// configs as topic configs do, and must be within the bounds that the broker config sets.
+// Resolves and validates the configs of one group (KIP-848, KIP-932, KIP-1071). Like topic configs, group
+// configs fall back to broker configs. Their values must be within the bounds that the broker config sets.
 import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
 import type { BrokerConfig } from './broker-config.ts';
 import {
@@ -22,8 +22,9 @@ import {
 import { brokerLayers, resolveBrokerConfig, resolveConfig, type ResolvedConfig } from './resolve-config.ts';
 
 /**
- * The name of a hidden group config that identifies the client that last changed the group's dead-letter
- * configs (see security/acls/dead-letter-access.ts). Clients can neither set nor describe it.
+ * The name of a hidden group config. Its value identifies the client that last changed the group's
+ * dead-letter configs (see security/acls/dead-letter-access.ts). Clients can neither set nor describe this
+ * config.
  */
 export const DEAD_LETTER_GRANTOR = 'moldau.deadletterqueue.grantor';
 
@@ -117,8 +118,8 @@ function validateStringConfigs(configs: ConfigOverrides): string[] {
 const NO_OVERRIDES: ConfigOverrides = new Map();
 
 /**
- * Caches the typed config of each group of one group type. Every request reads the config, so it is
- * recomputed only after a change.
+ * Caches the typed config of each group, for one group type. Every request reads its group's config, so a
+ * config is recomputed only after a change.
  */
 export class GroupConfigs<Table extends ConfigTable> {
   readonly #image: () => MetadataImage;

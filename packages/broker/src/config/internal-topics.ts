@@ -9,7 +9,7 @@ export const TRANSACTION_STATE_TOPIC = '__transaction_state';
 /** Stores the state of share partitions. */
 export const SHARE_STATE_TOPIC = '__share_group_state';
 
-/** Kafka's name for its metadata log. It is reserved, so no topic can have it. */
+/** Kafka's name for its metadata log. The name is reserved, so no topic can be created with it. */
 export const METADATA_TOPIC = '__cluster_metadata';
 
 export const INTERNAL_TOPICS: ReadonlySet<string> = new Set([

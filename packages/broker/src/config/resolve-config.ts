@@ -1,9 +1,8 @@
 // Resolves the value of one topic, group or broker config, in this order of precedence:
-//
 //     resource override -> per-broker dynamic -> cluster-wide dynamic -> static -> default
 //
-// Invariants: a stored value that does not parse is skipped, and never causes an error. Such a value was
-// valid for the Moldau version that stored it.
+// Invariants: a stored value that does not parse is skipped, and never causes an error. Another Moldau
+// version may have accepted and stored it.
 import type { MetadataImage } from '../metadata/image/image.ts';
 import type { BrokerConfig } from './broker-config.ts';
 import type { ConfigDefinition, Synonym } from './config-definition.ts';
@@ -11,7 +10,10 @@ import { type BrokerConfigLayer, ConfigSource } from './config-resource.ts';
 import { type ParsedConfigValue, parseIfValid } from './config-value.ts';
 import { TOPIC_CONFIG_DEFS } from './definitions/all-configs.ts';
 
-/** Groups of broker configs that provide the same topic config, in order of precedence. */
+/**
+ * Lists of broker configs that are fallbacks for the same topic config, such as `log.retention.ms` and
+ * `log.retention.hours`. Each list is in order of precedence.
+ */
 const BROKER_FAMILIES = [...TOPIC_CONFIG_DEFS.values()]
   .map(({ synonyms = [] }) => synonyms.map(({ name }) => name))
   .filter((names) => names.length > 1);

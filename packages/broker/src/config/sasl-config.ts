@@ -26,7 +26,7 @@ interface Token {
 
 const TOKEN = new RegExp(
   [
-    // A single slash starts a line comment, too.
+    // As in StreamTokenizer, a single slash also starts a line comment.
     String.raw`(?<skipped>[\0- ]+|/\*[^]*?(?:\*/|$)|/[^]?[^\r\n]*)`,
     String.raw`-?[\d.]+`,
     String.raw`(?<word>[A-Za-z_$\xa0-\uffff][\w$.\xa0-\uffff-]*)`,
@@ -106,7 +106,7 @@ function parseOauthConfig(listener: string, brokerValues: ConfigValues): OauthCo
     `sasl.oauthbearer.jwks.endpoint.url of the listener ${listener}: OAUTHBEARER requires the URL ` +
       'of the JWKS, as https://... or file://...',
   );
-  // Without these checks, a JWT that the same provider issued for another service would authenticate here.
+  // Without these checks, the broker would accept a JWT that the same provider issued for another service.
   const verified = {
     issuer: config.expectedIssuer !== undefined,
     audience: config.expectedAudience.length > 0,

@@ -1,9 +1,11 @@
-// The TLS configs of a listener: its keystore and its truststore. PEM support follows KIP-651.
+// The TLS configs of a listener: its keystore and its truststore. PEM support follows KIP-651. The format of
+// a file is detected from its content.
 //
-//     ssl.keystore.type=PEM     ssl.keystore.location (a file with the key and the certificates), or inline
-//                               in ssl.keystore.key and ssl.keystore.certificate.chain
-//     PKCS12, JKS               ssl.keystore.location, ssl.keystore.password
-//     ssl.truststore.type=PEM   ssl.truststore.location or ssl.truststore.certificates, else the system's CAs
+// - PEM keystore: `ssl.keystore.location` (a file with the key and the certificates), or the PEM text itself
+//   in `ssl.keystore.key` and `ssl.keystore.certificate.chain`.
+// - PKCS12 or JKS keystore: `ssl.keystore.location` and `ssl.keystore.password`.
+// - Truststore: `ssl.truststore.location` or `ssl.truststore.certificates`. If neither is set, the system's
+//   CAs are used.
 import type { ConfigOf } from './config-definition.ts';
 import type { ConfigValues } from './config-lookup.ts';
 import { TLS_CONFIGS } from './definitions/security-configs.ts';

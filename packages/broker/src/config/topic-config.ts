@@ -1,4 +1,5 @@
-// The resolved, typed config of one topic, which partitions, logs and produce validation use.
+// Builds and validates the resolved, typed config of one topic. Partitions, logs and produce validation read
+// this config.
 import type { ConfigOverrides, MetadataImage } from '../metadata/image/image.ts';
 import type { LogConfig } from '../storage/partition-log.ts';
 import type { BrokerConfig } from './broker-config.ts';
@@ -23,8 +24,8 @@ const MIN_BATCH_BYTES = 1_048_588;
 /**
  * Returns `config` with the fixed values of an internal topic.
  *
- * @param compacts whether the topic is compacted. False if its records depend on earlier records. The topic's
- *   coordinator then deletes obsolete records itself.
+ * @param compacts whether the topic is compacted. Pass false if its records depend on earlier records. The
+ *   topic's coordinator then deletes obsolete records itself.
  */
 function internalTopicConfig(config: TopicConfig, compacts: boolean): TopicConfig {
   return {
@@ -36,7 +37,7 @@ function internalTopicConfig(config: TopicConfig, compacts: boolean): TopicConfi
 }
 
 export interface TopicConfig extends ConfigOf<typeof TOPIC_CONFIGS> {
-  /** The configs that the log storage needs. */
+  /** The configs of the storage layer. */
   readonly log: LogConfig;
 }
 

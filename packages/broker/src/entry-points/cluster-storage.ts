@@ -1,4 +1,4 @@
-// The cluster engine's stored state, for the storage tools.
+// Exports what the storage tools need to access a cluster's state in PostgreSQL and object storage.
 
 export { decryptionProblems, mapImage, openConfigCipher } from '../metadata/postgres/config-cipher.ts';
 export { requestHealth } from '../metadata/postgres/health-requests.ts';

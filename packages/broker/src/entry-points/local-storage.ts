@@ -1,4 +1,4 @@
-// Opens and recovers a data directory, for the storage tools.
+// Exports what the storage tools need to open and recover a data directory.
 
 export { openLocalMetadataStore } from '../metadata/local/local-metadata-store.ts';
 export { Partition } from '../partition/partition.ts';

@@ -1,4 +1,4 @@
-// Creates the cluster id when brokers first start on empty storage, and generates topic ids.
+// Generates cluster IDs and topic IDs. The cluster ID is created when brokers first start on empty storage.
 import type { Random } from '@moldau/runtime';
 import type { MetadataChange } from './image/change.ts';
 import type { MetadataImage } from './image/image.ts';
@@ -13,8 +13,8 @@ export function newClusterId(random: Random): string {
 }
 
 /**
- * Returns a random topic id. It is never one of Kafka's reserved UUIDs (zero, one), and never starts with a
- * dash, which tools would parse as a flag.
+ * Returns a random topic ID. It is never one of Kafka's reserved UUIDs, such as zero or one. It never starts
+ * with a dash, because command-line tools would parse it as a flag.
  */
 export function newTopicId(random: Random): string {
   return newUuid(random);

@@ -1,4 +1,5 @@
-// The interface of a metadata store, which makes changes durable and publishes them in order.
+// The interface of a metadata store, and helpers for its implementations. A store makes changes durable and
+// then publishes a new image (an immutable snapshot of the metadata), in order.
 import type { Logger } from '../observability/logger.ts';
 import type { MetadataChange } from './image/change.ts';
 import type { MetadataImage } from './image/image.ts';
@@ -17,9 +18,9 @@ export interface MetadataStore {
   /** The current image. Everything in it is durable. */
   readonly image: MetadataImage;
   /**
-   * Atomically applies the changes that `decide` returns for the latest image: it makes them durable, then
-   * publishes the next image. `decide` must be synchronous. It may run again if another change is committed
-   * first.
+   * Atomically applies the changes that `decide` returns for the latest image. The store makes them durable
+   * and then publishes the next image. `decide` must be synchronous. It is called again if another change is
+   * committed first.
    * @returns the response from `decide`, after the changes are durable and all subscribers have been called
    * @throws MetadataError if the changes could not be made durable
    */

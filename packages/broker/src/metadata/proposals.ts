@@ -1,5 +1,6 @@
-// Evaluates a batch of proposals for one metadata write. Each proposal sees the image produced by the earlier
-// ones, and is rejected if it would exceed the metadata size limit.
+// Evaluates a batch of proposals for one metadata write. A proposal is one call to `MetadataStore.propose`.
+// Each proposal sees the image produced by the earlier ones, and is rejected if it would exceed the metadata
+// size limit.
 import { applyChanges } from './image/apply-change.ts';
 import type { MetadataChange } from './image/change.ts';
 import type { MetadataImage } from './image/image.ts';
@@ -35,8 +36,8 @@ function growsMetadata(change: MetadataChange): boolean {
 export const DEFAULT_MAX_BYTES = 64 << 20;
 
 /**
- * Extra space for ACLs, credentials and quotas. An administrator must still be able to lock out a client that
- * has filled the metadata with topics or group configs.
+ * Extra space above the size limit for ACLs, credentials and quotas. It lets an administrator lock out a
+ * client that has filled the metadata with topics or group configs.
  */
 export const SECURITY_RESERVE_BYTES = 1 << 20;
 
@@ -53,8 +54,8 @@ export function metadataFullError(): MetadataError {
 
 export interface Proposal {
   /**
-   * Returns the changes for `image`, or undefined if the proposal threw and has already failed. It is called
-   * again if another write commits first.
+   * Returns the changes for `image`. If the caller's callback throws, this rejects the proposal and returns
+   * undefined. It is called again if another write commits first.
    */
   decide(image: MetadataImage): readonly MetadataChange[] | undefined;
   /** Completes the proposal after its latest changes have become durable. */

@@ -48,14 +48,17 @@ const NO_CHANNEL_BINDING = Buffer.alloc(0);
  */
 const tlsErrorReason = (error: Error & { readonly reason?: string }): string => error.reason ?? error.message;
 
-/** The listeners' state that all brokers of a process share. */
+/** The network state that all brokers of a process share. */
 export interface NetworkContext {
   readonly network: Network;
   /** Opens connections to other brokers. */
   readonly peerDialer: Dialer;
   /** The connections between brokers of this process. */
   readonly inProcessConnections: InProcessConnections;
-  /** The inter-broker addresses of this process's brokers, keyed by broker ID. Filled once they listen. */
+  /**
+   * The inter-broker addresses of this process's brokers, keyed by broker ID. A broker is added once it is
+   * listening.
+   */
   readonly localAddresses: Map<number, Address>;
   readonly memoryPools: ConnectionMemoryPools;
   /** Buffers for Produce requests. */
@@ -63,15 +66,15 @@ export interface NetworkContext {
   readonly maxSocketsPerBroker: number;
   /** The TLS context of each listener, keyed by listener name. */
   readonly tls: ReadonlyMap<string, ListenerTlsContext>;
-  /** Fetches the text at a URL. Used for the JWKS. */
+  /** Fetches the text at a URL. Used to load the JWKS for OAuth token validation. */
   readonly readUrl: (url: string) => Promise<string>;
-  /** If false, passwords are hashed on the event loop. */
+  /** Whether passwords are hashed on the thread pool. If false, they are hashed on the event loop. */
   readonly useThreads: boolean;
   /** A test hook that sees every request before its handler does. */
   readonly interceptor: RequestInterceptor | undefined;
 }
 
-/** What the connections of one broker need. */
+/** The dependencies shared by all connections of one broker. */
 export interface ConnectionContext extends NetworkContext {
   readonly broker: BrokerContext;
   readonly dispatcher: Dispatcher;
@@ -107,11 +110,12 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   #pausedAtMs: number | undefined;
   /** When the current partial request began, adjusted to exclude time during which reading was paused. */
   #partialSinceMs: number | undefined;
-  /** Set while the connection is muted for exceeding a quota. */
+  /** The timer that unmutes the connection. Set only while the connection is muted for exceeding a quota. */
   #muted: Timer | undefined;
   #mutedUntilMs = 0;
   /**
-   * True once the client has sent a Produce request. Storage backpressure applies only to such connections.
+   * True once the client has sent a Produce request. Storage backpressure applies only to connections that
+   * have produced.
    */
   #hasProduced = false;
   #closed = false;
@@ -195,8 +199,8 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   }
 
   /**
-   * The user name that ACLs and quotas apply to. It is computed on first use, because a broker in this
-   * process may not register its end of the connection until just before its first request.
+   * The user name that ACLs and quotas apply to. It is computed on first use rather than on connect, because
+   * a broker in this process might register its end of the connection only just before its first request.
    */
   get principal(): string {
     this.#isInProcess ??= this.#context.inProcessConnections.has(this.#connection);
@@ -228,8 +232,9 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   }
 
   /**
-   * Returns true if the client has neither sent nor read since `oldestMs` and is not waiting for the broker.
-   * Must be called periodically.
+   * Returns true if the client has neither sent nor read anything since `oldestMs`, and is not waiting for
+   * the broker. Call it periodically, because it also updates `lastActiveMs` when the client has read
+   * responses since the previous call.
    */
   isIdleSince(oldestMs: number): boolean {
     const { sentBytes, isBackedUp } = this.#responses;
@@ -277,8 +282,8 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   }
 
   /**
-   * Called at shutdown. Completed responses are still sent. No further request or read is started, because
-   * shutdown would have to wait for it.
+   * Stops the session at shutdown or after a failed authentication. Completed responses are still sent. No
+   * further request or read is started, because shutdown would have to wait for it.
    */
   stop(): void {
     this.end();
@@ -308,7 +313,8 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
     this.#credentialTimer?.cancel();
     if (validUntilMs === Infinity) return;
     this.#credentialTimer = clock.setTimer(remainingMs, () => {
-      // Timers are monotonic and expiry is wall-clock time, so the token may still be valid.
+      // Timers use monotonic time but the expiry is wall-clock time, so check again whether the token has
+      // really expired.
       this.#credentialValidUntilMs = Infinity;
       this.checkCredential();
     });
@@ -471,8 +477,8 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   }
 
   /**
-   * Returns the total bytes that the client has sent and read. Returns undefined while the client is waiting
-   * for the broker to write its records or to resume reading.
+   * Returns the total bytes that the client has sent and read, which is used to detect stalled connections.
+   * Returns undefined while the client is waiting for the broker to write its records or to resume reading.
    */
   #transferredBytes(): number | undefined {
     const { depth, isProducing } = this.#pipeline;

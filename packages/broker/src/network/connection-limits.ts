@@ -1,5 +1,4 @@
 // Enforces connection limits:
-//
 // - per broker: `max.connections`, and the limit on open files
 // - per listener: `listener.name.NAME.max.connections`
 // - per address: `max.connections.per.ip` and its overrides
@@ -7,8 +6,8 @@
 // - per second: `max.connection.creation.rate`, per broker or listener. Connections above the rate are
 //   delayed.
 //
-// As in Kafka, the inter-broker listener is exempt from the broker-wide limits if there are several
-// listeners. A flood of clients must not prevent brokers from connecting to each other.
+// As in Kafka, the inter-broker listener is exempt from `max.connections` and the broker-wide creation rate
+// if there are several listeners. This keeps a flood of clients from preventing connections between brokers.
 import { BROKER_PRINCIPAL } from '../security/acls/access-control.ts';
 import { TokenBucket } from '../security/quotas/token-bucket.ts';
 import { ANONYMOUS } from '../security/sasl/authenticator.ts';
@@ -70,7 +69,10 @@ export class ConnectionLimits {
     return undefined;
   }
 
-  /** Returns how long a new connection must wait before it is served. */
+  /**
+   * Counts a new connection against the creation rate limits. Returns how long the connection must wait
+   * before it is served, in ms.
+   */
   delayMs(listener: string, nowMs: number): number {
     const brokerLimit = this.#isInterBrokerListener(listener)
       ? UNLIMITED_RATE

@@ -1,8 +1,8 @@
 // The memory pools that all connections of the process share.
 //
-// - Requests: three equal pools (up to 64 KB, up to 2 MB, and larger), so large requests never block small
-//   ones.
-// - Decoded large requests: a few at a time.
+// - Requests: three pools of equal capacity, for requests of up to 64 KB, up to 2 MB, and larger. Large
+//   requests therefore never block small ones.
+// - Decoded large requests: only a few are in memory at a time (LargeRequestLimiter).
 // - Responses: records read for a fetch, and responses that the client has not read yet.
 import type { Clock } from '@moldau/runtime';
 import type { MemoryBudget } from '../resources/memory-budget.ts';
@@ -55,11 +55,14 @@ export class RequestMemory {
   readonly #resume: () => void;
   /** This connection's reservation in each pool. */
   readonly #reservations = new Map<object, MemoryReservation>();
-  /** The reservation for the previous request. The next request is assumed to be of similar size. */
+  /**
+   * The reservation in the pool that the previous request used. The next request is assumed to be of similar
+   * size.
+   */
   #last: MemoryReservation;
   /** The bytes reserved for the partly received frame. */
   #partialBytes = 0;
-  /** True while waiting for the pool, either for a partial frame or for any free capacity. */
+  /** True while waiting for the pool to grant memory for a partial frame, or to stop being full. */
   #isWaiting = false;
   #closed = false;
 
@@ -72,8 +75,8 @@ export class RequestMemory {
   }
 
   /**
-   * Returns true if reading must pause. Call it after every read and every finished request.
-   *
+   * Reserves memory for a partly received frame, if necessary. Returns true if reading must pause. Call it
+   * after every read and every finished request.
    * @param partialSize the size of the partly received frame, or 0
    */
   mustWait(partialSize: number): boolean {
@@ -97,7 +100,10 @@ export class RequestMemory {
     this.#reservationFor(bytes).release(bytes);
   }
 
-  /** Releases the partial frame. Complete requests are still released through finished(). */
+  /**
+   * Releases the memory of the partial frame. The memory of complete requests is still released through
+   * finished().
+   */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;

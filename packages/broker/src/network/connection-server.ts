@@ -18,9 +18,9 @@ import { ClientSession, type ConnectionContext } from './client-session.ts';
 import { ConnectionLimits } from './connection-limits.ts';
 import type { ListenerContext } from './listener-context.ts';
 
-// A connection that exceeded its address's connection creation rate (KIP-612). It is never served. It stays
-// open for the throttle time before it is closed, because a client that is rejected immediately reconnects
-// immediately.
+// A connection that exceeded the connection creation rate of its IP address (KIP-612). It is never served. It
+// stays open for the throttle time and is then closed, because an immediate rejection would make the client
+// reconnect immediately.
 
 export class ThrottledConnection implements ConnectionHandler {
   readonly #connection: Connection;
@@ -155,8 +155,8 @@ export class ConnectionServer {
   }
 
   /**
-   * Closes the least recently active connection on another listener. Called when an inter-broker connection
-   * exceeds `max.connections`.
+   * Closes the least recently active connection on another listener. Called when a new inter-broker
+   * connection takes the total above `max.connections`.
    */
   #closeLeastRecentlyActive(listenerContext: ListenerContext): void {
     let oldest: ClientSession | undefined;

@@ -48,7 +48,7 @@ import type { EncodedResponse, ReceivedFrame } from './request-pipeline.ts';
 
 /** A decoded request that has not been handled yet. */
 export interface InterceptedRequest {
-  /** The broker that received it. */
+  /** The ID of the broker that received the request. */
   readonly brokerId: number;
   readonly apiKey: number;
   readonly apiVersion: number;
@@ -70,7 +70,7 @@ export type RequestInterceptor = (request: InterceptedRequest, handle: () => unk
 
 interface TimedResult<Result> {
   readonly result: Result;
-  /** Excludes time spent yielding to other tasks. */
+  /** The processing time, excluding time spent yielding to other tasks. */
   readonly workedMs: number;
 }
 
@@ -87,7 +87,7 @@ async function decodeIncrementally(
   owner: object,
 ): Promise<TimedResult<unknown>> {
   const incremental = await INCREMENTAL_CODECS[codec.apiKey]?.();
-  // An API without arrays has no incremental codec. Its normal codec rejects the oversized input.
+  // An API without arrays has no incremental codec. Use its normal codec, which rejects the oversized input.
   if (incremental?.readRequest === undefined) return { result: codec.decode(reader, version), workedMs: 0 };
   try {
     return await runTimeSliced(incremental.readRequest(reader, version), broker, owner);
@@ -166,7 +166,9 @@ export class RunningRequest implements RequestContext {
   readonly #clock: Clock;
   /** The client quotas, or undefined if none apply to this request. */
   readonly #quotas: ClientQuotas | undefined;
-  /** The start of the current unrecorded work interval. Undefined while the request waits. */
+  /**
+   * When the request last started or resumed running on the event loop. Undefined while the request waits.
+   */
   #workingSinceMs: number | undefined;
   #unrecordedMs = 0;
   #quotaChecked = false;
@@ -243,8 +245,8 @@ export class RunningRequest implements RequestContext {
   }
 
   /**
-   * Called after encoding. The encoding time counts towards the client's next request. Requests without a
-   * response are exempt, as in Kafka.
+   * Records the remaining processing time after the response has been encoded. That time can throttle only
+   * the client's next request. Requests without a response are exempt, as in Kafka.
    */
   finishWork(): void {
     if (this.#quotas === undefined || !this.#quotaChecked) return;
@@ -281,11 +283,11 @@ export interface RequestChannel {
   readonly connection: ClientConnection;
   /** The user name, or `ANONYMOUS` if the client has not authenticated. */
   readonly principal: string;
-  /** Stops reading and starting requests for `ms`. Responses are still sent. */
+  /** Mutes the connection for `ms` milliseconds: no request is read or started. Responses are still sent. */
   mute(ms: number): void;
   /**
-   * Reserves memory for a response (see RequestContext). With `force`, the call never waits and may exceed
-   * the pool's limit.
+   * Reserves memory for a response (see RequestContext). With `force`, the call never waits, even if the
+   * reservation exceeds the pool's limit.
    */
   reserveResponseBytes(requestedBytes: number, force: boolean): number | Promise<number>;
   onClosed(callback: () => void): () => void;
@@ -317,13 +319,15 @@ export class Dispatcher {
   }
 
   /**
-   * Connections that are decoding a large request. Later requests wait, because requests must start in order.
+   * The connections for which a large request is being decoded. Later requests on such a connection wait,
+   * because requests must start in order.
    */
   readonly #decoding = new WeakMap<ClientConnection, Promise<void>>();
 
   /**
-   * Handles a request. Calls exactly one of `respond` (with undefined if no response is expected) and `fail`
-   * (which closes the connection), exactly once.
+   * Handles a request, and then calls either `respond` or `fail`, exactly once.
+   * @param respond receives the response, or undefined if the client expects none
+   * @param fail closes the connection
    */
   dispatch(received: ReceivedFrame, channel: RequestChannel, respond: Respond, fail: Fail): void {
     const { connection } = channel;

@@ -1,15 +1,12 @@
 // Splits a connection's byte stream into frames. Each frame is an int32 length followed by that many bytes.
-//
 //   stream:  [len][ frame ..... ][len][ frame ][len][ fra     <- chunks end anywhere
-//
 // A chunk is the data of one socket read. The network layer reuses the memory of its chunks, so each frame is
 // copied once into its own buffer. Record batches are later kept as views of that buffer. For a large frame
 // only the start is copied, and the network layer reads the rest directly into `receiveBuffer`.
 //
-// Only Produce requests use pooled buffers (storage/buffer-pool.ts), because only their lifetime is tracked.
-// A large frame's full buffer is allocated after its first megabytes arrive, so a client cannot force an
-// allocation just by announcing a size.
-//
+// Only Produce requests use pooled buffers (storage/buffer-pool.ts), because the broker tracks the lifetime
+// of no other request's buffer. A large frame's full buffer is allocated only after its first 2 MB have
+// arrived, so a client cannot force an allocation just by announcing a size.
 // Invariants: frames are delivered complete and in order, each in a buffer that nothing else uses.
 import { ApiKey } from '@moldau/protocol';
 import type { BufferPool, PoolAllocation } from '../storage/buffer-pool.ts';
@@ -17,8 +14,8 @@ import type { BufferPool, PoolAllocation } from '../storage/buffer-pool.ts';
 const LENGTH_SIZE = 4;
 
 /**
- * The rest of a frame is read in place if at least this much remains. Smaller remainders are copied, so that
- * one read can also include the following frames.
+ * The rest of a frame is read directly into the frame's buffer if at least this many bytes remain. Smaller
+ * remainders are copied, so that one read can also include the following frames.
  */
 const MIN_DIRECT_READ_BYTES = 32 * 1024;
 
@@ -132,8 +129,8 @@ export class FrameReader {
       this.#frame = this.#pooled.bytes;
       return;
     }
-    // A small frame may use Node's shared buffer pool. A large frame gets its own allocation, so that a view
-    // of it retains nothing else.
+    // A small frame can use Node's shared buffer pool. A large frame gets its own allocation, so that a view
+    // of the frame keeps no unrelated memory alive.
     const initialSize = Math.min(size, MAX_EAGER_ALLOCATION_BYTES);
     this.#frame = initialSize < 4096 ? Buffer.allocUnsafe(initialSize) : Buffer.allocUnsafeSlow(initialSize);
   }
@@ -142,9 +139,9 @@ export class FrameReader {
     let frame = this.#frame as Buffer;
     const count = Math.min(chunk.length - start, this.#frameSize - this.#filled);
     if (this.#filled + count > frame.length) {
-      // The whole frame is already reserved (connection-memory-pools.ts), and the OS commits pages only on
-      // first write. Growing in steps would copy the data repeatedly, and a 100 MB copy blocks the event
-      // loop.
+      // Grow to the full size in one step. Memory for the whole frame is already reserved
+      // (connection-memory-pools.ts), and the OS commits pages only on first write. Growing in several steps
+      // would copy the data repeatedly, and a 100 MB copy blocks the event loop.
       const grown = Buffer.allocUnsafeSlow(this.#frameSize);
       frame.copy(grown, 0, 0, this.#filled);
       frame = grown;

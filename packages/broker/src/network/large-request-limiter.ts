@@ -1,20 +1,18 @@
 // Limits how many large requests are processed concurrently.
 //
-// A decoded array element takes up to 1 KB, many times the wire size that connection-memory-pools.ts accounts
-// for. A dozen requests with 100,000 elements each would need 500 MB of heap.
-//
+// A decoded array element takes up to 1 KB of heap. That is many times its wire size, which is all that
+// connection-memory-pools.ts accounts for. A dozen requests with 100,000 elements each would need 500 MB.
 //   up to 5,000 elements    unlimited (`MAX_SYNC_ELEMENTS`)
 //   up to 20,000            three at a time
 //   more                    one at a time
-//
 // A large request waits for a permit before it is decoded. Waiting requests are served round-robin by
 // connection.
 //
 // Invariants:
-// - A permit is released exactly once, when its request completes or starts waiting for records or other
+// - A permit is released exactly once, when its request completes or starts waiting for records or for other
 //   clients.
-// - A request that holds a permit never waits for response memory. If it waited with the permit, it would
-//   block other requests. If it released the permit first, its decoded form would stay in memory uncounted.
+// - A request that holds a permit never waits for response memory. Waiting with the permit would block other
+//   requests. Releasing the permit first would leave the decoded request in memory without any limit.
 import { TooManyElements } from '@moldau/protocol';
 import { FairSemaphore } from '../resources/fair-semaphore.ts';
 

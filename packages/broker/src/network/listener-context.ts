@@ -20,7 +20,7 @@ export interface ListenerContext {
   /** The listener name in upper case, as in the `listeners` config. */
   readonly name: string;
   readonly authentication: AuthenticationPolicy;
-  /** Undefined if the listener does not use TLS. */
+  /** The listener's TLS context, or undefined if the listener does not use TLS. */
   readonly tls: ListenerTlsContext | undefined;
 }
 
@@ -35,8 +35,8 @@ export interface ListenerTlsContext {
 }
 
 /**
- * Returns frame limits that track the authentication state. Unauthenticated clients may only send small
- * frames.
+ * Returns frame limits that follow the connection's authentication state. Until a client has authenticated,
+ * its frames are limited to `sasl.server.max.receive.size`.
  */
 export function createFrameLimits(
   authenticator: SaslAuthenticator,

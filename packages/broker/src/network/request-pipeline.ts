@@ -1,17 +1,18 @@
 // Orders one connection's requests and responses. Kafka guarantees that responses arrive in request order,
 // and that each request sees the effects of earlier ones.
 //
-//   queued:   [ produce 4 ][ metadata 5 ]   a request starts when all earlier ones have completed,
-//   running:  [ produce 2 ][ produce 3 ]    except that consecutive Produce requests overlap
+// A request starts when all earlier ones have completed, except that consecutive Produce requests overlap:
+//
+//   running:  [ produce 2 ][ produce 3 ]
+//   queued:   [ metadata 4 ][ produce 5 ]
 //
 // Overlapping Produce requests are appended in order and committed together. Their responses are sent in one
-// write, because a write costs more than the rest of a small request.
+// socket write, because a socket write costs more than all the other processing of a small request.
 //
-// A client may send a thousand small requests in a burst. The first starts immediately. The others, except
-// Produce requests, are time-sliced so that they do not delay other connections.
-//
+// A client can send a thousand small requests in a burst. The first one starts immediately. Before each later
+// request other than Produce, the pipeline yields if necessary, so that the burst does not delay other
+// connections.
 // This module does no I/O. Frames enter through `receive`, and responses leave through `send`.
-//
 // Invariants:
 // - Every request completes exactly once, with a response or (for acks=0) without one.
 // - A request's memory is released exactly once.

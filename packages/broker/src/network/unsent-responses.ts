@@ -1,13 +1,12 @@
 // Accounts for one connection's unsent responses in the shared response memory pool.
-//
 //   reserve --> read records --> send --> read by the client
 //   [ reserved -----------------][ unsent -----------------]
 //
-// Only responses that can be shortened (those with records) reserve memory in advance. Others are counted
-// once sent.
+// Only responses that can be shortened (those with records) reserve memory in advance. Other responses are
+// counted when they are written to the socket.
 //
 // Invariants:
-// - The reservation equals the reserved bytes plus the unsent bytes.
+// - The connection's usage of the pool equals the bytes reserved in advance plus the unsent bytes.
 // - A pending reserve() resolves when the connection closes.
 import type { Clock, Connection } from '@moldau/runtime';
 import type { MemoryReservation } from '../resources/memory-pool.ts';
@@ -15,11 +14,11 @@ import { type ConnectionMemoryPools, perConnectionLimit } from './connection-mem
 import type { EncodedResponse } from './request-pipeline.ts';
 
 // Adapts the maximum size of a fetch response to the speed at which the client reads. A response stays in
-// memory until the client has read it, so slow clients get small responses, and a client that never reads
-// holds only one.
+// memory until the client has read it, so slow clients get small responses. A client that never reads holds
+// only one response.
 //
-// The window is that maximum size. It starts at 1 MB. It doubles after a fast read, up to the connection's
-// limit, and halves after a slow read, down to 1 MB.
+// That maximum size is called the window. It starts at 1 MB. It doubles after a fast read, up to the
+// per-connection memory limit, and halves after a slow read, down to 1 MB.
 export const MIN_WINDOW_BYTES = 1024 * 1024;
 /** The window doubles if a response is read within this time. */
 export const FAST_READ_MS = 100;
@@ -82,10 +81,11 @@ export class UnsentResponses {
   }
 
   /**
-   * Reserves memory for a response and returns the bytes granted, which may be fewer than requested. Releases
-   * the previous reservation first. Pass 0 to only release it.
-   *
-   * @param force if the pool is full, take the minimum window instead of waiting
+   * Reserves memory for a response and returns the bytes granted, which can be fewer than requested. Releases
+   * the previous reservation first.
+   * @param requestedBytes the size of the response, or 0 to release the previous reservation without making a
+   *   new one
+   * @param force if true and the pool is full, reserves the minimum window instead of waiting
    */
   reserve(requestedBytes: number, force = false): number | Promise<number> {
     this.#reserved = 0;

@@ -1,19 +1,18 @@
 // Writes audit entries to the broker log, in a fixed format (see docs/operations/security.md#audit-logging):
-//
 //   {"audit":"topic.create","user":"alice","from":"10.0.0.7","what":"orders",...}
 //   {"audit":"denied","user":"bob","from":"10.0.0.9","what":"topic orders","operation":"write",...}
 //
 // Invariants:
 // - Callers pass only names, never config values or secrets.
-// - A repeated event produces at most one line per minute.
+// - A rate-limited event, such as a denial, produces at most one line per minute, however often it repeats.
 import type { Clock } from '@moldau/runtime';
 import { FairPool } from '../resources/fair-pool.ts';
 import type { Logger } from './logger.ts';
 
 const PERIOD_MS = 60_000;
 /**
- * The number of distinct rate-limited events that are tracked. Further events are only counted, in the
- * `others` field.
+ * The maximum number of distinct rate-limited events that are tracked. Further events are not logged
+ * individually. Their number is reported in the `others` field of a later entry.
  */
 export const MAX_TRACKED_EVENTS = 1000;
 /** Limits on the entries per request and on the length of a name. */
@@ -32,8 +31,8 @@ export class AuditLog {
   /** Occurrences of each event since it was last logged. */
   readonly #tracked = new Map<string, { readonly sinceMs: number; times: number }>();
   /**
-   * Chooses the tracked event to evict. It keeps a client that is denied on many resources from hiding the
-   * denials of other clients.
+   * Chooses which tracked event to evict. Eviction is fair across clients, so that one client with many
+   * denials cannot hide the denials of other clients.
    */
   readonly #pool = new FairPool<string>();
   #untracked = 0;
@@ -44,8 +43,7 @@ export class AuditLog {
   }
 
   /**
-   * Logs a successful action, with one line per resource in `what`.
-   *
+   * Logs a successful action, with one line per resource.
    * @param action for example `topic.create`
    */
   record(actor: Actor, action: string, what: readonly string[]): void {
@@ -55,12 +53,14 @@ export class AuditLog {
       this.#write(actor, action, { more: what.length - MAX_ENTRIES_PER_REQUEST });
   }
 
-  /** Logs that an ACL check denied `operation` on the resource `what`. Rate-limited. */
+  /** Logs that an ACL check denied `operation` on `resource`. Rate-limited. */
   denied(actor: Actor, operation: string, what: string): void {
     this.#writeRateLimited(actor, 'denied', { operation }, what);
   }
 
-  /** Like `record`, but rate-limited. For actions that clients may perform constantly. */
+  /**
+   * Logs a successful action that clients can perform very often, with one line per resource. Rate-limited.
+   */
   recordRateLimited(actor: Actor, action: string, what: readonly string[]): void {
     for (const name of what.slice(0, MAX_ENTRIES_PER_REQUEST))
       this.#writeRateLimited(actor, action, {}, name);

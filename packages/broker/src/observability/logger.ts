@@ -4,10 +4,10 @@ import { type Logger as PinoLogger, type LoggerOptions, pino, type SerializedErr
 import type { LogLevel } from './log-level.ts';
 
 // Rate-limits repeated warnings and errors. Rejected clients retry immediately, often thousands of times a
-// minute. Without a limit, their log lines would fill the disk and hide everything else.
+// minute. Without a limit, the resulting log lines would fill the disk and hide everything else.
 //
 // Invariants:
-// - At most 20 lines with the same message are written per minute.
+// - At most 20 warnings or errors with the same message are written per minute.
 // - The number of suppressed lines is logged before the first line of the next minute.
 
 const PERIOD_MS = 60_000;
@@ -80,16 +80,15 @@ function formatValue(value: unknown): string {
 }
 
 /**
- * Use a constant message and put variables into fields. tools/log-lines.test.ts enforces this form:
- * `logger.warn({ event: 'area.what_failed', topic, err }, 'what failed')`.
+ * The broker's logger. Use a constant message and put variables into fields. tools/log-lines.test.ts enforces
+ * this form: `logger.warn({ event: 'area.action_failed', topic, err }, 'action failed')`.
  */
 export type Logger = PinoLogger;
 
 /**
- * Creates a logger that writes to stderr, because stdout is reserved for the READY line. Writes are
- * synchronous, so the last lines before an exit are not lost.
- *
- * @param terminal write human-readable lines instead of JSON
+ * Creates a logger that writes to stderr, because stdout is reserved for the READY line that announces
+ * startup. Writes are synchronous, so the last lines before an exit are not lost.
+ * @param terminal if true, writes human-readable lines instead of JSON
  */
 export function createLogger(level: LogLevel, terminal: boolean, clock: Pick<Clock, 'monotonic'>): Logger {
   const stderr = pino.destination({ dest: 2, sync: true });

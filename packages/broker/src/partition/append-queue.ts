@@ -1,10 +1,8 @@
-// Orders produced batches on their way to a partition's log. Each batch is first prepared: its records are
-// validated and, if necessary, recompressed. Most batches are prepared synchronously and appended
+// Orders produced batches before they are appended to a partition's log. Each batch is first prepared: its
+// records are validated and, if necessary, recompressed. Most batches are prepared synchronously and appended
 // immediately. While a batch is prepared asynchronously, later batches of the same connection are queued.
-//
 //   connection A:  [ preparing ][ queued ][ queued ]
 //   connection B:  [ preparing ]                        ----> appended as each becomes ready
-//
 // Invariants:
 // - Every batch is appended or rejected exactly once.
 // - Batches of one connection keep their order. Connections never wait for each other.
@@ -23,7 +21,7 @@ export interface ProducedAppend extends ProducedBatch {
   readonly done: (outcome: AppendResult) => void;
   /**
    * The result of verifying the transaction with its coordinator. Set for the first batch of a transaction.
-   * It is checked just before the append, because the transaction may end while the batch waits.
+   * It is checked just before the append, because the transaction can end while the batch waits.
    */
   readonly verified?: Verified | undefined;
 }

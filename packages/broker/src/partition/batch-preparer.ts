@@ -1,16 +1,16 @@
 // Validates the records of produced batches and recompresses them if the topic requires it. One instance
 // serves all partitions of the process.
 //
-//   uncompressed        scanned in place; a large batch yields to the event loop
+//   uncompressed        scanned in place; the scan of a large batch yields to the event loop
 //   compressed, small   decompressed synchronously, which is faster than using a thread
 //   compressed, large   decompressed on the thread pool in chunks, so it is never fully in memory
-//   to be recompressed  as above, but decompressed in full
+//   to be recompressed  decompressed in full: synchronously if small, on the thread pool if large
 //
 // Invariants:
-// - A batch is decompressed once, except that a small prefix may be decompressed twice.
-// - Memory is bounded. Waiting batches are request frames (`queued.max.request.bytes`). A batch on the thread
-//   pool holds a few chunks, or one decompressed copy (at most MAX_DECOMPRESSED_SIZE) and one compressed
-//   copy.
+// - A batch is decompressed once, except that the start of a large batch can be decompressed twice.
+// - Memory is bounded. A waiting batch is still part of its request, which counts towards
+//   `queued.max.request.bytes`. A batch on the thread pool holds either a few chunks, or one decompressed
+//   copy (at most MAX_DECOMPRESSED_SIZE) and one compressed copy.
 // - One connection's backlog does not delay the batches of other connections.
 import {
   compress,
@@ -44,7 +44,7 @@ import {
 const MAX_SYNC_SCAN_BYTES = 1_048_588;
 /** The number of bytes scanned between chances to yield to the event loop. */
 const BYTES_PER_YIELD = 256 * 1024;
-/** The fixed cost of a batch, expressed in scanned bytes. */
+/** The fixed overhead of preparing one batch, expressed as an equivalent number of scanned bytes. */
 const BATCH_COST_BYTES = 1024;
 
 /** The batch to append, or the reason for rejecting it. */
@@ -197,8 +197,8 @@ function recordBytes(batch: Uint8Array): Uint8Array {
 }
 
 /**
- * Sets the header's max timestamp from the records, whatever the producer wrote. Timestamp searches rely on
- * it.
+ * Corrects the header's max timestamp in place if it differs from the records' largest timestamp. Timestamp
+ * searches rely on this header field.
  */
 function withMaxTimestamp(batch: Uint8Array, { maxTimestamp }: BatchRecordValidator): Uint8Array {
   if (batchMaxTimestamp(batch, 0) !== maxTimestamp)

@@ -1,7 +1,8 @@
 // Resolves a ListOffsets timestamp, or one of its special values, to an offset.
 //
-// The log finds the batch through its indexes, and this module scans that batch for the record. A few KB can
-// hold millions of records, so a large batch is decompressed off the event loop and scanned in time slices.
+// The log finds the batch through its indexes, and this module scans that batch for the record. A few KB of
+// compressed data can hold millions of records, so a large batch is decompressed off the event loop and
+// scanned in time slices.
 import { CompressionError } from '@moldau/protocol/compression';
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -29,11 +30,11 @@ export const EARLIEST_TIMESTAMP = -2;
 export const MAX_TIMESTAMP = -3;
 /** The first local offset (KIP-405). Moldau treats all offsets as local. */
 export const EARLIEST_LOCAL_TIMESTAMP = -4;
-/** The last offset in tiered storage (KIP-1005). Moldau has no tiered storage, so it never finds one. */
+/** The last offset in tiered storage (KIP-1005). Moldau has no tiered storage, so the result is always -1. */
 export const LATEST_TIERED_TIMESTAMP = -5;
 /**
- * The first offset pending upload to tiered storage (KIP-1023). Moldau has no tiered storage, so it never
- * finds one.
+ * The first offset pending upload to tiered storage (KIP-1023). Moldau has no tiered storage, so the result
+ * is always -1.
  */
 export const EARLIEST_PENDING_UPLOAD_TIMESTAMP = -6;
 
@@ -46,7 +47,8 @@ export interface FoundOffset {
 }
 
 /**
- * The scheduler and decompressor for a search, and the owner (usually a connection) whose work it counts as.
+ * The dependencies of a search. `owner` (usually a connection) identifies the requester, so that work is
+ * scheduled fairly.
  */
 export interface SearchContext {
   readonly scheduler: CooperativeScheduler;
@@ -110,7 +112,7 @@ async function findFirst(
   }
 }
 
-/** The first record with the largest timestamp, ignoring records before the log start offset. */
+/** Finds the first record with the largest timestamp, ignoring records before the log start offset. */
 async function findLargest(partition: Partition, context: SearchContext): Promise<FoundOffset> {
   const start = partition.logStartOffset;
   const search = async (batch: FoundBatch | undefined): Promise<FoundOffset> =>

@@ -1,5 +1,5 @@
 // Validates produced batches, like Kafka's LogValidator. The header and size are checked first, and then the
-// records.
+// records. This file also has the helpers that recompress a batch with the topic's codec.
 import { codecId, type CodecName } from '@moldau/protocol/compression';
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -164,10 +164,13 @@ export function validateSegmentSize(size: number, config: TopicConfig): BatchVal
 // topic is compacted, and have timestamps within the topic's bounds. Invalid records are reported
 // individually (KIP-467).
 
-/** Maximum number of records listed in one error. A tiny compressed batch can hold millions. */
+/**
+ * Maximum number of invalid records listed in one error. Even a tiny compressed batch can hold millions of
+ * records.
+ */
 const MAX_RECORD_ERRORS = 10_000;
 
-/** Validates the decompressed records of one batch, which may arrive in several chunks. */
+/** Validates the decompressed records of one batch. The caller can pass the bytes in several `push` calls. */
 export class BatchRecordValidator implements RecordRules {
   readonly requiresKey: boolean;
   readonly minAllowedTimestamp: number;
@@ -200,13 +203,16 @@ export class BatchRecordValidator implements RecordRules {
     return this.#scanner.maxTimestamp;
   }
 
-  /** @throws RecordError if the records do not match the header */
+  /**
+   * Validates the next part of the decompressed bytes.
+   * @throws RecordError if the records do not match the header
+   */
   push(bytes: Uint8Array, start: number, end: number): void {
     this.#scanner.push(bytes, start, end);
   }
 
   /**
-   * Call after the last chunk. Returns an error if any record is invalid. As in Kafka, INVALID_TIMESTAMP
+   * Call after the last `push`. Returns an error if any record is invalid. As in Kafka, INVALID_TIMESTAMP
    * takes precedence over other errors.
    * @throws RecordError if records are missing
    */

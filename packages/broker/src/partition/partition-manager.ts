@@ -1,11 +1,9 @@
 // Opens, configures and removes this process's partitions according to the metadata image.
 //
 // With the local storage engine, every partition is open, regardless of which broker in this process leads
-// it. With the cluster storage engine, only partitions led by this process are open. They are closed and
-// reopened for each leader epoch, because another process may have written to them in between.
-//
+// it. With the cluster storage engine, only partitions led by this process are open for writing. They are
+// closed and reopened for each leader epoch, because another process may have written to them in between.
 // Work is serialized per topic and always uses the latest image, so intermediate images are skipped.
-//
 // Invariants:
 // - A partition is visible only after its log is open and recovered.
 // - A deleted topic's disk space is freed.
@@ -54,7 +52,7 @@ export interface FollowerPartitionsOptions {
 
 interface FollowerEntry {
   readonly partition: Partition;
-  /** Undefined while the log is being opened. */
+  /** The partition's log, or undefined while it is being opened. */
   log: PartitionLog | undefined;
   lastUsedMs: number;
 }
@@ -151,8 +149,8 @@ export interface PartitionManagerOptions {
   readonly metadata: MetadataStore;
   readonly logs: LogStore;
   /**
-   * Set only with the cluster engine. Holds `logs` as a SharedLogStore, and the IDs of this process's
-   * brokers.
+   * The same store as `logs`, typed as a SharedLogStore, and the IDs of this process's brokers. Set only with
+   * the cluster storage engine.
    */
   readonly shared?: { readonly logs: SharedLogStore; readonly brokerIds: ReadonlySet<number> } | undefined;
   readonly config: BrokerConfig;
@@ -292,8 +290,8 @@ export class PartitionManager {
   }
 
   /**
-   * Closes the partitions whose leadership has moved. Wakes waiting fetches, so that they fail immediately
-   * instead of timing out.
+   * Closes the partitions whose leadership has moved. Also wakes the waiting fetches of the topic's other
+   * partitions, so that they recheck the leader instead of timing out.
    */
   #closeMoved(topic: TopicImage | undefined, before: TopicImage | undefined): void {
     const opened = before === undefined ? undefined : this.#byId.get(before.id)?.opened;

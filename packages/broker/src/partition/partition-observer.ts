@@ -43,7 +43,7 @@ class PendingAppends {
   /** The appends, oldest first. Entries before `#start` have completed. */
   #appends: PendingAppend[] = [];
   #start = 0;
-  /** Duplicates whose original is not yet durable, in any order. */
+  /** Duplicate batches whose original batch is not yet durable, in any order. */
   #duplicates: PendingAppend[] = [];
 
   add(append: PendingAppend): void {
@@ -117,9 +117,7 @@ export class PartitionObserver implements LogObserver {
     this.producers = new ProducerStateManager(producerMemory);
   }
 
-  /**
-   * Attaches the log that was opened with this observer. Until then, only the recovery methods may be called.
-   */
+  /** Attaches the log that was opened with this observer. Until then, call only `restore` and `replay`. */
   attach(log: PartitionLog): void {
     assert(this.#log === undefined, 'a log is already attached to the partition');
     this.#log = log;

@@ -236,9 +236,9 @@ export class Partition {
   }
 
   /**
-   * Rejects a batch based on the producer state, after confirming that this broker is still the leader. A
-   * stale leader's error would make the client bump its epoch and resend batches that the new leader has
-   * stored.
+   * Reports a rejection that is based on the producer state, but first confirms that this broker is still the
+   * leader. A stale leader's error would make the client bump its epoch and resend batches that the new
+   * leader has stored.
    */
   #reject(outcome: AppendResult, done: (outcome: AppendResult) => void): void {
     const confirmed = this.log.confirmLeadership?.();
@@ -268,7 +268,7 @@ export class Partition {
   }
 
   /**
-   * Imports an existing batch unchanged. No other appends may run concurrently.
+   * Imports an existing batch unchanged. The caller must ensure that no other append runs concurrently.
    * @throws LogError if the batch was not added
    */
   importBatch(batch: AppendedBatch): void {

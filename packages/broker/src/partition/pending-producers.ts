@@ -28,7 +28,7 @@ export class PendingProducerLimit {
     return this.#entryCount;
   }
 
-  /** Whether a list of this size must evict an entry before it adds another. */
+  /** Whether a list of this size must evict an entry before it adds another entry. */
   isFull(size: number): boolean {
     if (size === 0) return false;
     return (
@@ -83,7 +83,7 @@ export class RejectedSequences {
     this.#limit.onResize(before, this.#byProducer.size);
   }
 
-  /** Returns the sequence that must be appended first, or undefined if any is allowed. */
+  /** Returns the sequence that must be appended first, or undefined if any sequence is allowed. */
   lowest(producerId: number, epoch: number): number | undefined {
     const existing = this.#byProducer.get(producerId);
     return existing?.epoch === epoch ? existing.sequence : undefined;

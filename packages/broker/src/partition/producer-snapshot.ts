@@ -1,6 +1,5 @@
-// Encodes and decodes `<offset>.snapshot`, which holds a partition's producer state at the start of that
-// segment.
-//
+// Encodes and decodes `<offset>.snapshot`, which holds a partition's producer state as of the offset in the
+// file name (the base offset of a segment).
 //   version      int16    1
 //   crc          uint32   CRC-32C of everything that follows
 //   count        int32
@@ -12,11 +11,9 @@
 //   per entry, in the same order: count int8, then per batch:
 //                first sequence int32, last sequence int32, base offset int64, last offset int64,
 //                timestamp int64
-//
 // Kafka stores only each producer's last batch, so after a restart it rejects retries of earlier batches. The
 // trailer, which starts at the magic, stores each producer's whole deduplication window (its last five
 // batches). Files without a trailer are also accepted.
-//
 // Invariants: Kafka's tools can read the file, and a corrupt file is rejected as a whole.
 import { addToSequence, crc32c } from '@moldau/protocol/records';
 import {
@@ -115,8 +112,8 @@ export function decodeProducerSnapshot(content: Uint8Array): Map<number, Produce
 }
 
 /**
- * Reads the trailer. Returns undefined if it is missing or inconsistent, in which case only Kafka's part is
- * used.
+ * Reads the trailer. Returns undefined if the trailer is missing or inconsistent. The caller then uses only
+ * the Kafka-compatible part of the file.
  */
 function readWindows(bytes: Buffer, start: number, count: number): BatchMetadata[][] | undefined {
   let position = start + 4;

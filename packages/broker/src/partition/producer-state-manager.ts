@@ -61,8 +61,8 @@ function producerBytes(entry: ProducerStateEntry | undefined): number {
 /** The number of entries examined in one scan. */
 const SCAN_SLICE_ENTRIES = 1024;
 /**
- * One in SAMPLE_INTERVAL scanned entries is sampled, and SAMPLE_COUNT samples are retained. Together they
- * cover about as many entries as fit in memory.
+ * One in SAMPLE_INTERVAL scanned entries is sampled, and the latest SAMPLE_COUNT samples are retained. The
+ * samples therefore represent about as many entries as fit within the memory limit.
  */
 const SAMPLE_INTERVAL = 32;
 const SAMPLE_COUNT = 2048;
@@ -102,7 +102,10 @@ export class ProducerMemory {
     return this.#bytes;
   }
 
-  /** Returns a numeric ID for the connection, so that entries do not keep the connection object alive. */
+  /**
+   * Returns a numeric ID for the connection, so that entries do not keep the connection object alive. This ID
+   * is unrelated to Kafka's `client.id`.
+   */
   getClientId(connection: object): number {
     let client = this.#clients.get(connection);
     if (client === undefined) {
@@ -227,7 +230,7 @@ export type SequenceCheck =
   | Rejection;
 
 const NEXT: SequenceCheck = { kind: 'next' };
-/** At this epoch, the coordinator can no longer bump the epoch for a marker. */
+/** The largest producer epoch. At this epoch, the coordinator can no longer bump the epoch for a marker. */
 const MAX_PRODUCER_EPOCH = 32_767;
 /**
  * Starting with this transaction version, a marker has a higher epoch than the batches of its transaction.
@@ -237,8 +240,8 @@ const EPOCH_BUMPING_VERSION = 2;
 /** The state of a producer between the coordinator's verification of its transaction and its first append. */
 export interface Verification {
   /**
-   * The lowest sequence that was submitted or rejected. No batch with a higher sequence may be appended
-   * before it.
+   * The lowest sequence that was submitted or rejected. The batch with this sequence must be appended before
+   * any batch with a higher sequence.
    */
   readonly lowestSequence: number;
   /** True if the transaction uses version 2. */
@@ -281,7 +284,7 @@ function checkSequence(
     if (batch.baseSequence > lowestSequence)
       return outOfOrder(batch, `the earlier sequence ${lowestSequence} was rejected and must be sent first`);
   }
-  // Accept any sequence from an unknown producer, whose state may have been deleted or expired.
+  // Accept any sequence from an unknown producer, because its state might have expired or been deleted.
   if (entry === undefined) return NEXT;
   if (!sameEpoch)
     return batch.baseSequence === 0 ? NEXT : outOfOrder(batch, 'a new epoch must start at sequence 0');
@@ -388,7 +391,7 @@ interface UndoRecord {
 export class ProducerStateManager {
   readonly transactions = new OpenTransactions();
   readonly #memory: ProducerMemory | undefined;
-  /** The entries by producer ID. Modified only by #set. */
+  /** The entries by producer ID. Only `#set` modifies this map. */
   readonly #entries = new Map<number, ProducerStateEntry>();
   readonly #rejectedSequences: RejectedSequences;
   /**

@@ -48,7 +48,7 @@ export interface TransactionGate {
    * deadline has passed.
    */
   backoff(): Promise<void> | undefined;
-  /** Whether this broker is still the leader, which may change while the request is in flight. */
+  /** Whether this broker is still the leader. Leadership can change while the request is in flight. */
   isLeader(): boolean;
   /** True for transaction version 2, in which each transaction has a new epoch and starts at sequence 0. */
   readonly bumpsEpochs: boolean;
@@ -59,8 +59,8 @@ export interface UnverifiedBatch {
   readonly batch: SequencedBatch;
   readonly gate: TransactionGate;
   /**
-   * Called once with the result. If `error` is NONE, the batch may be appended as long as `verified` returns
-   * true. With any other error, the batch must be rejected.
+   * Called once with the result. If `error` is NONE, the caller may append the batch for as long as
+   * `verified()` returns true. With any other error, the caller must reject the batch.
    */
   onVerified(error: ErrorCode, message: string | null, verified: Verified): void;
 }
@@ -111,7 +111,10 @@ export class TransactionVerifications {
     return existing?.isInvalidated === false ? existing : undefined;
   }
 
-  /** Calls the batch's `onVerified`, synchronously if the batch continues an open transaction. */
+  /**
+   * Verifies the batch's transaction, and passes the result to `onVerified`. That call is synchronous if the
+   * batch continues an open transaction.
+   */
   verify(unverified: UnverifiedBatch, nowMs: number): void {
     const { batch, gate } = unverified;
     const existing = this.#byProducer.get(batch.producerId);
@@ -139,8 +142,8 @@ export class TransactionVerifications {
   }
 
   /**
-   * Resends the verification request for all queued batches. The previous transaction's marker may have
-   * arrived during the backoff.
+   * Resends the verification request for all queued batches. Handles the case that the previous transaction's
+   * marker arrived during the backoff.
    */
   #retry(before: ProducerVerification, first: UnverifiedBatch): void {
     let verification = before;
@@ -205,7 +208,7 @@ export class TransactionVerifications {
   }
 
   /**
-   * Removes the entry. Also invalidates it, because a later marker could no longer find the entry to
+   * Removes the entry and invalidates it. A later marker would not find the removed entry, and so could not
    * invalidate it.
    */
   #evict(producerId: number, existing: ProducerVerification): void {

@@ -69,7 +69,7 @@ async function authenticateToPeer(
 }
 
 const MAX_RESPONSE_BYTES = 16 * 1024 * 1024;
-/** Maximum number of pending requests. Further ones are rejected as UNREACHABLE. */
+/** Maximum number of pending requests. Further requests are rejected as UNREACHABLE. */
 const MAX_PENDING_REQUESTS = 1_000;
 const LENGTH_SIZE = 4;
 const CORRELATION_ID_SIZE = 4;
@@ -80,8 +80,8 @@ export interface PeerConnectionOptions {
   readonly random: Random;
   readonly clientId: string;
   /**
-   * The registry of connections opened by this process. It lets another broker in the same process recognize
-   * this connection.
+   * The registry of connections opened by this process. Another broker in the same process uses it to
+   * recognize this connection.
    */
   readonly inProcessConnections: InProcessConnections;
   /** Returns the remote broker's current address, or undefined if that broker is unknown. */
@@ -307,7 +307,10 @@ export class PeerConnection {
 const rejected = (code: PeerErrorCode, reason: string): Promise<never> =>
   Promise.reject(new PeerError(code, reason));
 
-/** Splits the byte stream into response frames: a length, a correlation ID and the remaining bytes. */
+/**
+ * Splits the byte stream into response frames. Each frame consists of a length, a correlation ID and the rest
+ * of the response.
+ */
 class ResponseReader {
   readonly #onResponse: (correlationId: number, response: Uint8Array) => void;
   #chunks: Buffer[] = [];

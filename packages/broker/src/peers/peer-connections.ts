@@ -1,6 +1,6 @@
-// Implements Peers over the Kafka protocol, with one lazily opened connection per broker. A request to this
-// broker itself goes directly to its handler. All brokers run the same version, so there is no ApiVersions
-// negotiation.
+// Implements Peers over the Kafka protocol, with one lazily opened connection per remote broker. A request
+// that the broker sends to itself goes directly to the API handler. All brokers run the same version, so
+// there is no ApiVersions negotiation.
 import type { Address, Clock, Dialer, Random } from '@moldau/runtime';
 import type { Membership } from '../security/sasl/peer-authentication.ts';
 import { PeerConnection } from './peer-connection.ts';
@@ -13,11 +13,13 @@ export interface PeerConnectionsOptions {
   readonly random: Random;
   readonly inProcessConnections: InProcessConnections;
   /**
-   * Returns a broker's internal address, which may differ from its advertised one. Undefined if the broker is
-   * unknown.
+   * Returns a broker's inter-broker address, or undefined if the broker is unknown. This address can differ
+   * from the one advertised to clients.
    */
   findAddress(brokerId: number): Address | undefined;
-  /** Returns the credentials for authenticating to a broker, or undefined if it runs in this process. */
+  /**
+   * Returns the credentials for authenticating to a broker, or undefined if that broker runs in this process.
+   */
   members(brokerId: number): Membership | undefined;
   /** Handles a request from this broker to itself, at the highest API version. */
   handleLocally(apiKey: number, request: unknown): Promise<unknown>;

@@ -29,8 +29,8 @@ export function toLocalAddress({ host, port }: Address): Address {
 }
 
 /**
- * Returns the address to advertise if none is configured. A TLS listener advertises its configured host name
- * instead of the bound address, because the certificate is issued for the name.
+ * Returns the address to advertise if `advertised.listeners` does not set one. A TLS listener advertises its
+ * configured host name instead of the bound address, because the certificate is issued for the name.
  */
 function defaultAdvertisedAddress({ address, tls }: ListenerConfig, bound: Address): Address {
   const usesHostName = tls !== undefined && address !== undefined && !WILDCARD_HOSTS.includes(address.host);

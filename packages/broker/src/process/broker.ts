@@ -200,7 +200,7 @@ export class Broker {
     this.#server.suspend();
   }
 
-  /** Resolves to true if another broker reports that this one is no longer in the cluster. */
+  /** Resolves to true if another broker reports that this broker is no longer in the cluster. */
   isRemovedFromCluster(): Promise<boolean> {
     const { metadata, brokerId } = this.context;
     const others = [...metadata.image.brokers.keys()].filter((id) => id !== brokerId);

@@ -22,17 +22,18 @@ export interface AdmissionOptions {
   readonly logger: Logger;
   /**
    * How often the owner advances the generation, in ms. The generation is a counter that is stored in both
-   * the database and the bucket, and reveals an outdated database.
+   * the database and the bucket. Comparing the two values reveals an outdated database.
    */
   readonly intervalMs: number;
   readonly readOnly: boolean;
 }
 
 /**
- * Resolves when the database may use the bucket. In read-only mode, resolves when the database is known to be
- * a copy. In that mode nothing is written to the bucket, not even the test object of `probeObjectStore`.
+ * Resolves once the database is confirmed as the owner of the bucket. In read-only mode, resolves once the
+ * database is known to be a copy. In that mode nothing is written to the bucket, not even the test object of
+ * `probeObjectStore`.
  *
- * @throws OwnershipError, DatabaseError, ObjectStoreError (rejects)
+ * @throws OwnershipError, DatabaseError, ObjectStoreError
  */
 export async function admitToBucket(options: AdmissionOptions): Promise<BucketOwnership> {
   const { database, objects, logger, readOnly } = options;

@@ -123,8 +123,8 @@ export class CoordinatorPlacement {
   }
 
   /**
-   * Notifies the coordinator of its election immediately. Requests to the coordinator wait until the
-   * partition is open and loaded.
+   * Notifies the coordinator of its election immediately, even if the partition is not open yet. Requests to
+   * the coordinator wait until the partition is open and loaded.
    */
   #becomeLeader(type: CoordinatorType, index: number, reported: Leadership): void {
     const broker = this.#brokers.get(reported.leader);
@@ -145,8 +145,8 @@ export class CoordinatorPlacement {
   }
 
   /**
-   * Waits for the partition to open. The promise never settles if leadership moves first, because the
-   * coordinator has then resigned and no longer waits for the log.
+   * Waits for the partition to open. If leadership moves first, the promise never settles. That is safe,
+   * because the coordinator has already resigned and no longer waits for the log.
    */
   async #waitForLog(type: CoordinatorType, index: number, reported: Leadership): Promise<CoordinatorLog> {
     for (;;) {

@@ -54,8 +54,8 @@ export async function openDataDirectory(
   directory: string,
   isCluster = false,
 ): Promise<DataDirectory> {
-  // Sync the parent directories too. If a crash lost their directory entries, all acknowledged data would be
-  // lost.
+  // Sync the parent directories too. Otherwise a crash could lose their directory entries, and with them all
+  // acknowledged data.
   await makeDurableDirectory(disk, directory);
   const lock = await acquireLock(disk, directory);
   try {

@@ -16,7 +16,7 @@ const DESCRIPTORS_PER_SEGMENT = 2;
 const MAX_SEGMENTS = 1000;
 /**
  * The largest fraction of the available descriptors that segments may use. Connections get the rest, because
- * reopening a segment is cheap and rejecting a client is not.
+ * reopening a segment does less harm than rejecting a client.
  */
 const MAX_SEGMENT_FRACTION = 1 / 4;
 

@@ -95,8 +95,8 @@ async function registerBrokers(
       return { changes, response: undefined };
     });
   } catch (error) {
-    // UNAVAILABLE means that the disk is full. If the brokers are unchanged, the failed write would only have
-    // counted this start. In that case, start anyway and serve reads.
+    // UNAVAILABLE means that the disk is full. If the broker registrations are unchanged, the failed write
+    // would only have recorded this startup. In that case, start anyway and serve reads.
     if (!(isUnchanged && error instanceof MetadataError && error.code === 'UNAVAILABLE')) throw error;
   }
 }

@@ -34,8 +34,9 @@ const ALL_REPLICAS = -1;
 const TIMEOUT_MS = 10_000;
 
 /**
- * Returns the group's dead-letter topic (KIP-1191). Returns a string with the reason if the topic is
- * unusable, or undefined if the group has none configured.
+ * Returns the group's dead-letter topic (KIP-1191), and creates it first if auto-creation is enabled. Returns
+ * a string with the reason if the topic is unusable, or undefined if the group has no dead-letter topic
+ * configured.
  */
 async function resolveDeadLetterTopic(
   broker: BrokerContext,
@@ -114,7 +115,7 @@ export function createShareServices(
     },
   });
   const partitions = createSharePartitions(base, getBroker, getGroupConfig, store);
-  // Yield to the event loop between calls, because one admin request may cover thousands of partitions.
+  // Yield to the event loop between calls, because one admin request can cover thousands of partitions.
   const afterYield = async <Result>(call: () => Promise<Result>): Promise<Result> => {
     await scheduler.yieldIfNeeded(store);
     return call();

@@ -47,10 +47,11 @@ import type { OpenStorage, Storage } from './storage.ts';
 
 /**
  * Checks that this process can apply the stored dynamic broker configs, and then watches them for changes.
- * The process that accepted a config may have had different environment variables and files, so a placeholder
- * in a value may not resolve here. After startup, such a placeholder is only logged, and the config keeps its
- * static or default value. Returns a function that stops watching.
+ * Returns a function that stops watching.
  *
+ * A config value can contain a placeholder for an environment variable or a file. The placeholder might have
+ * resolved in the process that accepted the config, but not resolve in this one. After startup, such a
+ * failure is only logged, and the config keeps its static or default value.
  * @throws Error if a current dynamic config has an unresolved placeholder or is an invalid SASL config
  */
 function watchDynamicConfigs(
@@ -135,10 +136,10 @@ export interface RunningBrokers {
 }
 
 /**
- * Starts the brokers of a process. Resolves when all of them are serving.
+ * Starts the brokers of a process. Resolves when all of them are serving. If startup fails, nothing is left
+ * running.
  *
- * @throws DataDirectoryError, MetadataError, LogError, DiskError, or an error from binding a port. Nothing is
- *   left running.
+ * @throws DataDirectoryError, MetadataError, LogError, DiskError, or an error from binding a port
  */
 export async function startBrokers(options: StartOptions): Promise<RunningBrokers> {
   const { config, logger } = options;

@@ -1,10 +1,10 @@
-// Stops serving clients if this process has been removed from the cluster without noticing.
+// Stops serving clients if this process was removed from the cluster while it could not reach PostgreSQL.
 //
-// A process that cannot reach PostgreSQL may have lost leadership of its partitions. Its clients would not
-// look for the new leaders, because the process can still respond to their heartbeats, fetches and metadata
-// requests. The process therefore polls the other brokers while PostgreSQL is unreachable. If another broker
-// reports that this process has been removed, this process closes all connections until it has rejoined.
-//
+// Such a process might have lost leadership of its partitions. Its clients would not look for the new
+// leaders, because the process can still respond to their heartbeats, fetches and metadata requests. The
+// process therefore polls the other brokers while PostgreSQL is unreachable. If another broker reports that
+// this process has been removed, this process closes all connections and rejects new ones until it has
+// rejoined.
 // Without such a report, the process keeps serving. If the database is down for all processes, no failover
 // can have happened.
 import type { Clock, Timer } from '@moldau/runtime';

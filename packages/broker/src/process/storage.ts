@@ -16,17 +16,20 @@ export interface Storage extends StorageContext {
    * Registers the brokers in the metadata once they are listening. They take over any leaderless partitions.
    */
   join(brokers: readonly BrokerImage[]): Promise<void>;
-  /** Called once the brokers are serving. They then receive their share of partition leadership. */
+  /**
+   * Called once the brokers are serving. In a cluster, the brokers then become leaders of a fair portion of
+   * the partitions.
+   */
   ready(): Promise<void>;
   /**
-   * Registers a callback. It receives true when the process has lost contact with the cluster, so that its
-   * partitions may have failed over. It receives false once the process's metadata is current again. The
-   * local engine never calls it.
+   * Registers a callback for changes in cluster connectivity. The callback receives true when the process has
+   * lost contact with the cluster, which means that its partitions might have failed over. The callback
+   * receives false once the process's metadata is current again. The local engine never calls it.
    */
   onClusterUnreachable(callback: (unreachable: boolean) => void): void;
   /**
-   * Registers a function that is polled for the partitions which this process leads but has not opened. They
-   * appear in the cluster status.
+   * Registers a function that lists the partitions which this process leads but has not opened. The engine
+   * polls the function and shows the result in the cluster status.
    */
   reportUnopened?(partitions: () => readonly string[]): void;
   /**
@@ -54,5 +57,5 @@ export interface StorageOptions {
   readonly onFatal: (reason: Error) => void;
 }
 
-/** Opens a storage engine. If it rejects, no resources are held. */
+/** Opens a storage engine. If opening fails, the function releases all resources before it rejects. */
 export type OpenStorage = (options: StorageOptions) => Promise<Storage>;

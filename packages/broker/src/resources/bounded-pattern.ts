@@ -1,8 +1,9 @@
 // Compiles regular expressions from clients, with limits on their cost.
 //
 // RE2's matching time is proportional to both the input length and the compiled program size. A short
-// expression can compile to a large program: `(a?){1000}` takes 150 ms on a 240-character name, and there may
-// be a million names. The program size and the input length are therefore both limited.
+// expression can compile to a large program. For example, `(a?){1000}` takes 150 ms on a 240-character topic
+// name, and a cluster can have a million topics. The program size and the input length are therefore both
+// limited.
 import { RE2JS } from 're2js';
 
 export interface BoundedPattern {
@@ -19,8 +20,8 @@ const MAX_PROGRAM_SIZE = 250;
 /** Maximum expression length after expanding repetitions. This bounds the compilation cost. */
 const MAX_EXPANDED_LENGTH = 200_000;
 /**
- * Maximum product of program size and input length, which takes about 30 ms to match. An input that exceeds
- * this limit is treated as not matching.
+ * Maximum product of program size and input length. A match at this limit takes about 30 ms. An input that
+ * exceeds the limit is treated as not matching.
  */
 const MAX_WORK = 100_000;
 

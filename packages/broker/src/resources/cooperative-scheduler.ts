@@ -20,7 +20,10 @@ const SLICE_MS = 2;
 export class CooperativeScheduler {
   readonly #clock: Clock;
   readonly #sliceMs: number;
-  /** When the current slice began. Undefined if none has begun in this event loop iteration. */
+  /**
+   * The monotonic time at which the current slice began. Undefined if no slice has begun in this event loop
+   * iteration.
+   */
   #sliceStartMs: number | undefined;
   readonly #waiting = new FairQueue<() => void>();
   #deferred = false;

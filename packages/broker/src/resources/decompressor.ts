@@ -17,9 +17,11 @@ import {
 } from '@moldau/protocol/compression';
 import { FairSemaphore } from './fair-semaphore.ts';
 
-/** Decompression may use half of the thread pool's four threads. */
+/** Decompression is limited to two of the thread pool's four threads. */
 const MAX_CONCURRENT_DECOMPRESSIONS = 2;
-/** Data is decompressed inline if both its compressed and decompressed sizes are within this limit. */
+/**
+ * Data is decompressed on the event loop if both its compressed and decompressed sizes are within this limit.
+ */
 const MAX_INLINE_DECOMPRESSION_BYTES = 64 * 1024;
 
 /**

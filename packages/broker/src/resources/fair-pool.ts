@@ -10,11 +10,11 @@
 /** Identifies the holder of an entry, most general part first. All paths of one pool have the same length. */
 export type HolderPath = readonly unknown[];
 
-/** The usual holder of per-connection state. */
+/** A client connection, which is the usual holder of an entry. */
 export interface PoolClient {
   readonly principal: string;
   readonly clientHost: string;
-  /** The same object for all requests of a connection. */
+  /** Identifies the connection. All requests of one connection carry the same object. */
   readonly connection: object;
 }
 
@@ -24,7 +24,10 @@ export const toHolderPath = ({ principal, clientHost, connection }: PoolClient):
   connection,
 ];
 
-/** A top-level holder dominates a cache when it holds more than this fraction of the total weight. */
+/**
+ * A top-level holder (usually a principal) is dominant if it holds more than this fraction of the total
+ * weight.
+ */
 const DOMINANT_SHARE = 1 / 16;
 
 class Holder<Item> {
@@ -105,9 +108,8 @@ export class FairPool<Item> {
   }
 
   /**
-   * Returns the item to evict in favour of the holder at `path`, or undefined if that holder already has its
-   * fair share. Use this for pools that can reject a request.
-   *
+   * Returns the item to evict in favour of the requester, which is the holder at `path`. Returns undefined if
+   * the requester already has its fair share. Use this for pools that can reject a request.
    * @param exceeds returns true if another holder's weight is large enough, compared with the requester's, to
    *   justify an eviction. The default leaves a margin, so that two holders never evict each other in turn.
    */

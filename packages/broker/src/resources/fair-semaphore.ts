@@ -12,7 +12,10 @@ export class FairSemaphore {
     this.#available = permits;
   }
 
-  /** Returns undefined if a permit was acquired immediately, else a promise that resolves once it is. */
+  /**
+   * Returns undefined if a permit was acquired immediately. Otherwise returns a promise that resolves once a
+   * permit has been acquired.
+   */
   acquire(owner: object | string): Promise<void> | undefined {
     if (this.#available > 0) {
       this.#available -= 1;

@@ -1,7 +1,6 @@
-// Divides the memory that clients may cause the process to hold (`moldau.memory.max.bytes`) into categories.
+// Divides the memory that the process holds on behalf of clients (`moldau.memory.max.bytes`) into categories.
 // Each category has its own limit, so one category cannot starve another. A limit is enforced by delaying or
-// evicting the category's largest user.
-//
+// evicting the client that uses the most memory in that category.
 //   requests   3/8   requests being received, queued or processed   network/connection-memory-pools.ts
 //   responses  2/8   responses that clients have not read           network/unsent-responses.ts
 //   fetches    1/8   fetch sessions and delayed fetches             api/fetch/
@@ -9,7 +8,6 @@
 //   producers  1/16  idempotent producer state                      partition/producer-state-manager.ts
 //   rates      1/32  quota rates                                    security/quotas/tracked-clients.ts
 //   metrics    1/32  pushed client metrics                          observability/client-metrics/
-//
 // `maxResidentBytes` is the limit on the resident set size that docs/operations/sizing.md documents and that
 // tests verify.
 import { totalmem } from 'node:os';
@@ -19,7 +17,10 @@ const MB = 1024 * 1024;
 
 /** Fixed process overhead: code, threads and the young generation of the heap. */
 const PROCESS_BYTES = 130 * MB;
-/** Fixed storage overhead: log tails, the read cache, data awaiting a checkpoint, and the buffer pool. */
+/**
+ * Fixed storage overhead: recent log data kept in memory, the read cache, data awaiting a checkpoint, and the
+ * buffer pool.
+ */
 const LOG_BYTES = 110 * MB;
 /** The allowance for garbage that has not been collected yet, as a fraction of the live bytes. */
 const GARBAGE_RATIO = 0.5;
@@ -75,8 +76,9 @@ export function perBrokerBudget(budget: MemoryBudget, brokerCount: number): Memo
 }
 
 /**
- * Returns an upper bound for the resident set size, in bytes, regardless of client behaviour. It allows for
- * one request of the maximum size, even if the pool for large requests is smaller.
+ * Returns an upper bound for the resident set size, in bytes, regardless of client behaviour. The bound
+ * includes one request of the maximum size, even if the pool for large requests (a third of `requests`) is
+ * smaller than that.
  */
 export function maxResidentBytes(config: MemoryConfig): number {
   const { requests, responses, fetches, groups, producers, rates, metrics } = createMemoryBudget(config);
@@ -118,8 +120,8 @@ function memoryMaxBytes({ memoryMaxBytes: configured }: MemoryConfig): number {
 }
 
 /**
- * Returns a quarter of the machine's or container's memory or half of the heap, whichever is less, clamped to
- * between 64 and 512 MB.
+ * Returns the smaller of two values: a quarter of the machine's or container's memory, and half of the heap.
+ * The result is clamped to between 64 and 512 MB.
  */
 export function defaultMemoryLimit(machineBytes: number, heapBytes: number): number {
   return Math.max(MIN_BYTES, Math.min(MAX_BYTES, Math.floor(machineBytes / 4), Math.floor(heapBytes / 2)));

@@ -15,7 +15,7 @@
 import type { Clock, Timer } from '@moldau/runtime';
 
 const STALL_CHECK_INTERVAL_MS = 250;
-/** A client that makes no progress for this long may be evicted. */
+/** A client that makes no progress for this long becomes a candidate for eviction. */
 export const STALLED_MS = 1000;
 /**
  * The fraction of its reserved bytes that a client must transfer within `STALLED_MS` to count as making
@@ -176,8 +176,8 @@ export class MemoryReservation {
   }
 
   /**
-   * Reserves more bytes and returns true if the pool has capacity. Otherwise returns false, and calls
-   * `onGranted` once the bytes have been reserved. Only one call may be pending at a time.
+   * If the pool has capacity, reserves more bytes and returns true. Otherwise returns false, and calls
+   * `onGranted` once the bytes have been reserved. Do not call this again while a call is pending.
    */
   reserve(bytes: number, onGranted: () => void): boolean {
     return this.pool.reserve(this, { bytes, onGranted });
@@ -188,7 +188,10 @@ export class MemoryReservation {
     this.pool.cancelPending(this);
   }
 
-  /** Returns how long the client has made no progress, measured between stall checks. */
+  /**
+   * Returns how long the client has made no progress. Each call also samples the client's progress, so the
+   * result is only as precise as the interval between stall checks.
+   */
   stalledMs(nowMs: number): number {
     const transferredBytes = this.owner.transferredBytes();
     if (

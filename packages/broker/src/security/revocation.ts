@@ -10,7 +10,7 @@
 import { type DelegationToken, type ScramCredential, scramKey } from '../metadata/image/credentials.ts';
 import type { MetadataImage } from '../metadata/image/image.ts';
 
-/** A credential as the metadata held it when the client authenticated. */
+/** A credential as it was stored in the metadata at the time the client authenticated. */
 export type StoredCredential = ScramCredential | DelegationToken;
 
 const isToken = (credential: StoredCredential): credential is DelegationToken => 'owner' in credential;
@@ -25,7 +25,10 @@ export function validUntilMs(image: MetadataImage, credential: StoredCredential)
   return current !== undefined && current.createdVersion === credential.createdVersion ? Infinity : -Infinity;
 }
 
-/** Whether an authentication that started with `credential` may still complete. */
+/**
+ * Whether an authentication that started with `credential` is still allowed to complete. It is not if the
+ * credential has since been deleted, has expired or has a new password.
+ */
 export function canAuthenticate(image: MetadataImage, credential: StoredCredential, nowMs: number): boolean {
   if (validUntilMs(image, credential) <= nowMs) return false;
   if (isToken(credential)) return true;

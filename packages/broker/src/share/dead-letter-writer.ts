@@ -54,7 +54,7 @@ const BATCH_BYTES = 512 * 1024;
 const MAX_ATTEMPTS = 5;
 const BACKOFF = { initial: 100 };
 
-/** These texts match Kafka's. */
+/** The values of the `__dlq.errors.message` header, which match Kafka's. */
 const REASONS = {
   rejected: 'Offset rejected by client.',
   exhausted: 'Offset delivery count exceeded the threshold.',

@@ -8,7 +8,7 @@ export const AcknowledgeType = { GAP: 0, ACCEPT: 1, RELEASE: 2, REJECT: 3, RENEW
 export interface AcknowledgedBatch {
   readonly firstOffset: number;
   readonly lastOffset: number;
-  /** One type for the whole batch, or one per record. */
+  /** The acknowledgement types: either one for the whole batch, or one per record. */
   readonly acknowledgeTypes: readonly number[];
 }
 
@@ -24,8 +24,8 @@ export interface AcquiredRange extends OffsetRange {
 /** The offset range of a batch in the log. */
 export interface ReadBatch extends OffsetRange {
   /**
-   * False for a batch of an aborted transaction. True for transaction markers: as in Kafka, they are
-   * delivered, and the client acknowledges them as gaps.
+   * Whether the batch is delivered to members. False for a batch of an aborted transaction. True for
+   * transaction markers: as in Kafka, they are delivered, and the client acknowledges them as gaps.
    */
   readonly deliverable: boolean;
 }
@@ -36,7 +36,8 @@ export interface Acquisition {
   readonly lockedUntilMs: number;
   readonly maxRecords: number;
   /**
-   * If true, a batch is split to acquire at most `maxRecords`. Otherwise the last batch is acquired in full.
+   * If true, `maxRecords` is a hard limit, even if only part of a batch is acquired. Otherwise the last batch
+   * is acquired in full.
    */
   readonly strict: boolean;
   /** The approximate number of records in each returned range. A client can acknowledge a range as a unit. */

@@ -39,14 +39,17 @@ interface Span extends OffsetRange {
   readonly state: 'available' | 'acquired' | 'done';
   readonly deliveryCount: number;
   /**
-   * The number of records in the range in which these records were first delivered. Redeliveries are limited
-   * to a fraction of this size (see `throttledSize`).
+   * The size, in records, of the range that these records were first delivered in. Repeated redeliveries are
+   * limited to a fraction of this size (see `throttledSize`).
    */
   readonly firstDeliverySize: number;
   /** The member that holds the records. Meaningful only while the span is acquired. */
   readonly memberId: string;
   readonly lockedUntilMs: number;
-  /** The pending state change, and the write that persists it. */
+  /**
+   * The pending state change, including the ID of the write that persists it. Undefined if no change is
+   * pending.
+   */
   readonly change: SpanChange | undefined;
 }
 
@@ -313,8 +316,8 @@ export class InFlightRecords {
     let remaining = maxRecords;
     let nextUnreadOffset = fromOffset;
     /**
-     * Set if this delivery is throttled (see `throttledSize`). Holds the delivery count that all of its
-     * records must have.
+     * The delivery count that all records of this delivery must have. Set only if the delivery is throttled
+     * (see `throttledSize`).
      */
     let throttledDeliveryCount: number | undefined;
     for (const { firstOffset, lastOffset, deliverable } of batches) {
@@ -383,8 +386,8 @@ export class InFlightRecords {
   }
 
   /**
-   * Releases the records of a member that has left. The delivery still counts towards the limit, because a
-   * record may have crashed the member.
+   * Releases the records of a member that has left. The delivery still counts towards the limit, because one
+   * of the records might have crashed the member.
    */
   release(memberId: string, writeId: number, limits: DeliveryLimits): StateChange {
     const changes = new StateChangeBuilder(writeId, limits);
@@ -447,7 +450,7 @@ export class InFlightRecords {
     return [`from ${this.#start}`, ...spans].join(', ');
   }
 
-  /** Returns an error if the member may not acknowledge these records. */
+  /** Returns an error if the member is not allowed to acknowledge these records. */
   #validateAcknowledgement(
     memberId: string,
     { firstOffset, lastOffset }: AcknowledgedBatch,

@@ -1,7 +1,7 @@
 // Manages the share partitions that this broker leads.
 //
 // A share partition is loaded from the share coordinator on first use. It is closed when its group's last
-// session on this broker ends. The next use loads the persisted state again, because an administrator may
+// session on this broker ends. The next use loads the persisted state again, because an administrator might
 // have reset the group's offsets in the meantime.
 import { ErrorCode } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
@@ -155,7 +155,7 @@ export class SharePartitionManager {
       ...this.#options,
       owner: this,
     });
-    // A negative offset means that no record is that recent.
+    // A negative offset means that no record exists at or after the timestamp.
     return offset < 0 ? partition.highWatermark : offset;
   }
 }

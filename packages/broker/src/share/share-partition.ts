@@ -56,7 +56,10 @@ interface PendingWrite {
   readonly done: ((error: ErrorCode) => void)[];
 }
 
-/** Write errors that mean that this instance is fenced or its state was deleted. */
+/**
+ * Write errors after which this SharePartition must close, because it has been fenced or its state was
+ * deleted.
+ */
 const FATAL_WRITE_ERRORS: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.FENCED_LEADER_EPOCH,
   ErrorCode.FENCED_STATE_EPOCH,
@@ -91,8 +94,8 @@ export class SharePartition implements PartitionWaiter {
   }
 
   /**
-   * True after a leader change, an offset reset or the end of the group's last session. The state must be
-   * reloaded.
+   * True after a leader change, an offset reset or the end of the group's last session. A closed
+   * SharePartition must be replaced with a newly loaded one.
    */
   get closed(): boolean {
     return this.#closed || this.partition.closed;
@@ -178,8 +181,8 @@ export class SharePartition implements PartitionWaiter {
   }
 
   /**
-   * Persists the initial start offset. Otherwise a restart would compute a new start offset and skip the
-   * records produced since the first one was chosen.
+   * Persists the initial start offset. Otherwise a restart would compute a new start offset, and skip the
+   * records produced between the two offsets.
    */
   async storeStart(): Promise<ErrorCode> {
     return this.#store({ stored: [], archived: [] }, true);
@@ -247,8 +250,8 @@ export class SharePartition implements PartitionWaiter {
         leaderEpoch: this.leaderEpoch,
         stateEpoch: this.#stateEpoch,
         startOffset: this.#state.startOffset,
-        // Only storeStart() writes an empty list of batches. It stores -1, which DescribeShareGroupOffsets
-        // interprets as "nothing consumed yet".
+        // Only storeStartOffset() writes an empty list of batches. In that case the count is -1, which
+        // DescribeShareGroupOffsets interprets as "nothing consumed yet".
         deliveryCompleteCount: stored.length === 0 ? -1 : this.#state.doneCount,
         stateBatches: stored,
       };

@@ -45,7 +45,7 @@ export class ShareSession {
   ended = false;
   /** Set when the session ends. Resolves once the member's records have been released. */
   released: Promise<void> | undefined;
-  /** The client that the session is charged to. */
+  /** The client (principal, host and connection) that the session counts against when limits are enforced. */
   holder: HolderPath = [];
   unsubscribeFromClose: () => void = () => {};
 
@@ -90,7 +90,10 @@ export class ShareSessionCache {
     return this.#sessions.has(groupId);
   }
 
-  /** Creates a session and replaces the member's previous one. The member keeps its acquired records. */
+  /**
+   * Creates a session, replacing the member's previous session if there is one. The member keeps its acquired
+   * records.
+   */
   create(groupId: string, memberId: string, connection: SessionConnection): ShareSession | ErrorCode {
     const before = this.#sessions.get(groupId)?.get(memberId);
     if (before !== undefined) this.#remove(before);
@@ -139,8 +142,9 @@ export class ShareSessionCache {
   }
 
   /**
-   * Evicts another session so that `session` can add a partition. A whole session is lost to gain one
-   * partition, so the victim must hold more than twice as many partitions.
+   * Evicts another session so that `session` can add a partition. Evicting a whole session to gain one
+   * partition is costly, so the victim's client must hold more than twice as many partitions as the
+   * requester.
    */
   #evictFor(session: ShareSession): boolean {
     const exceeds = (other: number, current: number): boolean => other > 2 * (current + 1);

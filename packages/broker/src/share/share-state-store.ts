@@ -62,7 +62,7 @@ export interface ShareStateStore {
 export interface RemoteShareStateStoreOptions {
   readonly clock: Clock;
   readonly random: Random;
-  /** Returns the ID of the broker that coordinates the key, or undefined if there currently is none. */
+  /** Returns the ID of the broker that coordinates the key, or undefined if no coordinator is available. */
   findCoordinator(key: string): Promise<number | undefined>;
   readonly peers: Pick<Peers, 'send'>;
 }

@@ -14,7 +14,8 @@ export interface AbortedTransaction {
 }
 
 /**
- * Collects the aborted transactions that have records in the range. Entries must be visited in marker order.
+ * Collects the aborted transactions that have records in the offset range [fromOffset, upToOffset). Visit the
+ * entries in the order of their markers.
  */
 export class AbortedTransactionSearch {
   readonly found: AbortedTransaction[] = [];
@@ -38,7 +39,10 @@ export class AbortedTransactionSearch {
     return !this.complete;
   }
 
-  /** Visits the relevant entries of an array that is sorted by marker offset. */
+  /**
+   * Visits the entries whose marker is at or after `fromOffset`, until the search is complete. `entries` must
+   * be sorted by marker offset.
+   */
   visitAll(entries: readonly AbortedTransaction[]): void {
     let low = 0;
     let high = entries.length;

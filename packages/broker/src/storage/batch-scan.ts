@@ -1,13 +1,12 @@
 // Scans a file of record batches and fully validates each batch. Used to read logs that another program
 // wrote.
-//
 //   [batch][batch][batch]...garbage
 //                        ^ the scan stops here and reports why
 //
 // Invariants:
-// - Any file content is handled without throwing.
-// - Memory use is limited to one read block (`BLOCK_BYTES`), or to the largest batch that the file actually
-//   contains.
+// - Invalid file content is reported in the result and never causes an exception.
+// - Memory use is limited to one read block (`BLOCK_BYTES`) or the largest batch in the file, whichever is
+//   larger.
 import { crc32 } from 'node:zlib';
 import {
   batchBaseOffset,
@@ -117,7 +116,7 @@ const FAILURE_DESCRIPTIONS: Partial<Record<BatchFailure, string>> = {
   'unknown-magic': 'unknown batch format',
 };
 
-/** How far to search for the next valid batch. */
+/** The maximum number of bytes to search for the next valid batch. */
 const RESYNC_BYTES = 64 * 1024 * 1024;
 const RESYNC_BLOCK_BYTES = 1024 * 1024;
 

@@ -26,8 +26,8 @@ import {
 import type { AppendedBatch } from './partition-log.ts';
 
 /**
- * Returns the size of the batch at `at`, or undefined if its header is invalid or its base offset is below
- * `minOffset`.
+ * Returns the size of the batch at `position`, or undefined if its header is invalid or its base offset is
+ * below `minOffset`.
  */
 export function plausibleBatchSize(bytes: Uint8Array, at: number, minOffset: number): number | undefined {
   if (at + RECORD_BATCH_OVERHEAD > bytes.length) {
@@ -47,14 +47,14 @@ export function plausibleBatchSize(bytes: Uint8Array, at: number, minOffset: num
   return size;
 }
 
-/** Verifies the CRC of the batch at `at`. `bytes` must contain the entire batch. */
+/** Verifies the CRC of the batch at `position`. `bytes` must contain the entire batch. */
 export function hasValidCrc(bytes: Uint8Array, at: number): boolean {
   return batchCrc(bytes, at) === batchComputedCrc(bytes, at);
 }
 
 /**
- * Returns the largest record timestamp in the batch at `at`. Returns -1 if compaction has emptied the batch,
- * even though the header keeps the old timestamp.
+ * Returns the largest record timestamp in the batch at `position`. Returns -1 if compaction has emptied the
+ * batch, even though the header keeps the old timestamp.
  */
 export function recordsMaxTimestamp(bytes: Uint8Array, at: number): number {
   return batchRecordCount(bytes, at) === 0 ? -1 : batchMaxTimestamp(bytes, at);
@@ -107,8 +107,8 @@ export interface LoggedMarker {
 }
 
 /**
- * Returns the marker in the control batch at `at`. Returns undefined if compaction has removed the marker
- * record, or if the batch holds another type of control record.
+ * Returns the marker in the control batch at `position`. Returns undefined if compaction has removed the
+ * marker record, or if the batch holds another type of control record.
  */
 export function readMarker(bytes: Uint8Array, at: number): LoggedMarker | undefined {
   try {

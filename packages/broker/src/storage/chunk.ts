@@ -22,8 +22,9 @@ export interface BatchChunk {
 export const EMPTY_SLICE: LogSlice = { buffers: [], byteLength: 0 };
 
 /**
- * Returns the chunk's batches that fit the limits, starting with the batch that contains `offset`. Retains
- * their buffer for the reader. `complete` is true if the slice reaches the end of the chunk.
+ * Returns the chunk's batches that fit the limits, starting with the batch that contains `offset`. Adds a
+ * buffer reference, which the reader must release. `complete` is true if the slice reaches the end of the
+ * chunk.
  */
 export function sliceChunk(
   chunk: BatchChunk,
@@ -131,11 +132,10 @@ export class ChunkCache<Source, Chunk extends BatchChunk> {
 
 // ReadAhead prefetches at most one chunk per log or segment.
 //
-// With many partitions, there may not be enough memory to prefetch a chunk for each. Consumers read
-// partitions round-robin, so the oldest prefetched chunk is the next one needed. Always evicting the oldest
-// chunk would cause every chunk to be read twice. The oldest chunk is therefore evicted only occasionally, in
-// case its consumer has stopped.
-//
+// With many partitions, there might not be enough memory to prefetch a chunk for each partition. Consumers
+// read partitions round-robin, so the oldest prefetched chunk is the next one needed. Always evicting the
+// oldest chunk would cause every chunk to be read twice. The oldest chunk is still evicted occasionally, in
+// case its consumer has stopped reading.
 // Invariants:
 // - Prefetched chunks use at most half the size of the read cache.
 // - The buffer of a dropped chunk is released.
@@ -157,8 +157,8 @@ export class ReadAhead<Source, Chunk extends BatchChunk> {
   }
 
   /**
-   * Prefetches the chunk at `at` if a slot is available. Errors are ignored, because the actual read will
-   * report them.
+   * Prefetches the chunk that starts at `position`, if a slot is available. Errors are ignored, because the
+   * actual read will report them.
    */
   prefetch(source: Source, at: number, read: () => Promise<Chunk | undefined>): void {
     if (this.#chunks.get(source)?.at === at) return;
@@ -166,7 +166,10 @@ export class ReadAhead<Source, Chunk extends BatchChunk> {
     if (this.#makeSlotAvailable()) this.#chunks.set(source, { at, chunk: read().catch(() => undefined) });
   }
 
-  /** Removes and returns the prefetched chunk at `at`, if any. The caller takes over its buffer reference. */
+  /**
+   * Removes and returns the prefetched chunk that starts at `position`, if any. The caller takes over its
+   * buffer reference.
+   */
   take(source: Source, at: number): Promise<Chunk | undefined> | undefined {
     const prefetched = this.#chunks.get(source);
     if (prefetched?.at !== at) return undefined;

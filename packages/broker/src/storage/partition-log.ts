@@ -50,7 +50,7 @@ export interface LogSlice {
   readonly byteLength: number;
   /**
    * The pooled buffers that back `buffers`, retained on behalf of the reader. The reader should release each
-   * one after use. A missed release is harmless.
+   * one after use. A buffer that is never released is garbage collected instead of being reused.
    */
   readonly memory?: readonly PooledBuffer[] | undefined;
 }
@@ -61,8 +61,8 @@ export interface ReadLimits {
   /** If true, the first batch is returned even if it exceeds `maxBytes`. */
   readonly atLeastOneBatch: boolean;
   /**
-   * Only batches with a base offset below this are returned. Usually the high watermark or last stable
-   * offset. Must not exceed the durable end offset.
+   * Only batches with a base offset below this offset are returned. It is usually the high watermark or the
+   * last stable offset, and must not exceed the durable end offset.
    */
   readonly upToOffset: number;
 }
@@ -91,7 +91,7 @@ export interface LogConfig {
   readonly compacts: boolean;
   /** How long compaction keeps tombstones, and markers of transactions that have no data left. */
   readonly deleteRetentionMs: number;
-  /** The minimum age of a record before it may be compacted. */
+  /** The minimum age at which a record becomes eligible for compaction. */
   readonly minCompactionLagMs: number;
   /** A log with an uncompacted record of this age is compacted regardless of its dirty ratio. */
   readonly maxCompactionLagMs: number;
@@ -171,9 +171,9 @@ export interface PartitionLog {
    */
   append(batches: readonly AppendedBatch[]): void;
   /**
-   * Resolves after verifying that this process was still the leader at the time of the call. The local engine
-   * does not need or implement this.
-   * @throws LogError `FENCED`, or `IO` if leadership cannot be verified
+   * Resolves after verifying that this process was still the leader at the time of the call. Only the cluster
+   * storage engine implements this method.
+   * @throws LogError `FENCED` if the leader has changed, or `IO` if leadership cannot be verified
    */
   confirmLeadership?(): Promise<void>;
   /**
@@ -188,8 +188,8 @@ export interface PartitionLog {
    */
   read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice>;
   /**
-   * Starts the remote lookup that an upcoming `read` at `offset` will need. Returns false if that read is at
-   * the tail of the log.
+   * Starts the remote lookup that an upcoming `read` at `offset` will need. Returns false if that read needs
+   * no remote lookup, for example because the batches are in memory.
    */
   prefetch?(offset: number): boolean;
   /**
@@ -279,7 +279,8 @@ export interface LogStore {
 }
 
 /**
- * A log store whose data is shared by the processes of a cluster. Each process opens the logs that it leads.
+ * A log store whose data is shared by the processes of a cluster. Each process opens the logs of the
+ * partitions that it leads.
  */
 export interface SharedLogStore extends LogStore {
   /**
@@ -287,7 +288,7 @@ export interface SharedLogStore extends LogStore {
    * batch is durable or discarded.
    */
   release(id: PartitionId): Promise<void>;
-  /** Read access to logs that other processes lead. */
+  /** Read access to the partitions that other processes lead. */
   readonly followed: FollowedLogs;
 }
 
@@ -298,8 +299,8 @@ export interface StorageProblem {
 }
 
 /**
- * Read-only views of logs that other processes lead. `catchUp` replays newly committed batches to the
- * observers.
+ * Read-only views of the partitions that other processes lead. To "follow" a log is to keep such a view up to
+ * date: `catchUp` replays newly committed batches to the observers.
  */
 export interface FollowedLogs<Log extends PartitionLog = PartitionLog> {
   /**
@@ -308,8 +309,8 @@ export interface FollowedLogs<Log extends PartitionLog = PartitionLog> {
    */
   open(id: PartitionId, observer: LogObserver): Promise<Log | undefined>;
   /**
-   * Updates all given logs with one query. Resolves to the logs that can no longer be followed, which the
-   * caller must close.
+   * Updates all given logs with one query. Resolves to the logs that can no longer be updated. The caller
+   * must close those logs.
    * @throws LogError `IO`
    */
   catchUp(logs: readonly Log[]): Promise<readonly Log[]>;
@@ -351,8 +352,7 @@ export class LogError extends Error {
 const TRANSIENT_CODES: ReadonlySet<unknown> = new Set(['UNAVAILABLE', 'UNKNOWN', 'CONFLICT']);
 
 /**
- * Returns true if the error is caused by a database or object storage outage, so that the caller should
- * retry.
+ * Returns true if the error is caused by a database or object storage outage. The caller should then retry.
  */
 export function isOutage(error: unknown): boolean {
   if (!(error instanceof LogError)) return false;

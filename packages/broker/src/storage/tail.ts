@@ -16,7 +16,7 @@ import assert from 'node:assert/strict';
 import type { PooledBuffer } from './buffer-pool.ts';
 import type { AppendedBatch, LogSlice, ReadLimits } from './partition-log.ts';
 
-/** Evicted slots are removed from the front of the array once there are this many. */
+/** Evicted slots are removed from the front of the array once their number reaches this threshold. */
 const TRIM_THRESHOLD = 256;
 
 export class Tail {
@@ -45,7 +45,7 @@ export class Tail {
 
   /**
    * Returns the index of the batch that contains `offset`, or of the first batch after it. Returns undefined
-   * if the offset may be in a batch that is not in memory.
+   * if the tail is empty or starts after `offset`.
    */
   find(offset: number): number | undefined {
     if (this.evicted === this.end || this.at(this.evicted).baseOffset > offset) {
@@ -73,7 +73,10 @@ export class Tail {
     return { held, unwritten };
   }
 
-  /** Returns the index that follows the last batch that is written to a segment and ends below `offset`. */
+  /**
+   * Returns the index of the first batch that is either not yet written to a segment or ends at or after
+   * `offset`.
+   */
   writtenBelow(offset: number): number {
     let index = this.evicted;
     while (index < this.written && this.at(index).lastOffset < offset) index += 1;
@@ -186,7 +189,7 @@ interface CommitEntry<Owner extends TailOwner> {
   readonly upTo: number;
 }
 
-/** Finished entries are removed from the front of the queue once there are this many. */
+/** Finished entries are removed from the front of the queue once their number reaches this threshold. */
 const QUEUE_TRIM_THRESHOLD = 1024;
 
 export class TailMemory<Owner extends TailOwner> {

@@ -73,7 +73,10 @@ export function parseAclResource(options: AclResourceOptions): AclResource | und
   return named[0];
 }
 
-/** @throws CommandFailure */
+/**
+ * Parses the values of --operation.
+ * @throws CommandFailure if an operation is unknown
+ */
 export function parseOperations(options: AclOptions): readonly AclOperation[] {
   return (options.operation ?? []).map(parseOperation);
 }

@@ -1,4 +1,5 @@
-// `moldau acls add`: creates ACLs from a sentence, or from options like those of kafka-acls.sh.
+// `moldau acls add`: creates ACLs from a sentence such as "alice may read topic orders", or from options like
+// those of kafka-acls.sh.
 
 import type { Command } from 'commander';
 import type { Acl } from '@moldau/client/admin';
@@ -44,7 +45,10 @@ export function addAclsAdd(parent: Command): void {
     );
 }
 
-/** @throws CommandFailure */
+/**
+ * Builds one ACL per operation from the options.
+ * @throws CommandFailure if an option is missing or invalid
+ */
 function aclsFromOptions(options: AclOptions): readonly Required<Acl>[] {
   const resource = parseAclResource(options);
   const operations = parseOperations(options);
@@ -71,8 +75,8 @@ function aclsFromOptions(options: AclOptions): readonly Required<Acl>[] {
 }
 
 /**
- * Rejects a resource name such as `orders-*`. Unlike a sentence, an option treats it as a literal name, as
- * Kafka does. Such an ACL would match nothing.
+ * Rejects a resource name such as `orders-*` in an option. In a sentence, the `*` marks a prefix. In an
+ * option it would be part of a literal name, as in Kafka, and the ACL would match nothing.
  */
 function rejectTrailingWildcard(name: string, { prefixed }: AclOptions): void {
   if (name === '*' || !name.endsWith('*')) return;

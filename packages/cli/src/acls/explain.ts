@@ -1,5 +1,6 @@
-// `moldau acls explain`: shows which operations a principal may perform and which ACL decides each. It
-// fetches the ACLs and evaluates them locally with the broker's own authorizer. No operation is attempted.
+// `moldau acls explain`: shows which operations a principal is allowed to perform, and the ACL that allows or
+// denies each operation. It fetches the ACLs and evaluates them locally with the broker's own authorizer. No
+// operation is attempted.
 
 import type { Command } from 'commander';
 import {
@@ -167,7 +168,9 @@ export function explainAcls(
   );
 }
 
-/** Looks up a code by its CLI name: `alter-configs` is ALTER_CONFIGS. */
+/**
+ * Looks up a protocol code by its CLI name. For example, `alter-configs` maps to the code of ALTER_CONFIGS.
+ */
 function lookupCode(codes: Readonly<Record<string, number>>, name: string): number {
   return codes[name.toUpperCase().replaceAll('-', '_')] ?? 0;
 }

@@ -100,7 +100,10 @@ function parseResourceType(word: string): AclResourceType | undefined {
   return RESOURCE_TYPES.find((kind) => kind === normalized || `${kind}s` === normalized);
 }
 
-/** @throws CommandFailure */
+/**
+ * Parses an operation name. `anything` means ALL.
+ * @throws CommandFailure if the operation is unknown
+ */
 export function parseOperation(text: string): AclOperation {
   const normalized = text.toLowerCase().replaceAll('_', '-');
   if (normalized === ANYTHING) return 'all';

@@ -1,5 +1,5 @@
-// Shared code of the benchmarks: options, payloads, metrics and the topic. The topic is created if missing
-// and never deleted.
+// Shared code of the benchmarks: options, payloads, metrics and the benchmark topic. The topic is created if
+// missing and never deleted.
 
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 import type { Kafka } from '@moldau/client';
@@ -53,8 +53,8 @@ export async function ensureTopic(
 }
 
 /**
- * Creates values of `size` bytes. Half of each value is random letters and half is repeated text, which
- * compresses like typical data.
+ * Creates values of `size` bytes. Half of each value is random letters and half is repeated text, so that the
+ * values compress like typical data.
  */
 export function createPayloads(size: number): readonly Uint8Array[] {
   const count = Math.max(1, Math.min(MAX_PAYLOADS, Math.floor(PAYLOAD_BYTES / Math.max(1, size))));

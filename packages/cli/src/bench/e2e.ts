@@ -42,7 +42,7 @@ export function addBenchE2e(parent: Command): void {
       const roundTrip = async (): Promise<number> => {
         const sentAt = performance.now();
         const stored = producer.send(name, { key: null, value: value! });
-        // If consuming stops first, producer.close() reports the outcome of this send.
+        // Avoid an unhandled rejection if the consumer fails before `stored` is awaited.
         stored.catch(() => {});
         const { value: read } = await records.next();
         const ms = performance.now() - sentAt;

@@ -1,5 +1,5 @@
-// Validates broker ids up front. The client would otherwise wait for an unknown broker, because that broker
-// might be starting.
+// Checks that broker ids exist before a command uses them. Given an unknown id, the client would wait instead
+// of failing, because that broker might still be starting.
 
 import { notFound } from '../command/command-failure.ts';
 import type { CommandContext } from '../command/client-command.ts';

@@ -1,5 +1,5 @@
-// `moldau cluster repair`: shows the offsets of a partition that are lost, and on request skips them so that
-// the partition is served again.
+// `moldau cluster repair`: shows the offsets of a partition that are lost. With --accept-data-loss, it skips
+// those offsets so that the partition is served again.
 
 import type { Command } from 'commander';
 import type { LostOffsets } from '@moldau/storage-tools/repair/cluster';

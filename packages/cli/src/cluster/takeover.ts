@@ -1,4 +1,5 @@
-// `moldau cluster takeover`: shows what a restored or stale database lacks, and makes it the bucket's owner.
+// `moldau cluster takeover`: shows which acknowledged offsets a restored or stale database lacks, and makes
+// that database the owner of the bucket. Brokers can use a bucket only with the database that owns it.
 import type { Command } from 'commander';
 import type { TakeoverReport } from '@moldau/storage-tools/recovery';
 import { localCommand, commandAction } from '../command/client-command.ts';

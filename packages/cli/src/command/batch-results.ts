@@ -7,14 +7,14 @@ import { EXIT, type ExitCode } from './exit-code.ts';
 
 /**
  * Returns EXIT.ok if nothing failed, EXIT.partial if some items failed, and the first error's exit code if
- * all failed.
+ * all items failed.
  */
 export function batchExitCode(successCount: number, errors: readonly unknown[]): ExitCode {
   if (errors.length === 0) return EXIT.ok;
   return successCount > 0 ? EXIT.partial : explainError(errors[0]).exitCode;
 }
 
-/** Reports each failed item on stderr and returns the successful ones with the overall exit code. */
+/** Reports each failed item on stderr. Returns the successful items and the overall exit code. */
 export function collectResults<Item, Value>(
   context: CommandContext,
   results: Results<Item, Value>,

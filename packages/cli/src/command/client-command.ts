@@ -53,8 +53,8 @@ export interface CommandContext {
   /** Prints to stderr that one of several items failed. `subject` names the item. */
   reportError(error: unknown, subject?: string): void;
   /**
-   * Asks the user to confirm an irreversible action. With --yes, nothing is asked, and `promptText` is not
-   * called if it is a function.
+   * Asks the user to confirm an irreversible action. With --yes, it returns without asking. `promptText` can
+   * be a function, which is called only if the text is needed.
    * @throws CommandFailure if the user declines, or if there is no terminal and --yes is missing
    */
   confirm(promptText: string | (() => Promise<string>)): Promise<void>;
@@ -121,7 +121,10 @@ export function commandAction<Options>(run: CommandHandler<Options>): (...args: 
   };
 }
 
-/** At a prompt, readline reads Ctrl-C as a key and throws an AbortError. No signal is raised. */
+/**
+ * Returns true if the error stands for Ctrl-C. At a prompt, readline reads Ctrl-C as a key and throws an
+ * AbortError. No signal is raised.
+ */
 function isInterrupted(error: unknown): boolean {
   return error instanceof Error && error.name === 'AbortError';
 }
@@ -138,7 +141,10 @@ export function reportFailure(
   return explanation.exitCode;
 }
 
-/** Prints plain text, or one line of JSON (which is also valid YAML) with -o json and -o yaml. */
+/**
+ * Prints an error as plain text. With -o json or -o yaml, prints it as one line of JSON, which is also valid
+ * YAML.
+ */
 function writeFailure(
   { message, code, hint, exitCode }: ErrorExplanation,
   terminal: Terminal,
@@ -236,7 +242,8 @@ class RunningCommand implements CommandContext {
 
   reportError(error: unknown, subject?: string): void {
     const explanation = explainError(error);
-    // The subject becomes the prefix of the message, so remove its repetition in parentheses.
+    // The message is prefixed with `subject`. If the message also has the subject in parentheses, remove that
+    // repetition.
     const message =
       subject === undefined
         ? explanation.message

@@ -79,8 +79,8 @@ export function noSuchGroup(...groups: readonly string[]): CommandFailure {
 }
 
 /**
- * The fields of KafkaError used here. A structural check avoids loading the client in commands that never
- * connect.
+ * The fields of KafkaError that this file uses. Checking for these fields instead of using `instanceof`
+ * avoids loading the client in commands that never connect.
  */
 interface KafkaErrorShape extends Error {
   readonly code: string;
@@ -139,7 +139,10 @@ const HINTS: Readonly<Record<string, string>> = {
     'The broker is too old for this operation. "moldau brokers describe" shows its API versions.',
 };
 
-/** A principal that is denied usually cannot change ACLs either, so the hint refers to an administrator. */
+/**
+ * Returns the hint for an authorization error. A principal that is denied usually cannot change ACLs either,
+ * so the hint refers to an administrator.
+ */
 function aclHint(resource: string): string {
   return `An administrator can allow it: moldau acls add USER may OPERATION ${resource}.`;
 }

@@ -134,7 +134,10 @@ export interface TlsConfig {
 export interface SaslConfig {
   readonly mechanism: SaslMechanism;
   readonly username: string;
-  /** Returns the password or token. It is called for each authentication, so a token file can be rotated. */
+  /**
+   * Returns the password or token. It is called for each authentication, so a token file can be rotated while
+   * the command runs.
+   */
   readonly secret: () => string;
 }
 
@@ -150,7 +153,10 @@ export const createProcessSource = (profiles: () => ProfileFile): ConfigSource =
   readFile: (path) => readFileSync(path, 'utf8'),
 });
 
-/** @throws CommandFailure */
+/**
+ * Combines the options, the environment and the profile into a connection config.
+ * @throws CommandFailure if they are invalid or incomplete, or if a certificate file cannot be read
+ */
 export function resolveConnectionConfig(options: ConnectionOptions, sources: ConfigSource): ConnectionConfig {
   const { brokers, source, profile } = chooseBrokers(options, sources);
   const clientId = options.clientId ?? profile.clientId ?? 'moldau';

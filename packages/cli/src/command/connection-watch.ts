@@ -1,7 +1,7 @@
 // Reports connection failures early. The client retries a failed connection until its timeout, so the user
 // would otherwise wait 30 s or more to learn that the broker is down or advertises an unreachable address.
 //
-//   per address:   retriable failure ──> (after 1 s) ──> one note     connected ──> no note
+// Each address gets one message, at its first retriable failure after `GRACE_PERIOD_MS`.
 //
 // Invariants:
 // - Only addresses that were never reached are reported, each at most once.
@@ -11,7 +11,8 @@ import { connectionChannel, type ConnectionMessage } from '@moldau/client/diagno
 import { explainError, isRetriable } from './command-failure.ts';
 
 /**
- * Failures within this time after the start are not reported, because the brokers may be starting too. In ms.
+ * How long after the command starts failures are ignored, in ms. The brokers might be starting at the same
+ * time.
  */
 export const GRACE_PERIOD_MS = 1000;
 
@@ -20,7 +21,11 @@ export const GRACE_PERIOD_MS = 1000;
  */
 const MAX_NOTES = 3;
 
-/** @returns a function that stops watching */
+/**
+ * Starts watching the client's connection attempts.
+ * @param note prints a message to the user
+ * @returns a function that stops watching
+ */
 export function watchFirstConnections(
   note: (text: string) => void,
   config: { readonly brokers: readonly string[]; readonly timeout: number },

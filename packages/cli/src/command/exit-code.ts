@@ -13,7 +13,10 @@ export const EXIT = {
   partial: 4,
   /** No broker was reachable, or authentication failed. */
   unreachable: 5,
-  /** With `--exit-code`: differences were found, such as a plan with changes. */
+  /**
+   * A requested comparison failed: `topics apply --exit-code` found changes to make, or `groups lag --max`
+   * found too much lag.
+   */
   different: 6,
   /** Interrupted by Ctrl-C (128 + SIGINT, by shell convention). */
   interrupted: 130,

@@ -3,8 +3,8 @@
 import { Option } from 'commander';
 
 /**
- * Creates a hidden option `name` that sets the same attribute as another option, such as `partitions` for
- * `--partitions`.
+ * Creates a hidden option `name` that is an alias for another option.
+ * @param attribute the property that the other option sets, such as `partitions` for `--partitions`
  */
 export function hiddenAlias<T>(
   name: string,

@@ -1,4 +1,5 @@
-// Atomically writes a small file that by default only its owner can read, such as a password, key or profile.
+// Atomically writes a small file, such as a password, key or profile. By default, only the file's owner can
+// read it.
 
 import { chmodSync, renameSync, writeFileSync } from 'node:fs';
 

@@ -72,7 +72,9 @@ function rewriteHelpCommand(argv: readonly string[]): readonly string[] {
   return argv[0] === 'help' ? [...argv.slice(1).filter((word) => !word.startsWith('-')), '--help'] : argv;
 }
 
-/** Moves common options after the command name, so that `moldau -b host topics list` works. */
+/**
+ * Moves common options that precede the command name to after it, so that `moldau -b host topics list` works.
+ */
 export async function moveCommandFirst(
   table: CommandTable,
   argv: readonly string[],
@@ -104,8 +106,8 @@ export async function moveCommandFirst(
 }
 
 /**
- * Parses the arguments and runs the command. Invalid arguments set EXIT.usage; --help and --version set
- * EXIT.ok.
+ * Parses the arguments and runs the command. The exit code is EXIT.usage for invalid arguments, and EXIT.ok
+ * for --help and --version.
  */
 export async function runProgram(
   table: CommandTable,
@@ -120,7 +122,8 @@ export async function runProgram(
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
     process.exitCode = error.exitCode === 0 ? EXIT.ok : EXIT.usage;
-    // A command group without a subcommand has already printed its help.
+    // No hint is needed after --help or --version, or after a command group without a subcommand has printed
+    // its help.
     if (error.exitCode === 0 || error.code === 'commander.help') return;
     const { suggestCommandLine } = await import('./suggestions.ts');
     const suggestion = suggestCommandLine(argv);

@@ -1,5 +1,5 @@
-// Suggests the `moldau` equivalent of a command line in the style of Kafka's scripts, rpk, kcat, docker or
-// kubectl. It runs only after parsing has failed.
+// Suggests the equivalent `moldau` command when the user types a command line in the style of Kafka's
+// scripts, rpk, kcat, docker or kubectl. It runs only after parsing has failed.
 //
 // The rewrite rules are applied to the whole command line in order: first the command rules, then the option
 // rules.

@@ -2,7 +2,7 @@
 // of topics, groups and profiles.
 //
 // Invariants:
-// - Completion is fast. The broker has NAMES_TIMEOUT_MS to respond.
+// - Completion is fast. It waits at most `NAMES_TIMEOUT_MS` for the broker.
 // - Completion never prints an error. If a lookup fails, there are no candidates.
 
 import type { Command, Option } from 'commander';
@@ -22,7 +22,10 @@ export interface Completion {
   readonly summary: string;
 }
 
-/** @param words the words after `moldau`. The last one is being typed and may be empty. */
+/**
+ * Returns the candidates for the last word.
+ * @param words the words after `moldau`. The last word is still being typed and can be empty.
+ */
 export async function getCompletions(
   table: CommandTable,
   words: readonly string[],
@@ -62,7 +65,7 @@ function parseWords(program: Command, words: readonly string[]): ParsedWords {
       pendingOption = undefined;
       continue;
     }
-    // bash splits words at "=": --output, =, json.
+    // bash splits `--output=json` into three words: `--output`, `=` and `json`.
     if (word.startsWith('-')) {
       const option = command.options.find(({ short, long }) => short === word || long === word);
       if (option !== undefined && (option.required || option.optional)) pendingOption = option;
@@ -122,7 +125,7 @@ async function findCandidates(
   return argument.argChoices?.map((word) => ({ word, summary: '' })) ?? [];
 }
 
-/** Keywords that these options accept in addition to offsets and timestamps. */
+/** The keywords that --from and --to accept in addition to offsets and timestamps. */
 const POSITION_KEYWORDS: Readonly<Record<string, readonly string[]>> = {
   from: ['earliest', 'latest'],
   to: ['earliest', 'latest', 'offset:', 'shift:-', 'file:'],

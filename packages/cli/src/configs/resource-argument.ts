@@ -13,7 +13,10 @@ export function addResourceArguments(command: Command): Command {
     .addArgument(new Argument('[name]', 'the resource name or broker id; omit it for "brokers"'));
 }
 
-/** @throws CommandFailure */
+/**
+ * Converts the `type` and `name` arguments to a config resource.
+ * @throws CommandFailure if the name is missing or invalid, or if the broker does not exist
+ */
 export async function parseResource(
   context: CommandContext,
   type: string,

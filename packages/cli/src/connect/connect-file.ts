@@ -33,7 +33,10 @@ export function readConnectFile(file: string): Readonly<Record<string, RawConfig
   return parseConnectFile(text, file);
 }
 
-/** @throws CommandFailure */
+/**
+ * Parses the text of a connector file. Returns the configs by connector name.
+ * @throws CommandFailure if the text is invalid
+ */
 export function parseConnectFile(text: string, file: string): Readonly<Record<string, RawConfig>> {
   const content = file.endsWith('.properties') ? parsePropertiesFile(text, file) : parseYamlFile(text, file);
   if (isObject(content) && isObject(content.connectors)) {

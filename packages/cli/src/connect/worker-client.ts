@@ -45,7 +45,10 @@ export class WorkerClient {
     return this.call(method, `/connectors/${encodeURIComponent(name)}${path}`, body);
   }
 
-  /** @throws CommandFailure with the worker's error message */
+  /**
+   * Sends a request and returns the parsed JSON response, or undefined if the response is empty.
+   * @throws CommandFailure if the worker is unreachable or responds with an error
+   */
   async call(method: string, path: string, body?: unknown): Promise<unknown> {
     let response: Response;
     try {

@@ -26,7 +26,7 @@ import { createOffsetsReader, findLastRecordOffsets, SHORT_WAIT_MS } from './las
 import { watchStdoutPipe } from './pipe-watch.ts';
 import { parseStartPosition, resolveStartOffset } from './start-position.ts';
 
-// Prints a record for `consume`: with a template, as a JSON line, as a YAML document, or in the default
+// A RecordPrinter prints a record with a template, as a JSON line, as a YAML document, or in the default
 // format. On a terminal, the default format prefixes the value with the position, time and key.
 //
 //   piped      value
@@ -37,12 +37,15 @@ type RecordPrinter = (record: RecordBytes) => Promise<void> | undefined;
 const LINE_END = Buffer.from('\n');
 const EMPTY = Buffer.alloc(0);
 /**
- * The largest record that is formatted. The limit bounds memory use, because escaping can make a record six
- * times as large and a compressed batch can hold a record of 128 MiB.
+ * The size limit for a record that is formatted. The limit bounds memory use, because escaping can make a
+ * record six times as large and a compressed batch can hold a record of 128 MiB.
  */
 const MAX_FORMATTED_BYTES = 32 * 1024 * 1024;
 
-/** @throws CommandFailure if the template is invalid */
+/**
+ * Returns the printer for the selected template or output format.
+ * @throws CommandFailure if the template is invalid
+ */
 async function createRecordPrinter(output: Output, template: string | undefined): Promise<RecordPrinter> {
   if (
     template === undefined &&
@@ -94,9 +97,8 @@ function formatBytes(bytes: Uint8Array): string {
 }
 
 // `watchStalls` reports a stalled consumer. The consumer itself silently retries an unreadable partition or
-// an unavailable broker forever. The watch prints the reason, and fails the command if a timeout is set.
-//
-//   stalled ──(1 s)──> one note ──(`timeoutMs` without records)──> abort
+// an unavailable broker forever. `watchStalls` prints the reason after one second. It fails the command after
+// `timeoutMs` without records.
 //
 // Invariant: a stall is reported once. It is reported again only after the consumer has recovered.
 
@@ -250,7 +252,7 @@ async function consume(
         consumer.pause([batch]);
         consumer.seek(batch, firstPastEnd.offset);
       }
-      // When following a topic, print each record as soon as it arrives.
+      // When consuming continuously or printing to a terminal, show each record as soon as it arrives.
       if (options.exit !== true || context.terminal.interactive) await context.output.flush();
       stalls.recordProgress();
     }
@@ -299,7 +301,7 @@ async function openConsumer(
     selectedPartitions.map(({ topic, partition }, at) => [`${topic} ${partition}`, latest[at]!]),
   );
   const kafka = await context.kafka();
-  // A short run should not wait long for an empty fetch.
+  // This run will exit soon, so it should not wait long for an empty fetch.
   const fetch = options.exit === true || options.count !== undefined ? { maxWait: SHORT_WAIT_MS } : {};
   if (options.group !== undefined) {
     const patterns = topicArgs.map((text) => (isPattern(text) ? globToRegExp(text) : text));

@@ -1,8 +1,9 @@
-// Detects when `consume --exit` has read everything that existed at startup. It compares consumer positions,
-// because transaction markers and compacted offsets are never delivered as records.
+// Detects when `consume --exit` has read everything that existed at startup. It compares the consumer's
+// positions with the end offsets. Waiting for the last record would not work, because transaction markers and
+// compacted offsets are never delivered as records.
 //
-// A group member may receive its assignment late or incrementally. If it has finished its assigned partitions
-// but was not assigned all partitions, it waits for ASSIGNMENT_WAIT_MS. Partitions that it has not received
+// A group member can receive its assignment late or incrementally. If it has finished its assigned partitions
+// but was not assigned all partitions, it waits for `ASSIGNMENT_WAIT_MS`. Partitions that it has not received
 // by then are assumed to belong to other members.
 
 import type { Consumer } from '@moldau/client';
@@ -13,7 +14,10 @@ export class EndWatch {
   readonly #consumer: Pick<Consumer, 'assignment' | 'status' | 'position'>;
   readonly #endOffsets: ReadonlyMap<string, number>;
   readonly #inGroup: boolean;
-  /** When the consumer reached the end of all its assigned partitions. */
+  /**
+   * The time at which the consumer reached the end of all its assigned partitions, or undefined if it is not
+   * there yet.
+   */
   #caughtUpAt: number | undefined;
 
   /** @param endOffsets the end offset of each partition at startup, keyed by `topic partition` */

@@ -1,6 +1,6 @@
 // Finds the start offsets for `consume --last n`. Subtracting n from the end offset is not enough, because
-// transaction markers occupy offsets and compaction leaves gaps. This reads backwards from the end in growing
-// steps until it has found enough records.
+// transaction markers occupy offsets and compaction leaves gaps. The search therefore reads backwards from
+// the end in growing steps until it has found enough records.
 
 import type { Consumer, Kafka } from '@moldau/client';
 import { createEndSignal, EndWatch } from './end-watch.ts';
@@ -14,8 +14,8 @@ export interface OffsetRange {
 }
 
 /**
- * Returns, for each range, the offsets of its last `count` records in ascending order. A range with fewer
- * records returns all of their offsets.
+ * Returns, for each range, the offsets of its last `count` records in ascending order. For a range with fewer
+ * records, it returns the offsets of all records.
  */
 export type ReadOffsets = (
   ranges: readonly OffsetRange[],

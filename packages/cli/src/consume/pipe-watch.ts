@@ -1,8 +1,8 @@
 // Detects that the reader of stdout has closed the pipe, as in `moldau consume orders | head -2`.
 //
-// Node.js notices a closed pipe only on the next write, which may never happen on an idle topic. GNU tail
-// notices it while waiting, so we start a `tail -f /dev/null` that shares our stdout and watch for its exit.
-// Without GNU tail, the command exits on the next record.
+// Node.js notices a closed pipe only on the next write, which might never happen on an idle topic. GNU tail
+// notices a closed pipe even while it is idle, so we start a `tail -f /dev/null` that shares our stdout and
+// watch for its exit. Without GNU tail, the command exits on the next record.
 import { spawn } from 'node:child_process';
 import { fstatSync } from 'node:fs';
 

@@ -8,7 +8,10 @@ export type StartPosition =
   | { readonly at: 'time'; readonly time: number }
   | { readonly at: 'offset'; readonly offset: number };
 
-/** @throws CommandFailure */
+/**
+ * Parses the value of --from.
+ * @throws CommandFailure if the value is invalid
+ */
 export function parseStartPosition(text: string, now: number): StartPosition {
   if (text === 'earliest' || text === 'beginning' || text === 'start') return { at: 'earliest' };
   if (text === 'latest' || text === 'end') return { at: 'latest' };

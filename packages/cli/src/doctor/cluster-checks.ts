@@ -28,7 +28,10 @@ export interface BrokerAddress {
 
 const ADVICE = "Set the broker's advertised.listeners to an address that clients can reach, and restart it.";
 
-/** @param bootstrap the hosts of the bootstrap servers */
+/**
+ * Checks that clients can use the address that the broker advertises.
+ * @param bootstrap the hosts of the bootstrap servers
+ */
 export function checkAdvertisedAddress(broker: BrokerAddress, bootstrap: readonly string[]): Finding {
   const { id, host, port } = broker;
   const check = `address of broker ${id}`;
@@ -75,7 +78,9 @@ function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || host.startsWith('127.') || host.endsWith('.localhost');
 }
 
-/** A name without dots or colons usually belongs to a container or a local network. */
+/**
+ * Returns true for a name without dots or colons, which usually belongs to a container or a local network.
+ */
 function isPrivateName(host: string): boolean {
   return !host.includes('.') && !host.includes(':');
 }
@@ -83,7 +88,7 @@ function isPrivateName(host: string): boolean {
 // Checks based on what the cluster reports: leaderless, offline and under-replicated partitions, storage
 // errors, full disks and clock skew.
 
-/** A record timestamp further in the future than this indicates a wrong clock. */
+/** How far in the future a record timestamp can be before it is reported as a sign of a wrong clock. */
 const CLOCK_TOLERANCE_MS = 60_000;
 const MAX_NAMES = 3;
 /** After its disk has filled up, a Moldau broker rejects writes until this much space is free. */
@@ -184,7 +189,10 @@ export function checkFreeSpace(
     );
 }
 
-/** @param newest the highest record timestamp, or undefined if there are no records */
+/**
+ * Warns if the newest record's timestamp is in the future.
+ * @param newest the highest record timestamp and its topic, or undefined if there are no records
+ */
 export function checkClockSkew(
   newest: { readonly topic: string; readonly timestamp: number } | undefined,
   now: number,
@@ -200,7 +208,8 @@ export function checkClockSkew(
   );
 }
 
-// Checks the read path: fetches the oldest and the newest batch of each partition, as a consumer would.
+// `checkReads` checks the read path. It fetches the oldest and the newest batch of each partition, as a
+// consumer would.
 //
 // Invariants: nothing is written and no group is joined. Record contents are never shown.
 
@@ -263,7 +272,10 @@ export async function checkReads(context: CommandContext, topics: readonly Topic
   return ok('reads', `the oldest and newest records of ${scope} are readable`);
 }
 
-/** Returns the name of the error, or undefined if both ends are readable. */
+/**
+ * Fetches the partition's oldest and newest batch. Returns the name of the error, or undefined if both are
+ * readable.
+ */
 async function readEnds(
   context: CommandContext,
   { topic, partition, leader }: ReadTarget,
@@ -279,7 +291,8 @@ async function readEnds(
       const request = newFetchRequest({ maxWaitMs: 0, minBytes: 0, maxBytes: 1, topics });
       const { message } = await cluster.request(leader, FETCH_API, request, call);
       const code = message.errorCode || (message.responses[0]?.partitions[0]?.errorCode ?? ErrorCode.NONE);
-      // Retention may have moved the start offset meanwhile.
+      // OFFSET_OUT_OF_RANGE is not a failure, because retention might have moved the start offset in the
+      // meantime.
       if (code !== ErrorCode.NONE && code !== ErrorCode.OFFSET_OUT_OF_RANGE) return errorName(code);
     } catch (error) {
       context.signal.throwIfAborted();

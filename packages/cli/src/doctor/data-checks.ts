@@ -11,6 +11,7 @@ import { failure, ok, warning, type Finding } from './finding.ts';
 const ALL = 'all';
 
 /**
+ * Verifies every partition in the data directory, and repairs those in `toRepair`.
  * @param toRepair partition names, such as `topic-0`, or `all`
  * @throws CommandFailure if a named partition does not exist
  */

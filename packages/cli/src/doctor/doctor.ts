@@ -1,5 +1,5 @@
 // `moldau doctor`: checks the connection to every broker step by step, then the health of the cluster. Each
-// finding includes advice.
+// warning and failure includes advice.
 //
 //   bootstrap addresses ──DNS, TCP, TLS, first request──> authentication, metadata
 //     ──> advertised addresses ──same steps──> partitions, storage, reads, clocks
@@ -93,7 +93,9 @@ async function runChecks(context: CommandContext): Promise<readonly Finding[]> {
   return [...findings, ...(await checkCluster(context, bootstrap, stepTimeoutMs))];
 }
 
-/** OAUTHBEARER has no user name, because the token identifies the user. */
+/**
+ * Describes the SASL mechanism and user. OAUTHBEARER has no user name, because the token identifies the user.
+ */
 function describeSasl({ mechanism, username }: SaslConfig): string {
   return username === '' ? mechanism : `${mechanism} as ${username}`;
 }
@@ -139,7 +141,7 @@ async function checkCluster(
     ...checkPartitions(topics),
     ...storage,
     reads,
-    // The clock check reads records too. If reads fail, it would only wait for its timeout.
+    // The clock check also has to read records. If reads fail, skip it, because it would just time out.
     reads.verdict === 'failure'
       ? skipped('clocks', 'records are not readable')
       : await checkClocks(context, topics),

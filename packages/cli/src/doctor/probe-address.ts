@@ -176,7 +176,8 @@ function checkCertificate(secure: TLSSocket, check: string, tls: TlsConfig): rea
   const validTo = Date.parse(certificate.valid_to);
   const validFrom = Date.parse(certificate.valid_from);
   const protocol = secure.getProtocol() ?? 'TLS';
-  // Node.js types this as an Error, but it is an OpenSSL or Node.js error code string, or null.
+  // The Node.js typings declare `authorizationError` as an Error, but it is actually an error code string or
+  // null.
   const verifyError = secure.authorizationError as unknown as string | null;
   const findings: Finding[] = [];
   if (verifyError === null || verifyError === undefined)

@@ -15,11 +15,11 @@ import { formatCount, formatNames } from '../output/format.ts';
 import { renderView, type View } from '../output/output.ts';
 
 /**
- * Computes the lag of a share group in the same shape as that of a consumer group. The share-partition start
- * offset takes the place of the committed offset.
+ * Converts a share group's offsets to the structure that is used for a consumer group's lag. The
+ * share-partition start offset takes the place of the committed offset.
  *
- * Records after the start offset may already be acknowledged individually. The lag therefore comes from the
- * broker (Kafka 4.2 and later) and can be less than the end offset minus the start offset.
+ * Some records after the start offset might already be acknowledged. The lag therefore comes from the broker
+ * (Kafka 4.2 and later) and can be less than the end offset minus the start offset.
  *
  * @param getEndOffset returns the partition's log end offset, or undefined if it is unknown
  */
@@ -163,7 +163,7 @@ async function sampleLag(
 }
 
 /**
- * Returns the groups without committed offsets. These may be share groups, for which OffsetFetch returns no
+ * Returns the groups without committed offsets. These might be share groups, for which OffsetFetch returns no
  * offsets.
  */
 function findGroupsWithoutCommits(lags: readonly GroupLag[]): readonly string[] {
@@ -204,7 +204,10 @@ async function watch(
   return signal.aborted ? EXIT.interrupted : EXIT.ok;
 }
 
-/** Truncates the text to the terminal height. Longer output would scroll the top away on every redraw. */
+/**
+ * Truncates the text to the terminal height. Otherwise the first lines would scroll out of view on every
+ * redraw.
+ */
 function fitToScreen(text: string): string {
   const maxLines = (process.stdout.rows ?? Number.MAX_SAFE_INTEGER) - 2;
   const lines = text.split('\n');

@@ -13,7 +13,10 @@ export function formatOffsets(offsets: readonly FileOffset[]): string {
   return offsets.map(({ topic, partition, offset }) => `${topic},${partition},${offset}\n`).join('');
 }
 
-/** @throws CommandFailure with the number of the invalid line */
+/**
+ * Parses the text of an offsets file.
+ * @throws CommandFailure if a line is invalid or the file has no offsets
+ */
 export function parseOffsets(text: string, file: string): readonly FileOffset[] {
   const offsets: FileOffset[] = [];
   for (const [at, line] of text.split('\n').entries()) {

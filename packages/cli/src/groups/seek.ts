@@ -88,7 +88,10 @@ function parseTopicSelector(text: string): string | { topic: string; partition: 
   return match === null ? text : { topic: match[1]!, partition: Number(match[2]) };
 }
 
-/** @throws CommandFailure */
+/**
+ * Parses the value of --to.
+ * @throws CommandFailure if the value is invalid or names an unreadable file
+ */
 export function parseTarget(text: string, now: number, readFile: (path: string) => string): SeekTarget {
   if (text === 'earliest' || text === 'latest') return text;
   const [, kind, rest] = /^(offset|shift|file|time):(.+)$/s.exec(text) ?? [];

@@ -44,7 +44,7 @@ function formatTwoUnits(large: number, largeUnit: string, small: number, smallUn
   return small === 0 ? `${large} ${largeUnit}` : `${large} ${largeUnit} ${small} ${smallUnit}`;
 }
 
-/** Formats a timestamp as ISO 8601 in UTC with milliseconds. Returns `-` if it is negative. */
+/** Formats a timestamp as ISO 8601 in UTC with milliseconds. Returns `-` for a negative timestamp. */
 export function formatTimestamp(timestamp: number): string {
   if (timestamp < 0) return '-';
   const date = new Date(timestamp);

@@ -2,8 +2,8 @@
 //
 // Invariants:
 // - Only the command's result goes to stdout.
-// - Memory does not grow when the reader is slow.
-// - If the reader (head, less) closes the pipe, the command exits without an error.
+// - Memory use does not grow when the program that reads stdout is slow.
+// - If that program, such as `head` or `less`, closes the pipe, the command exits without an error.
 
 import { renderTable, renderFields, type Cell, type Table } from './table.ts';
 import type { Terminal } from './terminal.ts';

@@ -26,9 +26,12 @@ export type Cell = string | number | boolean | null | undefined;
 
 interface Column {
   readonly head: string;
-  /** Default: right if all cells are numbers, otherwise left. */
+  /** The alignment of the column. Default: right if all cells are numbers, otherwise left. */
   readonly align?: 'left' | 'right';
-  /** The minimum width to which the column may shrink. By default it does not shrink. */
+  /**
+   * The minimum width to which the column can be narrowed to fit the terminal. By default it is never
+   * narrowed.
+   */
   readonly shrinkTo?: number;
 }
 

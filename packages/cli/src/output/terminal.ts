@@ -5,7 +5,7 @@
 
 import { styleText } from 'node:util';
 
-/** Used if the terminal does not report its width. */
+/** The width to assume if the terminal does not report one. */
 export const DEFAULT_WIDTH = 100;
 
 export type TextStyle = 'bold' | 'dim' | 'red' | 'green' | 'yellow' | 'cyan' | 'magenta' | 'blue';

@@ -18,10 +18,11 @@ export class RateLimiter {
   }
 }
 
-// SendWindow bounds the number and total size of in-flight sends, and remembers the input line of each.
+// SendWindow bounds the number and total size of in-flight sends, and remembers the input line number of each
+// send.
 //
-// Sends are grouped into slices of at most 1024. All sends of a slice share one pair of promise handlers, and
-// their promises are inspected individually only if one of them fails.
+// Sends are grouped into slices of at most 1024. All sends of a slice share one pair of promise handlers.
+// Their promises are inspected individually only if one of them fails.
 //
 // Invariants:
 // - The window allocates no closure or object per send.
@@ -93,8 +94,8 @@ export class SendWindow<Sent> {
   }
 
   /**
-   * Returns the earliest failed send. If that send failed because of another one (its error's `cause`),
-   * returns the other one. Call this after idle().
+   * Returns the earliest failed send. If that send failed only because another send did (the `cause` of its
+   * error), returns that other send instead. Call this after idle().
    */
   async failure(): Promise<SendFailure | undefined> {
     const failures: SendFailure[] = [];

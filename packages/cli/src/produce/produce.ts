@@ -75,8 +75,8 @@ export function addProduce(parent: Command): void {
 const FILE_NAME_PATTERN = /[/\\]|\.(?:jsonl?|ndjson)$/;
 
 /**
- * Splits the operands into a topic and files. The first operand is the topic, except with -F json if it looks
- * like a file name.
+ * Splits the operands into a topic and files. The first operand is normally the topic. With -F json, it is
+ * treated as a file if it looks like a file name.
  */
 export function splitOperands(
   first: string | undefined,
@@ -101,9 +101,10 @@ async function produce(
     acks: options.acks === 'all' ? 'all' : (Number(options.acks) as 0 | 1),
     compression: options.compression,
     maxBlock: context.connection.timeout,
-    // An explicit --timeout also bounds delivery. The default leaves time for a broker to restart.
+    // An explicit --timeout also limits the delivery time. Otherwise the producer's default delivery timeout
+    // applies, which leaves time for a broker to restart.
     ...(options.timeout === undefined ? {} : { deliveryTimeout: context.connection.timeout }),
-    // Do not limit the record size in the client. The topic's max.message.bytes limits it.
+    // Set a very high limit in the client, so that the topic's max.message.bytes is the effective limit.
     maxRequestSize: MAX_LINE_BYTES,
   });
   if (files.length === 0 && process.stdin.isTTY)

@@ -99,7 +99,10 @@ export class RecordSender {
     });
   }
 
-  /** @param topic the topic for all records, or undefined if each record names its own */
+  /**
+   * Sends the input records, waits for their results and closes the producer.
+   * @param topic the topic for all records, or undefined if each record names its own topic
+   */
   async run(topic: string | undefined): Promise<SendOutcome> {
     let fatal: { readonly error: unknown; readonly where: undefined } | undefined;
     try {
@@ -134,7 +137,8 @@ export class RecordSender {
         if (wait > 0) await pause(wait, undefined, { signal: stopSignal }).catch(() => undefined);
         const backpressure = this.#send(topic ?? record.topic, record, lineNumber);
         if (backpressure !== undefined) await waitOrAbort(backpressure, stopSignal);
-        // The stop signal can only have fired if this iteration awaited something.
+        // The stop signal can fire only during an await, so check it only if this iteration awaited
+        // something.
         if (
           this.#sent === this.#options.count ||
           ((wait > 0 || backpressure !== undefined) && stopSignal.aborted)

@@ -1,4 +1,5 @@
-// The input of `produce`: lines of standard input or files, or whole files.
+// The input of `moldau produce`. A record is either one line of standard input or of a file, or one whole
+// file.
 //
 //   readLines() ──> batch of lines ──> parseRecord(line, lineNumber) ──> record to send
 //                                      describeLine(lineNumber) ──> "orders.txt, line 7", for messages
@@ -23,11 +24,14 @@ export interface SourceOptions {
   readonly keySeparator: string | undefined;
   readonly tombstones: boolean;
   readonly headers: readonly HeaderBytes[];
-  /** Stops reading, even while waiting for input. */
+  /** Aborting this signal stops reading, even while waiting for input. */
   readonly signal: AbortSignal;
   /** Called with the size of each chunk read. */
   readonly onRead: (bytes: number) => void;
-  /** If set, invalid lines are reported here and skipped. Otherwise the first invalid line throws. */
+  /**
+   * If set, this callback receives each invalid line, and the line is skipped. Otherwise the first invalid
+   * line causes an error.
+   */
   readonly onBadLine: ((where: string, problem: string) => void) | undefined;
 }
 
@@ -109,7 +113,7 @@ export class RecordSource {
 
   /**
    * Parses one line. Returns undefined if the line is skipped.
-   * @throws CommandFailure that names the invalid line
+   * @throws CommandFailure if the line is invalid and `onBadLine` is not set
    */
   parseRecord(line: Buffer, lineNumber: number): RecordInput | undefined {
     const { format, onBadLine } = this.#options;

@@ -47,7 +47,10 @@ export function addProfileAdd(parent: Command): void {
     );
 }
 
-/** @throws CommandFailure */
+/**
+ * Builds a profile from the connection options.
+ * @throws CommandFailure if --brokers is missing
+ */
 function toProfile(options: ConnectionOptions): Profile {
   if (options.brokers === undefined)
     throw usageFailure('A profile needs --brokers.', 'For example --brokers localhost:9092.');

@@ -1,5 +1,5 @@
-// Profiles: named connection configs, stored in one file per user. The file is JSON, so that connecting does
-// not load a YAML parser. `use` names the default profile.
+// Profiles: named connection configs, stored in one file per user. The file is JSON rather than YAML, so that
+// commands do not have to load a YAML parser. `use` names the default profile.
 //
 //   { "use": "prod",
 //     "profiles": {
@@ -30,7 +30,7 @@ export interface Profile {
   readonly sasl?: ProfileSasl;
 }
 
-/** `ca`, `cert` and `key` are absolute file paths. */
+/** The TLS options of a profile. `ca`, `cert` and `key` are absolute file paths. */
 export interface ProfileTls {
   readonly ca?: string;
   readonly cert?: string;

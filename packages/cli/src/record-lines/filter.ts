@@ -19,7 +19,10 @@ export type Filter = (record: RecordBytes) => boolean;
 const FILTER_PATTERN =
   /^(key|value|partition|offset|timestamp|topic|header\.[^=!~<>]+|json\.[^=!~<>]+)(?:(!=|!~|>=|<=|=|~|>|<)(.*))?$/s;
 
-/** @throws CommandFailure */
+/**
+ * Parses one --filter condition.
+ * @throws CommandFailure if the condition is invalid
+ */
 export function parseFilter(text: string): Filter {
   const match = FILTER_PATTERN.exec(text.trim());
   if (match === null) {
@@ -58,8 +61,8 @@ function createFieldGetter(subject: string): (record: RecordBytes) => Field {
     return (record) => {
       const value = fieldAt(tryParseJsonValue(record.value), path);
       const number = approximate(value);
-      // A number beyond the safe integer range is compared as text, because neighbouring ids round to the
-      // same double.
+      // A number beyond the safe integer range is compared as text, because different large numbers, such as
+      // consecutive ids, can round to the same double.
       if (typeof number === 'number' && Math.abs(number) <= Number.MAX_SAFE_INTEGER) return number;
       return value === undefined || typeof value === 'string' ? value : JSON.stringify(value);
     };
@@ -73,7 +76,7 @@ function createFieldGetter(subject: string): (record: RecordBytes) => Field {
   return (record) => record[subject as 'partition' | 'offset' | 'timestamp' | 'topic'];
 }
 
-/** Bytes that are not valid UTF-8 are compared as latin1. */
+/** Decodes the bytes as UTF-8, or as latin1 if they are not valid UTF-8. */
 function asText(bytes: Uint8Array): string {
   return tryDecodeUtf8(bytes) ?? Buffer.from(bytes).toString('latin1');
 }

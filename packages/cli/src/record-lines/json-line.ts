@@ -7,8 +7,8 @@
 //   other bytes   {"base64":"…"}
 //   null          no key, or a tombstone value
 //
-// The reader is more lenient than the writer. A key or value may be any other JSON value, which is sent as
-// its JSON text. Headers may be an object. The offset is ignored.
+// `produce` accepts more than `consume` writes. A key or value can be any other JSON value, which is sent as
+// its JSON text. Headers can be given as an object. The offset is ignored.
 //
 // Invariant: writing a record and reading it back preserves every byte.
 
@@ -27,13 +27,16 @@ const { rawJSON, isRawJSON } = JSON as unknown as {
   isRawJSON: (value: unknown) => value is { readonly rawJSON: string };
 };
 
-/** Matches every number that might not print as it was written. */
+/**
+ * Matches JSON text that might contain a number whose digits would change if it were parsed and printed
+ * again.
+ */
 const MAYBE_INEXACT = /\d{16}|\d[.eE]|-0/;
 
 /**
- * Like JSON.parse, but a number that would print differently, such as a 19-digit id, stays raw JSON text.
- * JSON.stringify() of the result therefore has the same digits as the input.
- * @throws SyntaxError, or RangeError if the document has too many values or levels
+ * Like JSON.parse, but keeps a number as raw JSON text if parsing would change its digits, as with a 19-digit
+ * id. JSON.stringify() of the result therefore has the same digits as the input.
+ * @throws SyntaxError, or RangeError if the document has too many values or nesting levels
  */
 function parseExactJson(text: string): unknown {
   checkJsonLimits(text);
@@ -114,7 +117,10 @@ export class LineError extends Error {}
 
 const FIELDS = new Set(['topic', 'partition', 'offset', 'timestamp', 'key', 'value', 'headers']);
 
-/** @throws LineError */
+/**
+ * Parses one JSON line into a record.
+ * @throws LineError if the line is not a valid record
+ */
 export function parseJsonLine(line: string): RecordInput {
   let json: unknown;
   try {

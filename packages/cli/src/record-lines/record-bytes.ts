@@ -13,7 +13,7 @@ export interface RecordBytes {
 
 export type HeaderBytes = readonly [name: string, value: Uint8Array | null];
 
-/** A record to send. Undefined fields are filled in by the command line or the producer. */
+/** A record to send. Undefined fields are filled in from the command-line options or by the producer. */
 export interface RecordInput {
   readonly topic: string | undefined;
   readonly partition: number | undefined;

@@ -29,7 +29,10 @@ export interface TemplateOptions {
 
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', t: '\t', r: '\r', '0': '\0', '\\': '\\' };
 
-/** @throws CommandFailure if the template is invalid */
+/**
+ * Parses a template into a function that renders a record.
+ * @throws CommandFailure if the template is invalid
+ */
 export function parseTemplate(text: string, options: TemplateOptions = {}): Template {
   const parts: (string | Part)[] = [];
   const pattern = /\\(.)|%\{([^}]*)\}|%(.)|([^\\%]+)|(.)/gs;

@@ -8,7 +8,7 @@ import { LineError } from './json-line.ts';
 import type { HeaderBytes, RecordInput } from './record-bytes.ts';
 
 export interface TextLineOptions {
-  /** If undefined, records have no key. */
+  /** The text between key and value. If undefined, records have no key. */
   readonly keySeparator: string | undefined;
   readonly tombstones: boolean;
   readonly headers: readonly HeaderBytes[];

@@ -14,11 +14,12 @@ import type { Address, Clock } from '@moldau/runtime';
 import { type Profile, type ProfileFile, readProfiles, writeProfiles } from '../profile/profile-store.ts';
 import { ADMIN, getLocalHosts, SecurityDirectory } from './security-directory.ts';
 
-// Writes ready-to-use client configs for a secured broker. Files that contain the password are readable only
-// by their owner.
-
 const MECHANISM = 'SCRAM-SHA-512';
 
+/**
+ * Writes ready-to-use client configs for a secured broker. Files that contain the password are readable only
+ * by their owner.
+ */
 export function writeClientConfigs(directory: SecurityDirectory, broker: string): void {
   const { password } = directory;
   const ca = directory.file('ca.pem');
@@ -70,7 +71,7 @@ export function writeClientConfigs(directory: SecurityDirectory, broker: string)
 }
 
 /**
- * Adds the admin profile to the profiles file. Other profiles are preserved, because a user may point
+ * Adds the admin profile to the profiles file. Other profiles are preserved, because a user can point
  * MOLDAU_CONFIG at this file and add more.
  */
 function writeProfile(path: string, admin: Profile): void {

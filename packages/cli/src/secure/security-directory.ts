@@ -85,7 +85,7 @@ export class SecurityDirectory {
   }
 
   /**
-   * Removes the files that `prepare` created.
+   * Undoes `prepare` by removing the admin password file.
    * @param includeCa also remove the CA and the broker certificate
    */
   rollBack(includeCa: boolean): void {
@@ -115,7 +115,10 @@ export class SecurityDirectory {
     return true;
   }
 
-  /** @param mode file mode (default: accessible only to the owner) */
+  /**
+   * Writes a file in this directory.
+   * @param mode file mode (default: accessible only to the owner)
+   */
   write(name: string, text: string, mode?: number): void {
     writePrivateFile(this.file(name), text, mode);
   }

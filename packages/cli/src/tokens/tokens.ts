@@ -121,7 +121,7 @@ function withoutHmac(token: DelegationToken): Omit<DelegationToken, 'hmac'> {
 
 /**
  * Looks up a token's HMAC, which identifies the token in renew and expire requests.
- * @throws CommandFailure if the token does not exist or the user may not see it
+ * @throws CommandFailure if the token does not exist or the user is not allowed to see it
  */
 async function findHmac(tokens: Admin['tokens'], { call }: CommandContext, id: string): Promise<Uint8Array> {
   const token = (await tokens.list(call)).find(({ tokenId }) => tokenId === id);

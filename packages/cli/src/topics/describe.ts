@@ -129,7 +129,7 @@ function toView(topics: readonly DescribedTopic[]): View {
 
 /**
  * Formats the topic's record count. The count is an upper bound, because it includes transaction markers and
- * the offsets of records that compaction removed.
+ * records that compaction has removed.
  */
 function formatRecordCount({ offsets }: DescribedTopic): string {
   const known = offsets.flatMap(({ start, end }) => (start === null || end === null ? [] : [end - start]));

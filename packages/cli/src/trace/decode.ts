@@ -24,7 +24,7 @@ export interface DecodedMessage {
   readonly version: number;
   readonly correlationId: number;
   readonly clientId: string | null;
-  /** The decoded body, or undefined if decoding failed. `problem` then has the reason. */
+  /** The decoded body, or undefined if decoding failed. In that case, `problem` holds the error message. */
   readonly message: Record<string, unknown> | undefined;
   readonly problem: string | undefined;
   /** Frame size in bytes, including the length prefix. */

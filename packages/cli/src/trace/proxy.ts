@@ -1,17 +1,26 @@
 // The proxy that `moldau trace` runs. It opens a listener for each broker when a response first names that
 // broker, so that all of a client's traffic passes through the proxy.
+//
+// Frames in both directions are decoded, reported and forwarded:
+//
+//   client ──frame──> decode ──> report ──> broker          unchanged
+//   client <──frame── rewrite <── decode <── broker         addresses rewritten
+//
+// The proxy rewrites responses in two ways:
+// - Broker addresses are replaced with the proxy's, in Metadata, FindCoordinator and DescribeCluster
+//   responses and in the endpoints of Produce, Fetch and share responses.
+// - ApiVersions is capped at the versions that our codecs support, so that every message can be decoded.
+//
+// Invariants:
+// - Bytes keep their order in each direction.
+// - Backpressure applies in both directions.
+// - Frame size is limited.
 
 import { connect as connectPlain, createServer, type Server, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { ApiKey, APIS } from '@moldau/protocol';
 import type { TlsConfig } from '../command/connection-options.ts';
 import { type DecodedMessage, decodeRequest, decodeResponse, encodeResponse } from './decode.ts';
-
-// Rewrites responses so that the client keeps using the proxy:
-//
-// - Broker addresses are replaced with the proxy's, in Metadata, FindCoordinator and DescribeCluster
-//   responses and in the endpoints of Produce, Fetch and share responses.
-// - ApiVersions is capped at the versions that our codecs support, so that every message can be decoded.
 
 const APIS_WITH_ADDRESSES: ReadonlySet<number> = new Set([
   ApiKey.Metadata,
@@ -29,8 +38,8 @@ export interface Endpoint {
 }
 
 /**
- * Rewrites the message in place and returns true if it changed. `toProxyAddress` maps a broker to its proxy
- * listener.
+ * Rewrites the message in place and returns true if it must be encoded again.
+ * @param toProxyAddress maps a broker's address to the address of its proxy listener
  */
 async function rewriteResponse(
   apiKey: number,
@@ -70,17 +79,6 @@ function limitVersions(message: Record<string, unknown>): boolean {
   }
   return true;
 }
-
-// Proxies one client connection to a broker. Frames in both directions are decoded, reported and forwarded in
-// order.
-//
-//   client ──frame──> decode ──> report ──> broker          unchanged
-//   client <──frame── rewrite <── decode <── broker         addresses rewritten
-//
-// Invariants:
-// - Bytes keep their order in each direction.
-// - Backpressure applies in both directions.
-// - Frame size is limited.
 
 /**
  * The largest frame that the proxy accepts. It is well above Kafka's default request size limit of 100 MiB.

@@ -153,8 +153,8 @@ function formatPartitionDetail(partition: Record<string, unknown>): string {
 }
 
 /**
- * Converts a message for JSON output. Bytes become their length, UUIDs become text, secrets are masked and
- * empty tagged fields are omitted.
+ * Converts a message for JSON output. Byte arrays are replaced by their length, and UUIDs by their text form.
+ * Secrets are masked, and empty tagged fields are omitted.
  */
 export function toJson(value: unknown, name = ''): unknown {
   if (SECRET_FIELDS.has(name)) return '***';

@@ -2,7 +2,7 @@
 // hanging transaction is open in a partition but unknown to its coordinator.
 //
 // Invariant: if the coordinator knows a transaction, this command never aborts it in only one partition,
-// because it might still commit in the others.
+// because the transaction might still commit in the other partitions.
 
 import type { Command } from 'commander';
 import type { Admin, TopicPartition } from '@moldau/client';

@@ -45,16 +45,16 @@ import type {
 
 /**
  * Administers a Kafka cluster.
+ *
  *     await kafka.admin.topics.create({ topic: 'orders', partitions: 12 });
  *     const lag = await kafka.admin.groups.lag('billing');
- *
  * A method that receives a single item returns its value or throws a KafkaError. With an array, it returns
  * `Results`, which holds a value or an error for each item. Use `orThrow()` to require that all items
  * succeed. If the entire call fails, the method throws in both forms.
  *
- * Every method accepts `{ signal, timeout }`. The timeout is in milliseconds and defaults to 60,000. Within
- * it, the client retries after leader, coordinator and controller changes, lost connections and quota
- * violations.
+ * Every method accepts `{ signal, timeout }`. The timeout is in milliseconds and defaults to 60,000. Until it
+ * expires, the client retries after a change of leader, coordinator or controller, a lost connection, or a
+ * quota violation.
  */
 export interface Admin {
   readonly topics: TopicsAdmin;
@@ -95,8 +95,8 @@ interface TransactionsAdmin {
    */
   readonly fence: OneOrMany<string, FencedProducer, CallOptions>;
   /**
-   * Aborts a hanging transaction in one partition (KIP-664). Use it only as a last resort, after
-   * `findHanging`.
+   * Aborts a hanging transaction in one partition (KIP-664). Use it only as a last resort, on a transaction
+   * that `findHanging` reported.
    */
   abort(transaction: TransactionToAbort, options?: CallOptions): Promise<void>;
   /** Finds transactions that are open in a partition but that no coordinator will complete (KIP-664). */

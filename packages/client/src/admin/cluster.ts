@@ -1,7 +1,6 @@
 // Describes the cluster and manages its feature levels.
 //
-// DescribeCluster requires Kafka 2.8 (KIP-700). Listing controllers with it requires 3.7 (KIP-919), and
-// listing fenced brokers requires 4.0 (KIP-1073). With brokers before 2.8, the client uses a Metadata request
+// DescribeCluster requires Kafka 2.8 (KIP-700). With older brokers, the client sends a Metadata request
 // instead.
 
 import {
@@ -36,7 +35,7 @@ export interface ClusterDescription {
    */
   readonly controller: number;
   readonly brokers: readonly (BrokerInfo & { readonly fenced: boolean })[];
-  /** The operations that the caller may perform on the cluster. Undefined unless requested. */
+  /** The operations that the caller is allowed to perform on the cluster. Undefined unless requested. */
   readonly authorizedOperations?: readonly AclOperation[] | undefined;
 }
 
@@ -126,7 +125,7 @@ export interface FeatureUpdate {
   readonly name: string;
   /** The new level. 0 disables the feature. */
   readonly level: number;
-  /** The kind of change. Defaults to `upgrade`. An `unsafe-downgrade` may lose metadata. */
+  /** The kind of change. Defaults to `upgrade`. An `unsafe-downgrade` can lose metadata. */
   readonly as?: 'upgrade' | 'safe-downgrade' | 'unsafe-downgrade';
 }
 

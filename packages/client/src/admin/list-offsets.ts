@@ -94,7 +94,7 @@ export function listOffsets(
         items,
         route: routeToLeaders(context, (item) => item),
         send: async (target, batch, request) => {
-          // The caller may list a partition twice, but one ListOffsets request may contain it only once.
+          // The caller can list a partition twice, but a ListOffsets request must not contain duplicates.
           const rounds = distinctRounds(batch);
           const responses = new Map<number, ListOffsetsResult | { errorCode: number; retry?: boolean }>();
           for (const round of rounds) {

@@ -157,8 +157,8 @@ function moveReplicas(context: AdminContext): OneOrMany<ReplicaMove, void, CallO
           );
           return batch.map(({ topic, partition }) => {
             const errorCode = codes.get(partitionKey(topic, partition)) ?? ErrorCode.UNKNOWN_SERVER_ERROR;
-            // The broker records the directory even on REPLICA_NOT_AVAILABLE, so a retry would change
-            // nothing.
+            // The broker remembers the target directory even if it returns REPLICA_NOT_AVAILABLE, so a retry
+            // would change nothing.
             return errorCode === 0 ? { value: undefined } : { errorCode, retry: 'never' as const };
           });
         },

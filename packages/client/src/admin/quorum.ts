@@ -1,5 +1,5 @@
 // Manages the KRaft quorum and node registrations: DescribeQuorum (KIP-836), AddRaftVoter and RemoveRaftVoter
-// (KIP-853, Kafka 3.9), and UnregisterBroker (KIP-631).
+// (KIP-853, Kafka 3.9), UnregisterBroker (KIP-631) and UnregisterController.
 
 import { ErrorCode, isZeroUuid, uuidToString } from '@moldau/protocol';
 import {

@@ -39,7 +39,10 @@ export interface Reassignment {
 }
 
 export interface AlterReassignmentsOptions extends CallOptions {
-  /** Whether the replication factor may change. Defaults to true. False requires Kafka 4.1 (KIP-860). */
+  /**
+   * Whether the replication factor is allowed to change. Defaults to true. False requires Kafka 4.1
+   * (KIP-860).
+   */
   readonly allowReplicationFactorChange?: boolean;
 }
 
@@ -168,7 +171,7 @@ export function listReassignments(
 
 /**
  * `preferred` elects the preferred replica (KIP-183). `unclean` elects any replica if no in-sync replica is
- * available, which may lose records (KIP-460).
+ * available (KIP-460). An unclean election can lose records.
  */
 export type ElectionType = 'preferred' | 'unclean';
 

@@ -1,7 +1,5 @@
-// The `admin.transactions` API (KIP-664).
-//
-// ListTransactions (Kafka 3.0) is sent to every broker, because each reports only the transactional IDs that
-// it coordinates.
+// The `admin.transactions` API (KIP-664). It lists, describes and aborts transactions, finds hanging
+// transactions, and describes and fences producers.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -46,10 +44,6 @@ import {
 } from './core/executor.ts';
 import { oneOrMany, type OneOrMany } from './core/results.ts';
 
-// Fences producers with InitProducerId (KIP-618), which works on any broker version. It bumps the epoch of
-// the transactional ID and aborts its open transaction. The Java client calls this fenceProducers and
-// forceTerminateTransaction.
-
 /** The new producer ID and epoch of a transactional ID. Producers with an earlier epoch are fenced. */
 export interface FencedProducer {
   readonly producerId: number;
@@ -66,6 +60,10 @@ const TRANSACTION_TIMEOUT_MS = 60_000;
 const INIT_PRODUCER_ID_MAX_VERSION = 5;
 
 /**
+ * Creates the `fence` method (KIP-618). It sends InitProducerId, which bumps the epoch of the transactional
+ * ID and aborts its open transaction. The Java client's equivalents are fenceProducers and
+ * forceTerminateTransaction.
+ *
  * Per-ID errors: TRANSACTIONAL_ID_AUTHORIZATION_FAILED, and CONCURRENT_TRANSACTIONS if the abort does not
  * finish within the timeout.
  */
@@ -174,7 +172,7 @@ export function describeProducers(
               return unknownTopic(context, topic);
             if (entry?.errorCode !== 0) {
               const errorCode = entry?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
-              // Do not retry if the caller chose the broker, because no other replica may be substituted.
+              // If the caller chose the broker, a retry cannot switch to another replica, so do not retry.
               const retry = options.broker === undefined ? false : 'never';
               return { errorCode, message: entry?.errorMessage ?? null, retry };
             }
@@ -203,9 +201,6 @@ function routeToBroker(broker: number): (items: readonly TopicPartition[]) => Pr
   return (items) => Promise.resolve(items.map(() => ({ target })));
 }
 
-// Aborts a hanging transaction with WriteTxnMarkers (KIP-664). This is a last resort. A coordinator that
-// still knows a transaction aborts it anyway, on timeout or when a new producer uses the transactional ID.
-
 /** Identifies a transaction by its start offset, or by the producer that `describeProducers` returned. */
 export type TransactionToAbort = TopicPartition &
   (
@@ -216,6 +211,10 @@ export type TransactionToAbort = TopicPartition &
 const writeTxnMarkersApi = { request: writeTxnMarkersRequest, response: writeTxnMarkersResponse };
 
 /**
+ * Aborts a hanging transaction with WriteTxnMarkers (KIP-664). This is a last resort. If the coordinator
+ * still knows the transaction, the coordinator aborts it on timeout, or when a new producer uses the
+ * transactional ID.
+ *
  * @throws KafkaError INVALID_ARGUMENT (no transaction starts at that offset), INVALID_PRODUCER_EPOCH,
  *   TRANSACTION_COORDINATOR_FENCED or CLUSTER_AUTHORIZATION_FAILED
  */
@@ -370,6 +369,9 @@ const DURATION_FILTER_MIN_VERSION = 1;
 const PATTERN_FILTER_MIN_VERSION = 2;
 
 /**
+ * Sends ListTransactions (Kafka 3.0) to every broker, because each reports only the transactional IDs that it
+ * coordinates.
+ *
  * @throws KafkaError INVALID_ARGUMENT (unknown state), INVALID_REGULAR_EXPRESSION, or the error of a broker
  *   that did not respond in time
  */
@@ -422,10 +424,10 @@ export async function listTransactions(
     .sort((a, b) => (a.transactionalId < b.transactionalId ? -1 : 1));
 }
 
-// Finds hanging transactions (KIP-664). A hanging transaction has been open in a partition for longer than
-// the maximum transaction timeout, and no coordinator tracks it for that partition. It blocks the partition's
-// read_committed consumers.
-
+/**
+ * A transaction that has been open in a partition for longer than the maximum transaction timeout, and that
+ * no coordinator tracks for that partition (KIP-664). It blocks the partition's read_committed consumers.
+ */
 export interface HangingTransaction extends TopicPartition {
   readonly producerId: number;
   readonly producerEpoch: number;

@@ -1,14 +1,12 @@
 // Manages the connections to the bootstrap addresses and to the brokers listed in metadata.
-//
 // The client can have several connections to one broker. A request's connection key selects one of them, and
 // `main` is the default. A link (`BrokerLink`) manages the connection for one broker and key.
-//
 //   request for broker 3   ──> the link for its connection key ──> connection
 //   request for any broker ──> the least loaded open connection, or else the first to connect
 //                              (known brokers are tried in turn, then bootstrap addresses)
 //
 // Invariants:
-// - Every request is submitted, queued until its link is ready, or returned with an error.
+// - Every request is submitted to a connection, queued until its link is ready, or handed back with an error.
 // - At most one connection is in use per broker and connection key.
 
 import { backoff, type BackoffPolicy } from '@moldau/primitives';
@@ -19,17 +17,14 @@ import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import { sameEndpoint } from './cluster-image.ts';
 import type { BrokerInfo, RequestOptions } from './cluster.ts';
 
-// Manages the connection for one broker and connection key. It connects on demand and reconnects with
-// backoff.
-//
+// The state of a BrokerLink. A link connects on demand and reconnects with backoff.
 //   idle ──request──> connecting ──> connected ──disconnect──> idle
 //                         | failure
 //                         v
 //                     backing off ──> connecting if requests are queued, else idle
-//
 // The backoff ends early when another connection to the same address succeeds.
 //
-// Invariants: every queued request is passed either to a connection or to `onFailed`.
+// Invariant: every queued request is passed to a connection or to `onFailed`, or is returned by close().
 
 export type LinkState = 'idle' | 'connecting' | 'connected' | 'backing off';
 
@@ -178,8 +173,8 @@ export interface BrokerPoolOptions {
   readonly bootstrap: readonly { readonly host: string; readonly port: number }[];
   readonly reconnectBackoff: { readonly initial: number; readonly max: number };
   /**
-   * How long connecting to an advertised address that has never worked may keep failing, in ms. After that,
-   * requests to it fail with a non-retriable error.
+   * How long, in ms, the client keeps trying an advertised address that has never worked. After that,
+   * requests to this address fail with a non-retriable error.
    */
   readonly advertisedTimeout: number;
   /** Opens a connection. Rejects with a KafkaError. */
@@ -218,8 +213,8 @@ export class KnownBroker {
   }
 
   /**
-   * Drops the link for this key if it is idle. Group members have their own connection keys, so a link would
-   * otherwise remain for every member that ever existed.
+   * Drops the link for this key if it is idle. Each group member has its own connection key, so unused links
+   * would otherwise accumulate.
    */
   removeIdleLink(connectionKey: ConnectionKey): void {
     if (connectionKey !== 'main' && this.#links.get(connectionKey)?.state === 'idle')
@@ -267,8 +262,8 @@ export class BrokerPool {
   }
 
   /**
-   * The connection error if no broker is reachable, otherwise undefined. A working bootstrap address does not
-   * count if none of the advertised addresses has ever worked.
+   * The connection error if no broker is reachable, otherwise undefined. If no advertised address has ever
+   * worked, the cluster counts as unreachable even if a bootstrap address works.
    */
   get unreachable(): KafkaError | undefined {
     if (this.#lastError !== undefined) return this.#lastError;
@@ -389,7 +384,7 @@ export class BrokerPool {
    */
   #refineError(broker: KnownBroker, error: KafkaError): KafkaError {
     // If Kafka has responded at this address before, the port is correct and a non-Kafka response is
-    // transient. For example, a load balancer may respond while the broker restarts.
+    // transient. For example, a load balancer might respond while the broker restarts.
     if (error.code === 'PROTOCOL_ERROR' && this.#wasKafka(broker))
       return withDetails(error, { retriable: true });
     const { id, host, port } = broker.info;
@@ -503,7 +498,7 @@ export class BrokerPool {
     return best;
   }
 
-  /** Starts connecting to one more broker for the requests that can go to any broker. */
+  /** Starts connecting to one more broker, on behalf of the queued requests that any broker can serve. */
   #connectToAny(): void {
     this.#waitingForAny = this.#waitingForAny.filter((request) => !request.settled);
     if (this.#waitingForAny.length === 0 || this.#closed) return;

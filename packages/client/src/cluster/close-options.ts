@@ -1,9 +1,8 @@
 // The time limit for shutdown. Docker sends SIGKILL ten seconds after SIGTERM by default, so closing must
 // finish before then.
 //
-// kafka.close() first closes the consumers, which may use up to 7/8 of the timeout. The producers get the
+// kafka.close() first closes the consumers, which get up to 7/8 of the timeout. The producers get the
 // remaining time. The connections are closed last.
-//
 // Invariant: closing takes at most `timeout` ms, even if a step hangs.
 
 import type { Clock } from '@moldau/runtime';
@@ -13,7 +12,10 @@ export interface CloseOptions {
   readonly timeout?: number | undefined;
 }
 
-/** Waits at most `ms` for `work` to resolve or reject. Calls `onTimeout` if it does not. Never rejects. */
+/**
+ * Waits at most `ms` for `work` to resolve or reject, and calls `onTimeout` if the time runs out. Never
+ * rejects.
+ */
 export function waitAtMost(
   clock: Clock,
   ms: number,

@@ -1,7 +1,7 @@
-// Pure functions that merge a Metadata response into the client's metadata image.
+// Merges Metadata responses and leader hints into the client's metadata image.
 //
 // Invariants:
-// - A partition's leader epoch never decreases for the same topic id. A lagging broker may report an old
+// - A partition's leader epoch never decreases for the same topic id, even if a lagging broker reports an old
 //   leader (KIP-320).
 // - A topic with the same name but a new id is a new topic, and its epochs start over (KIP-516).
 // - A bogus partition index in a response cannot cause a large allocation.
@@ -30,8 +30,8 @@ export interface MergedMetadata {
 }
 
 /**
- * Maximum number of partitions that a response may omit from a topic. A broker that has just learned of the
- * topic can omit some partitions. The image lists them as having no leader.
+ * Maximum number of missing partitions that the client tolerates in a topic's metadata. A broker that has
+ * just learned of a topic can omit some partitions. The image lists those partitions as having no leader.
  */
 const MAX_OMITTED_PARTITIONS = 10_000;
 
@@ -115,8 +115,8 @@ export function mergeTopic(previous: TopicInfo | undefined, topic: MetadataRespo
  * Applies a leader hint from a Produce or Fetch response (KIP-951). Returns the same image if the hint is
  * stale.
  *
- * Set `inPlace` if no listener has seen `image` yet. Its topic map is then mutated instead of copied, which
- * matters because one response can name thousands of leaders.
+ * @param inPlace mutates the topic map of `image` instead of copying it. This saves time, because one
+ *   response can name thousands of leaders. Set it only if no listener has seen `image` yet.
  */
 export function updateLeader(
   image: ClusterImage,
@@ -146,10 +146,7 @@ export function sameEndpoint(first: BrokerInfo | undefined, other: BrokerInfo): 
   return first !== undefined && first.host === other.host && first.port === other.port;
 }
 
-/**
- * Whether two topics of the same name are the same topic. If either id is zero (before Kafka 2.8), they are
- * assumed to be.
- */
+/** Compares the ids of two topics that have the same name. A zero id (before Kafka 2.8) matches any id. */
 function sameTopic(first: Uint8Array, other: Uint8Array): boolean {
   return isZeroUuid(first) || isZeroUuid(other) || uuidEquals(first, other);
 }

@@ -27,9 +27,9 @@ export interface ClusterOptions {
   /** Timeout in ms for opening a connection, including TLS and authentication. Default: 10,000. */
   readonly connectTimeout?: number;
   /**
-   * How long a broker's advertised address that has never worked may stay unreachable, in ms. After that,
+   * How long, in ms, the client keeps trying an advertised broker address that has never worked. After that,
    * requests to that broker fail with a non-retriable error. Default: no limit, because the DNS name of a new
-   * broker may take a while to resolve. Without a limit, each request waits for its own timeout.
+   * broker can take a while to resolve. Without a limit, each request waits for its own timeout.
    */
   readonly advertisedTimeout?: number;
   /** Exponential backoff between retries, in ms. Default: 100 initially, 1,000 at most. */

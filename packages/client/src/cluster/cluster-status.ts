@@ -28,7 +28,7 @@ export interface ClusterStatus {
   readonly state: 'idle' | 'connecting' | 'connected' | 'unreachable' | 'closed';
   readonly clusterId: string | null;
   readonly controller: number;
-  /** Time since the last Metadata response in ms, or undefined before the first. */
+  /** Time since the last Metadata response in ms, or undefined if there has been none. */
   readonly metadataAge: number | undefined;
   /** Number of requests that have not completed. */
   readonly pending: number;
@@ -60,7 +60,7 @@ function toBrokerStatus({ info, main, links }: KnownBroker): BrokerStatus {
   };
 }
 
-// Health check: sends one small Metadata request to any broker.
+// The health check sends one small Metadata request to any broker.
 
 const API = { request: metadataRequest, response: metadataResponse };
 /** The first Metadata version that can request no topics and disable auto-creation. */

@@ -1,12 +1,14 @@
 // The interface through which producers, consumers and the admin client reach brokers. Callers name a target
 // (a broker, the controller or a coordinator). The implementation handles connections, versions,
 // authentication, backoff and metadata.
-//   producer, consumer, admin, share ──> Cluster ──> Connections ──> Network
+//
+//   producer, consumer, admin, share consumer ──> Cluster ──> Connections ──> Network
 //
 // Invariants:
-// - `request()` never resends a request that was written, because only the caller knows whether that is safe.
-// - Until it is written, a request waits for a connection, with backoff, up to its timeout.
-// - Every promise settles: with the response, with a KafkaError, or when the client closes.
+// - `request()` never resends a request that was written to a socket, because only the caller knows whether
+//   that is safe.
+// - A request that has not been written yet waits for a connection until the request times out.
+// - Every promise settles, at the latest when the client closes.
 
 import type { Codec } from '@moldau/protocol';
 import type { Clock, Random } from '@moldau/runtime';
@@ -35,7 +37,7 @@ export type Target =
 export type DedicatedConnectionKey = `${'fetch' | 'group'} ${number}`;
 
 export interface RequestOptions {
-  /** Rejects the request with ABORTED. The broker may still execute a request that was already written. */
+  /** Rejects the request with ABORTED. The broker might still execute a request that was already written. */
   readonly signal?: AbortSignal | undefined;
   /** Total timeout in ms for connecting, sending and receiving. Default: the client's `requestTimeout`. */
   readonly timeout?: number;
@@ -48,7 +50,8 @@ export interface RequestOptions {
    */
   readonly noResponse?: boolean;
   /**
-   * Time in ms for which the broker may delay its response (Fetch, JoinGroup). It is added to the timeout.
+   * How long the broker is allowed to delay its response (Fetch, JoinGroup), in ms. It is added to the
+   * timeout.
    */
   readonly brokerWaitMs?: number;
   /**
@@ -56,13 +59,14 @@ export interface RequestOptions {
    * Default: `main`.
    *
    * Group requests use `group`. Each consumer has a dedicated connection for Fetch. Each group member has a
-   * dedicated connection for JoinGroup and SyncGroup, because these requests wait for other members, which
-   * may belong to the same client.
+   * dedicated connection for JoinGroup and SyncGroup, because these requests wait for other members, possibly
+   * of the same client.
    */
   readonly connectionKey?: 'main' | 'group' | DedicatedConnectionKey;
   /**
    * Closes the connection if the request times out or is aborted after it was submitted. Responses arrive in
-   * order, so later requests would be blocked too, and the connection may be dead. Default: false.
+   * order, so the missing response would block later requests. The connection might also be dead. Default:
+   * false.
    */
   readonly disconnectOnTimeout?: boolean;
 }
@@ -131,13 +135,11 @@ export interface Cluster {
   readonly unreachable: KafkaError | undefined;
 
   /**
-   * Sends one request and waits for the response. `message` may be a function of the negotiated version. The
+   * Sends one request and waits for the response. `message` can be a function of the negotiated version. The
    * caller must check the error codes in the response.
-   *
    * A request that has not been written to a socket is rerouted until it times out. The exception is a
    * request whose target is the id of an unreachable broker. That request fails with CONNECTION_FAILED after
    * the next metadata update, so that the caller can choose another broker.
-   *
    * @throws KafkaError CONNECTION_FAILED (retriable), TIMED_OUT (retriable), ABORTED, CLOSED,
    *   UNSUPPORTED_BY_BROKER, PROTOCOL_ERROR or a SASL error
    */
@@ -165,8 +167,8 @@ export interface Cluster {
    * Returns topic metadata, fetching it if it is not cached or is older than `metadataMaxAge`. The topics are
    * refreshed until they have been unused for `metadataIdle` ms.
    *
-   * With `allowMissing`, unknown topics are omitted. Otherwise the call retries, because the topic may be
-   * being created, and throws UNKNOWN_TOPIC_OR_PARTITION when it times out.
+   * With `allowMissing`, unknown topics are omitted. Otherwise the call retries, in case the topic is still
+   * being created. It throws UNKNOWN_TOPIC_OR_PARTITION when it times out.
    */
   topics(
     names: readonly string[],

@@ -52,7 +52,7 @@ export interface MetadataCacheOptions {
 }
 
 interface RefreshWaiter {
-  /** Whether the caller waits for a request that allows auto-creation. */
+  /** Whether the caller is waiting for a request that allows topic auto-creation. */
   readonly create: boolean;
   readonly resolve: (image: ClusterImage) => void;
   readonly reject: (error: unknown) => void;
@@ -72,8 +72,8 @@ export class MetadataCache {
   #image: ClusterImage;
   #waiters: RefreshWaiter[] = [];
   /**
-   * The topics to request next, without auto-creation. If `#fullRefresh` is set, all tracked topics are
-   * added.
+   * The topics to request next, without auto-creation. If `#fullRefresh` is set, the request also includes
+   * all tracked topics.
    */
   #names = new Set<string>();
   #fullRefresh = false;
@@ -181,7 +181,7 @@ export class MetadataCache {
     this.#options.onLeaderMoved(image);
     if (this.#publishPending) return;
     this.#publishPending = true;
-    // One response may name thousands of leaders. Notify listeners once, because each of them scans all
+    // One response can name thousands of leaders. Notify listeners only once, because each listener scans all
     // topics.
     queueMicrotask(() => {
       if (this.#publishPending && !this.#closed) this.#publish(this.#image);
@@ -215,7 +215,7 @@ export class MetadataCache {
     if (this.#closed) return;
     this.#backingOff = false;
     const { clock, random, retryBackoff } = this.#options.cluster;
-    // Topics that may be auto-created get a separate request, so that other topics are not created by
+    // Topics with auto-creation enabled get a separate request, so that other topics are not created by
     // accident. Requests with and without auto-creation alternate, so that neither kind starves.
     const create =
       this.#topicsToCreate.size > 0 &&
@@ -283,7 +283,7 @@ export class MetadataCache {
     }
     if (response.errorCode !== 0) throw brokerError(response.errorCode);
     if (response.brokers.length === 0) {
-      // A broker that is starting up may return an empty broker list.
+      // A broker that is starting up can return an empty broker list.
       throw clientError('CONNECTION_FAILED', 'the Metadata response lists no brokers yet', {
         retriable: true,
       });
@@ -320,8 +320,8 @@ export class MetadataCache {
     this.#timer?.cancel();
     this.#timer = cluster.clock.setTimer(Math.max(0, dueInMs), () => {
       this.refresh().catch(() => {
-        // Ignore the error. The next caller that needs metadata triggers another refresh and sees that one's
-        // error.
+        // Ignore the error. The next caller that needs metadata triggers another refresh, and gets an error
+        // if that refresh fails too.
       });
     });
   }
@@ -342,9 +342,6 @@ export class MetadataCache {
   }
 }
 
-// Looks up topics in the metadata cache. Missing topics are fetched, with retries while they may still be
-// being created.
-
 export interface TopicLookupOptions {
   readonly signal?: AbortSignal | undefined;
   readonly timeout?: number;
@@ -352,6 +349,10 @@ export interface TopicLookupOptions {
   readonly autoCreate?: boolean;
 }
 
+/**
+ * Looks up topics in the metadata cache and fetches the missing ones. It retries unknown topics, in case they
+ * are still being created.
+ */
 export class TopicLookup {
   readonly #cluster: Pick<Cluster, 'clock' | 'random' | 'requestTimeout' | 'retryBackoff' | 'closed'>;
   readonly #metadata: MetadataCache;

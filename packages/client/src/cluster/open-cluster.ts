@@ -1,12 +1,12 @@
 // Implements `Cluster` by wiring together broker connections, the metadata cache and the coordinator cache.
-//
 //   request(target) ──> RequestRouter ──broker id─────> BrokerPool ──BrokerLink──> KafkaConnection
 //                            |──'any'─────────────────> BrokerPool
 //                            |──'controller'──────────> MetadataCache
 //                            `──coordinator───────────> CoordinatorCache
 //
-// Invariants: a request that was written to a socket is never sent again. Until it is written, a request is
-// rerouted as needed until it times out.
+// Invariants:
+// - A request that was written to a socket is never sent again.
+// - A request that has not been written yet is rerouted as needed, until it times out.
 
 import type { Clock, Dialer, Random } from '@moldau/runtime';
 import { NodeClientRandom, NodeClock, NodeNetwork, NodeTlsNetwork } from '@moldau/runtime/node';

@@ -23,14 +23,6 @@ import { brokerError, clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { BrokerPool, ConnectionKey } from './broker-pool.ts';
 import type { BrokerInfo, Cluster, CoordinatorType, Target } from './cluster.ts';
 
-// Finds and caches the coordinators of groups, transactional ids and share partitions. Keys requested in the
-// same tick share one FindCoordinator request (version 4 or later).
-//
-// Invariants:
-// - At most one lookup per key is in flight.
-// - Waiting requests are forwarded when the lookup succeeds and rejected when it fails permanently.
-// - A lookup stops retrying once no request is waiting for it.
-
 const KEY_TYPES: Readonly<Record<CoordinatorType, number>> = { group: 0, transaction: 1, share: 2 };
 /** The first FindCoordinator version that supports each key type. */
 const FIRST_VERSIONS: Readonly<Record<CoordinatorType, number>> = { group: 0, transaction: 1, share: 6 };
@@ -52,6 +44,15 @@ export interface CoordinatorCacheOptions {
   onFound(coordinator: BrokerInfo, waiting: readonly PendingRequest[]): void;
 }
 
+/**
+ * Finds and caches the coordinators of groups, transactional ids and share partitions. Keys requested in the
+ * same tick share one FindCoordinator request (version 4 or later).
+ *
+ * Invariants:
+ * - At most one lookup per key is in flight.
+ * - Waiting requests are forwarded when the lookup succeeds and rejected when it fails permanently.
+ * - A lookup stops retrying once no request is waiting for it.
+ */
 export class CoordinatorCache {
   readonly #options: CoordinatorCacheOptions;
   readonly #found = new Map<string, number>();
@@ -202,7 +203,7 @@ export class RequestRouter {
     if (request.settled || route === undefined) return;
     const { target, connectionKey } = route;
     const { brokers, coordinators, cluster } = this.#options;
-    // Record the cause now, because the request may time out before the next connection attempt.
+    // Record the connection error now, so that a timeout before the next connection attempt can report it.
     request.failure ??= brokers.unreachable;
     if (target === 'any') {
       brokers.submitAny(request);

@@ -1,5 +1,5 @@
-// Translates socket errors, OpenSSL errors and malformed responses into messages with a hint on how to fix
-// them.
+// Translates socket errors, OpenSSL errors and malformed responses into readable errors, with a hint on how
+// to fix the cause.
 
 import type { EncodeError } from '@moldau/protocol';
 import type { Address } from '@moldau/runtime';
@@ -8,7 +8,7 @@ import { clientError, KafkaError, type KafkaErrorDetails } from '../errors/kafka
 export interface FailureReason {
   readonly description: string;
   readonly hint?: string | undefined;
-  /** Whether the error may resolve without intervention. */
+  /** Whether the error might go away without intervention. */
   readonly retriable: boolean;
 }
 
@@ -175,8 +175,8 @@ function systemErrorCode(cause: unknown): string | undefined {
 }
 
 /**
- * Creates the error for a request that cannot be encoded. Either it has a field that the broker's API version
- * lacks, or it has an invalid value.
+ * Creates the error for a request that cannot be encoded. The request has either an invalid value, or a field
+ * that the broker's API version lacks.
  */
 export function encodeFailure(cause: EncodeError, api: string, broker: string): KafkaError {
   const tooOld = cause.reason.includes('this version');

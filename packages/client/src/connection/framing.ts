@@ -1,12 +1,10 @@
 // Reads and writes Kafka frames, each prefixed with a 4-byte length. The socket delivers chunks of bytes that
 // do not align with frames:
-//
 //   chunk:  [ ..frame n ][ length ][ frame n+1 ][ length ][ frame n+2, first part.. ]
 //
 // A received frame is allocated once at its full size and filled as chunks arrive, so a response is copied
-// only once. Records are later exposed as views of the frame, which keep its memory alive. For that reason,
-// only small frames come from Node's shared Buffer pool.
-//
+// only once. Records are later exposed as views of the frame, so a record keeps the frame's memory alive. For
+// that reason, only small frames come from Node's shared Buffer pool.
 // Invariants: reading takes time linear in the number of bytes. An invalid length is rejected before any
 // allocation.
 
@@ -48,8 +46,7 @@ export class FrameReader {
   }
 
   /**
-   * Consumes a chunk. The caller may reuse its memory afterwards.
-   *
+   * Consumes a chunk. The caller is free to reuse the chunk's memory afterwards.
    * @throws KafkaError PROTOCOL_ERROR if a length prefix is invalid
    */
   push(chunk: Uint8Array): void {
@@ -119,9 +116,6 @@ function invalidFrameError(length: number, maxBytes: number): KafkaError {
   });
 }
 
-// Encodes a request frame: length, header and body. Record batches are referenced as separate chunks, not
-// copied.
-
 const LENGTH_PREFIX_BYTES = 4;
 
 /** An encoded frame. `bytes` is its size, including the length prefix. */
@@ -130,7 +124,12 @@ export interface RequestFrame {
   readonly bytes: number;
 }
 
-/** @throws EncodeError if the message cannot be encoded in `version` */
+/**
+ * Encodes a request frame: length, header and body. Record batches are referenced as separate chunks, not
+ * copied.
+ *
+ * @throws EncodeError if the message cannot be encoded in `version`
+ */
 export function encodeRequestFrame(
   codec: Codec<unknown>,
   message: unknown,

@@ -1,18 +1,18 @@
 // A pipelined connection to one broker. Responses arrive in request order and are checked by correlation id.
-//
 //   submit ──> [ queue ] ──encode──> [ outgoing ] ──one write per tick──> socket
 //                 ^                                                        |
 //                 | blocked by maxInFlight, throttling                     v
 //                 | or reauthentication                      [ in flight ] <── responses
 //
 // The connection closes if the oldest in-flight request gets no response within `requestTimeout`, or within
-// that request's own timeout if it is longer. The time counts from when the request became the oldest in
-// flight. A request with a shorter timeout is rejected earlier, and its late response is discarded.
+// that request's own timeout if that is longer. The time counts from when the request became the oldest in
+// flight. A request whose own timeout is shorter is rejected when that timeout expires, and its late response
+// is discarded.
 //
 // Invariants:
 // - Every submitted request completes.
 // - No request is sent twice.
-// - No callback runs after `closed`.
+// - No callback runs after the connection has closed.
 
 import assert from 'node:assert/strict';
 import { Fifo } from '@moldau/primitives';
@@ -24,13 +24,6 @@ import type { BrokerVersions } from './broker-versions.ts';
 import { decodeFailure, describeDisconnect, encodeFailure } from './connection-errors.ts';
 import { encodeRequestFrame, FrameReader } from './framing.ts';
 
-// The state of one request, from creation to completion.
-//
-//   created --> waiting for a connection --> queued --> in flight --response--> resolved
-//       \______________\______________________\__________\--deadline, abort, close, error--> rejected
-//
-// Invariants: a request settles exactly once, and its abort listener is then removed.
-
 export interface PendingRequestOptions {
   readonly signal?: AbortSignal | undefined;
   readonly minVersion?: number;
@@ -40,6 +33,14 @@ export interface PendingRequestOptions {
   readonly disconnectOnTimeout?: boolean;
 }
 
+/**
+ * The state of one request, from creation to completion.
+ *
+ *   created --> waiting for a connection --> queued --> in flight --response--> resolved
+ *       \______________\______________________\__________\--deadline, abort, close, error--> rejected
+ *
+ * Invariant: a request settles exactly once, and its abort listener is then removed.
+ */
 export class PendingRequest {
   readonly request: Codec<unknown>;
   readonly response: Codec<unknown>;
@@ -220,7 +221,7 @@ export interface KafkaConnectionOptions {
   readonly port: number;
   /** The broker id, or -1 if unknown. */
   readonly broker: number;
-  /** Time in ms that the oldest request may wait for its response. */
+  /** How long, in ms, the connection waits for the response to its oldest in-flight request. */
   readonly requestTimeout: number;
   /** Maximum response size, in bytes. */
   readonly maxResponseBytes: number;
@@ -323,7 +324,10 @@ export class KafkaConnection implements ConnectionHandler {
     this.#sendQueued();
   }
 
-  /** Stores the reauthentication timer so that closing cancels it. The previous timer must have fired. */
+  /**
+   * Stores the reauthentication timer so that closing the connection cancels it. Call this only after the
+   * previous timer has fired.
+   */
   setSessionTimer(timer: Timer): void {
     this.#sessionTimer = timer;
     if (this.#closeError !== undefined) timer.cancel();
@@ -434,7 +438,7 @@ export class KafkaConnection implements ConnectionHandler {
         queueMicrotask(this.#flush);
       }
     }
-    // The watchdog may be set for the idle timeout, which can be later than this request's timeout. If an
+    // The watchdog might be armed for the idle timeout, which can be later than this request's timeout. If an
     // earlier request is in flight, the watchdog fires in time for that request and then rearms itself.
     if (this.#inFlight.length <= 1) {
       const stalledAt = now + request.responseTimeout;
@@ -442,7 +446,7 @@ export class KafkaConnection implements ConnectionHandler {
     }
   }
 
-  /** Writes a request that has no response. It completes when the socket write does. */
+  /** Writes a request that has no response. The request completes when the socket write completes. */
   #writeWithoutResponse(request: PendingRequest): void {
     this.#socket.write(this.#outgoing.splice(0), () => {
       if (this.#closeError !== undefined) request.reject(this.#closeError);

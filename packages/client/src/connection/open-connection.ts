@@ -27,16 +27,8 @@ import type { Authenticator } from './sasl/authenticator.ts';
 // The software name and version that the client reports in ApiVersions (KIP-511).
 
 const CLIENT_SOFTWARE_NAME = 'moldau';
-/** Must match package.json. A test checks this. */
+/** The client's version. It must match package.json, which a test checks. */
 export const CLIENT_SOFTWARE_VERSION = '0.1.0';
-
-// Negotiates API versions on a new connection (ApiVersions, KIP-511).
-//
-//   ApiVersions v5 ──response──> done
-//       |  UNSUPPORTED_VERSION with a v0 body ──> retry with the highest version that it lists
-//       |  the broker closes the connection ──> reconnect with v3, then v0 (ConnectionAttempt)
-//
-// Invariants: no other request is sent before the response arrives.
 
 /** Decodes an UNSUPPORTED_VERSION response as version 0. All versions start with the error code. */
 const apiVersionsResponseCodec: Codec<ApiVersionsResponse> = {
@@ -56,7 +48,10 @@ interface ExpectedBroker {
 }
 
 /**
- * Sends ApiVersions and returns the API versions that the broker supports.
+ * Sends ApiVersions (KIP-511) and returns the API versions that the broker supports. No other request is sent
+ * before the response arrives. If the response is UNSUPPORTED_VERSION, this retries with the highest
+ * ApiVersions version that the response lists.
+ *
  * @param version the version of the ApiVersions request to try first
  * @param expected the broker that we expect to reach. From Kafka 4.4, any other broker rejects the request.
  * @throws KafkaError REBOOTSTRAP_REQUIRED (retriable) if another broker listens at the address
@@ -102,8 +97,8 @@ export interface ConnectOptions extends Omit<KafkaConnectionOptions, 'usesSasl'>
   readonly random: Random;
   readonly authenticator: Authenticator | undefined;
   /**
-   * The broker that we expect at this address. Undefined for a bootstrap address, where any broker may
-   * respond.
+   * The broker that we expect at this address. Undefined if any broker is acceptable, as at a bootstrap
+   * address.
    */
   readonly expectedBroker?: ExpectedBroker | undefined;
   /** Timeout in ms for TCP, TLS and authentication. */
@@ -188,7 +183,7 @@ class ConnectionAttempt {
       try {
         connection.versions = await negotiate(connection, version, this.#options.expectedBroker);
       } catch (error) {
-        // A clean close without a response may mean that the broker does not support this version.
+        // A clean close without a response can mean that the broker does not support this version.
         const closed =
           error instanceof KafkaError && error.code === 'CONNECTION_FAILED' && error.cause === undefined;
         if (closed && this.#failure === undefined && index < HANDSHAKE_VERSIONS.length - 1) continue;

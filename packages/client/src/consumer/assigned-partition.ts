@@ -1,15 +1,13 @@
 // The state of one assigned partition: its fetch position, buffer, processed offset and committed offset. It
 // corresponds to `TopicPartitionState` in the Java client.
-//
 //   finding ──committed offset──> validating ──> ready ──offset out of range──> resetting
 //      └─────no committed offset──> resetting ──> ready
-//
 //   committed ≤ processed ≤ position (next to deliver) ≤ fetchOffset (next to fetch)
 //
 // Invariants:
 // - The partition is fetched only in the `ready` phase.
 // - A fetch response is discarded if `positionVersion` changed after the request was sent.
-// - Records delivered before a seek or reset belong to an earlier `owned` handle and are never committed.
+// - Records that were delivered before a seek or reset are never committed afterwards (see OwnedPosition).
 // - The processed offset never passes the delivered offset.
 // - A closed partition stays closed. A reassigned partition gets a new object.
 
@@ -19,12 +17,11 @@ import { PartitionBuffer, type ReadRecords, type RecordSerdes } from './fetch/pa
 import type { OwnedPartition } from './record-source.ts';
 
 // A handle to an assigned partition. The handle is valid until the next seek, reset or revocation.
-//
 //   assigned ──> OwnedPosition ──seek, rewind, truncation, topic recreated──> new OwnedPosition ──> revoked
 //
 // Code that processes records holds this handle instead of the partition. Calls with an invalidated handle
-// are ignored. Otherwise a slow handler from before a seek could commit offsets and skip the replay that the
-// seek requested.
+// are ignored. Otherwise a slow handler that started before a seek could commit offsets afterwards, and the
+// records that the seek should replay would be skipped.
 
 export class OwnedPosition implements OwnedPartition {
   readonly topic: string;
@@ -69,8 +66,10 @@ export type PositionPhase =
   /** The committed offset is being fetched. */
   | { readonly phase: 'finding' }
   /**
-   * The offset is being looked up with ListOffsets. `to` defaults to the consumer's `from` option. `lost` is
-   * the position that was out of range. `end` is the log end offset before a timestamp lookup.
+   * The offset is being looked up with ListOffsets.
+   * - `to` is the reset target, and defaults to the consumer's `from` option.
+   * - `outOfRangeOffset` is the position that was out of range.
+   * - `end` is the log end offset, which is fetched before a timestamp lookup.
    */
   | {
       readonly phase: 'resetting';
@@ -122,8 +121,8 @@ export class AssignedPartition {
   lastStableOffset = -1;
   logStartOffset = -1;
   /**
-   * Monotonic time since which one open transaction has been holding back the last stable offset. Undefined
-   * if no transaction is, or with `read_uncommitted`.
+   * The monotonic time at which the open transaction began to hold back the last stable offset. Undefined if
+   * no transaction holds it back, or with `read_uncommitted`.
    */
   blockedByTransactionSince: number | undefined;
   /** Incremented on every seek, reset or truncation. */
@@ -138,13 +137,14 @@ export class AssignedPartition {
   preferredReplica = -1;
   preferredUntil = 0;
   /**
-   * Whether the application reads this partition slowly. Set if a fetch was delayed for the buffer to drain,
-   * and it did not drain. Later fetches are not delayed for this partition.
+   * Whether the application reads this partition slowly. Set if a fetch waited in vain for the buffer to
+   * drain. Later fetches do not wait for this partition.
    */
   slow = false;
   readonly #controller = new AbortController();
   readonly #beforeSeek: (partition: AssignedPartition) => void;
   #owned: OwnedPosition;
+  /** Marks the records before `nextOffset` as processed. */
   #done = -1;
   #delivered = -1;
   #committed = -1;
@@ -206,7 +206,7 @@ export class AssignedPartition {
   /** Leader epoch of the last record before the start position, or -1 if unknown. */
   offsetEpochAtStart = -1;
 
-  /** Whether `poll()` may return records. */
+  /** Whether `poll()` can return records now. */
   get pollable(): boolean {
     return !this.paused && !this.backpressured && !this.revoking && !this.closed && this.buffer.readable;
   }
@@ -231,8 +231,9 @@ export class AssignedPartition {
   }
 
   /**
-   * Handles log truncation at `offset` by discarding the buffer. Records in progress stay valid if they are
-   * all still in the log. Otherwise consumption restarts from the first unprocessed record.
+   * Handles log truncation at `offset` by discarding the buffer. Records that are being processed stay valid
+   * if they are all still in the log. Otherwise consumption restarts from the first unprocessed record, or
+   * from `offset` if that is earlier.
    */
   truncateTo(offset: number, offsetEpoch: number): void {
     this.#beforeSeek(this);
@@ -247,7 +248,7 @@ export class AssignedPartition {
     this.#epochs = this.#epochs.filter(({ from }) => from < position);
     this.offsetEpoch = this.#epochs.at(-1)?.epoch ?? this.offsetEpochAtStart;
     this.buffer.discardUnread();
-    // Release the processed batches now. No later call would release them, and they would count against the
+    // Release the processed batches now, because no later call does. Otherwise they would count against the
     // buffer limit and block fetching forever.
     this.buffer.done(this.#done);
     this.clearError();
@@ -255,7 +256,10 @@ export class AssignedPartition {
     this.preferredReplica = -1;
   }
 
-  /** Starts an offset reset. `lost` is the position that was out of range. */
+  /**
+   * Starts an offset reset.
+   * @param outOfRangeOffset the position that was out of range, if that is the cause of the reset
+   */
   resetTo(to: StartPoint | undefined, lost?: number): void {
     this.#invalidatePosition();
     this.fetchOffset = -1;
@@ -322,7 +326,7 @@ export class AssignedPartition {
     }
   }
 
-  /** Returns polled records to the buffer if they were not delivered to the application. */
+  /** Puts polled records back into the buffer. Use it for records that did not reach the application. */
   putBack(read: ReadRecords): void {
     this.buffer.putBack(read);
     this.#delivered = Math.max(this.#done, this.buffer.position);

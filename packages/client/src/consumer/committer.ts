@@ -35,7 +35,7 @@ export class Committer {
   readonly #commits = new Mutex();
   /** Number of callers that have suspended auto-commit. */
   #suspended = 0;
-  /** Resolved when auto-commit resumes. Undefined while it is not suspended. */
+  /** A promise that resolves when auto-commit resumes. Undefined while auto-commit is not suspended. */
   #resumed: PromiseWithResolvers<void> | undefined;
   /** The error of the last auto-commit, or undefined if it succeeded. */
   lastError: KafkaError | undefined;
@@ -84,14 +84,14 @@ export class Committer {
     };
   }
 
-  /** Resolves when auto-commit resumes. Undefined while it is not suspended. */
+  /** A promise that resolves when auto-commit resumes. Undefined while auto-commit is not suspended. */
   get resumed(): Promise<void> | undefined {
     return this.#resumed?.promise;
   }
 
   /**
-   * Commits the processed offsets of `only` (default: all partitions).
-   *
+   * Commits the processed offsets of the partitions in `only`, or of all assigned partitions if it is
+   * undefined.
    * @throws KafkaError
    */
   commitProcessed(only: readonly AssignedPartition[] | undefined, signal?: AbortSignal): Promise<void> {

@@ -164,14 +164,12 @@ export interface Consumer<R extends ConsumerRecord = ConsumerRecord>
   /**
    * Ends all loops, commits processed offsets (with `autoCommit`) and leaves the group. Safe to call more
    * than once.
-   *
    * Closing takes at most `timeout` ms. Running handlers get two thirds of that time, and the rest is for the
    * final commit and for leaving the group. Uncommitted records are redelivered to the partition's next
    * owner.
    *
-   * With `leave: false` the coordinator is not notified. It keeps the member's partitions until the session
-   * times out.
-   *
+   * With `leave: false`, the coordinator is not notified. The partitions stay assigned to this member until
+   * its session times out.
    * @throws KafkaError TIMED_OUT if the final commit did not complete. Only the first caller gets the error.
    */
   close(options?: CloseOptions & { readonly leave?: boolean }): Promise<void>;

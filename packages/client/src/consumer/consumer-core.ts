@@ -1,6 +1,5 @@
-// Wires together the components of a consumer and manages their lifecycle. In this file, a loop is a `for
-// await` loop of the application over the consumer or a partition stream.
-//
+// Wires together the components of a consumer and manages their lifecycle. In this file, "loop" means the
+// application's iteration (`for await`) over the consumer or a partition stream.
 //   Membership ──> SubscriptionState ──> OffsetFetcher ──> Fetcher ──> BufferedSource ──> loops, run()
 //       ^                                                                    │
 //       └──────────────────── Committer <──────── processed offsets ─────────┘
@@ -41,8 +40,8 @@ export interface ConsumerDeps {
 }
 
 /**
- * Fractions of the close timeout by which handlers and the final commit must finish. The rest is for leaving
- * the group.
+ * The deadlines for running handlers and for the final commit, as fractions of the close timeout. The
+ * remaining time is for leaving the group.
  */
 const HANDLER_TIMEOUT_FRACTION = 2 / 3;
 const COMMIT_TIMEOUT_FRACTION = 5 / 6;
@@ -104,8 +103,8 @@ export class ConsumerCore {
     this.#offsetFetcher = new OffsetFetcher(
       cluster,
       {
-        // Read a recreated topic from the start. `latest` would skip the records produced before it was
-        // detected.
+        // Read a recreated topic from the start. `latest` would skip the records that were produced before
+        // the consumer noticed the new topic.
         from: (topic) =>
           config.from !== 'error' && this.topicWatcher.wasRecreated(topic) ? 'earliest' : config.from,
         isolation: config.isolation,
@@ -179,7 +178,7 @@ export class ConsumerCore {
     this.deliveries.clear();
   }
 
-  /** Makes loops return their undelivered records of this partition to its buffer. */
+  /** Makes each loop put this partition's undelivered records back into the partition's buffer. */
   interrupt(partition: AssignedPartition): void {
     for (const delivery of this.deliveries) delivery.interrupt(partition);
   }
@@ -226,7 +225,8 @@ export class ConsumerCore {
     this.closed = true;
     this.cluster.closed.removeEventListener('abort', this.#onClientClosed);
     this.source.close();
-    // Stop delivering. Further records could not be committed and may already belong to another member.
+    // Stop delivering. Further records could not be committed, and their partition might already belong to
+    // another member.
     for (const partition of this.assignments.partitions.values()) this.interrupt(partition);
     for (const watcher of this.watchers) watcher();
     this.committer.stop();
@@ -248,9 +248,8 @@ export class ConsumerCore {
   }
 
   /**
-   * Runs the final auto-commit within `timeout` ms. If the coordinator is unavailable for longer,
-   * redelivering records is better than blocking shutdown.
-   *
+   * Runs the final auto-commit, and abandons it after `timeout` ms. Redelivering some records is better than
+   * blocking shutdown while the coordinator is unavailable.
    * @throws KafkaError if the commit fails or times out
    */
   async finalCommit(timeout = this.cluster.closeTimeout): Promise<void> {

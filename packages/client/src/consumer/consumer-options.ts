@@ -43,8 +43,8 @@ export interface RebalanceListener {
    */
   revoked?(partitions: readonly TopicPartition[], deadline: AbortSignal): void | Promise<void>;
   /**
-   * Called when partitions were lost and may already belong to another member. Their offsets can no longer be
-   * committed.
+   * Called when partitions were lost and might already belong to another member. Their offsets can no longer
+   * be committed.
    */
   lost?(partitions: readonly TopicPartition[]): void;
 }
@@ -92,7 +92,8 @@ export interface CommonConsumerOptions {
   };
   /**
    * Memory limit for all fetched but unprocessed records, compressed and decompressed. If the application is
-   * waiting for a partition's records, that partition may exceed the limit by one batch. Default: 32 MiB.
+   * waiting for a partition's records, that partition is allowed to exceed the limit by one batch. Default:
+   * 32 MiB.
    */
   readonly bufferBytes?: number;
   /** Maximum decompressed size of one batch. A larger batch is an error. Default: 128 MiB. */
@@ -135,7 +136,7 @@ export interface CommonConsumerOptions {
   readonly sessionTimeout?: number;
   /** Time between heartbeats in ms (`heartbeat.interval.ms`). Default: 3,000. */
   readonly heartbeatInterval?: number;
-  /** Maximum time in ms that a rebalance waits for records in progress. Default: 60,000. */
+  /** Maximum time in ms that a rebalance waits for records that are being processed. Default: 60,000. */
   readonly rebalanceTimeout?: number;
   /** Interval in ms for detecting new partitions and new topics that match a pattern. Default: 30,000. */
   readonly topicRefresh?: number;
@@ -233,8 +234,8 @@ function checkInteger(name: string, value: number, min: number, max = Number.MAX
 }
 
 /**
- * Throws unless the value is undefined or a non-empty string. Checking early keeps the error from surfacing
- * only in the first request.
+ * Throws unless the value is undefined or a non-empty string. Without this check, the error would not appear
+ * until the first request.
  */
 function checkString(name: string, value: string | undefined): void {
   if (value === undefined || (typeof value === 'string' && value !== '')) return;

@@ -49,8 +49,8 @@ export interface StatusInputs {
  */
 const STALL_THRESHOLD = 3;
 /**
- * How long an open transaction may block a partition before the status is `stalled`. It equals the Java
- * producer's default transaction timeout.
+ * How long an open transaction must block a partition before the status becomes `stalled`. This equals the
+ * Java producer's default transaction timeout.
  */
 const LONG_TRANSACTION_MS = 60_000;
 

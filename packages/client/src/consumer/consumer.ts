@@ -240,7 +240,7 @@ class ClusterConsumer implements Consumer {
       partition.paused = true;
       this.#core.interrupt(partition);
     }
-    // The buffers of paused partitions may have to be evicted to make space for others.
+    // Wake the fetcher, which might have to evict the buffers of paused partitions to make space for others.
     this.#core.wake();
   }
 
@@ -367,7 +367,8 @@ class ClusterConsumer implements Consumer {
     this.#signal?.removeEventListener('abort', this.#onAbort);
     const closed = this.#core.close(options, this.#running);
     if (!isInHandler(this.#core.source)) {
-      // Do not throw the same error again from `await using`.
+      // Report a close error only once, so that `await using` does not throw it again after an explicit
+      // close().
       if (this.#closeReported) return closed.catch(() => {});
       this.#closeReported = true;
       return closed;
@@ -388,8 +389,7 @@ class ClusterConsumer implements Consumer {
   }
 
   /**
-   * Registers the only active reader.
-   *
+   * Registers the active reader. Only one reader can be active at a time.
    * @throws KafkaError CLOSED, or INVALID_STATE if another reader is active
    */
   #acquireReader(reader: string): void {

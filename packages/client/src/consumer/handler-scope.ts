@@ -1,5 +1,5 @@
-// Detects whether a call originates in a running handler. `close()` waits for handlers, so a handler that
-// closes its own consumer would deadlock.
+// Detects whether a call originates in a running record handler. `close()` normally waits for handlers, so
+// without this check a handler that closes its own consumer would deadlock.
 //
 //   run ──> handler(record) ──> ... await ... ──> consumer.close()      inside: starts closing and returns
 //   SIGTERM ───────────────────────────────────> consumer.close()      outside: waits for the shutdown

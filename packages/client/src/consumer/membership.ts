@@ -19,7 +19,7 @@ export type { GroupMetadata, OffsetToCommit } from '../record.ts';
 
 /** The result of a single OffsetFetch attempt. */
 export interface CommittedOffsetsResult {
-  /** The committed offsets. Partitions in neither `found` nor `pending` have none. */
+  /** The committed offsets. A partition that is in neither `found` nor `pending` has no committed offset. */
   readonly found: readonly OffsetToCommit[];
   /** Partitions whose committed offsets are not known yet. The caller must request them again. */
   readonly pending: readonly TopicPartition[];
@@ -42,8 +42,8 @@ export interface MembershipHandler {
   /** Called with newly assigned partitions. */
   assigned(partitions: readonly TopicPartition[]): void;
   /**
-   * Finishes processing, commits and stops fetching these partitions. The group waits until `deadline`
-   * (monotonic ms).
+   * Finishes processing these partitions, commits their offsets and stops fetching them. The group waits
+   * until `deadline` (monotonic ms).
    */
   revoke(partitions: readonly TopicPartition[], deadline: number): Promise<void>;
   /** Stops consuming these partitions immediately, without a commit. */
@@ -63,7 +63,7 @@ export interface Membership {
    * Fetches committed offsets, omitting partitions that have none. Waits for pending transactional commits
    * (`RequireStable`).
    *
-   * @throws KafkaError
+   * @throws KafkaError if the offsets cannot be fetched
    */
   committed(partitions: readonly TopicPartition[], signal?: AbortSignal): Promise<readonly OffsetToCommit[]>;
   /**

@@ -58,11 +58,11 @@ export interface SkippedRecord {
 
 export interface RecordSource<R = ConsumerRecord> {
   /**
-   * Waits for records and returns up to `maxRecords` from one partition. Partitions that are not held are
-   * served round-robin. Returns undefined once the consumer is closed.
+   * Waits for records and returns up to `maxRecords` from one partition. Partitions are served round-robin,
+   * except those paused with `hold()`. Returns undefined once the consumer is closed.
    *
-   * @throws KafkaError if the consumer has failed, or DESERIALIZATION_FAILED. Call `skip(error)` to continue
-   *   after that record.
+   * @throws KafkaError if the consumer has failed, or with code DESERIALIZATION_FAILED if a record cannot be
+   *   deserialized. Call `skip(error)` to continue after that record.
    */
   poll(maxRecords: number, signal?: AbortSignal): Promise<FetchedRecords<R> | undefined>;
   /** Like `poll()`, but returns undefined instead of waiting if nothing is buffered. */
@@ -73,9 +73,9 @@ export interface RecordSource<R = ConsumerRecord> {
    */
   skip(error: KafkaError): SkippedRecord | undefined;
   /**
-   * Returns the raw bytes of a polled record, for example for a dead letter.
+   * Returns the raw bytes of a polled record, for example to send it to a dead-letter topic.
    *
-   * @throws KafkaError INVALID_STATE once the record is done or its partition is revoked
+   * @throws KafkaError INVALID_STATE once the record is marked done or its partition is revoked
    */
   raw(record: R): RawRecord;
   /**
@@ -86,7 +86,10 @@ export interface RecordSource<R = ConsumerRecord> {
   /** Applies backpressure. `poll()` skips the partition until `release()` or a position change. */
   hold(partition: OwnedPartition): void;
   release(partition: OwnedPartition): void;
-  /** Redelivers the partition's polled but unprocessed records, and releases any hold. */
+  /**
+   * Redelivers the partition's polled but unprocessed records. Also resumes the partition if `hold()` has
+   * paused it.
+   */
   redeliver(partition: OwnedPartition): void;
   /** Seeks to `offset`. Discards buffered and polled records and aborts `partition.signal`. */
   rewind(partition: OwnedPartition, offset: number): void;
@@ -105,7 +108,10 @@ export interface RecordSource<R = ConsumerRecord> {
    * offsets. The result is a function that re-enables auto-commit.
    */
   suspendAutoCommit(): Promise<() => void>;
-  /** Records that a transaction has committed `nextOffset`. All earlier records count as processed. */
+  /**
+   * Notifies the source that a transaction has committed `nextOffset`. All earlier records count as
+   * processed.
+   */
   committed(partition: OwnedPartition, nextOffset: number): void;
 }
 

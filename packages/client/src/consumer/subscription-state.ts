@@ -5,7 +5,8 @@
 //
 // Invariants:
 // - A partition delivers no records once its revocation has started.
-// - Its offsets are committed after processing has ended and before the group learns that it is released.
+// - A revoked partition's offset is committed after processing has ended, and before the group learns that
+//   the partition is released.
 // - Nothing is committed for a lost partition.
 
 import { isZeroUuid, uuidEquals } from '@moldau/protocol';
@@ -26,8 +27,8 @@ import type { RecordSerdes } from './fetch/partition-buffer.ts';
 //
 // Invariants:
 // - Every listener is called even if others fail, and every error is reported.
-// - Nothing is committed if a `revoked` listener fails or times out, because it may have been storing
-//   processed results.
+// - Nothing is committed if a `revoked` listener fails or times out, because the listener might not have
+//   finished storing the results of processing.
 
 /**
  * The fraction of the remaining rebalance time that is reserved for committing and rejoining.
@@ -96,7 +97,10 @@ export class RebalanceListeners {
     return allSucceeded;
   }
 
-  /** A description of a timed-out listener, for the consumer's status. Undefined if there is none. */
+  /**
+   * A description of a listener that has timed out and is still running, for the consumer's status. Undefined
+   * if there is none.
+   */
   get stalled(): string | undefined {
     for (const reason of this.#overdue.values()) return reason;
     return undefined;
@@ -200,7 +204,7 @@ export class SubscriptionState {
     return partitions;
   }
 
-  /** Revokes partitions. Records in progress may finish until `deadline` (monotonic ms). */
+  /** Revokes partitions. Waits until `deadline` (monotonic ms) for the records that are being processed. */
   async revoke(revoked: readonly TopicPartition[], deadline: number): Promise<void> {
     const partitions = this.#findAssigned(revoked);
     for (const partition of partitions) partition.revoking = true;
@@ -258,7 +262,8 @@ export class SubscriptionState {
   }
 
   /**
-   * Records the partition's topic id. Returns true if it changed, which means that the topic was recreated.
+   * Records the partition's topic id. Returns true if the id changed, which means that the topic was
+   * recreated.
    */
   #updateTopicId(partition: AssignedPartition, topic: TopicInfo | undefined): boolean {
     if (topic === undefined || isZeroUuid(topic.id)) return false;

@@ -49,8 +49,8 @@ export class TopicWatcher {
   }
 
   /**
-   * Starts polling. If the subscription has no patterns, its topics are reported synchronously, because a
-   * member that joined without them would cause a second rebalance.
+   * Starts polling. If the subscription has no patterns, its topics are reported synchronously. Otherwise the
+   * member would join the group with no topics and then cause a second rebalance.
    */
   start(): void {
     const { cluster, subscription } = this.#options;
@@ -122,7 +122,7 @@ export class TopicWatcher {
     this.#fastPollMs = this.#fastPollMs < ms ? this.#fastPollMs * 2 : Infinity;
   }
 
-  /** Detects deleted topics and records the ids of existing ones. */
+  /** Detects deleted topics and records the ids of existing topics. */
   #detectDeletions({ topics }: ClusterImage): void {
     for (const name of this.#topics ?? []) {
       const id = topics.get(name)?.id;
@@ -147,7 +147,7 @@ export class TopicWatcher {
     this.#options.onResolved(topics);
   }
 
-  /** Bounds the id map, because a pattern can match an unlimited number of topics over time. */
+  /** Limits the size of `#ids`, because a pattern can match an unlimited number of topics over time. */
   #evict(except: readonly string[]): void {
     if (this.#ids.size <= except.length + MAX_DELETED_TOPICS) return;
     const retained = new Set(except);

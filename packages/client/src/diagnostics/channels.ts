@@ -31,7 +31,10 @@ export interface SendContext {
   readonly bytes: number;
   /** Whether the value is null. */
   readonly tombstone: boolean;
-  /** A subscriber may append headers at `start`, for example the trace context. */
+  /**
+   * The record's headers. A subscriber is allowed to append headers at `start`, for example the trace
+   * context.
+   */
   readonly headers: { key: string; value: Uint8Array | null }[];
   readonly transactionalId: string | undefined;
   partition?: number;
@@ -106,7 +109,10 @@ export interface ProcessingMessage {
   readonly key: unknown;
   /** Number of handler calls so far. It is 0 if deserialization failed. */
   readonly attempts: number;
-  /** For `retry`, the ms until the next call. For `stalled`, the ms since the call started. */
+  /**
+   * A duration in ms. For `retry`, the time until the next call. For `stalled`, the time since the call
+   * started.
+   */
   readonly delay?: number;
   readonly error?: unknown;
 }

@@ -32,7 +32,10 @@ export const CLIENT_CODES = {
   NO_COMMITTED_OFFSET: 'NO_COMMITTED_OFFSET',
   /** Records that were already read have been truncated from the log. */
   LOG_TRUNCATED: 'LOG_TRUNCATED',
-  /** An abort reason: delivered records were invalidated by a seek, log truncation or topic recreation. */
+  /**
+   * Delivered records were invalidated by a seek, log truncation or topic recreation. Used as the `reason` of
+   * an AbortSignal.
+   */
   POSITION_MOVED: 'POSITION_MOVED',
 } as const;
 
@@ -66,11 +69,11 @@ export class KafkaError extends Error {
   readonly code: string;
   /** The numeric Kafka error code, or undefined for a `ClientCode`. */
   readonly errorCode: number | undefined;
-  /** Whether the same call may succeed later. */
+  /** Whether the same call might succeed later. */
   readonly retriable: boolean;
   /** Whether the producer or consumer is unusable and must be closed. */
   readonly fatal: boolean;
-  /** Whether the current transaction must be aborted. A new one may succeed. */
+  /** Whether the current transaction must be aborted. A new transaction might succeed. */
   readonly abortable: boolean;
   readonly topic: string | undefined;
   readonly partition: number | undefined;

@@ -9,8 +9,8 @@ import type { RetryOptions } from '../consumer/run/retry-policy.ts';
 import type { Transaction, TransactionOptions } from '../producer/transaction/transactional-producer.ts';
 
 /**
- * The part of a group consumer that `exactlyOnce()` uses. No `for await` loop or `run()` may read from the
- * consumer at the same time.
+ * The part of a group consumer that `exactlyOnce()` uses. Do not read from the consumer with `for await` or
+ * `run()` while `exactlyOnce()` is running.
  */
 export interface ExactlyOnceConsumer<R> {
   readonly source: RecordSource<R>;
@@ -37,8 +37,8 @@ export interface ExactlyOnceOptions {
    * What to do when a batch fails all attempts. Default: `stop`, which throws the error.
    *
    * With `skip` or `deadLetter()`, each record is retried in its own transaction. A record that still fails,
-   * or cannot be deserialized, is skipped or dead-lettered atomically with its offset. Do not pass a
-   * `producer` to `deadLetter()`, because the transaction sends the dead letter.
+   * or cannot be deserialized, is skipped or dead-lettered in the transaction that commits its offset. Do not
+   * pass a `producer` to `deadLetter()`, because the transaction sends the dead letter.
    */
   readonly onFailure?: DeadLetter | 'skip' | 'stop';
   /** Stops the loop after committing the open transaction. */
@@ -53,7 +53,7 @@ export interface ExactlyOnceContext {
 }
 
 /**
- * Processes the records of one transaction, which are in order within each partition. Send all output through
- * `tx`.
+ * Processes the records of one transaction. The records of each partition are in order. Send all output
+ * through `tx`.
  */
 export type ExactlyOnceHandler<R> = (records: readonly R[], tx: Transaction) => unknown;

@@ -155,7 +155,7 @@ interface OffsetRange {
   leaderEpoch: number;
 }
 
-/** The offset up to which a transaction processes a range. */
+/** The offset that a transaction commits for one partition's range. */
 interface RangePosition {
   readonly range: OffsetRange;
   readonly next: number;
@@ -208,7 +208,7 @@ class OpenBatch<R extends ConsumerRecord> {
     return [{ range, next: isLast ? range.next : record.offset + 1, leaderEpoch: record.leaderEpoch }];
   }
 
-  /** Whether the batch has records of these partitions, including from an earlier position. */
+  /** Whether the batch has records of these partitions, including records polled before a seek. */
   has(partitions: readonly OwnedPartition[]): boolean {
     return this.#ranges.some(({ partition }) =>
       partitions.some((other) => isSamePartition(other, partition)),
@@ -220,7 +220,10 @@ class OpenBatch<R extends ConsumerRecord> {
     this.#revoked.push(...partitions);
   }
 
-  /** Whether a partition of the batch is being revoked or is lost. No further transaction should start. */
+  /**
+   * Whether a partition of the batch is being revoked or is lost. If so, no further transaction must start
+   * for this batch.
+   */
   get interrupted(): boolean {
     return this.has(this.#revoked) || this.#ranges.some(({ partition }) => partition.signal.aborted);
   }
@@ -281,7 +284,7 @@ const DEFAULT_MAX_RECORDS = 1_000;
 const DEFAULT_MAX_WAIT_MS = 100;
 /** Idle time after which the committed offset is moved past transaction markers and aborted records. */
 const IDLE_COMMIT_MS = 1_000;
-/** Transient cluster errors are retried indefinitely. */
+/** The retry options for transient cluster errors, which are retried indefinitely. */
 const TRANSIENT_RETRY: RetryOptions = {
   attempts: Number.POSITIVE_INFINITY,
   backoff: { initial: 100, max: 5_000 },
@@ -329,7 +332,10 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
   #transactionAbort: AbortController | undefined;
   /** Resolves when the current batch has ended. */
   #batchEnded: Promise<void> = Promise.resolve();
-  /** Counts of handler failures, transient errors and other failures since the last commit. */
+  /**
+   * Failure counts since the last commit, in this order: handler failures, transient errors and other
+   * failures.
+   */
   #attempts = 0;
   #transientFailures = 0;
   #failures = 0;
@@ -480,7 +486,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
   /**
    * Commits a failed record's offset together with its dead letter, if any.
    *
-   * @throws KafkaError if the dead letter fails permanently
+   * @throws KafkaError if sending the dead letter fails permanently
    */
   async #recover(
     failedRecord: FailedRecord,
@@ -516,8 +522,8 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
       }
     };
     try {
-      // Disable the producer's own retries, because this member may no longer own the partitions. The batch
-      // is collected again instead.
+      // Disable the producer's own retries, because this member might no longer own the partitions. The
+      // records are polled again instead.
       await producer.transaction(body, { signal: this.#transactionAbort.signal, retries: 0 });
     } catch (error) {
       const isFatal = error instanceof KafkaError && (error.fatal || error.code === 'CLOSED');
@@ -604,7 +610,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
   /**
    * Waits before the next attempt.
    *
-   * @throws `error` if there should be no further attempt
+   * @throws the failure's `error` if it is fatal or the retry policy allows no further attempt
    */
   async #backOff({ error, causedByHandler }: Failure): Promise<void> {
     if (this.#stop?.aborted === true) return;

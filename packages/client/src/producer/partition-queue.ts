@@ -6,11 +6,11 @@
 //
 // The queue is in one of four modes:
 // - normal: a new batch gets the next sequence unless an earlier batch awaits a retry.
-// - probing: after a crash, a broker may reject the sequence of a batch that it has already stored. Later
+// - probing: after a crash, a broker can reject the sequence of a batch that it has already stored. Later
 //   batches are sent first, to find out whether the rejected batch was stored.
-// - unresolved: a batch failed, but the broker may have stored it. No new batch gets a sequence until a later
-//   batch gets a response. An acknowledgement means that the failed batch was stored. An out-of-order error
-//   means that it was not.
+// - unresolved: a batch failed, but the broker might have stored it. No new batch gets a sequence until a
+//   later batch gets a response. An acknowledgement means that the failed batch was stored. An out-of-order
+//   error means that it was not.
 // - restarting: the sequence is broken from some batch onward. Earlier batches finish under their old
 //   sequences. Once nothing is in flight, the rest restart from 0 under a new epoch.
 //
@@ -18,12 +18,12 @@
 //
 // Invariants:
 // - Sequences follow record order without gaps.
-// - A sequence that the broker may have seen is never reused for other records.
+// - A sequence that the broker might have seen is never reused for other records.
 // - Batches of two epochs are never in flight together.
-// - The first batch of a producer id is sent alone. A broker accepts any sequence from an unknown id, so a
-//   second batch could overtake a first that failed transiently.
-// - At most MAX_SEQUENCED_BATCHES are sequenced from the first unacknowledged batch onward. The broker cannot
-//   detect older duplicates.
+// - The first batch of a producer id is sent alone. A broker accepts any sequence from an unknown id, so the
+//   second batch could overtake the first if the first failed transiently.
+// - Counting from the first unacknowledged batch, at most MAX_SEQUENCED_BATCHES batches have a sequence. The
+//   broker cannot detect older duplicates.
 
 import assert from 'node:assert';
 
@@ -64,7 +64,7 @@ export class PartitionQueue {
   readonly partition: number;
   leader = -1;
   leaderEpoch = -1;
-  /** Batches without a sequence, oldest first. Only the last may be open. */
+  /** Batches without a sequence, oldest first. Only the last batch can be open. */
   readonly waiting: ProducerBatch[] = [];
   /** Batches with a sequence, in sequence order. They are in flight or await a retry. */
   readonly unacked: ProducerBatch[] = [];
@@ -77,7 +77,7 @@ export class PartitionQueue {
   failures = 0;
   #retryAt = 0;
   #producer: IdAndEpoch | undefined;
-  /** The producer id under which the partition has acknowledged a batch. */
+  /** The producer id with which the broker last acknowledged a batch of this partition. */
   #knownId = NO_PRODUCER_ID;
   #nextSequence = 0;
   /** The ordinal of the next batch that gets a sequence. */
@@ -119,8 +119,8 @@ export class PartitionQueue {
   }
 
   /**
-   * Returns the batch that may be sent now. It may still need to be closed, compressed and sequenced by
-   * `markInFlight()`.
+   * Returns the batch that can be sent now, or the time to wait for. The batch is not necessarily closed or
+   * compressed yet. `markInFlight()` assigns its sequence.
    */
   pick(conditions: PickConditions): PickResult {
     const first = this.unacked[0];
@@ -234,14 +234,17 @@ export class PartitionQueue {
   }
 
   /**
-   * Whether a sequence error is expected for `batch`, because an earlier batch is outstanding or it will be
-   * resequenced.
+   * Whether a sequence error is expected for `batch`, because an earlier batch is outstanding or `batch` will
+   * get a new sequence.
    */
   followsUnacked(batch: ProducerBatch): boolean {
     return this.#nextRetry !== batch || this.#willRestart(batch);
   }
 
-  /** Sends the next batch ahead of `batch`. Returns false if there is none. */
+  /**
+   * Makes the batch after `batch` the next one to retry, which shows whether `batch` was stored. Returns
+   * false if there is no later batch.
+   */
   probeWithNext(batch: ProducerBatch): boolean {
     if (!this.unacked.some(({ ordinal }) => ordinal > batch.ordinal)) return false;
     this.#probeAfter = batch.ordinal;
@@ -266,7 +269,7 @@ export class PartitionQueue {
 
   /**
    * Removes a failed batch. Its sequence is reused only if no broker can have seen it and no batch follows.
-   * After `broken`, the caller must call `restart()`.
+   * If the result is `broken`, the caller must call `restart()`.
    */
   abandon(batch: ProducerBatch, mayBeStored: boolean): 'continues' | 'unresolved' | 'broken' {
     if (!batch.hasSequence) {
@@ -278,8 +281,8 @@ export class PartitionQueue {
     const isLast = this.unacked[this.unacked.length - 1] === batch;
     this.#remove(batch);
     if (batch.sequence === NO_SEQUENCE) return 'continues';
-    // A restart is already pending. If the batch may have been stored, the responses to later batches show
-    // whether it was.
+    // A restart is already pending. If the broker might have stored this batch, the responses to later
+    // batches will show whether it did.
     if (this.#restartAt !== NONE) return mayBeStored || this.#willRestart(batch) ? 'continues' : 'broken';
     const unresolved = this.#unresolvedAt !== NONE;
     if ((mayBeStored || unresolved) && this.unacked.length > 0) {

@@ -21,9 +21,12 @@ export interface PartitionerContext {
 export type PartitionerFunction = (context: PartitionerContext) => number;
 
 /**
- * How the producer chooses partitions. `default` hashes the key with murmur2 like the Java producer, and is
- * sticky for records without a key. `sticky` fills a batch for one partition and then switches (KIP-794).
- * `round-robin` switches for every record. The last two ignore keys and prefer partitions that have a leader.
+ * How the producer chooses partitions.
+ * - `default` hashes the key with murmur2 like the Java producer, and is sticky for records without a key.
+ * - `sticky` fills a batch for one partition and then switches (KIP-794).
+ * - `round-robin` switches for every record.
+ *
+ * `sticky` and `round-robin` ignore keys and prefer partitions that have a leader.
  */
 export type Partitioner = 'default' | 'sticky' | 'round-robin' | PartitionerFunction;
 
@@ -62,8 +65,8 @@ export function partitionForKey(key: Uint8Array, partitions: number): number {
 // The uniform sticky partitioner (KIP-794). It stays on one partition for a batch's worth of bytes and then
 // picks another at random, so batches are full and evenly distributed.
 //
-// If queue lengths differ, a partition's weight is `longest + 1 - length`. A slow broker therefore gets less
-// data, but never none.
+// If the partitions' queues differ in length, the random choice gives a partition the weight `longest + 1 -
+// length`. A slow broker therefore gets less data, but always some.
 
 export class StickyPartitioner {
   readonly #random: Random;

@@ -18,13 +18,17 @@ export interface ProducerStatus {
   /** Number of records waiting for buffer memory. */
   readonly waitingRecords: number;
   readonly requestsInFlight: number;
-  /** Total number of requests sent. `batches`, `records` and `bytes` (compressed) count acknowledged data. */
+  /** Total number of Produce requests sent. */
   readonly requests: number;
+  /** Total number of acknowledged batches. */
   readonly batches: number;
+  /** Total number of acknowledged records. */
   readonly records: number;
+  /** Total compressed size of the acknowledged batches, in bytes. */
   readonly bytes: number;
-  /** Total number of batch retries. `splits` counts batches that were split for being too large. */
+  /** Total number of batch retries. */
   readonly retries: number;
+  /** Total number of batches that were split because they were too large. */
   readonly splits: number;
   readonly failedRecords: number;
 }
@@ -83,13 +87,13 @@ export interface Producer extends AsyncDisposable {
   close(options?: CloseOptions): Promise<void>;
 }
 
-// The error that `close()` throws for undelivered records. It also reaches callers that ignore the promises
-// of `send()`.
+// The error that `close()` throws for undelivered records. Callers that ignore the promises from `send()`
+// learn about such records through this error.
 
 export interface UnacknowledgedTopic {
   readonly topic: string;
   readonly records: number;
-  /** How many of these records were sent without a response, and may therefore have been stored. */
+  /** How many of these records were sent but got no response, and might therefore have been stored. */
   readonly possiblyStored: number;
 }
 

@@ -44,12 +44,12 @@ export interface ProducerIdentity {
    */
   readonly current: IdAndEpoch | undefined;
   /**
-   * Returns whether a batch for this partition may be sent now, which implies that `current` is set.
-   * Otherwise it starts InitProducerId or AddPartitionsToTxn and calls `onReady` later. It is called for
+   * Returns whether a batch for this partition can be sent now. If so, `current` is set. If not, this method
+   * starts InitProducerId or AddPartitionsToTxn and calls `onReady` later. The sender calls this method for
    * every batch, so it must be cheap.
    *
-   * @throws KafkaError if sending is impossible, for example when fenced or aborting. Waiting batches fail
-   *   with this error.
+   * @throws KafkaError if sending is impossible, for example because the producer is fenced or is aborting a
+   *   transaction. Waiting batches fail with this error.
    */
   ready(topic: string, partition: number): boolean;
   /** Set by the sender. Called when the result of `ready()` may have changed. */
@@ -78,8 +78,8 @@ export interface ProducerIdentity {
 //                        ^  │                          │
 //                        └──┴─backoff                  └──renew(true), or epochs exhausted──> no id
 //
-// A bump needs no request. No other producer has this id, and brokers accept a higher epoch that starts at
-// sequence 0.
+// Bumping the epoch needs no request. No other producer has this id, and brokers accept a higher epoch that
+// starts at sequence 0.
 //
 // Invariants:
 // - An old epoch is never used again.

@@ -11,8 +11,8 @@ import type { PartitionQueue } from './partition-queue.ts';
 import { ProducerTopic, type WaitingRecord } from './record-accumulator.ts';
 
 /**
- * How often topics in use are requested again. It must be shorter than `metadataIdle`, or the cache evicts
- * them.
+ * How often the metadata of topics in use is requested again. The interval must be shorter than
+ * `metadataIdle`, or the cache evicts those topics.
  */
 const TOUCH_INTERVAL_MS = 60_000;
 
@@ -72,7 +72,7 @@ export class ProducerMetadata {
     if (info !== undefined) this.#apply(topic, info);
   }
 
-  /** Refreshes metadata, and repeats that while batches wait for a leader. */
+  /** Refreshes metadata, and keeps refreshing it while any batch waits for a leader. */
   refresh(): void {
     if (this.#closed) return;
     this.#cluster.refreshMetadata().then(

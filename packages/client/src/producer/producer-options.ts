@@ -15,8 +15,8 @@ export interface ProducerOptions {
    */
   readonly acks?: 'all' | -1 | 0 | 1;
   /**
-   * Prevents duplicates and reordering on retries (`enable.idempotence`, KIP-98). Requires `acks: 'all'`, and
-   * defaults to true with it.
+   * Prevents duplicates and reordering on retries (`enable.idempotence`, KIP-98). Requires `acks: 'all'`.
+   * Default: true if `acks` is `'all'`, otherwise false.
    */
   readonly idempotent?: boolean;
   /**
@@ -25,8 +25,8 @@ export interface ProducerOptions {
    */
   readonly compression?: CodecName | { readonly codec: CodecName; readonly level?: number };
   /**
-   * Time in ms that a partial batch waits for more records (`linger.ms`). With `eager`, it applies only while
-   * requests to the same broker are in flight. Default: 5.
+   * Time in ms that a partial batch waits for more records (`linger.ms`). If `eager` is true, the batch waits
+   * only while requests to the same broker are in flight. Default: 5.
    */
   readonly linger?: number;
   /**
@@ -40,8 +40,8 @@ export interface ProducerOptions {
    */
   readonly batchSize?: number;
   /**
-   * Memory limit for unacknowledged batches, in bytes (`buffer.memory`). `send()` waits when it is reached.
-   * Default: 16,777,216, about three times what can be in flight to one broker.
+   * Memory limit for unacknowledged batches, in bytes (`buffer.memory`). `send()` waits when the limit is
+   * reached. Default: 16,777,216, about three times what can be in flight to one broker.
    */
   readonly bufferMemory?: number;
   /**
@@ -55,13 +55,13 @@ export interface ProducerOptions {
    */
   readonly maxRequestSize?: number;
   /**
-   * Maximum number of in-flight requests per broker. Default: 5, which is also the limit for an idempotent
-   * producer.
+   * Maximum number of in-flight requests per broker. Default: 5, which is also the highest value that an
+   * idempotent producer allows.
    */
   readonly maxInFlight?: number;
   /**
    * Maximum time in ms from `send()` to its result, including retries (`delivery.timeout.ms`). The timeout
-   * error says whether the record may still have been stored. Default: 120,000.
+   * error says whether the record might have been stored anyway. Default: 120,000.
    */
   readonly deliveryTimeout?: number;
   /** Timeout of one Produce request, in ms. Default: the client's `requestTimeout`. */
@@ -73,7 +73,7 @@ export interface ProducerOptions {
    * for records without a key.
    */
   readonly partitioner?: Partitioner;
-  /** Lets the broker create missing topics if it has `auto.create.topics.enable`. Default: true. */
+  /** Lets the broker create missing topics if its `auto.create.topics.enable` is true. Default: true. */
   readonly autoCreateTopics?: boolean;
   /**
    * Maximum time in ms that `close()` waits for pending records. Default: the client's `closeTimeout`

@@ -94,7 +94,10 @@ export function awaitFlush(
 
 // Errors for records that never reach a batch.
 
-/** Creates the error for a missing topic or record, which only untyped callers can pass. */
+/**
+ * Creates the error for a `send()` call without a topic or record argument. Only untyped callers can make
+ * such a call.
+ */
 function invalidSendError(topic: unknown, record: unknown): KafkaError {
   if (topic === undefined || topic === null)
     return clientError('INVALID_ARGUMENT', `the topic is ${String(topic)}`, {
@@ -150,7 +153,7 @@ const RECORDS_PER_READING = 16;
 export class CachedClock {
   readonly #clock: Clock;
   #now = 0;
-  /** Number of records that may still use the current reading. */
+  /** Number of further records that can use the current reading. */
   #remaining = 0;
   #resetScheduled = false;
 
@@ -298,8 +301,8 @@ export class BatchingProducer implements Producer, RecordSink {
   }
 
   /**
-   * Appends a record for `sendMany()` and `writable()`. Returns undefined if it was appended immediately,
-   * else a promise that resolves once it is.
+   * Appends a record for `sendMany()` and `writable()`. Returns undefined if the record was appended
+   * immediately, else a promise that resolves once it has been appended.
    *
    * @throws KafkaError as `send()` does, synchronously or through the promise
    */
@@ -378,7 +381,7 @@ export class BatchingProducer implements Producer, RecordSink {
   /**
    * Serializes a record into `#record` and returns its topic.
    *
-   * @throws KafkaError
+   * @throws KafkaError if the record is invalid or the producer does not accept records
    */
   #prepare(topic: AnyTopic | string, record: AnyRecord): ProducerTopic {
     const error =
@@ -491,7 +494,10 @@ export class BatchingProducer implements Producer, RecordSink {
     this.#sender.scheduleDrain();
   }
 
-  /** Loads the topic's metadata and releases its waiting records. */
+  /**
+   * Loads the topic's metadata and moves the records that were waiting for it to the wait queue. Rejects the
+   * records if loading fails.
+   */
   async #load(topic: ProducerTopic): Promise<void> {
     try {
       if (topic.partitions > 0) await this.#refresh(topic.name);

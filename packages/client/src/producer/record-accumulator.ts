@@ -1,6 +1,7 @@
 // Appends records to per-partition batches, like `RecordAccumulator` in the Java client.
 // - If the partition's open batch has space, the record is appended to it.
-// - Otherwise that batch becomes sendable, and a new one is allocated at about the size of the previous ones.
+// - Otherwise that batch becomes sendable, and a new batch is allocated at about the size of the partition's
+//   recent batches.
 // - If no memory is available, the record is not appended and the caller must wait.
 //
 // Invariants: a record is appended completely or not at all. A partition's batches are filled in order.
@@ -25,7 +26,7 @@ import type { Sender } from './sender/sender.ts';
 //
 // Invariants:
 // - While the queue is not empty, every new record joins its end.
-// - A record leaves exactly once: appended, timed out or aborted.
+// - A record leaves the queue exactly once, when it is appended to a batch, times out or is aborted.
 
 /** A record that is waiting for metadata or memory. */
 export interface WaitingRecord {
@@ -153,7 +154,7 @@ function bufferFullError(topic: string): KafkaError {
 // A producer's state for one topic: the partition queues and the partition selection.
 //
 // Invariants: a queue stays with its partition across leader changes. Queues are never removed, even if the
-// topic is recreated with fewer partitions, because they may hold batches.
+// topic is recreated with fewer partitions, because they might still hold batches.
 
 export class ProducerTopic {
   readonly name: string;
@@ -198,7 +199,7 @@ export class ProducerTopic {
     this.available = info.partitions.filter(({ leader }) => leader >= 0).map(({ partition }) => partition);
     for (const { partition, leader, leaderEpoch } of info.partitions) {
       const queue = this.queues[partition]!;
-      // The metadata may be older than a leader hint (KIP-951).
+      // Ignore metadata that is older than the leader reported in a Produce response (KIP-951).
       if (leaderEpoch >= 0 && leaderEpoch < queue.leaderEpoch) continue;
       if (leader !== queue.leader || leaderEpoch !== queue.leaderEpoch) changed(queue, leader, leaderEpoch);
     }
@@ -275,7 +276,8 @@ export class RecordAccumulator {
    * Appends a record to a topic whose partitions are known. Returns its batch, or undefined if no memory is
    * available.
    *
-   * @throws KafkaError RECORD_TOO_LARGE, INVALID_ARGUMENT
+   * @throws KafkaError RECORD_TOO_LARGE, or INVALID_ARGUMENT if a custom partitioner returns an invalid
+   *   partition
    */
   append(topic: ProducerTopic, record: SerializedRecord): ProducerBatch | undefined {
     let { partition } = record;
@@ -310,7 +312,9 @@ export class RecordAccumulator {
     return topic.choose(this.#partitioner, key, keyBytes, value, valueBytes);
   }
 
-  /** Moves the open batch to a larger buffer and appends the record. */
+  /**
+   * Moves the open batch to a larger buffer and appends the record. Returns false if the batch cannot grow.
+   */
   #grow(queue: PartitionQueue, batch: ProducerBatch, record: SerializedRecord): boolean {
     const { timestamp, keyBytes, valueBytes, headers } = record;
     const needed = batch.records.end + maxRecordSize(keyBytes, valueBytes, headers);
@@ -326,8 +330,8 @@ export class RecordAccumulator {
     const needed = RECORD_BATCH_OVERHEAD + maxRecordSize(keyBytes, valueBytes, headers);
     this.#checkSize(queue, needed);
     const typicalSize = Math.min(queue.typicalSize, this.#config.batchSize, queue.batchLimit);
-    // Only an idle partition may fall back to a small buffer. Otherwise memory pressure would produce more
-    // and more tiny batches.
+    // Fall back to a small buffer only if the partition has no other batches. Otherwise memory pressure would
+    // produce more and more tiny batches.
     const bytes =
       this.#pool.tryAllocate(Math.max(needed, typicalSize)) ??
       (queue.idle ? this.#pool.tryAllocate(needed) : undefined);

@@ -100,7 +100,10 @@ export function resolvePartition(topic: AnyTopic | string, partition: number | u
   });
 }
 
-/** The largest accepted timestamp. It keeps the difference between two timestamps a safe integer. */
+/**
+ * The largest accepted timestamp. With this limit, the difference between two timestamps is always a safe
+ * integer.
+ */
 const MAX_TIMESTAMP = 2 ** 52;
 
 function rawBytes(topic: string, part: 'key' | 'value', input: unknown): Uint8Array | null {

@@ -12,8 +12,8 @@ import type { AnyTopic } from '../topic.ts';
 import type { RecordGroup } from './batch/record-group.ts';
 import type { AnyRecord } from './record-serialization.ts';
 
-// Stops waiting for a promise when a signal is aborted. The operation continues, so its records may still be
-// stored.
+// Stops waiting for a promise when a signal is aborted. The operation continues, so its records might still
+// be stored.
 
 /**
  * Settles like `promise`, or rejects with ABORTED when `signal` is aborted. The abort listener is removed
@@ -41,8 +41,8 @@ export function withAbort<T>(
 }
 
 /**
- * Adds the connection error to an ABORTED error. The signal is often a timeout, and the caller needs the
- * cause.
+ * Adds the last connection error, if any, to the message of an ABORTED error. The caller's signal is often a
+ * timeout, and the connection error explains the delay.
  */
 export function withConnectionError(error: unknown, unreachable: KafkaError | undefined): unknown {
   if (unreachable === undefined || !(error instanceof KafkaError) || error.code !== 'ABORTED') return error;
@@ -61,10 +61,10 @@ export interface RecordSink {
 }
 
 /**
- * Resolves when all records are acknowledged.
+ * Sends the records to `sink` and resolves when all are acknowledged.
  *
  * @throws the first failure, after outstanding records complete. ABORTED is thrown immediately, and
- *   outstanding records may still be stored.
+ *   outstanding records might still be stored.
  */
 export async function sendAll(
   sink: RecordSink,

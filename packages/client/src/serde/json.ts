@@ -1,12 +1,12 @@
 // The JSON serde, with optional schema validation.
 //
-// Invariants: with a schema and `check: 'both'`, every value that this serde writes can be read by it.
+// Invariants: with a schema and `check: 'both'`, this serde can read every value that it writes.
 
 import { decodeUtf8 } from '@moldau/protocol';
 import { requireBytes, type Serde } from './serde.ts';
 
-// The subset of Standard Schema v1 that the JSON serde needs. Any conforming library works without being a
-// dependency.
+// The subset of Standard Schema v1 that the JSON serde needs. Any conforming validation library works, and
+// the client does not depend on any of them.
 
 /** A Standard Schema v1 validator. See https://standardschema.dev */
 export interface StandardSchema<Input = unknown, Output = Input> {
@@ -67,7 +67,7 @@ function describeIssue(issue: SchemaIssue): string {
   return path === '' ? issue.message : `${path}: ${issue.message}`;
 }
 
-/** Whether `value` is a Standard Schema v1 validator. It may be a function, as in ArkType. */
+/** Whether `value` is a Standard Schema v1 validator. A validator can be a function, as in ArkType. */
 export function isStandardSchema(value: unknown): value is StandardSchema {
   if ((typeof value !== 'object' && typeof value !== 'function') || value === null) return false;
   const standard = (value as Partial<StandardSchema>)['~standard'];
@@ -76,9 +76,10 @@ export function isStandardSchema(value: unknown): value is StandardSchema {
 
 export interface JsonOptions {
   /**
-   * When to validate. `both` also validates before sending, on the value as a consumer would parse it, which
-   * keeps invalid records out of the topic. `read` validates only when consuming, which is faster. Default:
-   * `both`.
+   * When to validate. Default: `both`.
+   * - `read` validates only when consuming, which is faster.
+   * - `both` also validates before sending, which keeps invalid records out of the topic. It serializes the
+   *   value, parses it back and validates the result.
    */
   readonly check?: 'both' | 'read';
 }
@@ -89,8 +90,8 @@ export interface JsonOptions {
  *     json<Order>()          not validated; the type is only asserted
  *     json(orderSchema)      validated by a Standard Schema v1 library (Zod, Valibot, ArkType, …)
  *
- * With a schema, the value type is the schema's output. The schema must be synchronous. It may transform
- * values, such as text to a Date, if it also accepts the JSON form of its output.
+ * With a schema, the value type is the schema's output. The schema must be synchronous. A schema that
+ * transforms values, for example from text to a Date, must also accept the JSON form of its own output.
  *
  * Reading fails for a document with more than 1,000,000 values or 1,000 levels of nesting, because a small
  * compressed batch could otherwise exhaust the heap. Use a custom serde for such documents.

@@ -87,8 +87,8 @@ function normalizeUuid(text: string): string {
 }
 
 /**
- * A serde for UUIDs as 36 characters of text, compatible with Java's UUIDSerializer. It converts to lower
- * case in both directions.
+ * A serde for UUIDs as 36 characters of text, compatible with Java's UUIDSerializer. UUIDs are converted to
+ * lower case when they are written and when they are read.
  */
 export function uuid(): Serde<string> {
   return uuidSerde;

@@ -1,7 +1,7 @@
 // The serde interface.
 //
-// Invariants: both methods are synchronous. Serialized bytes are never modified afterwards. A deserialized
-// value may be a view of its input.
+// Invariants: `serialize()` and `deserialize()` are synchronous. Serialized bytes are never modified
+// afterwards. A deserialized value is allowed to be a view of the input bytes.
 
 /**
  * Converts values of type `T` to and from bytes. Throw to reject a value. The client adds the record's
@@ -28,9 +28,9 @@ export function nullable<T>(inner: Serde<T>): Serde<T | null> {
 }
 
 /**
- * Returns `bytes`, for serdes whose type excludes null.
+ * Returns `bytes` after checking that it is not null. Used by serdes whose type excludes null.
  *
- * @throws TypeError if it is null
+ * @throws TypeError if `bytes` is null
  */
 export function requireBytes(bytes: Uint8Array | null): Uint8Array {
   if (bytes === null) {
@@ -55,8 +55,8 @@ export interface CustomSerde<T> {
 }
 
 /**
- * Creates a serde for non-null values. Use `nullable()` or `tombstones: true` to allow null, which then never
- * reaches your functions.
+ * Creates a serde for non-null values. Use `nullable()` or `tombstones: true` to allow null. Null is never
+ * passed to your `serialize()` or `deserialize()`.
  */
 export function custom<T>(definition: CustomSerde<T>): Serde<T> {
   const { name } = definition;

@@ -9,7 +9,9 @@ import type { AcknowledgementBatch } from '@moldau/protocol/messages/share-fetch
 
 /** The wire values of the acknowledge types (KIP-932; renew is KIP-1222). */
 export const ACKNOWLEDGE_TYPES = {
-  /** The offset has no record, because it is a marker or was compacted. */
+  /**
+   * The offset has no record, because it holds a transaction marker or its record was removed by compaction.
+   */
   gap: 0,
   accept: 1,
   release: 2,
@@ -31,7 +33,9 @@ export class Acknowledgements {
     return [...this.#types.keys()].sort((a, b) => a - b);
   }
 
-  /** Adds an acknowledgement. It replaces an earlier one for the same offset, such as a renewal. */
+  /**
+   * Adds an acknowledgement. It replaces any earlier acknowledgement for the same offset, such as a renewal.
+   */
   add(offset: number, acknowledgement: AcknowledgeType): void {
     this.#types.set(offset, ACKNOWLEDGE_TYPES[acknowledgement]);
   }

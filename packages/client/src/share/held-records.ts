@@ -1,7 +1,8 @@
-// Tracks the records that this member has acquired and not yet acknowledged. Their count limits fetching.
+// Tracks the records that this share group member has acquired and not yet acknowledged. The fetcher uses
+// their count to limit how many more records it fetches.
 //
 // Invariants: a record whose acquisition lock has expired is dropped and never delivered, because another
-// member may have it.
+// member might have acquired it.
 
 import type { AcquiredRecords } from '@moldau/protocol/messages/share-fetch';
 import {
@@ -20,8 +21,8 @@ import type { Headers } from '../record.ts';
 import type { ShareBrokerSession } from './share-broker-session.ts';
 import { type SharePartition, sharePartitionKey } from './share-session.ts';
 
-// Extracts the acquired records from a ShareFetch response. The broker sends whole batches plus the ranges
-// that this member acquired. An acquired offset without a record is acknowledged as a gap.
+// Extracts the acquired records from a ShareFetch response. The broker sends whole batches plus the offset
+// ranges that this member acquired. An acquired offset without a record is acknowledged as a gap.
 
 /** An acquired record before deserialization. */
 export interface RawAcquiredRecord {
@@ -59,7 +60,7 @@ export function readAcquiredRecords(
     throw clientError('PROTOCOL_ERROR', `the broker reported an implausible ${count} acquired records`);
   const records: RawAcquiredRecord[] = [];
   let rangeIndex = 0;
-  /** The next acquired offset to account for. */
+  /** The next acquired offset that has been neither returned as a record nor reported as a gap. */
   let expected = ranges[0]?.firstOffset ?? Infinity;
   const advance = (to: number): void => {
     while (rangeIndex < ranges.length && expected < to) {

@@ -164,8 +164,10 @@ export class ShareBrokerSession {
   }
 
   /**
-   * Sends the pending acknowledgements without a fetch. Partition errors go to `onAcknowledged`. The method
-   * throws only if the request itself fails.
+   * Sends the pending acknowledgements without a fetch. Partition errors go to `onAcknowledged`.
+   *
+   * @param close whether to also close the share session
+   * @throws KafkaError only if the request itself fails
    */
   async acknowledge(close = false): Promise<void> {
     this.#failWithoutSession();
@@ -227,7 +229,8 @@ export class ShareBrokerSession {
   }
 
   /**
-   * Fails pending acknowledgements if their session is gone, because the broker has released those records.
+   * Fails pending acknowledgements if their share session has ended, because the broker has then released
+   * those records.
    */
   #failWithoutSession(): void {
     if (!this.#session.isNew || this.#pending.size === 0) return;

@@ -40,8 +40,8 @@ import type { SharePartition } from './share-session.ts';
 
 // Resolves the topic ids of a share group assignment to names, retrying until all are known.
 //
-// Invariants: a partition of a new or recreated topic is retried, never dropped. Only the latest assignment
-// is used.
+// Invariants: if a topic id cannot be resolved, for example because the topic is new or was recreated, the
+// lookup is retried. The partition is never dropped. Only the latest assignment is used.
 
 interface AssignmentResolverEvents {
   /** Called with the assigned partitions whose topic names are known. */
@@ -169,7 +169,7 @@ export interface ShareConsumer<T extends AnyTopic | string = AnyTopic | string>
   extends AsyncIterable<ShareRecordsOf<T>>, AsyncDisposable {
   readonly status: ShareConsumerStatus;
   readonly memberId: string;
-  /** The partitions assigned to this member. Other members may share them. */
+  /** The partitions assigned to this member. The same partitions can also be assigned to other members. */
   readonly assignment: readonly TopicPartition[];
   /**
    * Iterates over arrays of up to `maxRecords` records, waiting while none are available. With implicit
@@ -289,7 +289,7 @@ class ShareGroupConsumer {
     this.#wakeAll();
     this.#topics.close();
     this.#tracer.endAll();
-    // Both signals may outlive this consumer.
+    // Remove the listeners, because both signals can outlive this consumer.
     this.#signal?.removeEventListener('abort', this.#end);
     this.#cluster.closed.removeEventListener('abort', this.#end);
     await within(ACKNOWLEDGE_TIMEOUT_FRACTION, this.#fetcher.close());
@@ -313,7 +313,8 @@ class ShareGroupConsumer {
       return { done: false, value: toItem(records[0]!, records) };
     };
     const end = async (): Promise<IteratorResult<Item, undefined>> => {
-      // The current records may not have been processed, so release them for redelivery.
+      // The application left the loop, so the current records might not have been processed. Release them for
+      // redelivery.
       if (implicit) for (const record of delivered) if (!record.acknowledged) record.release();
       delivered = [];
       return { done: true, value: undefined };
@@ -327,7 +328,7 @@ class ShareGroupConsumer {
   }
 
   /**
-   * Waits for records and returns up to `max`. Returns none once the consumer is closed.
+   * Waits for records and returns up to `max`. Returns an empty array once the consumer is closed.
    *
    * @throws KafkaError if the consumer has failed, or DESERIALIZATION_FAILED
    */

@@ -1,10 +1,10 @@
 // Schedules ShareFetch and ShareAcknowledge requests to the leaders of the assigned partitions.
 //
 // Invariants:
-// - Each broker has at most one request in flight, which preserves the session's order.
+// - Each broker has at most one request in flight, which preserves the order of its share session.
 // - A failing broker or partition backs off without delaying the others.
-// - At most `maxRecords` records are held (acquired but not acknowledged), except that a broker may round up
-//   to whole batches.
+// - At most `maxRecords` records are held (acquired but not acknowledged), except that a broker can round the
+//   requested count up to whole batches.
 
 import { backoff } from '@moldau/primitives';
 import { ErrorCode, uuidToString } from '@moldau/protocol';
@@ -24,7 +24,7 @@ import {
 import type { AcknowledgeResult, ShareConsumerConfig } from './share-options.ts';
 import { type SharePartition, sharePartitionKey } from './share-session.ts';
 
-// Tracks the retry backoff of each failing broker or partition, so that one does not delay the others.
+// Tracks a separate retry backoff for each failing broker or partition.
 
 /** Consecutive failures after which the consumer is `stalled`. */
 const STALL_THRESHOLD = 3;
@@ -141,7 +141,7 @@ export class ShareFetcher {
     this.#brokerBackoff = new BackoffTracker(cluster);
     this.#partitionBackoff = new BackoffTracker(cluster);
     this.#connectionKey = acquireConnectionKey(cluster, 'fetch');
-    // New metadata may name a leader for a leaderless partition.
+    // New metadata might name a leader for a leaderless partition.
     this.#unsubscribe = cluster.onImage(() => this.sendRequests());
   }
 
@@ -182,7 +182,10 @@ export class ShareFetcher {
     if (![...this.#brokers.values()].some(({ hasPending }) => hasPending)) this.#flushAt = Infinity;
   }
 
-  /** Fetches more once half of the buffer is free. It runs for every record, so it must be cheap. */
+  /**
+   * Called after the application polled records. Fetches more once at most half of `maxRecords` are
+   * undelivered. This method runs for every record, so it must be cheap.
+   */
   onPolled(): void {
     if (this.#held.undelivered * 2 <= this.#config.maxRecords) this.sendRequests();
   }
@@ -269,8 +272,8 @@ export class ShareFetcher {
   }
 
   /**
-   * Returns how many records to request from each broker. Fetching waits until half of the buffer is
-   * consumed, because buffered records hold locks.
+   * Returns how many records to request from each broker. Returns 0 while more than half of `maxRecords` are
+   * undelivered, because the acquisition locks of buffered records are already running.
    */
   #capacity(now: number, brokers: number): number {
     const { maxRecords } = this.#config;
@@ -390,7 +393,7 @@ export class ShareFetcher {
   }
 
   #wakeAfter(delay: number, callback: () => void = () => {}): void {
-    // Add 1 ms, because a timer that fired early would find nothing due and not be rearmed.
+    // Add 1 ms, because a timer that fired early would find nothing due and would not be set again.
     const timer = this.#cluster.clock.setTimer(delay + 1, () => {
       this.#timers.delete(timer);
       callback();
@@ -406,7 +409,7 @@ export class ShareFetcher {
       this.#idle.push(resolve);
       timer = clock.setTimer(Math.max(0, deadline - clock.monotonic()), resolve);
     });
-    // The timer would keep the process alive.
+    // Cancel the timer, which would otherwise keep the process alive.
     timer?.cancel();
   }
 

@@ -30,7 +30,10 @@ const JOIN_EPOCH = 0;
 const LEAVE_EPOCH = -1;
 const DEFAULT_INTERVAL = 5_000;
 const STALL_THRESHOLD = 3;
-/** Timeout of the leave heartbeat. It is short, because the session expires anyway. */
+/**
+ * Timeout of the leave heartbeat. The timeout is short, because the coordinator removes the member anyway
+ * when its session expires.
+ */
 const LEAVE_TIMEOUT_MS = 2_000;
 const api = { request: shareGroupHeartbeatRequest, response: shareGroupHeartbeatResponse };
 const REQUIREMENTS_HINT = 'Share groups require Kafka 4.1 or later with the feature share.version=1.';
@@ -66,7 +69,10 @@ export class ShareMembership {
     this.memberId = uuidToString(cluster.random.bytes(16));
   }
 
-  /** The heartbeat error after several consecutive failures, otherwise undefined. */
+  /**
+   * The last heartbeat error if at least STALL_THRESHOLD consecutive heartbeats have failed, otherwise
+   * undefined.
+   */
   get stallError(): KafkaError | undefined {
     return this.#failures >= STALL_THRESHOLD ? this.#failure : undefined;
   }

@@ -28,7 +28,8 @@ export interface ShareRecord<Name extends string = string, K = unknown, V = unkn
    */
   accept(): void;
   /**
-   * Releases the record for redelivery, up to `group.share.delivery.count.limit`.
+   * Releases the record for redelivery. The broker delivers a record at most
+   * `group.share.delivery.count.limit` times.
    *
    * @throws KafkaError INVALID_STATE if it was already accepted, released or rejected
    */

@@ -7,8 +7,10 @@
 //
 // Invariants:
 // - At most one request is in flight.
-// - The first request lists all partitions and has no acknowledgements, which the broker would reject.
-// - Later requests acknowledge only partitions that are in the session or that they remove.
+// - The first request lists all partitions. It carries no acknowledgements, because the broker would reject
+//   them.
+// - A later request acknowledges records only of partitions that are in the session, including partitions
+//   that the same request removes.
 
 import { uuidToString } from '@moldau/protocol';
 

@@ -2,7 +2,7 @@
 // HDFS sinks. A connector that is configured with one of Confluent's class names also gets that connector's
 // defaults.
 //
-// Invariants: a config is applied, rejected, or reported as having no effect.
+// Invariants: every config that is set is either applied, rejected, or reported as having no effect.
 
 import { type RawConfig, toConfigString } from '../config/parse-config.ts';
 import {
@@ -152,7 +152,9 @@ export const ARCHIVE_CONFIG_DEF = {
 
 export type ArchiveConfig = ParsedConfig<typeof ARCHIVE_CONFIG_DEF>;
 
-/** The documented defaults of Confluent's storage connectors, where ours differ. */
+/**
+ * The documented defaults of Confluent's storage connectors, for the configs where Moldau's default differs.
+ */
 const CONFLUENT_DEFAULTS = {
   'partitioner.class': 'partition',
   'timestamp.extractor': 'Wallclock',
@@ -191,7 +193,7 @@ export const ARCHIVE_SINK = {
   batchSize: (config: ArchiveConfig) => Math.min(1000, config['flush.size']),
 };
 
-/** True if the values will be JSON without a schema. */
+/** Whether the configured converter yields JSON values without a schema. */
 function isSchemalessJson(raw: RawConfig): boolean {
   // A config for Kafka Connect often relies on the worker's converter, which is unknown here.
   if (raw['value.converter'] === undefined && raw['file.conventions'] !== undefined) return false;

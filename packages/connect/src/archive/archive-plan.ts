@@ -1,4 +1,4 @@
-// Turns the validated config of a file sink into the options of its writers.
+// Turns the validated config of an archive sink (files, S3 or HDFS) into the options of its writers.
 
 import type { Clock, Random } from '@moldau/runtime';
 import type { SinkRecord } from '../connector.ts';
@@ -23,13 +23,14 @@ import {
   TimeZone,
 } from './partitioner.ts';
 
-// Chooses the file schema for a record when `columns` is not set: it is the schema of the record's value.
+// Chooses the file schema for a record when `columns` is not set. The file schema is then the schema of the
+// record's value.
 //
 // Records with different schemas go to different files. `schema.compatibility` reduces the number of files by
 // writing a record with another version of its schema, but only if that loses no value.
 //
-// Schemaless records are rejected. The first records of a file would not determine the types of the later
-// ones.
+// Schemaless records are rejected, because types inferred from the first records of a file might not fit
+// later records.
 
 export type Compatibility = 'NONE' | 'BACKWARD' | 'FORWARD' | 'FULL';
 
@@ -224,7 +225,8 @@ function createFileName(config: ArchiveConfig): ArchivePlan['fileName'] {
 function createRotation(config: ArchiveConfig, zone: TimeZone, extract: TimestampExtractor): Rotation {
   const scheduleMs = config['rotate.schedule.interval.ms'];
   const intervalMs = config['rotate.interval.ms'] ?? (scheduleMs === undefined ? DEFAULT_ROTATE_MS : -1);
-  // Confluent's connectors measure the interval with the time partitioner's extractor.
+  // With a time partitioner, Confluent's connectors measure `rotate.interval.ms` in record time, as given by
+  // `timestamp.extractor`.
   const byRecordTime =
     config['file.conventions'] !== 'moldau' &&
     ['time', 'hourly', 'daily'].includes(config['partitioner.class']) &&

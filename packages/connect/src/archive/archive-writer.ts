@@ -5,7 +5,7 @@
 //     flush ──> uploaded as hidden drafts ──> ArchiveChain.add ──> renamed: visible to readers
 //
 // Invariants:
-// - All files of a partition are sealed together, so the archive has every offset up to a point and none
+// - All open files of a partition are sealed together, so the archive has every offset up to a point and none
 //   after it.
 // - Only sealed files are published. They never change, so a failed upload or rename is retried with the same
 //   files.
@@ -33,16 +33,19 @@ import {
 } from './partitioner.ts';
 
 // Records which offsets of a partition an archive contains, as a chain of small commit files ("links").
+//
 //     _moldau/clicks/0/00000000000000000000.json   { next: 5000, files: [...] }
 //     _moldau/clicks/0/00000000000000005000.json   { next: 9300, files: [...] }
 //                      ^ the `next` of the previous link
-// A worker uploads its files as drafts, which readers do not see. It then creates the link, which commits the
-// drafts, and renames them. If the worker dies before the renames, the partition's next owner completes them.
+//
+// A worker uploads its files as drafts, which readers do not see. The worker then creates the link, which
+// commits the drafts, and renames the drafts to their final paths. If the worker dies before the renames, the
+// partition's next owner completes them.
 //
 // Invariants:
-// - The store lets only one worker create a link, so a zombie worker cannot publish the same records again.
-//   Old links are deleted, so a worker also checks that no newer link exists.
-// - A link that is read from the store is untrusted, because anything that can write into the archive can
+// - The FileStore lets only one worker create a given link, so a zombie worker cannot publish the same
+//   records again. Old links are deleted, so a worker also checks that no newer link exists.
+// - A link that is read from the FileStore is untrusted, because anything that can write into the archive can
 //   forge one. A link never moves a file out of the archive or into it.
 
 /** An uploaded file and its final path. */
@@ -85,8 +88,8 @@ export class ArchiveChain {
     if (newest === undefined) return;
     const link = await this.#read(newest);
     await this.#store.sync?.(`${this.#directory}/${newest}`);
-    // A listing is not atomic. Only a listing that starts after the link exists is guaranteed to show its
-    // drafts.
+    // List again, because a listing is not atomic. Only a listing that starts after the link exists is
+    // guaranteed to show the link's drafts.
     const names = await this.#store.list(this.#directory);
     await this.#rename(link, names);
     this.#position = link.next;
@@ -118,7 +121,8 @@ export class ArchiveChain {
       const existing = await this.#read(name);
       if (existing.by !== id) throw new RewindError('another worker has written these records');
     }
-    // Do not skip any rename. Repeating one that took effect in a failed attempt makes it durable.
+    // Do not skip any rename. A rename from a failed attempt might be visible but not durable, and repeating
+    // it makes it durable.
     for (const { from, to } of files) await this.#store.move(from, to);
     await this.#clean(names, name);
     this.#position = next;
@@ -142,8 +146,8 @@ export class ArchiveChain {
   }
 
   /**
-   * Completes the renames of a link. A file whose draft is missing has already been published, and its
-   * readers may have moved or deleted it since.
+   * Completes the renames of a link. A file whose draft is missing has already been published, and readers of
+   * the archive might have moved or deleted it since.
    */
   async #rename(link: Link, names: readonly string[]): Promise<void> {
     for (const file of link.files)
@@ -155,7 +159,10 @@ export class ArchiveChain {
     return names.includes(from.slice(this.#directory.length + 1));
   }
 
-  /** Removes old links and abandoned drafts. Drafts of the newest position may still be in use. */
+  /**
+   * Removes old links and abandoned drafts. The drafts of the newest link are kept, because they might still
+   * be in use.
+   */
   async #clean(names: readonly string[], newest: string): Promise<void> {
     const links = names.filter((name) => LINK.test(name)).sort();
     const drafts = names.filter((name) => !LINK.test(name) && name < newest.slice(0, 20));
@@ -179,9 +186,10 @@ function offsetName(offset: number): string {
 // it.
 //
 // Invariants:
-// - `end` resolves only if the file on disk has exactly the encoded bytes, and those hold every added record.
-// - After a failed write the encoded bytes are lost, so the file must be discarded. Disk errors are therefore
-//   thrown as RewindError, and the write is never retried.
+// - `end` resolves only if the file on disk has exactly the encoded bytes, and those bytes hold every added
+//   record.
+// - After a failed write the encoded bytes are lost, so the file must be discarded. Retriable disk errors are
+//   therefore thrown as RewindError, and the write itself is never retried.
 
 const VERIFY_BYTES = 1_048_576;
 
@@ -282,7 +290,7 @@ export class StagedFile {
   }
 }
 
-/** The thresholds at which the open files of a partition are sealed. */
+/** The thresholds at which the open files of a partition are sealed (completed for publishing). */
 export interface Rotation {
   readonly records: number;
   /** Maximum size of any one file, in bytes. */
@@ -291,7 +299,10 @@ export interface Rotation {
   readonly ageMs: number;
   /** Returns the wall-clock time at which files that are opened at `now` are due. */
   readonly schedule?: ((now: number) => number) | undefined;
-  /** Seals files before a record whose time is at least `ms` after that of the first record. */
+  /**
+   * Rotation by record time. The files are sealed before adding a record whose time is at least `ms` after
+   * the time of their first record.
+   */
   readonly span?: { readonly ms: number; readonly extract: TimestampExtractor } | undefined;
 }
 
@@ -314,7 +325,7 @@ export interface ArchiveOptions {
   /** Returns a file name without its extension, from the offsets of the file's first and last record. */
   readonly fileName: (partition: TopicPartition, first: number, last: number) => string;
   readonly rotation: Rotation;
-  /** Returns how much heap this writer may use, in bytes. */
+  /** Returns how much heap this writer is allowed to use, in bytes. */
   readonly memoryLimit: () => number;
 }
 
@@ -334,7 +345,9 @@ const MAX_OPEN_FILES = 200;
  * of them.
  */
 const MAX_PATH_BYTES = 900;
-/** The widest offset that a file name can have. */
+/**
+ * The offset with the most digits, used to check the length of a path before the file's offsets are known.
+ */
 const MAX_OFFSET = Number.MAX_SAFE_INTEGER;
 
 export class ArchiveWriter implements PartitionWriter {
@@ -422,7 +435,7 @@ export class ArchiveWriter implements PartitionWriter {
     ]);
   }
 
-  /** Runs work that consumes buffered records. If it fails, the writer becomes unusable. */
+  /** Runs work that changes the staged files. If the work fails, the writer becomes unusable. */
   async #stage(work: () => Promise<void>): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure.error;
     try {
@@ -522,8 +535,8 @@ export class ArchiveWriter implements PartitionWriter {
 }
 
 /**
- * Throws DataError if the path is too long. The FileStore would detect that only at the rename, when the
- * record can no longer be rejected.
+ * Throws DataError if the path is too long. The FileStore would detect an overlong path only at the rename,
+ * when the record can no longer be rejected.
  */
 function checkPath(path: string): void {
   const tooLongSegment = path.split('/').find((segment) => Buffer.byteLength(segment) > MAX_SEGMENT_BYTES);

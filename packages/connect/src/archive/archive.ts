@@ -1,5 +1,5 @@
-// The destination of a file sink. Each partition has its own writer. The writers share a staging directory
-// and a memory budget.
+// The destination of an archive sink (files, S3 or HDFS). Each partition has its own writer. The writers
+// share a staging directory and a memory budget.
 
 import type { TopicPartition } from '@moldau/client';
 import { type Disk, DiskError, type DiskLock } from '@moldau/runtime';
@@ -17,7 +17,10 @@ import { type FileStore, rethrowClassified } from './file-store.ts';
 // directories of killed workers therefore remain.
 
 const LOCK = 'lock';
-/** These errors mean that another connector considered the new directory abandoned before we locked it. */
+/**
+ * Error codes that mean that another connector considered the new directory abandoned before this connector
+ * locked it.
+ */
 const LOST_RACE_CODES: ReadonlySet<string> = new Set(['LOCKED', 'NOT_FOUND']);
 
 export class StagingDirectory {
@@ -34,7 +37,7 @@ export class StagingDirectory {
   /**
    * Deletes abandoned staging directories and creates a new one.
    *
-   * @param parent may be shared by all connectors on a machine
+   * @param parent the parent directory, which all connectors on a machine can share
    * @throws DiskError
    */
   static async open(disk: Disk, parent: string, newId: () => string): Promise<StagingDirectory> {
@@ -79,7 +82,7 @@ async function removeIfAbandoned(disk: Disk, path: string): Promise<void> {
 
 export interface ArchiveSinkOptions extends Omit<ArchiveOptions, 'store' | 'staging' | 'memoryLimit'> {
   /**
-   * Returns the storage of the archive. Called for each partition, because the storage may be unavailable
+   * Returns the storage of the archive. Called for each partition, because the storage might be unavailable
    * when the connector starts.
    */
   readonly store: () => FileStore | Promise<FileStore>;

@@ -2,8 +2,8 @@
 //
 //     Obj1 | { avro.schema, avro.codec } | sync || count | size | compressed records | sync || ...
 //
-// See https://avro.apache.org/docs/1.12.0/specification/. The values are encoded here, because avsc compiles
-// field names into JavaScript and cannot represent names such as `__proto__`.
+// See https://avro.apache.org/docs/1.12.0/specification/. This module encodes the values itself, because the
+// avsc library compiles field names into JavaScript and cannot represent names such as `__proto__`.
 
 import { crc32, deflateRawSync, zstdCompressSync } from 'node:zlib';
 import { ByteWriter } from 'hyparquet-writer';
@@ -29,7 +29,9 @@ const CODECS = {
 
 export interface AvroOptions {
   readonly codec: keyof typeof CODECS;
-  /** Source of sync markers, which must not occur in the records. */
+  /**
+   * Returns random bytes for the sync marker. The marker is random so that it does not occur in the records.
+   */
   readonly randomBytes: (count: number) => Uint8Array;
 }
 

@@ -5,7 +5,7 @@
 // A dot selects a nested field, unless a field has that exact name. `@key`, `@topic`, `@partition`, `@offset`
 // and `@timestamp` select parts of the record itself. A missing field is null.
 //
-// Invariants: a value that its column cannot hold exactly is a DataError.
+// Invariants: a value that its column cannot hold exactly causes a DataError.
 
 import type { SinkRecord } from '../connector.ts';
 import { conform, fromBase64 } from '../data/conform.ts';

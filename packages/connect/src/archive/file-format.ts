@@ -1,6 +1,7 @@
 // The interface between the file sinks and their file formats.
 //
-// Invariants: only `add` may fail because of a record. An encoder is discarded after `drain` has failed.
+// Invariants: a bad record can make only `add` fail, never `drain`. An encoder is discarded after `drain` has
+// failed.
 
 import type { SinkRecord } from '../connector.ts';
 

@@ -1,6 +1,6 @@
 // The storage of an archive (the files that a sink writes): a directory, HDFS or a bucket. Paths are relative
-// to the archive and use `/`. `_moldau/` holds our metadata. Hive and Spark skip names that start with an
-// underscore.
+// to the archive and use `/`. The sink keeps its own metadata in `_moldau/`, which Hive and Spark skip
+// because the name starts with an underscore.
 //
 // Invariants: every operation can be repeated after an error, even if the failed call took effect.
 
@@ -14,8 +14,8 @@ export interface FileStore {
   /** Renames a file, atomically for readers. Succeeds if the file has already been renamed. */
   move(from: string, to: string): Promise<void>;
   /**
-   * Creates a small file atomically. Returns false if it exists. If several callers race, exactly one
-   * succeeds.
+   * Creates a small file atomically. Returns false if the file already exists. If several callers race,
+   * exactly one succeeds.
    */
   claim(path: string, content: Uint8Array): Promise<boolean>;
   /**
@@ -56,7 +56,8 @@ export function rethrowClassified(error: unknown): never {
 }
 
 /**
- * Throws unless a file has the expected size. After this failure, the file must be rebuilt from the records.
+ * Throws IncompleteFile unless a file has the expected size. After this failure, the file must be rebuilt
+ * from the records.
  */
 export function checkSize(path: string, actual: number, expected: number): void {
   if (actual !== expected) throw new IncompleteFile(`${path} has ${actual} bytes instead of ${expected}.`);
@@ -68,8 +69,8 @@ export class IncompleteFile extends RetriableError {
 
 // Stores an archive in a local directory.
 //
-// Invariants: an operation that has resolved survives a power failure, even if an earlier attempt did the
-// work.
+// Invariants: once an operation has resolved, its effect survives a power failure. This also holds if an
+// earlier, failed attempt had already made the change.
 
 const MAX_CACHED_DIRECTORIES = 10_000;
 
@@ -96,7 +97,7 @@ export class DirectoryStore implements FileStore {
   async claim(path: string, content: Uint8Array): Promise<boolean> {
     const target = this.#path(path);
     const directory = await this.#makeParent(target);
-    // Process ids are not unique across containers that share a volume.
+    // Use a random name, because process ids are not unique across containers that share a volume.
     const draft = `${target}.${randomUUID()}.draft`;
     const file = await this.#disk.open(draft, { mode: 'create' });
     try {

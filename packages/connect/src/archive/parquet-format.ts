@@ -179,7 +179,8 @@ class ParquetEncoder implements FileEncoder {
     if (mode === 'end') void this.#writer.finish();
     const output = this.#output;
     const bytes = output.getBytes();
-    // The writer tracks file positions in `offset`, so the buffer can be replaced. That releases its memory.
+    // The writer tracks file positions in `offset`, so the buffer can be replaced, which releases the old
+    // buffer's memory.
     output.buffer = new ArrayBuffer(0);
     output.view = new DataView(output.buffer);
     output.index = 0;
@@ -191,7 +192,7 @@ class ParquetEncoder implements FileEncoder {
     const columnData = this.#type.fields.map(([name, type]) => ({
       name,
       data: rows.map((row) => getField(row, name)),
-      // The library's dictionary would merge -0 with 0.
+      // Avoid dictionary encoding for floats, because the Parquet library's dictionary would merge -0 with 0.
       ...(hasFloat(type) ? { encoding: 'PLAIN' as const } : {}),
     }));
     void this.#writer.write({ columnData, rowGroupSize: rows.length });

@@ -4,8 +4,10 @@
 //     by fields            kind=a/city=New York
 //     by time              'year'=YYYY/'month'=MM  ──>  year=2026/month=12
 //
-// Invariants: record data becomes exactly one path segment, which is never `.` or `..`. Different values get
-// different segments. A value that cannot be a segment is a DataError; it is never truncated.
+// Invariants:
+// - Each value from a record becomes exactly one path segment, which is never `.` or `..`.
+// - Different values get different segments.
+// - A value that cannot be a segment causes a DataError. It is never truncated.
 
 import type { SinkRecord } from '../connector.ts';
 import { DataError, describeValue, mismatch } from '../data/data-error.ts';
@@ -17,9 +19,17 @@ import { READABLE, toPayload } from '../data/payload.ts';
 import { isoTimestamp, selectField } from './columns.ts';
 import { wellFormed } from './storage-type.ts';
 
-/** Returns a relative path, or '' for the topic's directory itself. @throws DataError */
+/**
+ * Returns a relative path, or '' for the topic's directory itself.
+ *
+ * @throws DataError if no path can be derived from the record
+ */
 export type Partitioner = (record: SinkRecord) => string;
-/** Returns a record's time in ms since the Unix epoch. @throws DataError */
+/**
+ * Returns a record's time in ms since the Unix epoch.
+ *
+ * @throws DataError if the record has no usable time
+ */
 export type TimestampExtractor = (record: SinkRecord) => number;
 
 export const HOURLY = "'year'=YYYY/'month'=MM/'day'=dd/'hour'=HH";
@@ -28,15 +38,18 @@ export const DAILY = "'year'=YYYY/'month'=MM/'day'=dd";
 /** Maximum length of a path segment in Linux file systems and in HDFS. */
 export const MAX_SEGMENT_BYTES = 255;
 /**
- * Matches what must be escaped in a path segment. Hive's FileUtils.escapePathName escapes these characters
- * too, except `;`, which WebHDFS misreads.
+ * Matches the characters that must be escaped in a path segment: those that Hive's FileUtils.escapePathName
+ * escapes, plus `;`, which WebHDFS misreads.
  */
 const UNSAFE = /[\p{Cc}"#%'*/:=?\\{[\]^;\uFFFE\uFFFF]|^\.(?=\.?$)/gu;
 const MINUTE_MS = 60_000;
 const MIN_TIME = Date.parse('0001-01-02T00:00Z');
 const MAX_TIME = Date.parse('9999-12-31T00:00Z');
 const QUOTED_OR_LETTERS = /'[^']*'|([A-Za-z])\1*/g;
-/** The pattern letters that mean the same in Joda-Time and in JavaDateFormat, and Y, the year of the era. */
+/**
+ * The supported pattern letters: those that mean the same in Joda-Time and in JavaDateFormat, plus Y (year of
+ * era).
+ */
 const LETTERS = 'yYMdDEHhkKmsSa';
 
 /** Percent-encodes the characters that are unsafe in a path segment. Hive and Spark decode them. */
@@ -126,7 +139,8 @@ export const recordTimestamp: TimestampExtractor = ({ timestamp }) => {
 };
 
 /**
- * Reads a date or timestamp of any unit, a number of ms, or ISO 8601 text. Text without an offset is in UTC.
+ * Returns an extractor that reads the time from a field. The field can hold a date or timestamp of any unit,
+ * a number of ms, or ISO 8601 text. Text without a UTC offset is read as UTC.
  */
 export function fieldTimestamp(path: string): TimestampExtractor {
   return (record) => {

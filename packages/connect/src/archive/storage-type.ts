@@ -12,8 +12,8 @@
 //     map                              array of { key, value }
 //     struct                           object that has every field
 //
-// Invariants: `convert` returns the exact value or throws a DataError. An encoder can write its result
-// without further checks, so a bad record is rejected when it is added and never fails a whole file.
+// Invariants: `convert` returns the exact value or throws a DataError. An encoder can write the converted
+// value without further checks, so a bad record is rejected when it is added and never fails a whole file.
 
 import { conform, mapFields, mapItems } from '../data/conform.ts';
 import { DataError, describeValue, mismatch } from '../data/data-error.ts';
@@ -48,7 +48,11 @@ export type StorageType = Shape & {
   readonly schema: DataSchema;
   /** Number of primitive columns in this type. */
   readonly leaves: number;
-  /** Returns the physical value, or null. @throws DataError */
+  /**
+   * Returns the physical value, or null.
+   *
+   * @throws DataError if the type cannot hold the value exactly
+   */
   readonly convert: (value: unknown, cost: Cost) => unknown;
 };
 
@@ -93,7 +97,11 @@ export function storageType(schema: DataSchema, limits: FormatLimits, depth = 0)
   return { ...shape, schema, leaves, convert };
 }
 
-/** Returns the text unchanged. @throws DataError if UTF-8 would replace a part of it with U+FFFD */
+/**
+ * Returns the text unchanged after checking that UTF-8 can encode it.
+ *
+ * @throws DataError if the text has an unpaired surrogate, which encoding would replace with U+FFFD
+ */
 export function wellFormed(text: string): string {
   if (text.isWellFormed()) return text;
   throw new DataError('The text has an unpaired surrogate, which UTF-8 cannot encode.');
@@ -110,7 +118,7 @@ function compile(schema: DataSchema, limits: FormatLimits, depth: number): Compi
   const json = text('json', (value) => stringifyJson(value, schema));
   switch (schema.type) {
     case 'struct':
-      // Parquet has no groups without fields.
+      // Parquet does not allow a group without fields, so an empty struct is stored as JSON text.
       return depth >= MAX_NESTING || (schema.fields ?? []).length === 0 ? json : struct(schema, child);
     case 'array': {
       if (depth >= MAX_NESTING) return json;
@@ -128,7 +136,7 @@ function compile(schema: DataSchema, limits: FormatLimits, depth: number): Compi
       return text('string', (value) => wellFormed(checked(value) as string));
     case 'bytes': {
       const copy: Compiled[2] = (value, cost) => {
-        // The value can be a view of a fetch buffer, which the consumer reuses.
+        // Copy the bytes, because the value can be a view of a fetch buffer that the consumer reuses.
         const bytes = new Uint8Array(checked(value) as Uint8Array);
         cost.bytes += 200 + bytes.length;
         return bytes;

@@ -127,7 +127,7 @@ export function url(doc: string, options: DefaultOption<string> = {}): ConfigKey
   return defineKey('STRING', 'a URL such as http://host:port', doc, options, parseUrl);
 }
 
-/** Like `url`, for a comma-separated list of URLs. */
+/** Defines a config that is a comma-separated list of `http://` or `https://` URLs without credentials. */
 export function urls(
   doc: string,
   options: DefaultOption<readonly string[]> = {},
@@ -157,9 +157,11 @@ export function optional<T>(key: ConfigKey<T>): ConfigKey<T | undefined> {
 }
 
 /**
- * Marks a config whose value names local files that the connector reads. A worker checks them against its
- * allowlist.
- * @param paths extracts the paths from the value. Default: the value is a path or a list of paths.
+ * Marks a config whose value names local files that the connector reads. A worker checks the paths against
+ * its allowlist.
+ *
+ * @param paths extracts the paths from the value. By default, the value itself is taken as a path or a list
+ *   of paths.
  */
 export function readablePath<T>(
   key: ConfigKey<T>,
@@ -169,8 +171,8 @@ export function readablePath<T>(
 }
 
 /**
- * Like `readablePath`, for a file or directory that the connector writes. The path must not be or contain a
- * plugin file.
+ * Marks a config whose value names a local file or directory that the connector writes. A worker checks the
+ * path against its allowlist. The path must not be a plugin file or a directory that contains one.
  */
 export function writablePath(key: ConfigKey<string>): ConfigKey<string> {
   return { ...key, localPaths: { writes: true, extract: asPaths } };

@@ -149,7 +149,7 @@ const CONTAINS_CREDENTIALS = /:\/\/[^/]*@|password=/i;
 
 /**
  * Converts a raw value to a string, with commas between list items, as Kafka Connect stores it. Returns
- * undefined for any other type.
+ * undefined unless the value is a string, a number, a boolean or a list of those.
  */
 export function toConfigString(value: unknown): string | undefined {
   if (typeof value === 'string') return value;
@@ -166,7 +166,7 @@ export const SECRET_MASK = '********';
 export function maskSecrets(configDef: ConfigDef, raw: RawConfig): Record<string, string> {
   return Object.fromEntries(
     Object.entries(raw).map(([name, value]) => {
-      // A config without a definition may still be a secret, so judge it by its name.
+      // A config without a definition might still be a secret, so decide from its name.
       const isSecret =
         configDef[name]?.secret ??
         /password|secret|token|credential|jaas|user\.info|key$|request\.(?:sensitive\.)?headers$/i.test(name);
@@ -180,20 +180,23 @@ export function maskSecrets(configDef: ConfigDef, raw: RawConfig): Record<string
 // `transforms.route.*`.
 //
 // Invariants:
-// - An unknown config is rejected even if the connector tolerates unknown connector configs, because ignoring
-//   it could change what is stored. The exception is a config that Kafka Connect is known to ignore too and
-//   that does not look like a typo.
+// - An unknown config in a section is rejected even if unknown top-level configs are tolerated, because
+//   ignoring it could change what is stored. The exception is a config that Kafka Connect is known to ignore
+//   too and that does not look like a typo.
 // - Messages use the full config names.
 
 export interface ConfigSection<S extends ConfigDef = ConfigDef> {
   readonly configDef: S;
   /** Maps alternative config names, such as deprecated ones, to the current names. */
   readonly aliases?: Readonly<Record<string, string>>;
-  /** Configs that cannot change the result, with the reason. A name that ends in a dot is a prefix. */
+  /**
+   * Configs that are ignored because they cannot change the result. Maps each name to the reason. A name that
+   * ends in a dot is a prefix.
+   */
   readonly ignoredConfigs?: Readonly<Record<string, string>>;
   /**
-   * True if `configDef` has every config of the equivalent Java class. Kafka Connect then ignores any config
-   * that `configDef` lacks.
+   * True if `configDef` has every config of the equivalent Java class. Any other config is then known to have
+   * no effect in Kafka Connect either.
    */
   readonly complete?: boolean;
   /** Validates combinations of configs. Runs only if each config is valid by itself. */
@@ -263,15 +266,18 @@ export function parseConfigSection<S extends ConfigDef>(
 }
 
 /**
- * Whether `name` looks like a typo of a known name. It also detects swapped letters, which closestName()
- * misses in a short name.
+ * Whether `name` looks like a typo of a known name. This includes swapped letters, which closestName() misses
+ * in a short name.
  */
 function resemblesAny(name: string, known: readonly string[]): boolean {
   const letters = (text: string): string => text.split('').toSorted().join('');
   return closestName(name, known) !== undefined || known.map(letters).includes(letters(name));
 }
 
-/** Reports a config that has no effect: as a warning if the connector allows that, else as an error. */
+/**
+ * Reports a config that has no effect. The report is a warning if `options.warnUnknown` is set, and an error
+ * otherwise.
+ */
 export function reportIgnored(
   name: string,
   reason: string,

@@ -24,7 +24,7 @@ export const files = defineSink({
     const store = new DirectoryStore(disk, directory);
     return new Archive({
       store: () => store,
-      // Stage on the same file system, so that publishing a file is a rename.
+      // Build the files on the same file system as their destination, so that publishing a file is a rename.
       stagingParent: `${directory}/_moldau/staging`,
       disk,
       clock,

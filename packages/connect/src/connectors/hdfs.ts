@@ -29,7 +29,7 @@ import {
 // fetch() treats that as a protocol error. So this module uses node:http.
 
 /**
- * Resolves to the complete response.
+ * Uploads `content` with PUT and resolves to the complete response.
  *
  * @throws RetriableError if the DataNode does not respond in time
  */
@@ -54,9 +54,12 @@ async function sendFile(endpoint: HttpEndpoint, url: string, content: Blob): Pro
 }
 
 // Stores an archive in HDFS through the WebHDFS REST API, directly or through a Knox gateway.
-//     CREATE ──307──> a DataNode receives the bytes          RENAME is atomic, and fails if the target exists
-// Invariants: a file is renamed only after its length has been verified. If two workers claim a name, the one
-// whose RENAME succeeds owns it.
+// - CREATE redirects (307) to a DataNode, which receives the bytes.
+// - RENAME is atomic, and fails if the target exists.
+//
+// Invariants:
+// - A file is renamed only after its length has been verified.
+// - If two workers call `claim()` for the same path, only the worker whose RENAME succeeds gets true.
 
 export interface WebHdfsOptions {
   /** The base URL, which ends with `/webhdfs/v1`. */
@@ -81,7 +84,10 @@ interface Reply {
   readonly body: Buffer;
 }
 
-/** Exceptions that a retry cannot fix. WebHDFS also returns 403 for temporary ones, such as safe mode. */
+/**
+ * Matches the exceptions that a retry cannot fix. The status code is not enough, because WebHDFS also returns
+ * 403 for temporary conditions such as safe mode.
+ */
 const PERMANENT_EXCEPTIONS =
   /"exception"\s*:\s*"(?:AccessControl|Security|InvalidPath|IllegalArgument|ParentNotDirectory|PathComponentTooLong)Exception"/;
 
@@ -217,8 +223,8 @@ const WEBHDFS_URL = url(
 const RPC_URL = /^hdfs:\/\/([\w.-]+)(?::\d+)?\/?$/;
 
 /**
- * Converts an hdfs:// address to a WebHDFS URL. An hdfs:// address names the RPC port, which we cannot use.
- * Hadoop 3 serves WebHDFS on port 9870.
+ * Converts an hdfs:// address to a WebHDFS URL. An hdfs:// address names the RPC port, which this connector
+ * cannot use. Hadoop 3 serves WebHDFS on port 9870.
  */
 const webHdfsUrl = (address: string): string => address.replace(RPC_URL, 'http://$1:9870');
 

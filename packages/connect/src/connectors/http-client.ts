@@ -19,7 +19,7 @@ import { ConnectorFailure, RetriableError } from '../connector.ts';
 import { errorMessage } from '../sink/retry.ts';
 
 // Sends HTTP requests with a connector's own truststore, client certificate or proxy. The global fetch() has
-// no public option for these, so this uses `node:http` and `node:https`.
+// no public option for these, so this transport uses `node:http` and `node:https`.
 //
 // Invariants:
 // - A truststore replaces the system's CAs, as in Java.
@@ -107,7 +107,7 @@ export function validateTransportConfig(
 
 /**
  * Creates a transport for the TLS and proxy configs. Returns undefined if none of them needs a custom
- * transport. A request throws ConnectorFailure if the keystore or truststore cannot be loaded.
+ * transport. The transport throws ConnectorFailure if the keystore or truststore cannot be loaded.
  */
 export function createTransport(
   prefixes: TransportPrefixes,
@@ -159,7 +159,8 @@ async function loadContext(prefix: string, tls: TlsConfig): Promise<SecureContex
         : await loadKeystore(keystore, await readFile(keystore.location), loadJks);
     return createSecureContext({
       ...keys,
-      // Node adds the CA certificates of a `pfx` to the trusted ones. They must not become trust anchors.
+      // Node adds the CA certificates of a `pfx` keystore to the trusted certificates. Partial chains are
+      // therefore not allowed with a `pfx`, so that those certificates do not become trust anchors.
       ...(ca === undefined ? {} : { ca, allowPartialTrustChain: keys.pfx === undefined }),
       maxVersion: tls.protocol ?? 'TLSv1.3',
     });
@@ -195,12 +196,12 @@ async function send(
 export interface HttpEndpoint {
   /** The name in error messages, such as `The search engine`. */
   readonly displayName: string;
-  /** The config that holds the endpoint's address. */
+  /** The name of the config that holds the endpoint's address. */
   readonly configKey: string;
   /** Timeout for receiving a complete response, in ms. */
   readonly timeoutMs: number;
   readonly headers: Readonly<Record<string, string>>;
-  /** Default: the global fetch(). */
+  /** The function that sends the requests. Default: the global fetch(). */
   readonly transport?: Transport | undefined;
 }
 

@@ -17,8 +17,11 @@ import { classifyRecordError } from '../source/source-record.ts';
 //
 //     navigator.sendBeacon('/collect', JSON.stringify({ page: '/books' }))
 //
-//     204 stored                          400 not JSON, or not a valid record       413 too large
-//     429 this address sent too much      503 not stored, retry
+//     204   the records are stored
+//     400   the body is not JSON, or not a valid record
+//     413   the request is too large
+//     429   this client address sent too many requests
+//     503   the records were not stored; the client should retry
 //
 // Invariants:
 // - The status is 204 only if every record of the request is stored.
@@ -27,7 +30,7 @@ import { classifyRecordError } from '../source/source-record.ts';
 
 interface CollectorOptions {
   readonly path: string;
-  /** Origins that may read the response, such as `https://shop.example`. `*` allows all. */
+  /** CORS origins that are allowed to read the response, such as `https://shop.example`. `*` allows all. */
   readonly origins: readonly string[];
   readonly maxBodyBytes: number;
   readonly maxConnections: number;
@@ -35,7 +38,10 @@ interface CollectorOptions {
   readonly maxRequests: number;
   /** Maximum number of requests per second from one address. */
   readonly maxRate: number;
-  /** The header in which a proxy reports the client's address. Only its last entry comes from the proxy. */
+  /**
+   * The header in which a reverse proxy reports the client's address. Only the header's last entry is used,
+   * because the client can forge the others.
+   */
   readonly addressHeader: string | undefined;
   readonly clock: Clock;
   readonly store: (values: readonly Readonly<Record<string, unknown>>[]) => Promise<void>;
@@ -48,14 +54,14 @@ interface CollectorOptions {
 const MAX_RECORDS = 1000;
 /** Timeout for receiving a complete request. */
 const REQUEST_TIMEOUT_MS = 10_000;
-/** The fraction of `maxRequests` that one address may use. */
+/** The fraction of `maxRequests` that one client address is allowed to use. */
 const MAX_FRACTION_PER_ADDRESS = 0.1;
 
 function createCollector(options: CollectorOptions): Server {
   const limiter = new RateLimiter(options.maxRate, options.clock);
   const maxPerAddress = Math.ceil(options.maxRequests * MAX_FRACTION_PER_ADDRESS);
   const countByAddress = new Map<string, number>();
-  /** The address of each request in progress, oldest first. */
+  /** The client address of each request in progress, oldest request first. */
   const active = new Map<IncomingMessage, string>();
 
   const release = (request: IncomingMessage): void => {

@@ -26,7 +26,8 @@ export const lines = defineSink({
             if (!(error instanceof DataError)) throw error;
             reject(record, error);
           }
-        // Partitions write concurrently, and a failed append must not truncate another partition's lines.
+        // Serialize the appends. Partitions write concurrently, and the cleanup after a failed append must
+        // not truncate another partition's lines.
         await appends.run(() => appendLines(config.file, Buffer.from(text)));
       },
     };

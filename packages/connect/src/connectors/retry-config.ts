@@ -1,7 +1,7 @@
-// The retry configs that the JDBC, Elasticsearch and HTTP sinks share.
+// The retry configs that the PostgreSQL (JDBC), Elasticsearch and HTTP sinks share.
 //
-// The Kafka Connect versions of these sinks fail after a few attempts by default. Ours retry indefinitely
-// unless a limit is configured.
+// The Kafka Connect versions of these sinks fail after a few attempts by default. Moldau's versions retry
+// indefinitely unless a limit is configured.
 
 import type { RetryPolicy } from '../connector.ts';
 import { optional, type ParsedConfig, integer } from '../config/config-def.ts';

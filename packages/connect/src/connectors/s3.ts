@@ -59,7 +59,7 @@ export class BucketStore implements FileStore {
     try {
       content = await this.#bucket.get(from);
     } catch (error) {
-      // An earlier attempt, or the partition's next owner, may already have moved the object.
+      // An earlier attempt, or the partition's next owner, might already have moved the object.
       const isMissing = error instanceof ObjectStoreError && error.code === 'NOT_FOUND';
       if (isMissing && (await this.#bucket.list(to)).some(({ key }) => key === to)) return;
       throw error;

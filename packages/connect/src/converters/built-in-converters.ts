@@ -1,5 +1,5 @@
-// The built-in converters. This file defines the converters for a string, for bytes, and for a number in the
-// format of Kafka's serializers. It imports the other converters.
+// The list of built-in converters. The converters for strings, bytes, numbers and booleans are defined here,
+// and use the formats of Kafka's serializers. The JSON and schema registry converters are imported.
 //
 // Invariant: text that the encoding cannot represent, and numbers outside the type's range, are rejected.
 

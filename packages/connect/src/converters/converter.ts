@@ -15,8 +15,8 @@ import { RetriableError } from '../connector.ts';
 import type { Data, DataSchema } from '../data/schema.ts';
 
 /**
- * Deserializes and serializes keys or values. Both methods return a promise only if they must call a schema
- * registry. They throw:
+ * Deserializes and serializes keys or values. Both methods return a promise only when they need to call a
+ * schema registry. They throw:
  * - DataError if the record is invalid;
  * - RegistryUnavailableError if the registry is unavailable;
  * - ConnectorFailure if the registry is misconfigured.
@@ -28,7 +28,7 @@ export interface Converter {
 
 export interface ConverterContext {
   readonly part: 'key' | 'value';
-  /** Whether the config names the Java class. If so, that class's defaults apply. */
+  /** Whether the config selects the converter by its Java class name. If so, that class's defaults apply. */
   readonly byClass: boolean;
   readonly clock: Clock;
 }
@@ -49,7 +49,10 @@ export function defineConverter<const S extends ConfigDef>(
 
 const NO_REGISTRY = 'this converter does not use a schema registry';
 
-/** Configs of other converters that real config files often set. Kafka Connect ignores them too. */
+/**
+ * Configs that belong to other converters, but are often left in config files. They are ignored, as in Kafka
+ * Connect.
+ */
 export const NO_REGISTRY_CONFIGS = { 'schema.registry.': NO_REGISTRY, 'basic.auth.': NO_REGISTRY };
 export const NO_ENVELOPE_CONFIGS = { 'schemas.enable': 'only the JSON converter has an envelope' };
 
@@ -59,7 +62,7 @@ export class RegistryUnavailableError extends RetriableError {
 }
 
 // SchemaCache interns the schemas that arrive with each record. Equal schemas become one object, so that
-// memoizeBySchema() can cache results for them.
+// caches that are keyed by schema identity (memoizeBySchema) get hits.
 //
 // Invariant: the cache is bounded by the number of schemas and by the total length of their texts.
 

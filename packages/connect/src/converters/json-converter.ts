@@ -26,7 +26,11 @@ import { defineConverter, NO_REGISTRY_CONFIGS, SchemaCache } from './converter.t
 
 const ENVELOPE_TYPES = SCHEMA_TYPES.filter((type) => type !== 'json');
 
-/** Validates a parsed schema. Like Kafka, ignores attributes of the wrong type. @throws DataError */
+/**
+ * Validates a parsed schema. Like Kafka Connect, it ignores attributes of the wrong type.
+ *
+ * @throws DataError if the schema is invalid
+ */
 function readEnvelopeSchema(json: unknown): DataSchema {
   if (!isPlainObject(json)) throw mismatch('a schema', json);
   const type = ENVELOPE_TYPES.find((item) => item === json.type);
@@ -78,7 +82,7 @@ function readFields(json: unknown): FieldSchema[] {
   });
 }
 
-/** Returns the JSON text of a schema, with the attributes in Kafka's order. */
+/** Returns the JSON text of a schema, with the attributes in the order that Kafka Connect writes them. */
 export const envelopeSchemaText: (schema: DataSchema) => string = memoizeBySchema((schema) =>
   JSON.stringify(schemaJson(schema, false)),
 );

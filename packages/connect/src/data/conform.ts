@@ -1,9 +1,9 @@
 // Checks a value against a schema and returns it in the representation that schema.ts documents. The input
 // can come from a source connector, from schemaless JSON, or from the payload of Connect's JSON envelope.
 //
-// Invariant: the result has the same value as the input, or a DataError names the field. Nothing is
-// truncated, wrapped around or dropped. The one exception is a float or double field in an envelope's
-// payload. Its text denotes the nearest floating-point value, so it is rounded to that value.
+// Invariant: either the result has the same value as the input, or a DataError names the offending field.
+// Nothing is truncated, wrapped around or dropped. The one exception is a float or double field in an
+// envelope's payload, which is rounded to the nearest floating-point value.
 
 import { atField, DataError, describeValue, mismatch } from './data-error.ts';
 import {
@@ -97,7 +97,7 @@ const decodedDefault = memoizeBySchema((schema): { readonly value: unknown; read
 });
 
 /**
- * Returns an integer as a `number` if it is safe, else as an ExactNumber.
+ * Returns an integer as a `number` if it is a safe integer, and as an ExactNumber otherwise.
  *
  * @throws DataError if the integer is outside the type's range
  */
@@ -110,7 +110,11 @@ export function conformInteger(type: keyof typeof INTEGER_BITS, value: unknown):
   throw new DataError(`The integer ${describeValue(value)} is outside the range of ${type}.`);
 }
 
-/** Decodes base64. Buffer.from alone would skip invalid characters. @throws DataError */
+/**
+ * Decodes base64 strictly. Buffer.from alone would skip invalid characters.
+ *
+ * @throws DataError if the text is not valid base64
+ */
 export function fromBase64(text: unknown): Uint8Array {
   if (typeof text !== 'string' || !BASE64.test(text) || text.length % 4 === 1)
     throw mismatch('base64 text', text);
@@ -146,7 +150,11 @@ export function mapValues(object: object, map: (value: unknown) => unknown): Rec
   return result;
 }
 
-/** Maps the fields of a struct. @throws DataError if the value has a non-null field that the schema lacks */
+/**
+ * Applies `map` to each field of a struct.
+ *
+ * @throws DataError if the value has a non-null field that the schema lacks
+ */
 export function mapFields(
   schema: DataSchema,
   value: unknown,
@@ -173,7 +181,10 @@ const namesLength = memoizeBySchema(({ fields = [] }) =>
   fields.reduce((sum, { field }) => sum + field.length, 0),
 );
 
-/** Like isPlainObject(), but also true for instances of classes, which sources may send as structs. */
+/**
+ * Like isPlainObject(), but also true for class instances, which source connectors are allowed to send as
+ * structs.
+ */
 export function isFieldHolder(value: unknown): value is object {
   return isPlainObject(value) || Object.prototype.toString.call(value) === '[object Object]';
 }

@@ -62,8 +62,8 @@ export class ExactNumber {
 }
 
 /**
- * Any representation of a number. Converters produce `number` and ExactNumber. Sources may also send
- * `bigint`.
+ * Any representation of a number. Converters produce `number` and ExactNumber. Source connectors can also
+ * send `bigint`.
  */
 export type Numeric = number | bigint | ExactNumber;
 
@@ -71,7 +71,11 @@ export function isNumeric(value: unknown): value is Numeric {
   return typeof value === 'number' || typeof value === 'bigint' || value instanceof ExactNumber;
 }
 
-/** Returns a number in JSON syntax. @throws DataError if the value is not a finite number */
+/**
+ * Returns the text of a number in JSON syntax.
+ *
+ * @throws DataError if the value is not a finite number
+ */
 export function toDigits(value: unknown): string {
   if (value instanceof ExactNumber) return value.digits;
   if (typeof value === 'bigint' || Number.isFinite(value)) return String(value);
@@ -84,7 +88,7 @@ export function isIntegerLiteral(value: Numeric): boolean {
   return typeof value === 'bigint' || !/[.eE]/.test(value.digits);
 }
 
-/** Returns an integer as a `number` if it is safe, else as an ExactNumber. */
+/** Returns an integer as a `number` if it is a safe integer, and as an ExactNumber otherwise. */
 export function fromBigInt(value: bigint): number | ExactNumber {
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : new ExactNumber(String(value));
@@ -151,7 +155,11 @@ export function canonicalDigits(value: Numeric): string {
   return `${digits.slice(0, end)}e${digits.length - end - scale}`;
 }
 
-/** Returns `value × 10^scale`. @throws DataError if that is not an integer */
+/**
+ * Returns `value × 10^scale`.
+ *
+ * @throws DataError if the result is not an integer
+ */
 export function toUnscaled(value: unknown, scale: number): bigint {
   const unscaled = rescale(value, checkScale(scale));
   if (unscaled === undefined)
@@ -166,20 +174,32 @@ function rescale(value: unknown, target: number): bigint | undefined {
   return unscaled % divisor === 0n ? unscaled / divisor : undefined;
 }
 
-/** Returns `unscaled × 10^-scale` without an exponent. @throws DataError if it exceeds MAX_DIGITS */
+/**
+ * Returns `unscaled × 10^-scale`, written without an exponent.
+ *
+ * @throws DataError if the result has more than MAX_DIGITS digits
+ */
 export function fromUnscaled(unscaled: bigint, scale: number): ExactNumber {
   if (checkScale(scale) <= 0) return new ExactNumber(String(unscaled * 10n ** BigInt(-scale)));
   const digits = String(unscaled < 0n ? -unscaled : unscaled).padStart(scale + 1, '0');
   return new ExactNumber(`${unscaled < 0n ? '-' : ''}${digits.slice(0, -scale)}.${digits.slice(-scale)}`);
 }
 
-/** Returns `scale`. @throws DataError if it is not an integer within ±MAX_DIGITS */
+/**
+ * Validates a decimal scale and returns it.
+ *
+ * @throws DataError if the scale is not an integer within ±MAX_DIGITS
+ */
 export function checkScale(scale: number): number {
   if (Number.isInteger(scale) && Math.abs(scale) <= MAX_DIGITS) return scale;
   throw new DataError(`The decimal scale must be an integer within ±${MAX_DIGITS}, but is ${scale}.`);
 }
 
-/** Decodes big-endian two's complement, as Java's BigInteger and Avro use. @throws DataError */
+/**
+ * Decodes a big-endian two's complement integer, the format of Java's BigInteger and of Avro decimals.
+ *
+ * @throws DataError if the input is empty or too long
+ */
 export function bigIntFromBytes(bytes: Uint8Array): bigint {
   // One byte holds more than two decimal digits, so a longer input would exceed MAX_DIGITS.
   if (bytes.length === 0 || bytes.length > MAX_DIGITS / 2)

@@ -39,14 +39,18 @@ const INSTANT = optional({ type: 'int64', name: TIMESTAMP, version: 1 });
 const DOUBLE_SCALE = 19;
 
 /**
- * Returns whether a schema was inferred from nulls only. Such a schema has type `json`, and merging replaces
- * it with the other schema.
+ * Returns whether a schema was inferred from nulls only. Such a schema has type `json`. When it is merged
+ * with another schema, the other schema wins.
  */
 export function isUnknown(schema: DataSchema): boolean {
   return schema.name === UNKNOWN.name;
 }
 
-/** Returns the schema of a schemaless value. @throws DataError if it is nested too deeply */
+/**
+ * Infers the schema of a schemaless value.
+ *
+ * @throws DataError if the value is nested too deeply
+ */
 export function inferSchema(value: unknown): DataSchema {
   return infer(value, 0);
 }
@@ -67,7 +71,8 @@ function infer(value: unknown, depth: number): DataSchema {
 }
 
 function inferAll(values: readonly unknown[], depth: number): DataSchema {
-  // Merging in halves keeps objects with many distinct keys from taking quadratic time.
+  // Merge the two halves recursively. Merging one by one takes quadratic time for objects with many distinct
+  // keys.
   const merge = (from: number, to: number): DataSchema => {
     if (to - from <= 1) return infer(values[from], depth);
     const middle = (from + to) >> 1;

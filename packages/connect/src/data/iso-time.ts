@@ -11,8 +11,8 @@ export const NANOS_PER_DAY = 86_400n * NANOS_PER_SECOND;
 export const MILLIS_PER_DAY = 86_400_000;
 
 /**
- * The number of days in 400 years, after which the calendar repeats. Shifting by whole eras brings any year
- * into the range of Date.
+ * The number of days in an era of 400 years, after which the calendar repeats. Shifting by whole eras brings
+ * any year into the range of Date.
  */
 const DAYS_PER_ERA = 146_097n;
 
@@ -37,7 +37,7 @@ export function formatDate(days: bigint): string {
 }
 
 /**
- * Formats nanoseconds since midnight with 3, 6 or 9 fraction digits. The value may be negative or exceed 24
+ * Formats nanoseconds since midnight with 3, 6 or 9 fraction digits. The value can be negative or exceed 24
  * hours, because MySQL's TIME ranges from -838 to 838 hours.
  */
 export function formatTime(nanos: bigint): string {
@@ -55,21 +55,33 @@ export function formatTimestamp(nanos: bigint): string {
   return `${formatDate(days)}T${formatTime(nanos - days * NANOS_PER_DAY)}`;
 }
 
-/** Returns days since the Unix epoch. @throws DataError */
+/**
+ * Parses a date, and returns days since the Unix epoch.
+ *
+ * @throws DataError if the text is not an ISO 8601 date
+ */
 export function parseDate(text: string): bigint {
   const days = toEpochDays(ISO_DATE.exec(text)?.slice(1));
   if (days === undefined) throw mismatch('an ISO 8601 date', text);
   return days;
 }
 
-/** Returns nanoseconds since midnight. @throws DataError */
+/**
+ * Parses a time of day, and returns nanoseconds since midnight.
+ *
+ * @throws DataError if the text is not an ISO 8601 time
+ */
 export function parseTime(text: string): bigint {
   const nanos = toNanosOfDay(ISO_TIME.exec(text)?.slice(1));
   if (nanos === undefined) throw mismatch('an ISO 8601 time', text);
   return nanos;
 }
 
-/** Returns nanoseconds since the Unix epoch. Text without an offset is in UTC. @throws DataError */
+/**
+ * Parses a timestamp, and returns nanoseconds since the Unix epoch. Text without an offset is in UTC.
+ *
+ * @throws DataError if the text is not an ISO 8601 timestamp
+ */
 export function parseTimestamp(text: string): bigint {
   const match = ISO_TIMESTAMP.exec(text);
   const days = toEpochDays(match?.slice(1));

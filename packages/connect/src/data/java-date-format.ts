@@ -9,8 +9,8 @@ interface PatternField {
   /** Formats the field. `count` is the number of times that the letter is repeated in the pattern. */
   readonly write: (time: Date, count: number) => string;
   /**
-   * Stores the parsed field in `into`. `text` is what the regular expression from `pattern` matched, or
-   * digits if there is no `pattern`.
+   * Stores the parsed field in `into`. `text` is the input that matched `pattern`. A field without a
+   * `pattern` matches digits.
    */
   readonly read?: (text: string, into: DateFields) => void;
   readonly pattern?: (count: number) => string;
@@ -34,8 +34,8 @@ interface DateFields {
    */
   hourOfDay?: number;
   /**
-   * The day of the year, from pattern letter D. It takes precedence over `month` and `day`, but a later
-   * letter d clears it.
+   * The day of the year, from pattern letter D. It takes precedence over `month` and `day`, unless the letter
+   * d comes later in the pattern.
    */
   dayOfYear?: number | undefined;
   /** Set if the pattern has a week year or a week. */
@@ -221,7 +221,7 @@ export class JavaDateFormat {
   /**
    * Parses a time. Like Java, it ignores any text after the match.
    *
-   * @throws DataError
+   * @throws DataError if the text does not match the pattern, or the pattern is week-based
    */
   parse(text: string): Date {
     const found = this.#regex.exec(text);

@@ -27,7 +27,7 @@ const LOWER_E = 0x65;
 const UPPER_E = 0x45;
 const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
-/** Every integer with at most this many digits is safe. */
+/** Every integer with at most this many digits fits in a `number` exactly. */
 const SAFE_DIGITS = 15;
 
 const LOSSLESS = {
@@ -50,7 +50,11 @@ export function parseJson(text: string): unknown {
   }
 }
 
-/** Like parseJson(), for UTF-8. @throws DataError */
+/**
+ * Like parseJson(), but takes UTF-8 bytes.
+ *
+ * @throws DataError if the bytes are not valid UTF-8 JSON, or exceed a limit
+ */
 export function parseJsonBytes(bytes: Uint8Array): unknown {
   let text: string;
   try {
@@ -64,7 +68,7 @@ export function parseJsonBytes(bytes: Uint8Array): unknown {
 /**
  * Converts the text of a JSON number to a `number`, or to an ExactNumber if a `number` would alter it.
  *
- * @throws DataError
+ * @throws DataError if the number has too many digits or too large an exponent
  */
 export function parseJsonNumber(text: string): number | ExactNumber {
   return isPlainNumber(text) ? Number(text) : new ExactNumber(text);

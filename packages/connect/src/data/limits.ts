@@ -13,8 +13,8 @@ export const MAX_VALUES = 1_000_000;
 export const MAX_DIGITS = 1000;
 
 /**
- * The number of values that any record may decode to, regardless of its size. Some values take no bytes, such
- * as Avro nulls and absent Protobuf fields.
+ * The number of decoded values that every record is allowed, however small it is. Some values take no bytes,
+ * such as Avro nulls and absent Protobuf fields.
  */
 const BASE_VALUES = 4096;
 const VALUES_PER_BYTE = 32;

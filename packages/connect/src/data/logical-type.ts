@@ -145,12 +145,20 @@ export function isTime({ name, type }: DataSchema): boolean {
   return name === TIMESTAMP ? type === 'int64' : (name === DATE || name === TIME) && type === 'int32';
 }
 
-/** Returns the scale of a Decimal. @throws DataError if it is missing or out of range */
+/**
+ * Returns the scale of a Decimal.
+ *
+ * @throws DataError if the scale is missing or out of range
+ */
 export function getScale(schema: DataSchema): number {
   return checkScale(Number(schema.parameters?.['scale']));
 }
 
-/** Returns a non-null value of a decimal type, without an exponent. @throws DataError */
+/**
+ * Converts a non-null value of a decimal type to an ExactNumber without an exponent.
+ *
+ * @throws DataError if the value is malformed or does not fit the schema's scale
+ */
 export function decimalValue(schema: DataSchema, value: unknown): ExactNumber {
   if (schema.type !== 'struct') return fromUnscaled(toUnscaled(value, getScale(schema)), getScale(schema));
   const bytes = isPlainObject(value) ? getField(value, 'value') : undefined;
@@ -159,8 +167,8 @@ export function decimalValue(schema: DataSchema, value: unknown): ExactNumber {
 }
 
 /**
- * Returns a non-null temporal value as a number of time units. Dates and timestamps are counted from the Unix
- * epoch, and times from midnight. The result can exceed int64.
+ * Converts a non-null temporal value to a number of time units. Dates and timestamps are counted from the
+ * Unix epoch, and times from midnight. The result can exceed int64.
  *
  * @param unit the unit of the result. Default: days for a date, else the unit of the logical type.
  * @throws DataError if the value is malformed or is not a whole number of that unit

@@ -46,12 +46,20 @@ export interface PayloadStyle {
 
 export const READABLE: PayloadStyle = { plainDecimals: true, isoTimes: true };
 
-/** Returns the JSON text of a value, with every digit. @throws DataError */
+/**
+ * Returns the JSON text of a value. Numbers keep all their digits.
+ *
+ * @throws DataError if the value does not match its schema or cannot be written as JSON
+ */
 export function stringifyJson(value: unknown, schema?: DataSchema, style: PayloadStyle = READABLE): string {
   return JSON.stringify(toPayload(schema, value, style));
 }
 
-/** Returns a value as schemaless JSON data. @throws DataError */
+/**
+ * Converts a value to schemaless JSON data.
+ *
+ * @throws DataError if the value does not match its schema or cannot be written as JSON
+ */
 export function toPayload(schema: DataSchema | undefined, value: unknown, style: PayloadStyle = {}): unknown {
   if (schema === undefined) return schemalessPayload(value);
   if (value === undefined || value === null) {
@@ -112,7 +120,10 @@ function logicalPayload(schema: DataSchema, value: unknown, style: PayloadStyle)
     : undefined;
 }
 
-/** Writes 10 as `10.0`, so that a reader without the schema does not take it for an integer. */
+/**
+ * Encodes a float or double. Writes 10 as `10.0`, so that a reader without the schema does not mistake it for
+ * an integer.
+ */
 function floatPayload(value: number): unknown {
   if (!Number.isFinite(value)) return String(value);
   if (!Number.isInteger(value)) return value;

@@ -73,7 +73,7 @@ export interface FieldSchema extends DataSchema {
 
 /** A key or a value with its schema. */
 export interface Data {
-  /** Undefined for schemaless data. */
+  /** The value's schema. Undefined for schemaless data. */
   readonly schema: DataSchema | undefined;
   readonly value: unknown;
 }

@@ -42,7 +42,8 @@ export function valueText(value: unknown, schema?: DataSchema): string {
  * Like valueText(), but writes arrays, maps and structs as Kafka's SimpleHeaderConverter does. That format is
  * not JSON: dates and numeric keys have no quotes, and control characters are not escaped.
  *
- * @throws DataError
+ * @throws DataError if the value is nested too deeply, has an unpaired surrogate, or does not match its
+ *   schema
  */
 export function headerText(value: unknown, schema?: DataSchema, depth = 0): string {
   checkDepth(depth);

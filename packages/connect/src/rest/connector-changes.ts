@@ -23,7 +23,7 @@ import type { ConnectorViews } from './connector-views.ts';
 import { RestError } from './rest-error.ts';
 
 export interface PutOptions {
-  /** Whether an existing connector of the same name may be replaced. */
+  /** Whether to replace an existing connector of the same name. */
   readonly replace: boolean;
   readonly target?: TargetState | undefined;
 }
@@ -42,7 +42,7 @@ export class ConnectorChanges {
   /**
    * Creates or replaces a connector. Returns true if the connector is new.
    *
-   * @throws RestError 400 if the config is invalid, or 409 if the connector exists and may not be replaced
+   * @throws RestError 400 if the config is invalid, or 409 if the connector exists and `replace` is false
    */
   async put(name: string, raw: RawConfig, { replace, target }: PutOptions): Promise<boolean> {
     const nameInConfig = raw.name ?? name;

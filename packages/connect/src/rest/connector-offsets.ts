@@ -101,8 +101,9 @@ export class ConnectorOffsets {
   }
 
   /**
-   * Deletes the offsets that a sink stores in its destination, for `partitions` or else for all partitions.
-   * This is the last step of a request, so the client can repeat the entire request if this step fails.
+   * Deletes the offsets that a sink stores in its destination. If `partitions` is omitted, deletes the
+   * offsets of all partitions. This is the last step of a request, so the client can repeat the entire
+   * request if this step fails.
    */
   async #resetDestinationOffsets(
     connector: StoredConnector,

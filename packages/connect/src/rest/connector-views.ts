@@ -22,7 +22,7 @@ export class ConnectorViews {
   }
 
   /**
-   * Returns a stored connector.
+   * Returns a connector as it is stored in the config topic.
    *
    * @throws RestError 404 if it does not exist
    */

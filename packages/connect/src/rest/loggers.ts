@@ -1,5 +1,5 @@
-// The worker's log levels, which can be changed at run time. `root` is the default level, and each connector
-// can have its own.
+// The worker's log levels, which can be changed at run time. The `root` logger sets the default level. Each
+// connector has a logger that can override it.
 
 export const LEVELS = ['TRACE', 'DEBUG', 'INFO', 'WARN', 'ERROR', 'FATAL', 'OFF'] as const;
 export type Level = (typeof LEVELS)[number];
@@ -12,8 +12,8 @@ export interface LoggerLevel {
 
 const ROOT = 'root';
 /**
- * The maximum number of loggers with an explicit level. Beyond that, the logger that was set least recently
- * reverts to the root level.
+ * The maximum number of loggers with an explicit level. When the limit is exceeded, the least recently
+ * changed logger reverts to the root level.
  */
 export const MAX_LOGGERS = 1000;
 

@@ -96,7 +96,7 @@ interface RouteMatch {
 }
 
 export interface RestServerOptions {
-  /** The names that a request's Host header may have. */
+  /** The host names that are accepted in a request's Host header. */
   readonly allowedHosts: readonly string[];
   /** The scheme that all workers of the group use. */
   readonly scheme: 'http' | 'https';
@@ -237,7 +237,7 @@ function write(
   response: ServerResponse,
   { status, body, location }: RestResponse,
 ): void {
-  // An unread body would keep the connection busy.
+  // If the request body has not been fully received, close the connection instead of waiting for the rest.
   if (!request.complete) response.setHeader('connection', 'close');
   if (status === 401) response.setHeader('www-authenticate', 'Basic realm="connect"');
   if (location !== undefined) response.setHeader('location', location);

@@ -6,8 +6,8 @@
 import { RecordError } from '../connector.ts';
 
 /**
- * Calls `attempt` with all records. If `attempt` throws a RecordError, repeats with each half, in order. A
- * record that fails on its own is passed to `reject`.
+ * Calls `attempt` with all records. If `attempt` throws a RecordError, calls it again for each half, in order
+ * and recursively. A record that fails on its own is passed to `reject`.
  */
 export async function bisectBatch<T>(
   records: readonly T[],

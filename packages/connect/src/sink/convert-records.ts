@@ -63,9 +63,10 @@ const NULL_DATA: Data = { schema: undefined, value: null };
 
 /**
  * Converts the records at or after offset `from`. As in Kafka Connect, an error from a converter or transform
- * rejects only that record, except for the two errors below.
+ * rejects only that record.
  *
- * @throws RetriableError or ConnectorFailure, for example from a schema registry
+ * @throws RetriableError or ConnectorFailure, for example from a schema registry. These errors fail the whole
+ *   call instead of one record.
  */
 export async function convertRecords(
   records: readonly RawConsumerRecord[],

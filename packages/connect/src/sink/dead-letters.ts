@@ -50,8 +50,8 @@ const TOO_LARGE: ReadonlySet<string> = new Set([
   'RECORD_LIST_TOO_LARGE',
 ]);
 /**
- * The maximum length of an error message. Messages often quote the record, which can be as large as the topic
- * allows.
+ * The maximum length of an error message. Messages often quote the record, which can already be at the
+ * topic's size limit.
  */
 const MAX_MESSAGE_LENGTH = 2000;
 const MAX_STACK_LENGTH = 4000;
@@ -77,13 +77,14 @@ export class DeadLetters {
     return this.#count;
   }
 
-  /** True if rejected records may be skipped. */
+  /** Whether errors.tolerance allows skipping rejected records. */
   get canSkip(): boolean {
     return this.#options.config['errors.tolerance'] === 'all';
   }
 
   /**
-   * Resolves when the records may be skipped. Retries while the dead-letter topic is unavailable.
+   * Applies errors.tolerance to rejected records. Resolves when it is safe to skip them. Retries while the
+   * dead-letter topic is unavailable.
    *
    * @throws ConnectorFailure if errors.tolerance is `none`, or if the topic permanently rejects dead letters
    */
@@ -144,7 +145,7 @@ export class DeadLetters {
         ...(replicationFactor > 0 ? { replicationFactor } : {}),
       });
     } catch (error) {
-      // A principal that may not create the topic may still be allowed to write to it.
+      // A principal without permission to create the topic might still have permission to write to it.
       if (!(error instanceof KafkaError && /^TOPIC_ALREADY_EXISTS$|_AUTHORIZATION_FAILED$/.test(error.code)))
         throw error;
     }
@@ -210,7 +211,8 @@ export class DeadLetters {
 }
 
 /**
- * Returns the next reduction to try, or undefined if the content of the dead letter did not cause the error.
+ * Returns the changes to make to the dead letter for the next attempt. Returns undefined if no further change
+ * can fix the error.
  */
 function nextReduction(current: Reduction, record: RawRecord, error: unknown): Reduction | undefined {
   if (!(error instanceof KafkaError)) return undefined;

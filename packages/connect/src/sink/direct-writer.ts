@@ -1,4 +1,5 @@
-// Adapts a SinkWriter to the PartitionWriter interface, so that the runtime has one code path for all sinks.
+// Adapts a SinkWriter (which stores each batch immediately) to the BufferingSinkWriter interface (which has
+// one buffering writer per partition). The runtime then needs only one code path for all sinks.
 
 import type { TopicPartition } from '@moldau/client';
 import type {
@@ -41,7 +42,7 @@ class DirectWriter implements PartitionWriter {
 
   async flush(): Promise<number> {
     if (this.#records.length > 0) {
-      // Rejections are reported only after a successful attempt, because a retry reports them again.
+      // Rejections are reported only after a successful attempt. Otherwise a retry would report them twice.
       const rejected = new Map<SinkRecord, unknown>();
       const attempt = async (records: readonly SinkRecord[]): Promise<void> => {
         const attemptRejections = new Map<SinkRecord, unknown>();

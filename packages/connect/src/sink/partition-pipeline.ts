@@ -7,8 +7,8 @@
 //
 // Invariants:
 // - The `durable` offset advances past a record only when the destination has stored the record, or when the
-//   record's dead letter is stored.
-// - After an operation has failed permanently, the writer is never used again. Its buffers may be partly
+//   record was skipped and its dead letter, if any, is stored.
+// - After an operation has failed permanently, the writer is never used again. Its buffers might be partly
 //   consumed, so flushing it could publish incomplete data.
 
 import type { OwnedPartition } from '@moldau/client';
@@ -106,7 +106,8 @@ export class PartitionPipeline {
       try {
         await writer.put(accepted, end, reject, () => this.#flushDeadLetters());
       } catch (error) {
-        // The writer may hold a part of the batch, so the retry needs a new writer.
+        // The writer might already hold a part of the batch, so the retry needs a new writer. A RewindError
+        // discards the writer and reads the partition again.
         throw error instanceof RetriableError ? new RewindError(error.message, { cause: error }) : error;
       }
       await this.#flushDeadLetters();
@@ -118,8 +119,8 @@ export class PartitionPipeline {
   }
 
   /**
-   * Flushes the buffered records that the writer considers due. Does nothing while another operation runs,
-   * because that operation flushes too.
+   * Lets the writer flush buffered records if its own flush criteria are met. Does nothing while another
+   * operation runs, because that operation flushes too.
    */
   async tick(): Promise<void> {
     const writer = this.#writer;

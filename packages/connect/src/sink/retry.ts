@@ -24,7 +24,7 @@ export interface RetryOptions extends RetryPolicy {
 
 const INITIAL_BACKOFF_MS = 100;
 
-/** The retry state of one operation. The retry timeout starts when it is created. */
+/** The retry state of one operation. The retry timeout starts when the Backoff is created. */
 export class Backoff {
   readonly #policy: RetryOptions;
   readonly #start: number;

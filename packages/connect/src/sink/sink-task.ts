@@ -52,6 +52,7 @@ export interface SinkTaskOptions {
   readonly logger: ConnectorLogger;
 }
 
+/** The retry state of a partition that is being read again from `offset` after a RewindError. */
 interface Rewind {
   readonly offset: number;
   readonly backoff: Backoff;
@@ -61,7 +62,10 @@ interface Rewind {
 const TICK_MS = 1000;
 /** Interval at which a persistent error is logged again. */
 const LOG_INTERVAL_MS = 60_000;
-/** Fraction of the client's close timeout that flushing may use. The rest is for leaving the group. */
+/**
+ * The fraction of the client's close timeout that is available for flushing. The rest is for leaving the
+ * group.
+ */
 const FLUSH_FRACTION = 0.6;
 
 export class SinkTask {
@@ -221,7 +225,7 @@ export class SinkTask {
     this.#checkProgress(pipeline);
     this.#records += records.length;
     this.#topics.add(partition.topic);
-    // This frees the fetch buffer. It does not commit.
+    // done() frees the fetch buffer and does not commit. release() resumes the partition.
     source.done(partition, nextOffset);
     source.release(partition);
   }
@@ -334,7 +338,10 @@ export class SinkTask {
       this.#options.logger.info({ event: 'sink.recovered' }, 'the destination has recovered');
   }
 
-  /** Rate-limits warnings across retries and partitions. */
+  /**
+   * Returns whether to log a warning now, and if so restarts the log interval. This rate-limits warnings
+   * across retries and partitions.
+   */
   #shouldWarn(isNewError: boolean): boolean {
     const now = this.#options.kafka.cluster.clock.monotonic();
     if (!isNewError && now - this.#loggedAt < LOG_INTERVAL_MS) return false;
@@ -364,8 +371,8 @@ export class SinkTask {
       const now = this.#options.kafka.cluster.clock.monotonic();
       if (now - this.#committedAt >= this.#options.config['offset.flush.interval.ms']) {
         this.#committedAt = now;
-        // A failed commit is ignored, because the next interval commits again. The coordinator may simply
-        // have moved.
+        // A failed commit, for example after the coordinator has moved, is ignored. The next interval commits
+        // again.
         void this.#commit([...this.#pipelines.values()]).catch(() => {});
       }
       if (!this.#abortController.signal.aborted) this.#scheduleTick();

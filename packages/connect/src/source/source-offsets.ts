@@ -27,7 +27,7 @@ export interface SourceOffsets {
   set(sourcePartition: SourcePartition, offset: SourceOffset | null): Promise<void>;
 }
 
-/** An offset in the form of Kafka Connect's REST API. */
+/** A source partition and its offset, as Kafka Connect's REST API represents them. */
 export interface StoredOffset {
   readonly partition: unknown;
   readonly offset: unknown;

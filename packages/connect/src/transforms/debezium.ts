@@ -1,4 +1,6 @@
-// Debezium's ExtractNewRecordState: replaces a change event with the row after the change.
+// Debezium's transforms: ExtractNewRecordState, and ExtractNewDocumentState for MongoDB.
+//
+// ExtractNewRecordState replaces a change event with the row's state after the change:
 //
 //     { op: 'u', before: { id: 1, … }, after: { id: 1, … }, source: { table: … } }  ->  { id: 1, … }
 //
@@ -69,7 +71,10 @@ const CONFIG_DEF = {
 
 type Config = ParsedConfig<typeof CONFIG_DEF>;
 
-/** A field of the event, and the name of the field or header that it is added as. */
+/**
+ * An entry of `add.fields` or `add.headers`. `path` selects a field of the event, and `name` names the field
+ * or header to add.
+ */
 interface Metadata {
   readonly name: string;
   readonly path: readonly string[];

@@ -72,7 +72,11 @@ export const extractField = definePartTransform({
   },
 });
 
-/** Returns a field with its schema. A `json` field is returned as schemaless data. @throws DataError */
+/**
+ * Returns a field with its schema. A `json` field is returned as schemaless data.
+ *
+ * @throws DataError if the parent is not a struct, or its schema has no such field
+ */
 export function extract(parent: Data, name: string, replaceNull: boolean): Data {
   const schema = requireField(parent.schema, name);
   return {
@@ -99,7 +103,10 @@ export const hoistField = definePartTransform({
 
 // InsertField: adds a record's metadata, or a constant, as fields.
 
-/** The metadata that can be inserted, by the config that names its field. */
+/**
+ * The metadata that can be inserted. Each entry has the config that names the new field, the field's schema,
+ * and a function that returns its value.
+ */
 const METADATA: readonly (readonly [`${string}.field`, DataSchema, (record: DataRecord) => unknown])[] = [
   ['topic.field', { type: 'string' }, (record) => record.topic],
   ['partition.field', { type: 'int32' }, (record) => record.partition],
@@ -178,7 +185,7 @@ export const insertField = definePartTransform({
 
 // ReplaceField: removes and renames fields.
 //
-// Invariants: a rename never overwrites another field.
+// Invariant: a rename never overwrites another field.
 
 export const replaceField = definePartTransform({
   name: 'ReplaceField',
@@ -189,8 +196,8 @@ export const replaceField = definePartTransform({
     renames: list('new names, as old:new', { default: [] }),
     ...NULL_TO_DEFAULT,
   },
-  // Kafka 4.0 ignores these old names, so fields that a config was meant to hide are no longer removed. They
-  // are still supported here.
+  // Kafka 4.0 ignores these old names, and so silently keeps the fields that they were meant to remove. This
+  // transform still supports the old names.
   aliases: { blacklist: 'exclude', whitelist: 'include' },
   check({ renames }) {
     const invalid = renames.find((item) => !/^[^:]+:[^:]+$/.test(item));
@@ -345,7 +352,7 @@ function flatValue(
 
 /**
  * Returns the fields of the flattened schema. A field of an optional struct becomes optional. A field without
- * a default inherits its value in the struct's default.
+ * its own default takes its default from the default value of the enclosing struct.
  */
 function flatFields(root: DataSchema, delimiter: string): readonly FieldSchema[] {
   const budget = new ValueBudget();

@@ -1,4 +1,6 @@
-// The transforms that change headers. HeaderFrom copies or moves fields to headers, as text.
+// The transforms that change headers: HeaderFrom, DropHeaders and InsertHeader.
+//
+// HeaderFrom copies or moves fields to headers, as text.
 
 import type { HeaderValue } from '@moldau/client';
 import { list, nonEmptyString, oneOf, string } from '../config/config-def.ts';

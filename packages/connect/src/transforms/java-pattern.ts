@@ -42,7 +42,8 @@ export function replaceFirst(text: string, pattern: RegExp, replacement: string)
       (_, escaped?: string, name?: string, digits?: string) => {
         if (escaped !== undefined) return escaped;
         if (name !== undefined) return named[name] ?? '';
-        // Use only as many digits as form a valid group number. `$12` may mean group 1 followed by a 2.
+        // Use only as many digits as form a valid group number. If there is no group 12, `$12` means group 1
+        // followed by a 2.
         let length = digits!.length;
         while (length > 1 && Number(digits!.slice(0, length)) >= groupCount) length--;
         return `${(found[Number(digits!.slice(0, length))] as string | undefined) ?? ''}${digits!.slice(length)}`;

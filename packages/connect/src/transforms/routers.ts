@@ -1,4 +1,6 @@
-// The transforms that change a record's topic. RegexRouter rewrites the topic name with a regular expression.
+// The transforms that change a record's topic: RegexRouter and TimestampRouter.
+//
+// RegexRouter rewrites the topic name with a regular expression.
 
 import { nonEmptyString, string } from '../config/config-def.ts';
 import { DataError } from '../data/data-error.ts';

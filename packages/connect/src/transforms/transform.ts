@@ -26,7 +26,7 @@ import {
 import type { ConfigSection } from '../config/parse-config.ts';
 import { boolean, type ConfigDef, type ParsedConfig } from '../config/config-def.ts';
 
-/** A record between the converters and the connector. */
+/** A deserialized record, as transforms see it on its way between the converters and the connector. */
 export interface DataRecord {
   readonly topic: string;
   /**
@@ -51,7 +51,7 @@ export interface TransformDefinition<S extends ConfigDef = ConfigDef> extends Co
   /** The Java class name. It is set only for transforms that do not ship with Kafka Connect. */
   readonly className?: string;
   readonly doc: string;
-  /** Whether it has `$Key` and `$Value` variants. */
+  /** Whether the transform has `$Key` and `$Value` variants. */
   readonly hasKeyValueVariants: boolean;
   open(config: ParsedConfig<S>, part: Part): Transform;
 }
@@ -131,7 +131,11 @@ export function fieldSchema(schema: DataSchema | undefined, name: string): DataS
   return schema === undefined ? undefined : fieldSchemas(schema).get(name);
 }
 
-/** Like fieldSchema(). @throws DataError if there is a schema and it lacks the field */
+/**
+ * Like fieldSchema(), but a struct schema must have the field.
+ *
+ * @throws DataError if there is a schema and it lacks the field
+ */
 export function requireField(schema: DataSchema | undefined, name: string): DataSchema | undefined {
   const field = fieldSchema(schema, name);
   if (schema !== undefined && field === undefined)

@@ -91,7 +91,7 @@ export class CompactedTopic {
   /**
    * Produces a record, and resolves when this worker has read it back.
    *
-   * @throws KafkaError
+   * @throws KafkaError if the record cannot be produced
    */
   async write([key, value]: TopicEntry): Promise<void> {
     const { partition, offset } = await this.#producer.send(this.topic, {
@@ -108,7 +108,7 @@ export class CompactedTopic {
   /**
    * Resolves when all records up to the topic's current end offsets have been applied.
    *
-   * @throws KafkaError
+   * @throws KafkaError if the offsets cannot be listed
    */
   async readToEnd(): Promise<void> {
     const topicPartitions = Array.from({ length: this.partitions }, (_, partition) => ({

@@ -41,8 +41,8 @@ export const configRecord = (name: string, config: ConnectorConfig | null): Topi
 ];
 
 /**
- * Returns the record for a target state. Workers before Kafka 3.5 do not know STOPPED and read only `state`,
- * so that field has PAUSED instead.
+ * Returns the record for a target state. For STOPPED, the `state` field is PAUSED, because workers before
+ * Kafka 3.5 read only that field and do not know STOPPED.
  */
 export const targetRecord = (name: string, target: TargetState | null): TopicEntry => [
   `target-state-${name}`,
@@ -143,7 +143,10 @@ function parseTargetState(value: unknown): TargetState | undefined {
   return value === 'STARTED' || value === 'PAUSED' || value === 'STOPPED' ? value : undefined;
 }
 
-/** Records from Kafka Connect's workers have a task count but no slots. */
+/**
+ * Parses the `slots` field. Returns undefined for a record from a Kafka Connect worker, which has only a task
+ * count.
+ */
 function parseSlots(value: unknown): readonly number[] | undefined {
   return Array.isArray(value) && value.every((slot) => Number.isInteger(slot))
     ? (value as number[])

@@ -65,7 +65,7 @@ export class StoredStates {
     );
   }
 
-  /** Returns true if the record is already stored. */
+  /** Returns true if the key already has exactly this value. */
   has([key, value]: TopicEntry): boolean {
     return JSON.stringify(this.#values.get(key) ?? null) === JSON.stringify(value);
   }

@@ -1,7 +1,7 @@
-// Assigns tasks to workers. Each task has a slot, and each slot is a partition of the offsets topic. The
-// workers form a consumer group on that topic, and the owner of a partition runs the tasks in that slot. A
-// worker that dies therefore loses its tasks as a consumer loses its partitions, and a task never has two
-// valid owners.
+// Assigns tasks to workers. Each task is placed in a slot, and each slot is a partition of the offsets topic.
+// The workers form a consumer group on that topic, and the owner of a partition runs the tasks in that slot.
+// A worker that dies therefore loses its tasks in the same way that a consumer loses its partitions, and a
+// task never has two valid owners.
 //
 // Invariants:
 // - Every slot has exactly one worker.
@@ -100,7 +100,7 @@ export interface Leader {
   readonly taskCount: (connector: StoredConnector) => number | string;
 }
 
-/** Returns the records that the config topic lacks. */
+/** Returns the records that the leader still has to write to the config topic. */
 export function missingConfigRecords(connectors: StoredConnectors, leader: Leader): readonly TopicEntry[] {
   const { all } = connectors;
   const tasks = new Map<number, number>();
@@ -122,7 +122,7 @@ export function missingConfigRecords(connectors: StoredConnectors, leader: Leade
   return missing;
 }
 
-/** Returns the records that the status topic lacks. */
+/** Returns the records that the leader still has to write to the status topic. */
 export function missingStatusRecords(
   connectors: StoredConnectors,
   states: StoredStates,

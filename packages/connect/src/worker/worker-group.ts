@@ -19,13 +19,16 @@ export interface WorkerGroupOptions {
   readonly group: string;
   /** This worker's id, which is its address as host:port. */
   readonly worker: string;
+  /** The name of the config topic. */
   readonly configs: string;
+  /** The name of the offsets topic. */
   readonly offsets: string;
   readonly sessionTimeout: number;
+  /** Returns the slots that have tasks, for computing an assignment. */
   readonly loads: () => readonly SlotLoad[];
   /** Stops this worker's sources, and resolves when they have stopped. */
   readonly stopSources: () => Promise<void>;
-  /** Called when a rebalance has completed. The assignment may have changed. */
+  /** Called when a rebalance has completed, whether or not the assignment changed. */
   readonly onStable: () => void;
   /** Called if two workers have the same id. */
   readonly onDuplicateId: () => void;
@@ -70,7 +73,7 @@ export class WorkerGroup {
     return this.running && this.#isLeader;
   }
 
-  /** The slots of all workers. Known only on the leader. */
+  /** The slots of all workers. Only the leader knows this assignment. */
   get assignment(): SlotAssignment {
     return this.#assignment;
   }

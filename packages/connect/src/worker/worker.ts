@@ -40,7 +40,7 @@ export interface WorkerOptions {
   readonly topics: { readonly configs: string; readonly offsets: string; readonly states: string };
   /** The replication factor for creating the three topics. Default: the broker's default. */
   readonly replicationFactor?: number | undefined;
-  /** How long a worker may miss heartbeats before its tasks are reassigned, in ms. */
+  /** How long the group waits for a worker's heartbeat before it reassigns the worker's tasks, in ms. */
   readonly sessionTimeout: number;
   readonly plugins: readonly ConnectorDefinition[];
   /**
@@ -56,7 +56,7 @@ export interface WorkerOptions {
 /** The partition count of the status topic. This is Kafka Connect's default. */
 const STATE_PARTITIONS = 5;
 const RECONCILE_INTERVAL_MS = 1000;
-/** How long a request waits for a rebalance to complete. */
+/** How long a REST request waits for a rebalance to complete. */
 const REBALANCE_WAIT_MS = 30_000;
 /** The upper limit of `tasks.max`. */
 const MAX_TASKS = 100;
@@ -342,7 +342,8 @@ export class ConnectWorker {
     });
     const defaults = Object.fromEntries(inherited);
     const masked = maskConnectorConfig(defaults, plugins);
-    // A connector that names another schema registry does not inherit the worker's credentials.
+    // If the connector points a converter at another schema registry, it does not inherit the worker's
+    // secrets for that converter.
     const effectiveConfig = {
       ...Object.fromEntries(
         inherited.filter(

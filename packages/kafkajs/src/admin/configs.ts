@@ -173,7 +173,10 @@ export async function alterConfigs(
   };
 }
 
-/** Groups resources by the broker that must handle them. Undefined means any broker. */
+/**
+ * Groups resources by the broker that has to handle them. The broker is undefined for resources that are not
+ * tied to one broker.
+ */
 function groupByBroker<R extends { readonly type: number; readonly name: string }>(
   resources: readonly R[],
 ): [broker: number | undefined, R[]][] {

@@ -25,7 +25,13 @@ import type {
 const LEADER_WAIT_MS = 5_000;
 const LEADER_POLL_INTERVAL_MS = 50;
 
-/** @throws KafkaJSAggregateError of KafkaJSCreateTopicErrors, KafkaJSNonRetriableError, KafkaError */
+/**
+ * Creates topics. Returns false if all of them already exist.
+ *
+ * @throws KafkaJSAggregateError with a KafkaJSCreateTopicError for each topic that failed
+ * @throws KafkaJSNonRetriableError if the arguments are invalid
+ * @throws KafkaError if the cluster is unreachable
+ */
 export async function createTopics(
   client: Client,
   { topics, validateOnly = false, waitForLeaders = true, timeout }: Parameters<Admin['createTopics']>[0],
@@ -148,7 +154,7 @@ export async function createPartitions(
   return true;
 }
 
-/** Describes all topics if `topics` is undefined or empty. */
+/** Describes the given topics, or all topics if `topics` is undefined or empty. */
 export async function fetchTopicMetadata(
   client: Client,
   topics: readonly string[] | undefined,
@@ -220,7 +226,9 @@ function checkNames(names: unknown, allowDuplicates = false): asserts names is s
 
 // Partition reassignments.
 
-/** @throws KafkaJSAggregateError of KafkaJSAlterPartitionReassignmentsErrors */
+/**
+ * @throws KafkaJSAggregateError with a KafkaJSAlterPartitionReassignmentsError for each partition that failed
+ */
 export async function alterPartitionReassignments(
   client: Client,
   topics: readonly PartitionReassignment[],
@@ -275,7 +283,7 @@ export async function listPartitionReassignments(
     ...(timeout === undefined ? {} : { timeout }),
   });
   const grouped = groupByTopic(ongoing, ({ partition, replicas, adding, removing }) => ({
-    // KafkaJS's types and its actual results use different field names, so provide both.
+    // KafkaJS's types declare `partitionIndex`, but its actual results have `partition`, so provide both.
     partitionIndex: partition,
     partition,
     replicas: [...replicas],

@@ -143,7 +143,7 @@ export interface ConsumerConfig {
   retry?: RetryOptions & { restartOnFailure?: (err: Error) => Promise<boolean> };
   /** Default: true. */
   allowAutoTopicCreation?: boolean;
-  /** Ignored. */
+  /** Accepted for compatibility with KafkaJS, but has no effect. */
   maxInFlightRequests?: number;
   /** Default: false. */
   readUncommitted?: boolean;

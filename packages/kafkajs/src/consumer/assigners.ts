@@ -106,7 +106,7 @@ function toCustomAssignor(assigner: Assigner, deps: AssignerDeps): CustomAssigno
   const { name, version } = assigner;
   return {
     name,
-    /** Evaluated for every JoinGroup, as in KafkaJS. */
+    /** The assigner's user data. It is computed again for every JoinGroup request, as in KafkaJS. */
     get userData(): Uint8Array {
       const { metadata } = assigner.protocol({ topics: deps.topics() });
       return MemberMetadata.decode(metadata)?.userData ?? NO_USER_DATA;

@@ -1,4 +1,5 @@
-// Schedules batches on a fixed number of concurrent slots.
+// Schedules the processing of fetched batches, with limited concurrency. Each running batch occupies one
+// slot.
 //
 //   add ──> ready ──slot free──> running ──> finished
 //    ├────> paused ──resumed──> ready
@@ -6,7 +7,8 @@
 //
 // Invariants:
 // - At most `slots` batches run at a time.
-// - At most one batch per partition runs at a time. After a seek, the previous batch may still be running.
+// - At most one batch per partition runs at a time. After a seek, a new batch can arrive while the previous
+//   one is still running, and has to wait for it.
 // - A waiting batch uses no slot, and a dropped batch is never processed.
 // - No batch starts after `stop`.
 
@@ -68,7 +70,7 @@ export class BatchScheduler {
     }
   }
 
-  /** Drops the waiting batches that match. Running batches are not affected. */
+  /** Drops the waiting batches that match the predicate. Running batches are not affected. */
   drop(matches: (task: BatchTask) => boolean): void {
     const waiting = [...this.#ready, ...this.#paused, ...this.#delayed.keys()];
     for (const task of waiting.filter(matches)) {
@@ -87,7 +89,7 @@ export class BatchScheduler {
       await new Promise<void>((resolve) => (this.#onSlotFree = resolve));
   }
 
-  /** Resolves when the matching batches that are running now have finished. */
+  /** Resolves when the currently running batches that match the predicate have finished. */
   async waitForRunning(matches: (task: BatchTask) => boolean = () => true): Promise<void> {
     const matching = [...this.#running].filter(([task]) => matches(task));
     await Promise.all(matching.map(([, running]) => running));

@@ -113,10 +113,7 @@ export class BatchTask {
     return processChannel.tracePromise(async () => await call(), context);
   }
 
-  /**
-   * Returns true if the error is only a REBALANCE_IN_PROGRESS for a batch that is already stale or being
-   * revoked.
-   */
+  /** Returns true if the error is a REBALANCE_IN_PROGRESS and the batch is already stale or being revoked. */
   isRebalance(error: unknown): boolean {
     return (
       (this.revoking || this.stale) &&

@@ -66,8 +66,8 @@ function checkConsumerConfig(config: ConsumerConfig): void {
 
 /**
  * Converts the KafkaJS consumer config to the Moldau client's options. ConsumerRun commits offsets itself, so
- * the client's auto-commit is off. The classic group protocol lets real KafkaJS consumers join the same
- * group.
+ * the client's auto-commit is off. The classic group protocol lets consumers of the original KafkaJS library
+ * join the same group.
  */
 function toConsumerOptions(config: ConsumerConfig): Omit<CommonConsumerOptions, 'assignors'> {
   return {
@@ -117,7 +117,11 @@ function stopWithoutDeadlock(owner: object, stop: () => Promise<void>): Promise<
 class Subscriptions {
   readonly #subscribed: { readonly topic: string | RegExp; readonly fromBeginning: boolean }[] = [];
 
-  /** Adds a subscription and returns its literal topic names. @throws KafkaJSNonRetriableError */
+  /**
+   * Adds a subscription, and returns its topic names without the regular expressions.
+   *
+   * @throws KafkaJSNonRetriableError if the subscription is invalid
+   */
   add(subscription: ConsumerSubscribeTopics | ConsumerSubscribeTopic): string[] {
     const {
       topic,
@@ -164,8 +168,8 @@ class Subscriptions {
 const JOIN_POLL_INTERVAL_MS = 20;
 
 /**
- * Timeout for leaving the group. It is short enough that the final commit and the leave fit within a
- * container's usual shutdown grace period.
+ * Timeout for leaving the group. It is short enough that the final commit and the LeaveGroup request fit
+ * within a container's usual shutdown grace period.
  */
 const LEAVE_TIMEOUT_MS = 3_000;
 
@@ -398,7 +402,7 @@ class KafkaJSConsumer {
       const { status, groupMetadata } = running.consumer;
       const { state } = status;
       if (this.#running !== running || state === 'failed' || state === 'closed') return;
-      // A stalled consumer may never have joined the group.
+      // A stalled consumer counts as joined only if it has a generation id.
       const notInGroup = state === 'stalled' && (groupMetadata?.generationId ?? -1) < 0;
       if (running.joined || (state !== 'idle' && state !== 'joining' && !notInGroup)) break;
       await sleep(JOIN_POLL_INTERVAL_MS);
@@ -422,7 +426,8 @@ class KafkaJSConsumer {
       if (latestPartitions.length > 0) positioned = this.#startAtEnd(running, latestPartitions);
     }
     running.pendingSeeks.clear();
-    // Starting at the earliest offset skips nothing, so no start offset needs to be committed.
+    // Commit the start offsets, so that a restart at "latest" skips no records. Starting at the earliest
+    // offset skips nothing, so it needs no such commit.
     if (this.#subscriptions.fromBeginning !== true && partitions.length > 0)
       running.run.commitStartOffsets(partitions, positioned);
     this.#emitJoined(running);

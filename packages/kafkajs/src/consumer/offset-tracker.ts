@@ -3,8 +3,9 @@
 //   resolve ──> resolved ──commit──> committed
 //
 // Invariants:
-// - The uncommitted offset is the most recently resolved one, even if a seek made it lower.
-// - A revoked partition is removed.
+// - The offset to commit is the most recently resolved one, even if it is lower than before because of a
+//   seek.
+// - A revoked partition is no longer tracked.
 
 import type { TopicPartition, TopicPartitionOffset } from '../offsets.ts';
 

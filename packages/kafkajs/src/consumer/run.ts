@@ -37,8 +37,8 @@ import { type FetchedBytes, toBatch } from './batch.ts';
 import { OffsetTracker, type ResolvedOffset, toStringOffsets } from './offset-tracker.ts';
 import type { PausedPartitions, TopicSelection } from './paused-partitions.ts';
 
-// Commits resolved offsets, one commit at a time. Calls made while a commit is in flight share the next
-// commit.
+// AutoCommitter commits resolved offsets, one commit at a time. Calls made while a commit is in flight share
+// the next commit.
 //
 // Invariants:
 // - An offset whose commit fails stays uncommitted and is included in the next commit.
@@ -92,7 +92,7 @@ export interface ConsumerRunDeps {
   readonly clock: Clock;
   readonly clientId: string;
   readonly groupId: string;
-  /** The consumer on whose behalf handlers run. */
+  /** The KafkaJS consumer that this run belongs to. Handlers run in its handler scope. */
   readonly owner: object;
   readonly logger: Logger;
   readonly instrumentation: Instrumentation;
@@ -100,14 +100,15 @@ export interface ConsumerRunDeps {
   readonly paused: PausedPartitions;
   pause(selections: readonly TopicSelection[]): void;
   resume(selections: readonly TopicSelection[]): void;
-  /** Called when the run has failed. The consumer must stop this run, and may start a new one. */
+  /** Called when the run has failed. The consumer must stop this run, and is then free to start a new one. */
   onCrash(error: Error): void;
 }
 
-// Commits the start offsets of partitions that have no committed offset, before any record is processed. A
-// start offset is the position at which this member begins to read. Without this commit, the partition's next
-// owner would start at the latest offset, and skip records that failed or that arrived while no member was
+// StartOffsetCommitter commits the start offsets of partitions that have no committed offset. A start offset
+// is the position at which this member begins to read. Without this commit, the partition's next owner would
+// start at the latest offset. It would skip the records that failed, or that arrived while no member was
 // running.
+//
 // Invariant: a start offset is recorded only for a partition that has no resolved offset.
 
 const POSITION_POLL_INTERVAL_MS = 50;
@@ -193,8 +194,8 @@ export class ConsumerRun implements BatchTaskHost {
   readonly #startOffsets: StartOffsetCommitter;
   readonly #stopping = new AbortController();
   /**
-   * Aborted after the final commit. Start offset commits use this signal, so that they continue while the run
-   * is stopping.
+   * Aborted after the final commit. Commits of start offsets use this signal, so that they continue while the
+   * run is stopping.
    */
   readonly #stopped = new AbortController();
   readonly #startCommits = new Set<Promise<void>>();
@@ -249,8 +250,9 @@ export class ConsumerRun implements BatchTaskHost {
   }
 
   /**
-   * Commits the start offsets of newly assigned partitions that have no committed offset. `positioned`
-   * resolves once the partitions are at their start positions.
+   * Commits the start offsets of newly assigned partitions that have no committed offset.
+   *
+   * @param positioned resolves once the partitions are at their start positions
    */
   commitStartOffsets(partitions: readonly TopicPartition[], positioned: Promise<void>): void {
     if (!this.#autoCommit) return;
@@ -321,7 +323,11 @@ export class ConsumerRun implements BatchTaskHost {
     if (this.#isCommitDue()) await this.#committer.commit();
   }
 
-  /** Commits the given offsets, or all resolved offsets if the list is empty. @throws KafkaError */
+  /**
+   * Commits the given offsets, or all resolved offsets if the list is empty.
+   *
+   * @throws KafkaError if the commit fails
+   */
   async commit({ topics }: Offsets): Promise<void> {
     const offsetsToCommit = topics.flatMap(({ topic, partitions }) =>
       partitions.map(({ partition, offset, ...rest }) => {
@@ -450,7 +456,8 @@ export class ConsumerRun implements BatchTaskHost {
       deadline.addEventListener('abort', () => resolve(), { once: true }),
     );
     await Promise.race([this.#scheduler.waitForRunning(isAffected), deadlineReached]);
-    // Batches that missed the deadline have lost their partitions, so their progress is ignored.
+    // A batch that is still running has missed the deadline. This member no longer owns its partition, so its
+    // progress is ignored.
     for (const task of this.#scheduler.running) if (isAffected(task)) task.stale = true;
     if (this.#autoCommit && !deadline.aborted)
       await Promise.race([this.#committer.commit(), deadlineReached]);

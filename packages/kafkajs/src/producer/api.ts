@@ -21,11 +21,11 @@ export interface ProducerConfig {
   retry?: RetryOptions;
   /** How long cached metadata is used before it is refreshed, in ms. Default: 300,000. */
   metadataMaxAge?: number;
-  /** Whether the broker may create a topic that does not exist yet. Default: true. */
+  /** Whether the broker is allowed to create a topic that does not exist yet. Default: true. */
   allowAutoTopicCreation?: boolean;
   /**
-   * If true, sends with acks other than -1 are rejected. Sends with acks -1 are idempotent unless this option
-   * is explicitly false.
+   * Whether idempotence is required. If true, a send is rejected unless its `acks` is -1. If unset, sends
+   * with `acks: -1` are still idempotent. If false, no send is idempotent.
    */
   idempotent?: boolean;
   transactionalId?: string;

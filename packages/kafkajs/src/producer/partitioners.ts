@@ -8,9 +8,9 @@
 import { murmur2 } from '@moldau/client';
 import type { Message } from '../message.ts';
 
-// The key hash of KafkaJS 1, a faulty MurmurHash2. Existing topics were partitioned with it, so both
-// differences from the Java client's hash must be preserved:
-// - Products are computed as doubles, so they lose their low bits above 2^53.
+// `legacyHash` is the key hash of KafkaJS 1, a faulty MurmurHash2. Existing topics were partitioned with it,
+// so both differences from the Java client's hash must be preserved:
+// - Products are computed as doubles, so a product above 2^53 loses its low bits.
 // - A final word of fewer than four bytes is mixed in twice: zero-padded, and again as the tail.
 
 const SEED = 0x9747b28c;

@@ -1,9 +1,10 @@
-// Implements the KafkaJS producer on top of @moldau/client ("the client"). A producer of the client has fixed
-// acks and compression, but KafkaJS sets both per send. This adapter therefore keeps one client producer per
-// combination. All of them share the same connections.
+// Implements the KafkaJS producer and its transactions on top of @moldau/client ("the client"). A client
+// producer has fixed acks and compression, but KafkaJS sets both per send. This adapter therefore keeps one
+// client producer per combination. All of these producers share the same connections.
+//
 // Invariants:
 // - Sends with the same acks and compression are stored in call order.
-// - `disconnect` waits for pending sends.
+// - `disconnect` waits for pending sends, up to a timeout.
 
 import {
   KafkaError,
@@ -51,7 +52,7 @@ import {
 // - `commit` resolves only after the transaction is committed, and `abort` only after it is aborted.
 // - An ended transaction rejects all further calls.
 
-/** Thrown in the client's callback to abort the transaction. */
+/** Thrown inside the client's transaction callback to abort the transaction. */
 class AbortRequested extends Error {
   override name = 'Aborted';
 }
@@ -242,7 +243,8 @@ class KafkaJSProducer {
   }
 
   async disconnect(): Promise<void> {
-    // A recent send may still be fetching metadata, so the client's producer may not have its messages yet.
+    // A recent send might still be fetching metadata. Its messages have then not reached the client producer
+    // yet.
     await this.#waitForPendingSends();
     this.#producers.clear();
     this.#transactional = undefined;

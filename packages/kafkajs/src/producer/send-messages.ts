@@ -45,7 +45,11 @@ export function resolveAcks(acks: number | undefined, idempotent: boolean): -1 |
   throw new KafkaJSNonRetriableError(`acks must be -1, 1 or 0, but is ${String(acks)}`);
 }
 
-/** Validates a batch and merges entries for the same topic, in order. @throws KafkaJSNonRetriableError */
+/**
+ * Validates a batch and merges entries for the same topic, in order.
+ *
+ * @throws KafkaJSNonRetriableError if a topic or a message is invalid
+ */
 export function validateMessages(batch: ProducerBatch): TopicMessages[] {
   const merged = new Map<string, TopicMessages>();
   for (const { topic, messages } of batch.topicMessages ?? []) {

@@ -27,6 +27,7 @@ export type CompressingCodec = Exclude<CodecName, 'none'>;
 export interface Codec {
   /**
    * Compresses the bytes.
+   *
    * @param level 1 to 9 for gzip and -131072 to 22 for zstd, as in Kafka's `compression.*.level`. Other
    *   codecs ignore it.
    */
@@ -36,7 +37,7 @@ export interface Codec {
    * @throws CompressionError
    */
   decompress(bytes: Uint8Array, maxSize: number): Uint8Array;
-  /** Like `compress`, but runs off the event loop. `bytes` must not change until it resolves. */
+  /** Like `compress`, but runs off the event loop. `bytes` must not change until the promise resolves. */
   compressAsync(bytes: Uint8Array, level?: number): Promise<Uint8Array>;
   /** Like `decompress`, but runs off the event loop. Rejects with CompressionError. */
   decompressAsync(bytes: Uint8Array, maxSize: number): Promise<Uint8Array>;
@@ -49,6 +50,7 @@ export interface Codec {
 }
 
 /**
+ * The reason for a CompressionError:
  * - `CORRUPT`: the bytes are not valid for the codec.
  * - `TOO_LARGE`: the output would exceed the limit. The remaining input was not validated.
  * - `UNSUPPORTED`: the codec is unknown or is not included in this build.

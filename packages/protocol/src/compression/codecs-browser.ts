@@ -1,5 +1,5 @@
-// The default codec table outside Node. It is empty, so that the package loads anywhere. A browser build that
-// needs compression maps `#codecs` to its own module with the same export.
+// The default codec table outside Node. It is empty, so that the package loads anywhere. To get compression
+// in a browser build, map `#codecs` to your own module that exports `codecs`.
 
 import type { Codec, CompressingCodec } from './codec.ts';
 

@@ -54,7 +54,7 @@ export function decompress(
 
 /**
  * Like `compress`, but runs off the event loop, which pays off above about 100 KB. `bytes` must not change
- * until it resolves.
+ * until the promise resolves.
  */
 export async function compressAsync(
   codec: CodecName,

@@ -43,8 +43,9 @@ interface Lz4Pause {
 }
 
 /**
- * Decodes `input[at, end)` into `output`, starting at `start`. Never writes past `limit` or reads matches
- * before `historyStart`. Returns the output position after the last written byte.
+ * Decodes `input[at, end)` into `output`, starting at `start`. Returns the output position after the last
+ * written byte, or the reason for a failure. It never writes past `limit`, and never copies a match from
+ * before `historyStart`.
  *
  * If `pause` is given, returns early once the output reaches `pauseAt`, and stores the input position in
  * `pause`.
@@ -252,7 +253,8 @@ export function decodeLz4Frame(bytes: Uint8Array, maxSize: number): Uint8Array {
   if (header.contentChecksum && xxh32(output, 0, out) !== uint32(bytes, at + 4)) {
     throw corrupt('lz4', 'content checksum mismatch');
   }
-  // Record views keep this buffer alive, so copy it if much of it is unused.
+  // Decoded records are views of this buffer and keep all of it alive. Copy the output if much of the buffer
+  // is unused.
   return output === scratch || capacity - out > out / 4 ? output.slice(0, out) : output.subarray(0, out);
 }
 

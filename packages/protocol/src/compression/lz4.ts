@@ -36,8 +36,9 @@ function writeExtraLength(output: Uint8Array, out: number, rest: number): number
 }
 
 /**
- * Writes the token and literals, and returns the next output position. `matchLength` is 0 for the last
- * sequence.
+ * Writes the token and the literals of a sequence, and returns the next output position.
+ *
+ * @param matchLength the length of the match that follows the literals, or 0 for the last sequence
  */
 function writeLiterals(output: Uint8Array, out: number, literals: Uint8Array, matchLength: number): number {
   const match = matchLength === 0 ? 0 : Math.min(matchLength - MIN_MATCH, 15);
@@ -68,8 +69,8 @@ function writeUint32(output: Uint8Array, at: number, value: number): void {
 /** Compresses `bytes` into one frame. */
 export function encodeLz4Frame(bytes: Uint8Array): Uint8Array {
   const blocks = Math.ceil(bytes.length / BLOCK_SIZE);
-  // Leave spare capacity. Compressing an incompressible block adds one byte per 255 input bytes, before the
-  // block is overwritten with its uncompressed form.
+  // Leave spare capacity. Each block is compressed first, and is overwritten with its uncompressed form if it
+  // did not shrink. During that attempt, an incompressible block grows by one byte per 255 input bytes.
   const output = new Uint8Array(HEADER.length + 1 + blocks * 4 + 4 + bytes.length + BLOCK_SIZE / 255 + 16);
   output.set(HEADER);
   output[HEADER.length] = xxh32(output, 4, HEADER.length) >>> 8;
@@ -82,7 +83,7 @@ export function encodeLz4Frame(bytes: Uint8Array): Uint8Array {
     writeUint32(output, out, stored ? STORED_FLAG + end - start : size);
     out += 4 + (stored ? end - start : size);
   }
-  // Write the end mark explicitly, because a discarded compression attempt may have left bytes here.
+  // Write the end mark explicitly, because a discarded compression attempt might have left bytes here.
   writeUint32(output, out, 0);
   return output.slice(0, out + 4);
 }

@@ -28,8 +28,8 @@ function readWord(bytes: Uint8Array, at: number): number {
  * Reports non-overlapping matches in order. The input range must be at most 64 KiB, so that distances fit
  * into 16 bits.
  *
- * @param lastBegin the last position at which a match may start
- * @param lastEnd the last position at which a match may end
+ * @param lastBegin the last allowed start position of a match
+ * @param lastEnd the last allowed end position of a match
  */
 export function findMatches(
   input: Uint8Array,

@@ -1,9 +1,8 @@
 // Loads the native compression and CRC-32C libraries on first use. Most applications use at most one codec,
 // and each library costs several MB of memory and a few milliseconds to load.
 //
-// Invariants: every library is optional, because it is not available for all platforms and a bundled
-// application may have no node_modules. If a library is missing, the caller gets `undefined` and falls back
-// to JavaScript.
+// Every library is optional, because some platforms have no build of it and a bundled application might have
+// no node_modules. If a library is missing, the caller gets `undefined` and falls back to JavaScript.
 
 import type * as Crc32 from '@node-rs/crc32';
 import type * as Lz4 from 'lz4-napi';

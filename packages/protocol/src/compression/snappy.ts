@@ -99,7 +99,8 @@ export function decompressSnappyBlock(bytes: Uint8Array): Uint8Array {
         : readLittleEndian(elementType === 2 ? 2 : 4);
     if (distance === 0 || distance > out || length > size - out)
       throw new Error(`invalid copy of ${length} bytes from distance ${distance} at position ${at}`);
-    // Copy byte by byte, because the source may overlap the destination to encode a repetition.
+    // Copy byte by byte, because the source can overlap the destination. That is how Snappy encodes a
+    // repeating pattern.
     for (const end = out + length; out < end; out++) output[out] = output[out - distance]!;
   }
   if (out !== size) throw new Error(`decompressed to ${out} bytes, not ${size}`);
@@ -161,7 +162,10 @@ function uncompressedSize(bytes: Uint8Array): number {
   throw corrupt('snappy', 'the block size varint is longer than 5 bytes');
 }
 
-/** Splits the input into blocks without decompressing them. Throws if their total size exceeds `maxSize`. */
+/**
+ * Splits the input into blocks without decompressing them. Throws if their total decompressed size exceeds
+ * `maxSize`.
+ */
 function splitBlocks(bytes: Uint8Array, maxSize: number): Block[] {
   if (!isXerial(bytes, 0)) return [checkedBlock(bytes, maxSize)];
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -188,7 +192,7 @@ function splitBlocks(bytes: Uint8Array, maxSize: number): Block[] {
 
 function checkedBlock(bytes: Uint8Array, remaining: number): Block {
   const size = uncompressedSize(bytes);
-  // Reject an impossible size before the library allocates it.
+  // Reject an impossible size before the library allocates a buffer of that size.
   if (size > bytes.length * MAX_RATIO)
     throw corrupt('snappy', `${bytes.length} bytes cannot decompress to ${size} bytes`);
   if (size > remaining) throw tooLarge('snappy', remaining);

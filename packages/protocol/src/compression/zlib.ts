@@ -36,8 +36,9 @@ const ZLIB_CHUNK_SIZE = 256 * 1024;
 
 /**
  * Writes `bytes` to a decompression stream and yields the output. `bytes` must not change until iteration
- * ends. Stopping early destroys the stream.
- * @param toError converts a stream error
+ * ends. If the caller stops iterating early, the stream is destroyed.
+ *
+ * @param toError converts a stream error to the error that is thrown
  * @param tooLarge creates the error for an output above `maxSize` bytes
  */
 async function* zlibChunks(

@@ -29,7 +29,10 @@ import {
 } from './batch-header.ts';
 import { type ReadOptions, readRecords, type RecordView } from './record-reader.ts';
 
-/** Longer values are shown as length and checksum. */
+/**
+ * The maximum size in bytes of a value that is shown in hex. A longer value is shown as its length and
+ * checksum.
+ */
 const MAX_HEX_BYTES = 200;
 const encoder = new TextEncoder();
 

@@ -1,8 +1,7 @@
 // Reads and patches the header of a v2 record batch in place. The produce and fetch paths use only this
 // header. Fields are big-endian, at these positions from the start of the batch:
 //
-//    0  int64   base offset              offset of the first record. Producers send 0 and the broker assigns
-//                                        it
+//    0  int64   base offset              offset of the first record. Producers send 0; the broker assigns it
 //    8  int32   length                   bytes after this field, so the batch size is 12 + length
 //   12  int32   partition leader epoch   assigned by the broker
 //   16  int8    magic                    2. Formats 0 and 1 have their magic at the same position
@@ -10,7 +9,7 @@
 //   21  int16   attributes               bits 0-2 codec, 3 timestamp type, 4 transactional, 5 control,
 //                                        6 delete horizon
 //   23  int32   last offset delta        last offset - base offset. Compaction does not change it
-//   27  int64   base timestamp           ms. Base of the record timestamps, and the delete horizon if flagged
+//   27  int64   base timestamp           ms. Base of the record timestamps. Also the delete horizon (bit 6)
 //   35  int64   max timestamp            ms. With LogAppendTime, the timestamp of every record
 //   43  int64   producer id              -1 if neither idempotent nor transactional
 //   51  int16   producer epoch
@@ -18,10 +17,11 @@
 //   57  int32   record count
 //   61          records                  compressed together if the batch has a codec
 //
-// The CRC excludes the base offset and leader epoch, so the broker can assign them without recomputing it.
+// The CRC excludes the base offset and leader epoch, so the broker can assign them without recomputing the
+// CRC.
 //
 // Each function takes `(bytes, at)`, where the batch starts at `at`. The caller must ensure that all 61
-// header bytes are present (`checkBatch`, `batchEnd`). The functions do not allocate. They return int64
+// header bytes are present, for example with `checkBatch`. The functions do not allocate. They return int64
 // fields as numbers, and `checkBatch` rejects values that are not safe integers.
 
 import { crc32c } from '../crc32c.ts';
@@ -155,7 +155,7 @@ export function batchHasDeleteHorizon(bytes: Uint8Array, at: number): boolean {
 
 /**
  * Returns the delete horizon, or undefined if the batch has none. The delete horizon is the time in ms after
- * which compaction may drop the tombstones and transaction markers of this batch.
+ * which compaction is allowed to drop the tombstones and transaction markers of this batch.
  */
 export function batchDeleteHorizon(bytes: Uint8Array, at: number): number | undefined {
   return batchHasDeleteHorizon(bytes, at) ? batchBaseTimestamp(bytes, at) : undefined;

@@ -1,7 +1,7 @@
 // Finds batch boundaries from the length fields alone. Used for produce and fetch payloads and for scanning
-// segments.
+// segments. A fetch response, or a segment with a torn write, can end in a partial batch.
 //
-//   bytes:  [ batch ][ batch ][ batch ][ partial    a fetch or a torn segment may end in a partial batch
+//   bytes:  [ batch ][ batch ][ batch ][ partial
 //           ^at                        ^ the scan stops here
 
 import { BATCH_MAGIC_AT, RECORD_BATCH_OVERHEAD, batchSizeInBytes } from './batch-header.ts';

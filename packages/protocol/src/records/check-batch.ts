@@ -40,10 +40,11 @@ import {
 import { CODEC_NAMES } from '../compression/codec.ts';
 
 /**
+ * The reason why a batch is invalid:
  * - `too-short`: fewer bytes than the header or the length field requires.
- * - `length-out-of-bounds`: the length field is smaller than a header.
+ * - `length-out-of-bounds`: the length field gives a batch size that is smaller than a header.
  * - `old-magic`: format 0 or 1, which Kafka 4 no longer accepts from producers.
- * - `unknown-magic`: any other format except 2.
+ * - `unknown-magic`: a format other than 0, 1 or 2.
  * - `crc-mismatch`, `unknown-codec`, `negative-record-count`.
  * - `offset-range`: the last offset delta is negative or too small for the record count.
  * - `unsafe-int64`: an offset, timestamp or producer ID is not a safe integer.
@@ -51,8 +52,8 @@ import { CODEC_NAMES } from '../compression/codec.ts';
  * Only for batches from producers:
  * - `no-records`: the batch is empty.
  * - `record-count-mismatch`: the last offset delta is not the record count minus 1.
- * - `control-batch`: only the broker may write control batches.
- * - `log-append-time`: only the broker may set this timestamp type.
+ * - `control-batch`: the batch is a control batch, which only the broker is allowed to write.
+ * - `log-append-time`: the timestamp type is LogAppendTime, which only the broker is allowed to set.
  * - `unsafe-timestamp`: the base timestamp is not a safe integer. The max timestamp is not checked, because
  *   the broker recomputes it from the records.
  * - `missing-sequence`: a producer ID without a base sequence.
@@ -108,7 +109,7 @@ export const BATCH_FAILURE_ERRORS: Readonly<
 /**
  * Where a batch comes from.
  * - `producer`: a produce request. The base offset is unassigned, and the offsets have no gaps.
- * - `log`: storage. Compaction may have removed records, and control batches are allowed.
+ * - `log`: storage. The offsets can have gaps because of compaction, and control batches are allowed.
  */
 export type BatchOrigin = 'producer' | 'log';
 
@@ -126,7 +127,7 @@ export function checkBatch(
   );
 }
 
-/** Like `checkBatch`, but skips the CRC. Use it when the bytes have already been verified. */
+/** Like `checkBatch`, but skips the CRC. Use it when the CRC has already been verified. */
 export function checkBatchHeader(
   bytes: Uint8Array,
   at: number,

@@ -40,9 +40,9 @@ export function buildEndTransactionBatch(options: EndTransactionOptions): Uint8A
 
 /**
  * Parses a control record. Returns undefined if it is not a transaction marker. Accepts any non-negative
- * version, because newer versions may only append fields.
+ * version, because a newer version can only differ by additional fields at the end.
  *
- * @throws RecordError
+ * @throws RecordError if the record is malformed
  */
 export function readEndTransactionMarker(
   key: Uint8Array | null,

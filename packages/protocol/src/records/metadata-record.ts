@@ -45,9 +45,9 @@ type KnownRecord = {
 
 /** A record of a type that this module does not decode. */
 interface OtherRecord {
-  /** Kafka's name for the record type, or `kind N` if type number N is unknown. */
+  /** Kafka's name for the record type. For an unknown type ID, this is a placeholder such as `kind 99`. */
   readonly name: string & {};
-  /** The number of the record type. */
+  /** The numeric ID of the record type. */
   readonly kind: number;
   readonly version: number;
   readonly message: undefined;

@@ -1,5 +1,5 @@
-// The `records` field of a response. It may be several buffers when encoding, and is always one buffer after
-// decoding.
+// The `records` field of a response. The encoder accepts one or several buffers. The decoder always returns
+// one buffer.
 
 export type RecordBuffers = Uint8Array | readonly Uint8Array[];
 

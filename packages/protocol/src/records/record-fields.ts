@@ -6,7 +6,7 @@
 
 import { varintSize, writeVarint } from './varint.ts';
 
-// UTF-8 encoding of header keys, without an allocation per string.
+// The encoder for header keys. It encodes into the output buffer, without an allocation per string.
 
 const encoder = new TextEncoder();
 

@@ -32,7 +32,7 @@ export interface RecordView {
   readonly offset: number;
   /**
    * The record's timestamp in milliseconds since the Unix epoch, or -1 if not set. With LogAppendTime, this
-   * is the batch timestamp.
+   * is the max timestamp of the batch.
    */
   readonly timestamp: number;
   readonly key: Uint8Array | null;
@@ -112,7 +112,7 @@ export class RecordCursor {
   }
 
   /**
-   * Like `next`, but reads only `offset` and `timestamp`. It skips the rest of the record, which may contain
+   * Like `next`, but reads only `offset` and `timestamp`. It skips the rest of the record, which can contain
    * millions of headers.
    *
    * @throws RecordError
@@ -199,8 +199,8 @@ export class RecordCursor {
   }
 
   /**
-   * Returns a view of the record bytes. The view is a plain Uint8Array even if the input is a Buffer, which
-   * is a third faster than `subarray`.
+   * Returns a view of the record bytes. The view is a plain Uint8Array even if the input is a Buffer.
+   * Creating it this way is a third faster than calling `subarray`.
    */
   #view(at: number, size: number): Uint8Array {
     return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + at, size);
@@ -279,7 +279,7 @@ export function openBatch(bytes: Uint8Array, at = 0, options: ReadOptions = {}):
   const end = at + batchSizeInBytes(bytes, at);
   const start = at + RECORD_BATCH_OVERHEAD;
   const codec = batchCodecId(bytes, at);
-  // An empty batch may specify a codec although it has no compressed data.
+  // An empty batch can specify a codec although it has no compressed data.
   if (codec === 0 || (start === end && batchRecordCount(bytes, at) === 0))
     return new RecordCursor(bytes, at, bytes, start, end);
   const maxSize = options.maxDecompressedSize ?? MAX_DECOMPRESSED_SIZE;

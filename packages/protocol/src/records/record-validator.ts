@@ -1,6 +1,6 @@
-// Validates that the records of a batch match its header. It scans only the length fields, without allocating
-// or copying. The decompressed records may arrive in chunks that are split anywhere. See record-writer.ts for
-// the layout.
+// Validates that the records of a batch match its header. It skips over keys and values by their length
+// fields, without allocating or copying. The decompressed records can arrive in chunks that are split
+// anywhere. See record-writer.ts for the layout.
 //
 //   [ record ][ record ][ rec | ord ][ record ]        complete records: `#fastPath`, the hot loop
 //                           ^ chunk boundary           anything else: `#slowPath`, a resumable state machine
@@ -55,12 +55,13 @@ const HEADER_VALUE = 8;
 const RECORD_END = 9;
 
 /**
- * A record with fewer headers than this does not count towards MAX_BATCH_HEADERS, and may take the fast path.
+ * The header count from which a record counts towards MAX_BATCH_HEADERS. Only records with fewer headers can
+ * take the fast path.
  */
 const MANY_HEADERS = 64;
 /**
  * Maximum total number of headers in one batch. Only records with at least MANY_HEADERS headers count towards
- * it.
+ * this limit.
  */
 const MAX_BATCH_HEADERS = 1_048_576;
 
@@ -157,9 +158,10 @@ export class RecordValidator {
   /**
    * Skips records that are complete within the chunk and clearly valid. Returns the position of the first
    * record that it does not skip.
-   * Varints of up to 4 bytes are decoded inline, because a function call doubles the run time. The
-   * continuation bit of each byte stays in the accumulated value, so a size comparison shows whether another
-   * byte follows.
+   *
+   * Varints of up to 4 bytes are decoded without a helper function, because a function call doubles the run
+   * time. The continuation bit of the last byte read stays in the accumulated value, so comparing that value
+   * with a threshold shows whether another byte follows.
    */
   #fastPath(bytes: Uint8Array, at: number, end: number): number {
     const count = this.#count;

@@ -72,7 +72,10 @@ export interface BatchOptions {
    * batch with no records left keeps its max timestamp.
    */
   readonly maxTimestamp?: number;
-  /** The time after which compaction may drop tombstones and markers (KIP-534). Not set by default. */
+  /**
+   * The time after which compaction is allowed to drop tombstones and transaction markers (KIP-534). Not set
+   * by default.
+   */
   readonly deleteHorizon?: number;
 }
 
@@ -111,9 +114,10 @@ export class BatchBuilder {
   }
 
   /**
-   * Appends a copy of a record. `offset` defaults to the next offset and must be higher than the previous
-   * one.
+   * Appends a copy of a record.
    *
+   * @param offset the record's offset, which must be higher than the previous record's. Defaults to the next
+   *   offset.
    * @throws RangeError if the format cannot represent the offset or timestamp
    */
   append(
@@ -157,7 +161,7 @@ export class BatchBuilder {
   /**
    * Returns the finished batch.
    *
-   * @throws CompressionError if this build does not include the codec
+   * @throws CompressionError if the codec is not available in this environment
    */
   build(): Uint8Array {
     const codec = this.#finish();

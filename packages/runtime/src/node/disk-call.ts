@@ -1,8 +1,8 @@
 // Wraps a node:fs call. Converts failures into a DiskError that names the operation and the path. Retries
 // interrupted calls, and calls that ran out of file descriptors, because neither indicates a disk failure.
 //
-// We use the callback API instead of fs.promises. It needs only one promise per call, and it uses raw
-// descriptors instead of FileHandles, which the garbage collector may close.
+// We use the callback API instead of fs.promises. The callback API needs only one promise per call. It also
+// uses raw descriptors, whereas the garbage collector can close a FileHandle.
 
 import { DiskError, type DiskErrorCode } from '../disk.ts';
 
@@ -66,11 +66,13 @@ function diskErrorCode(errno: string | undefined): DiskErrorCode {
     case 'EFBIG':
       return 'NO_SPACE';
     case 'EIO':
-    case 'EROFS': // Linux remounts a file system read-only when its device fails.
+    // EROFS counts as an I/O error, because Linux remounts a file system read-only when its device fails.
+    case 'EROFS':
     case 'ENXIO':
     case 'ENODEV':
     case 'ESTALE':
-    case 'EUCLEAN': // "Structure needs cleaning": ext4 and XFS report corrupt metadata with this code.
+    // EUCLEAN is "Structure needs cleaning". ext4 and XFS report corrupt metadata with this code.
+    case 'EUCLEAN':
       return 'IO';
     case 'EACCES':
     case 'EPERM':

@@ -1,4 +1,5 @@
-// The Node.js implementations that use files. They are separate from `/node`, which every client loads.
+// The entry point for the Node.js implementations that use files. It is separate from `@moldau/runtime/node`,
+// so that clients do not load this code.
 
 export { NodeDisk } from './node-disk.ts';
 export { openFileLimit } from './open-file-limit.ts';

@@ -119,7 +119,7 @@ async function readTrustedCertificates(
     .join('\n');
 }
 
-/** Detects the store format from the file's content. Like Java, this ignores `ssl.keystore.type`. */
+/** Detects the store format from the file's content, regardless of `ssl.keystore.type`. */
 function detectFormat(file: Uint8Array): 'PEM' | 'PKCS12' | 'JKS' {
   if (file.length < 4) return 'PEM';
   if (Buffer.from(file).readUInt32BE() === JKS_MAGIC) return 'JKS';
@@ -151,7 +151,10 @@ const { parsePKCS12 } = crypto as {
   parsePKCS12?: (file: Uint8Array, options: { passphrase: string | undefined }) => Pkcs12;
 };
 
-/** Splits the store's certificates into the key's chain, leaf first, and all others. */
+/**
+ * Parses a PKCS12 file. Returns the private key, the key's certificate chain (leaf first), and all other
+ * certificates.
+ */
 function readPkcs12(store: StoreConfig, file: Uint8Array) {
   let parsed: Pkcs12;
   try {

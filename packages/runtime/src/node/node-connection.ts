@@ -1,4 +1,5 @@
-// Implements Connection over a plain or TLS socket.
+// Implements Connection over a plain or TLS socket, with helpers for chunked TLS writes and for aborting a
+// connection attempt.
 //
 // Invariants:
 // - `closed` is called exactly once, as the last callback.
@@ -7,10 +8,10 @@
 import type net from 'node:net';
 import type { Address, Connection, ConnectionHandler, TlsPeer } from '../network.ts';
 
-// Writes to a TLS socket in chunks.
+// ChunkedWriter writes to a TLS socket in chunks.
 //
 // Node encrypts an entire write before it sends the first byte. For a large write, that delays the peer,
-// blocks the event loop and holds the data in memory twice. So we pass the socket one chunk at a time.
+// blocks the event loop and holds the data in memory twice. So we give the socket only one chunk at a time.
 //
 // Invariants:
 // - Bytes are sent in order.
@@ -158,8 +159,8 @@ export class NodeConnection implements Connection {
 
   /**
    * Whether received data must be queued instead of delivered. A TLS socket decrypts everything it has read,
-   * even if it is paused in the meantime. We push that data into the socket's read queue, and the socket
-   * later emits it as `data` events, before `end`.
+   * even if it is paused in the meantime. We push that data into the socket's read queue. The socket later
+   * emits it as `data` events, before the `end` event.
    */
   get #mustQueue(): boolean {
     return this.#chunkedWriter !== undefined && (this.#socket.isPaused() || this.#socket.readableLength > 0);
@@ -248,10 +249,12 @@ function normalizeHost(address: string | undefined): string {
   return address?.replace(/^::ffff:(?=\d+\.)/, '') ?? '';
 }
 
-// Aborts a pending connection attempt. Otherwise the operating system keeps retrying for minutes, which keeps
-// the process alive.
-
-/** Destroys the socket if `signal` is aborted before the socket closes or the returned function is called. */
+/**
+ * Destroys the socket if `signal` is aborted. Use it to abort a pending connection attempt, which the
+ * operating system would otherwise retry for minutes, keeping the process alive.
+ *
+ * @returns a function that stops watching the signal
+ */
 export function destroyOnAbort(socket: net.Socket, signal: AbortSignal | undefined): () => void {
   if (signal === undefined) {
     return () => {};

@@ -1,4 +1,4 @@
-// Implements Disk with node:fs.
+// Implements Disk with node:fs, including its file locks.
 //
 // Invariants:
 // - Every failure is a DiskError.
@@ -18,9 +18,10 @@ import {
 import { diskCall, diskError, getErrno } from './disk-call.ts';
 import { NodeFile } from './node-file.ts';
 
-// An inter-process file lock that is released when the process exits for any reason.
+// The file lock works between processes, and is released when the process exits for any reason.
+//
 // Node has no flock. Marker files and PID files are unreliable after a crash, because PIDs are reused and two
-// processes may both consider the file stale. Node does include SQLite, which uses operating system locks
+// processes can both consider the file stale. Node does include SQLite, which uses operating system locks
 // (fcntl on Linux and macOS, LockFileEx on Windows). So we open the lock file as an SQLite database and begin
 // an exclusive transaction that never writes.
 //
@@ -30,8 +31,9 @@ import { NodeFile } from './node-file.ts';
 //
 // Kafka also uses fcntl to lock the entire `.lock` file in its log directory. Kafka and Moldau therefore
 // cannot both hold a lock on the same path.
-// Invariants: nothing else in this process opens PATH. Closing any descriptor of a file releases the fcntl
-// locks of the process on that file.
+//
+// Invariant: nothing else in this process opens PATH, because closing any descriptor of a file releases the
+// process's fcntl locks on that file.
 
 /** The primary result code of SQLite for a lock that is already held. */
 const SQLITE_BUSY = 5;
@@ -107,7 +109,8 @@ class NodeLock implements DiskLock {
     this.#released = true;
     const ownerPath = this.#ownerPath;
     if (ownerPath !== undefined) {
-      // Remove the owner file before releasing the lock, because afterwards it may belong to the next holder.
+      // Remove the owner file before releasing the lock, because afterwards the file might belong to the next
+      // holder.
       await diskCall(ownerPath, 'remove', (done) =>
         fs.rm(ownerPath, { force: true }, (error) => done(error, undefined)),
       );
@@ -120,7 +123,10 @@ class NodeLock implements DiskLock {
   }
 }
 
-/** Records which process holds the lock. Errors are ignored, so that a full disk does not prevent startup. */
+/**
+ * Records which process holds the lock, and returns the path of the owner file. Returns undefined on any
+ * error, so that a full disk does not prevent startup.
+ */
 async function writeOwner(path: string): Promise<string | undefined> {
   const ownerPath = `${path}.owner`;
   const text = `process ${process.pid}, started ${new Date(performance.timeOrigin).toISOString()}\n`;

@@ -134,12 +134,13 @@ export class NodeFile implements DiskFile {
   }
 
   /**
-   * Extends the file to `size` by writing and syncing zeros, so it costs as much as a normal write. Node has
-   * no fallocate. Zero-filled blocks are also faster to overwrite than blocks that fallocate has only
-   * reserved, because the overwrite changes no file system metadata.
-   * Must not run concurrently with a write past the current end of the file. On a copy-on-write file system
-   * (btrfs, ZFS), an overwrite still allocates new blocks and can run out of space. If the disk fills up, the
-   * original file size is restored.
+   * Extends the file to `size` by writing and syncing zeros, so it costs as much as a normal write. If the
+   * disk fills up, the original file size is restored. Do not call it concurrently with a write past the
+   * current end of the file.
+   *
+   * Node has no fallocate. Zero-filled blocks are also faster to overwrite than blocks that fallocate has
+   * only reserved, because the overwrite changes no file system metadata. On a copy-on-write file system
+   * (btrfs, ZFS), an overwrite still allocates new blocks and can run out of space.
    */
   allocate(size: number): Promise<void> {
     return this.#track('allocate', async () => {
@@ -219,8 +220,8 @@ export class NodeFile implements DiskFile {
 
   /**
    * Opens a second descriptor with O_DSYNC. The path goes through /proc, so it refers to the same file as
-   * `#fd` even after a rename. Returns undefined if that is not possible, and `writeDurably` then falls back
-   * to writev and fdatasync.
+   * `#fd` even after a rename. Returns undefined if the descriptor cannot be opened. `writeDurably` then
+   * falls back to writev and fdatasync.
    */
   async #openDurable(): Promise<number | undefined> {
     if (process.platform !== 'linux' || this.#access === 'read') {

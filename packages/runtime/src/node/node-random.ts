@@ -32,7 +32,7 @@ export class NodeRandom implements Random {
   }
 }
 
-/** Returns cryptographically secure bytes, but predictable integers. */
+/** A Random for clients. Its bytes are cryptographically secure, but its integers are not. */
 export class NodeClientRandom implements Random {
   integer(bound: number): number {
     checkBound(bound);

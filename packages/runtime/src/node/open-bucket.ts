@@ -90,8 +90,8 @@ function parseBucket(url: string, endpoint: string | undefined): S3Location & { 
 const redactCredentials = (url: string): string => url.replace(/^(\w+:\/\/)?.*@/s, '$1...@');
 
 /**
- * Uses virtual-hosted style for Amazon S3, unless dots in the name would break certificate validation. Uses
- * path style for other services.
+ * Returns the HTTP URL of the bucket. For Amazon S3, the URL is virtual-hosted style, unless dots in the
+ * bucket name would break certificate validation. All other URLs are path style.
  */
 function bucketUrl(bucket: string, endpoint: string | undefined, region: string): URL {
   if (endpoint !== undefined) return new URL(`/${bucket}`, endpoint);
@@ -100,8 +100,9 @@ function bucketUrl(bucket: string, endpoint: string | undefined, region: string)
 }
 
 /**
- * Checks that the bucket exists, and creates it if necessary. If the bucket is in a region other than
- * `region`, resolves to that region instead of undefined.
+ * Checks that the bucket exists, and creates it if necessary.
+ *
+ * @returns the bucket's region if it differs from `region`, otherwise undefined
  */
 async function ensureBucket(
   client: S3Client,
@@ -125,7 +126,7 @@ async function ensureBucket(
         `Cannot use ${name}: there is no such bucket. It should already contain data, so it was not ` +
           'created. Check the bucket name.',
       );
-    // Another process may be creating the bucket concurrently.
+    // If the creation fails, probe again, because another process might have created the bucket concurrently.
     await createBucket(client, name, region).catch((createError: unknown) =>
       probe().catch(() => {
         throw createError;

@@ -1,8 +1,10 @@
-// Sends signed requests to one bucket, with timeouts, retries and connection reuse.
+// Sends signed requests to one bucket, with timeouts, retries and connection reuse. This file also resolves
+// the AWS credentials, region and endpoint.
 //
-// The signature does not cover the request body, because hashing the body for it would cost more than the
-// rest of the request. Bodies carry a checksum instead. We do not send `Expect: 100-continue`, which would
-// add a round trip.
+// The signature does not cover the request body, because hashing the body would cost more than the rest of
+// the request. Bodies carry a checksum instead. We do not send `Expect: 100-continue`, which would add a
+// round trip.
+//
 // Invariants:
 // - The buffers of a request body are not read after the request has settled.
 // - Errors contain no credentials.
@@ -91,7 +93,8 @@ function withTimeout<T>(
 //
 // Temporary credentials are refreshed before they expire.
 //
-// Invariants: reloading credentials bypasses the file cache, because the files may contain rotated keys.
+// Invariant: reloading credentials bypasses the AWS libraries' file cache, because the files might contain
+// rotated keys.
 
 export interface S3Credentials {
   readonly accessKeyId: string;
@@ -124,7 +127,8 @@ export class S3Signer {
    * Returns the signed request headers.
    *
    * @throws ObjectStoreError if no credentials are found. The code is `UNAVAILABLE` if an earlier call found
-   *   some, which suggests that the credential provider is unreachable. Otherwise it is `REFUSED`.
+   *   credentials, because the credential provider is then probably unreachable. Otherwise the code is
+   *   `REFUSED`.
    */
   async sign(request: RequestToSign, nowMs: number): Promise<Record<string, string>> {
     try {
@@ -195,7 +199,9 @@ const DEFAULT_TIMEOUT_MS = 5000;
 /** The minimum expected throughput, 1 MB/s. The timeout grows with the body size at this rate. */
 const MIN_BYTES_PER_MS = 1000;
 
-/** Errors after which credentials are reloaded, because they may have been rotated. */
+/**
+ * The S3 error codes after which credentials are reloaded, because the credentials might have been rotated.
+ */
 const CREDENTIAL_ERRORS: ReadonlySet<string> = new Set([
   'ExpiredToken',
   'InvalidAccessKeyId',

@@ -1,12 +1,11 @@
-// Parses S3 XML responses and maps S3 errors to ObjectStoreError codes.
+// Parses S3 XML responses and maps S3 errors to ObjectStoreError codes. The XML parser is minimal: it
+// supports only elements without attributes.
 
 import { ObjectStoreError, type ObjectStoreErrorCode } from '../object-store.ts';
 
-// A minimal parser for S3 XML responses. It supports only elements without attributes.
-
 const ENTITIES: Readonly<Record<string, string>> = { lt: '<', gt: '>', amp: '&', quot: '"', apos: "'" };
 
-/** Returns the content of each `<name>` element. The element must not be nested within itself. */
+/** Returns the content of each `<name>` element. Nested `<name>` elements are not supported. */
 export function findElements(xml: string, name: string): string[] {
   return Array.from(xml.matchAll(new RegExp(`<${name}>(.*?)</${name}>`, 'gs')), ([, inner = '']) => inner);
 }
@@ -37,9 +36,9 @@ const CODE_BY_S3_CODE: Readonly<Record<string, ObjectStoreErrorCode>> = {
   OperationAborted: 'UNAVAILABLE',
   // The server timed out while reading the request.
   RequestTimeout: 'UNAVAILABLE',
-  // This is retriable, because S3Client reloads the credentials before the next attempt.
+  // `ExpiredToken` is retriable, because S3Client reloads the credentials before the next attempt.
   ExpiredToken: 'UNAVAILABLE',
-  // This is retriable, because S3Client signs the next attempt with the server's time.
+  // `RequestTimeTooSkewed` is retriable, because S3Client signs the next attempt with the server's time.
   RequestTimeTooSkewed: 'UNAVAILABLE',
 };
 

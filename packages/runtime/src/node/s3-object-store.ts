@@ -139,17 +139,20 @@ async function drain(response: IncomingMessage): Promise<void> {
 }
 
 /**
- * Reads the response body, into `into` if that buffer is given. The buffer must be large enough for the body.
+ * Reads the response body.
+ *
+ * @param into the destination, which must be large enough for the body. By default, a new buffer is
+ *   allocated.
  */
 async function readBody(response: IncomingMessage, into?: Uint8Array): Promise<Uint8Array> {
   const contentLength = response.headers['content-length'];
-  // A proxy may omit Content-Length.
+  // Content-Length can be missing if a proxy removed it.
   if (contentLength === undefined && into === undefined) return buffer(response);
   const bytes =
     into?.subarray(0, Number(contentLength ?? into.length)) ?? new Uint8Array(Number(contentLength));
   let received = 0;
   for await (const chunk of response as AsyncIterable<Uint8Array>) {
-    // The request was aborted, so the caller may already have reused the buffer.
+    // Stop if the request was aborted, because the caller might already have reused the buffer.
     if (response.destroyed && !response.complete) break;
     bytes.set(chunk, received);
     received += chunk.length;

@@ -80,8 +80,8 @@ const BINDING_BYTES = 32;
 /** The fatal TLS alert "unexpected message". */
 const UNEXPECTED_MESSAGE_ALERT = Buffer.from([21, 3, 3, 0, 2, 2, 10]);
 /**
- * A connection may update its TLS keys this many times, plus once per BYTES_PER_KEY_UPDATE of traffic.
- * Legitimate clients update their keys only once every few gigabytes.
+ * The number of TLS key updates that every connection is allowed. It gets one more per BYTES_PER_KEY_UPDATE
+ * of traffic. Legitimate clients update their keys only once every few gigabytes.
  */
 const BASE_KEY_UPDATES = 100;
 const BYTES_PER_KEY_UPDATE = 16 * 1024;
@@ -91,13 +91,13 @@ export function upgradeToTls(accepted: net.Socket, connection: NodeConnection, o
     isServer: true,
     secureContext: options.context(),
     requestCert: options.clientAuth !== 'none',
-    // Here, this option only fails the handshake if the client sends no certificate. The `secure` listener
-    // below verifies a certificate that the client does send.
+    // Here, the only effect of `rejectUnauthorized` is to fail the handshake if the client sends no
+    // certificate. If the client sends one, the handler of the `secure` event below verifies it.
     rejectUnauthorized: options.clientAuth === 'required',
   });
   connection.attach(socket);
-  // OpenSSL does not respond to a plaintext client, which would retry forever. Send the same alert as Kafka,
-  // which clients recognize and report.
+  // OpenSSL does not respond to a plaintext client, so that client would retry forever. Send the same TLS
+  // alert as Kafka does. Clients recognize that alert and report it.
   socket.on('_tlsError', (error: NodeJS.ErrnoException) => {
     if (error.code === 'ERR_SSL_WRONG_VERSION_NUMBER') accepted.write(UNEXPECTED_MESSAGE_ALERT);
     // Close the connection. After an error that follows the handshake, Node would otherwise keep reading and
@@ -117,10 +117,9 @@ export function upgradeToTls(accepted: net.Socket, connection: NodeConnection, o
 }
 
 /**
- * Limits the rate of TLS 1.3 KeyUpdate messages. A client sends only 27 bytes for one, but processing it
- * costs the broker as much as a large request. No other limit applies, because the message carries no
- * application data. Node exposes key updates only as `keylog` events, so we count those events and ignore
- * their content.
+ * Limits the rate of TLS 1.3 KeyUpdate messages. Such a message is only 27 bytes, but processing it costs the
+ * broker as much as a large request. No other limit applies, because the message carries no application data.
+ * Node exposes key updates only as `keylog` events, so we count those events and ignore their content.
  */
 function limitKeyUpdates(socket: tls.TLSSocket, connection: NodeConnection): void {
   let keyUpdates = 0;

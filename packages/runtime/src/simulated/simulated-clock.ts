@@ -115,8 +115,8 @@ export class SimulatedClock implements Clock {
   }
 
   /**
-   * Returns a view of this clock for one simulated process. Its timers are all dropped when that process is
-   * killed.
+   * Returns a view of this clock for one simulated process. When that process is killed, all of its timers
+   * are dropped.
    */
   forProcess(): SimulatedProcessClock {
     return new SimulatedProcessClock(this);

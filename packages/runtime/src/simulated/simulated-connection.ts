@@ -1,4 +1,5 @@
-// One end of a simulated connection.
+// Simulated connections. A SimulatedConnection is one end of a connection, and a SimulatedPipe carries the
+// bytes in one direction. Each end has these states:
 //
 //   opening --handler set--> open --end()--> ending --all sent--> closed
 //                             |  \--peer closed, reset, destroy()------^
@@ -184,7 +185,8 @@ export class SimulatedPipe {
 
   #transmit(item: Uint8Array | 'end'): void {
     this.#inFlight.push(item);
-    // Whichever timer fires first delivers the oldest chunk, which preserves the order.
+    // Each timer delivers the oldest in-flight chunk, whichever chunk it was set for. This keeps the chunks
+    // in order despite random latencies.
     this.#callbacks.travel(() => {
       this.#arrived.push(this.#inFlight.shift()!);
       this.deliver();

@@ -1,12 +1,14 @@
 // The directory tree of a simulated disk. It tracks both the current entries and the durable entries.
+//
 // Each creation, rename or removal is one operation on one or two entries. `syncDirectory` makes the
 // operations of that directory durable. A rename between directories belongs to the target directory.
 //
-// After a power loss, any subset of the unsynced operations may survive. ext4 and XFS would keep only the
-// oldest operations, in order, but btrfs and others reorder operations, which POSIX allows.
+// After a power loss, any subset of the unsynced operations can survive. ext4 and XFS would keep only the
+// oldest operations, in order. But btrfs and others reorder operations, and POSIX allows that.
+//
 // Invariants:
 // - An operation is never undone once its directory has been synced.
-// - Operations are atomic. A rename never leaves both names or neither name.
+// - Operations are atomic. After a rename, exactly one of the two names refers to the file.
 // - Operations on the same entry keep their order. If `log` is renamed to `log.1` and then recreated, the new
 //   `log` never survives without `log.1`.
 
@@ -19,7 +21,7 @@ export interface FileNode {
   readonly content: SimulatedFileContent;
   /**
    * The number of directory entries and open handles that refer to the file. The file uses disk space while
-   * this is above 0.
+   * this count is above 0.
    */
   references: number;
 }
@@ -35,7 +37,7 @@ export type TreeNode = FileNode | DirectoryNode;
 interface EntryChange {
   readonly directory: DirectoryNode;
   readonly name: string;
-  /** The new target of the name. Undefined if the entry is removed. */
+  /** The file or directory that the name now refers to. Undefined if the entry is removed. */
   readonly node: TreeNode | undefined;
 }
 

@@ -1,31 +1,35 @@
 // An in-memory Disk that provides only the guarantees of the interface. All faults are derived from a seed.
+//
 // Power loss (`powerCut`) affects all changes since the last sync, independently for each file:
 // - Each 512-byte sector reverts to its durable content, or to its content after any one of the writes to it.
-//   So writes may be kept, lost, torn at sector boundaries or reordered across sectors.
-// - The size reverts to the durable size, or to the size after any one change. If a size survives without its
-//   data, the file contains zeros. Stale data from other files is not modelled.
+//   So writes can be kept, lost, torn at sector boundaries or reordered across sectors.
+// - The file size reverts to the durable size, or to the size after any one change. If a size survives
+//   without its data, the file contains zeros. Stale data from other files is not modelled.
 // - Any subset of unsynced directory operations survives (see simulated-directory-tree.ts). Contents and
-//   names are independent: a synced file may lose its name, and a name may refer to an empty file.
+//   names are independent: a synced file can lose its name, and a name can refer to an empty file.
 //   `makeDirectory` does not sync the parent.
-// - Any prefix of an in-flight write may have been applied. That prefix counts as unsynced.
+// - A random prefix of each in-flight write is applied. That prefix counts as unsynced.
+//
 // A process crash (`processCrash`) keeps all written data, but does not sync it, so a later power loss can
-// still drop it. Any prefix of an in-flight write may have been applied.
+// still drop it. A random prefix of each in-flight write is applied.
 //
 // After a power loss or a crash, calls from the old process have no effect and never settle, and its locks
 // are released. `restart` returns the disk for the next process.
 //
 // Runtime faults (`faults`) can be scheduled for any operation or occur at a given rate:
-// - A failed write may have written any prefix.
-// - After a failed sync, each unsynced sector may or may not be on the device, as after a power loss. The
-//   sectors are marked clean anyway, so the next sync succeeds without writing them. Reads return either the
+// - A failed write applies a random prefix.
+// - After a failed sync, a random subset of the unsynced sectors is on the device, as after a power loss. All
+//   of them are marked clean anyway, so the next sync succeeds without writing them. Reads return either the
 //   cached bytes or the bytes on the device.
-// - On a full disk (`setCapacity`), a write that grows a file may write a prefix before it fails. Overwrites
+// - On a full disk (`setCapacity`), a write that grows a file can write a prefix before it fails. Overwrites
 //   always succeed. A file uses its full size, including holes. A removed file uses space until it is closed.
 // - A flipped bit (`flipBit`) is permanent, and reads do not report it.
 // - Latencies can be set and scaled.
+//
 // With a scheduler, each operation takes effect after a random latency, so concurrent operations complete in
 // any order. Without one, operations complete in call order after one microtask.
-// Invariants: data covered by a successful sync survives every power loss.
+//
+// Invariant: data covered by a successful sync survives every power loss.
 
 import assert from 'node:assert/strict';
 import {
@@ -260,7 +264,8 @@ export interface FlippedBit {
 export class SimulatedDisk implements Disk {
   readonly #machine: SimulatedMachine;
   /**
-   * Identifies the process that owns this instance. The machine increments its `boot` when a process dies.
+   * The machine's `boot` counter when this instance was created, which identifies the process that owns the
+   * instance. The machine increments that counter when a process dies.
    */
   readonly #boot: number;
 
@@ -285,7 +290,7 @@ export class SimulatedDisk implements Disk {
     return this.#machine.operations;
   }
 
-  /** Sets the disk size in bytes. It may be smaller than the space in use. */
+  /** Sets the disk size in bytes. A size below the space in use is allowed. */
   setCapacity(bytes: number): void {
     this.#machine.capacity = bytes;
   }
@@ -406,8 +411,8 @@ export class SimulatedDisk implements Disk {
   }
 
   /**
-   * Acquires the lock. As NodeDisk does, it creates the file at `path`, and `<path>.owner` for as long as the
-   * lock is held.
+   * Acquires the lock. Like NodeDisk, it creates the file at `path`. It also creates `<path>.owner`, which
+   * exists while the lock is held.
    */
   async lock(path: string): Promise<DiskLock> {
     const { locks, tree } = this.#machine;

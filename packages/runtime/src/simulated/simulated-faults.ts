@@ -11,7 +11,7 @@ export interface ScheduledFault<Operation extends string, Code extends string> {
   readonly path?: string;
   /** The number of matching operations that succeed first. Defaults to 0. */
   readonly after?: number;
-  /** The number of matching operations that then fail. May be Infinity. Defaults to 1. */
+  /** The number of matching operations that then fail, or Infinity. Defaults to 1. */
   readonly times?: number;
   /**
    * The error code of the failure. Defaults to the first of the `codes` passed to the SimulatedFaults
@@ -67,8 +67,8 @@ export class SimulatedFaults<Operation extends string, Code extends string> {
   }
 
   /**
-   * Returns the error code with which this operation must fail, or undefined if it succeeds. Advances the
-   * counters of scheduled failures.
+   * Returns the error code to inject into this operation, or undefined if it succeeds. Advances the counters
+   * of scheduled failures.
    */
   next(operation: Operation, path: string, random: SeededRandom): Code | undefined {
     for (const fault of this.#scheduled) {

@@ -3,20 +3,20 @@
 //   durable  --- change 0 --- change 1 --- change 2 --->  current
 //                (write)      (resize)     (write)
 //
-// A sync applies to `durable` the changes that existed when the sync started. After a power loss, each
-// 512-byte sector independently holds either its durable content or its content after one of the changes that
-// touched it. The file size is chosen in the same way. So writes stay ordered within a sector, but not across
-// sectors.
+// A sync takes the changes that existed when it started and applies them to `durable`. After a power loss,
+// each 512-byte sector independently holds either its durable content or its content after one of the changes
+// that touched it. The file size is chosen in the same way. So writes stay ordered within a sector, but not
+// across sectors.
 //
 // A truncation survives together with the file size. If the surviving size dates from the truncation or from
 // a later change, the truncated bytes are lost.
-// Invariants: a byte covered by a successful sync is in `durable`, and only newer changes can modify it
-// there.
+//
+// Invariant: a byte covered by a successful sync is in `durable`, and only newer changes can modify it there.
 
 import type { SeededRandom } from './seeded-random.ts';
 
-// A sparse byte array that stores only the pages that were written. A preallocated 64 MB file then uses
-// almost no memory, which matters when a test runs a thousand seeds.
+// SparseBytes is a byte array that stores only the pages that were written. A preallocated 64 MB file then
+// uses almost no memory, which matters when a test runs a thousand seeds.
 //
 // Invariants: all bytes at or above `size` are zero, so extending the array exposes zeros.
 
@@ -132,14 +132,14 @@ export class SimulatedFileContent {
   #current = new SparseBytes();
   #durable = new SparseBytes();
   /**
-   * The durable file size. `#durable` may be longer, because a full sector can reach the device before the
+   * The durable file size. `#durable` can be longer, because a full sector can reach the device before the
    * new size does.
    */
   #durableSize = 0;
   #pending: Change[] = [];
   /**
-   * Maps each sector that `syncLatestWrite` made durable out of order to the sequence number of that write.
-   * Older changes must not overwrite the sector.
+   * The sectors that `syncLatestWrite` made durable ahead of older pending changes, each with the sequence
+   * number of the write that it synced. Older changes must not overwrite such a sector.
    */
   readonly #durableSequenceBySector = new Map<number, number>();
   #sequence = 0;

@@ -7,15 +7,14 @@ import { type FileNode, SimulatedDirectoryTree } from './simulated-directory-tre
 import { SimulatedFaults } from './simulated-faults.ts';
 import type { Latency, SimulatedScheduler } from './simulated-scheduler.ts';
 
-// Fault injection for the simulated disk.
-
 /**
+ * A class of disk calls, for fault injection and latency:
  * - `read`: DiskFile.read
  * - `write`: DiskFile.write, and the write step of `writeDurably`
  * - `sync`: DiskFile.sync, and the sync step of `writeDurably`
  * - `resize`: truncate, allocate
  * - `open`: Disk.open
- * - `metadata`: makeDirectory, list, exists, rename, remove, removeTree, syncDirectory, lock, space, size
+ * - `metadata`: all other calls, such as list, rename, remove, syncDirectory, lock and size
  */
 export type DiskOperation = 'read' | 'write' | 'sync' | 'resize' | 'open' | 'metadata';
 
@@ -44,7 +43,7 @@ const FAULT_TEXT: Readonly<Record<FaultCode, string>> = {
   DENIED: 'permission denied (simulated)',
 };
 
-/** A write that has started but not completed. A crash may apply any prefix of it. */
+/** A write that has started but not completed. A crash applies a random prefix of it. */
 export interface WriteInFlight {
   /** Returns the current content of the write buffers. */
   bytes(): Uint8Array;
@@ -60,8 +59,8 @@ export class SimulatedMachine {
   readonly locks = new Set<string>();
   capacity: number;
   /**
-   * Identifies the current process. It is incremented whenever the process dies, which invalidates that
-   * process's handles.
+   * A counter that identifies the current process. It is incremented whenever the process dies, which
+   * invalidates that process's handles.
    */
   boot = 0;
   /** The number of operations started. */

@@ -34,7 +34,7 @@ export interface SimulatedNetworkOptions {
   readonly scheduler: SimulatedScheduler;
   /** The source of randomness. Defaults to a fork of `scheduler.random`. */
   readonly random?: SeededRandom;
-  /** The one-way latency of each chunk. Defaults to 0.02 to 0.5 ms. */
+  /** The one-way latency of each chunk of data. Defaults to the range from 0.02 to 0.5 ms. */
   readonly latency?: Latency;
 }
 

@@ -1,22 +1,26 @@
 // An in-memory ObjectStore that provides only the guarantees of the interface. All faults are derived from a
 // seed.
+//
 //   put ---latency---> object is stored ---latency---> resolved        (likewise for get, list and remove)
 //
-// Faults can be scheduled or occur at a given rate (`faults`). The caller sees UNAVAILABLE for all but
-// REFUSED.
+// Faults can be scheduled or occur at a given rate (`faults`). For the first three, the caller gets the error
+// code UNAVAILABLE.
 // - FAILED: the request has no effect and fails quickly.
 // - LOST: the request takes effect, but the response is lost and the caller times out.
 // - LATE: the caller times out, and the request takes effect up to a minute later. A late `put` can recreate
 //   a deleted object.
 // - REFUSED: the request has no effect and fails permanently.
-// A LOST or LATE `remove` may delete only some of its objects. After `setAvailable(false)`, every request is
-// FAILED, LOST or LATE. Latencies can be set and scaled. Without a scheduler, each latency is one microtask.
 //
-// Two bugs in the caller abort the entire simulation. They do not just reject the request, because the caller
-// could mistake that for a storage error:
+// A LOST or LATE `remove` deletes a random subset of its objects. After `setAvailable(false)`, every request
+// is FAILED, LOST or LATE. Latencies can be set and scaled. Without a scheduler, each latency is one
+// microtask.
+//
+// The following bugs in the caller abort the entire simulation. If they only rejected the request, the caller
+// could mistake the rejection for a storage error.
 // - An unconditional write reuses a key for different bytes, even after the object was deleted.
 // - The bytes change while they are being written.
-// Invariants: after `put` resolves, every `get` and `list` sees the object until it is deleted.
+//
+// Invariant: after `put` resolves, every `get` and `list` sees the object until it is deleted.
 
 import assert from 'node:assert/strict';
 import { hash } from 'node:crypto';
@@ -95,7 +99,9 @@ export class SimulatedObjectStore implements ObjectStore {
     this.#available = available;
   }
 
-  /** Returns a view of the store for one process, which can be killed. */
+  /**
+   * Returns a view of the store for one simulated process. Call `kill` on the view when that process dies.
+   */
   forProcess(): SimulatedProcessObjectStore {
     return new SimulatedProcessObjectStore(this);
   }
@@ -115,8 +121,8 @@ export class SimulatedObjectStore implements ObjectStore {
         throw new ObjectStoreError('EXISTS', `Object ${key} already exists (simulated)`);
       }
       const digest = hash('sha1', sent);
-      // Only unconditional writes are checked. Conditional writers compete for a key with different bytes,
-      // and a late write may succeed because the winner's object has since been deleted.
+      // Only unconditional writes are checked. Conditional writers compete for a key with different bytes. A
+      // late conditional write can then succeed if the winner's object has since been deleted.
       if (options.ifAbsent !== true)
         assert.equal(
           this.#digestsByKey.get(key) ?? digest,
@@ -179,7 +185,10 @@ export class SimulatedObjectStore implements ObjectStore {
     // Nothing to close.
   }
 
-  /** @param effect applies the request. If `complete` is false, it may apply only a part. */
+  /**
+   * @param effect applies the request. If `complete` is false, it is free to apply only a part of the
+   *   request.
+   */
   #request<T>(operation: ObjectOperation, key: string, effect: (complete: boolean) => T): Promise<T> {
     this.requests[operation] += 1;
     const fault = this.#available

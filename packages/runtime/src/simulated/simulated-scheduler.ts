@@ -69,7 +69,7 @@ export class SimulatedScheduler {
       settled = true;
     });
     watched.catch(() => {
-      // The caller receives the rejection through `work`. This only prevents an unhandled rejection.
+      // The caller receives the rejection through `work`. This handler only prevents an unhandled rejection.
     });
     await this.#drive(limit.limitMs ?? DEFAULT_LIMIT_MS, () => settled);
     assert(

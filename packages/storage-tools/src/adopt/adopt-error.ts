@@ -2,12 +2,13 @@
 // (the target).
 
 /**
+ * The reason for an AdoptError:
  * - `SOURCE`: a path is not a Kafka log directory, or was given twice.
  * - `RUNNING`: another process, probably Kafka, holds the directory's lock.
  * - `DAMAGED`: a required source file is corrupt or missing.
  * - `UNSUPPORTED`: the source uses legacy message formats or remote storage.
  * - `INCOMPLETE`: the directories do not contain all partitions of a topic.
- * - `TARGET`: the data directory is in use, has a conflicting topic or is too small.
+ * - `TARGET`: the data directory is in use, has a conflicting topic or lacks free space.
  */
 export type AdoptErrorCode = 'SOURCE' | 'RUNNING' | 'DAMAGED' | 'UNSUPPORTED' | 'INCOMPLETE' | 'TARGET';
 

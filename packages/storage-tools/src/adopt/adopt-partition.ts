@@ -1,17 +1,19 @@
-// Imports ("adopts") one Kafka partition into a Moldau data directory, and builds the partition's entry for
-// Moldau's checkpoint file.
+// Imports ("adopts") one Kafka partition (the source) into a Moldau data directory (the target), and builds
+// the partition's entry for Moldau's checkpoint file.
 //
-//   *.log                            copied or hard-linked; never appended to, so appends start a new segment
+//   *.log                            copied or hard-linked. Moldau appends only to new segments
 //   *.index *.timeindex *.txnindex   rebuilt from the batches
 //   *.snapshot                       the two newest that are readable and not beyond the log end are copied
 //   leader-epoch-checkpoint          the epochs up to the log end are copied
 //   *.cleaned *.deleted ...          skipped
+//
 // After a clean shutdown of Kafka, any invalid byte or unexpected end offset is corruption. After an unclean
 // shutdown, the log is truncated at the first invalid batch, as in Kafka's own recovery, but never below the
 // recovery point.
+//
 // Invariants:
 // - The source is never modified.
-// - All written files and directory entries are synced before the promise resolves.
+// - All written files and directory entries are synced before `adoptPartition` resolves.
 import {
   ABORTED_ENTRY_BYTES,
   type AbortedTransaction,
@@ -48,11 +50,11 @@ import { type Disk, type DiskFile, readFileIfExists } from '@moldau/runtime';
 import { AdoptError } from './adopt-error.ts';
 import { parseEpochsFile } from './kafka-log-dir.ts';
 
-// Finds the aborted and open transactions of a partition while its batches are scanned.
+// TransactionScan finds the aborted and open transactions of a partition while its batches are scanned.
 //
-// Neither source of aborted transactions is complete. Kafka's `.txnindex` files can lack entries after a
-// crash. The scan cannot see the start of a transaction that began before the first remaining batch. The two
-// sources are therefore merged.
+// It merges its results with Kafka's `.txnindex` files, because neither is complete. The files can lack
+// entries after a crash. The scan cannot see the start of a transaction that began before the first remaining
+// batch.
 //
 // Invariants: aborted transactions are sorted by the offset of their abort marker.
 
@@ -92,7 +94,7 @@ class TransactionScan {
     const byMarker = new Map(stored.map((entry) => [entry.lastOffset, entry]));
     for (const entry of this.#aborted) {
       const known = byMarker.get(entry.lastOffset);
-      // The `.txnindex` entry may have an earlier first offset, in a segment that has since been deleted.
+      // The `.txnindex` entry can have an earlier first offset, in a segment that has since been deleted.
       const firstOffset = Math.min(entry.firstOffset, known?.firstOffset ?? Infinity);
       byMarker.set(entry.lastOffset, { ...entry, firstOffset });
     }
@@ -114,11 +116,10 @@ function decodeTransactionIndex(content: Uint8Array, baseOffset: number): Aborte
   return entries;
 }
 
-// Imports one Kafka segment. Verifies every batch while copying or hard-linking the `.log` file. The indexes
-// are rebuilt during the same scan, so we do not have to trust Kafka's index files.
-// Invariants:
-// - Every batch in the target was valid when it was read.
-// - The source is never modified.
+// `adoptSegment` imports one Kafka segment. It verifies every batch while copying or hard-linking the `.log`
+// file. The indexes are rebuilt during the same scan, so we do not have to trust Kafka's index files.
+//
+// Invariant: every batch in the target was valid when it was read.
 
 /** State accumulated across the segments of a partition. */
 interface PartitionScan {
@@ -220,7 +221,7 @@ async function link(disk: Disk, from: string, to: string): Promise<void> {
       { cause: error },
     );
   }
-  // Sync the linked file, because its data may still be only in the page cache.
+  // Sync the linked file, because its data might still be only in the page cache.
   const file = await disk.open(to, { mode: 'read' });
   try {
     await file.sync();
@@ -276,7 +277,7 @@ class BufferedWriter {
     this.#file = file;
   }
 
-  /** Appends the bytes to the file. The caller may reuse `chunk` once the promise resolves. */
+  /** Appends the bytes to the file. The caller can reuse `chunk` once the promise resolves. */
   async add(chunk: Uint8Array): Promise<void> {
     if (this.#buffered + chunk.length > WRITE_BUFFER_BYTES) await this.flush();
     if (chunk.length > WRITE_BUFFER_BYTES) {
@@ -496,8 +497,8 @@ class PartitionImporter {
   }
 
   /**
-   * Removes the target files of an empty segment. Moldau creates a segment's files only when it writes the
-   * first batch.
+   * Removes the target files of an empty segment, because Moldau itself creates a segment's files only when
+   * it writes the first batch.
    */
   async #removeEmpty(baseOffset: number): Promise<void> {
     const { disk, directory } = this.#target;

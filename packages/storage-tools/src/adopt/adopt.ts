@@ -1,13 +1,15 @@
-// `moldau adopt` imports the topics of a stopped Kafka node into a data directory and preserves their
-// offsets.
+// `moldau adopt` imports the topics of a stopped Kafka node (the source) into a data directory (the target)
+// and preserves their offsets.
+//
 // 1. Lock the source directories, read their metadata and build a plan.
 // 2. Lock the data directory. Check for conflicting topics and for free space.
 // 3. Write and sync every partition under `<data>/adopting/`.
-// 4. Add the partitions to `logs/checkpoint` and rename their directories into `logs/`.
+// 4. Add the partitions to `logs/checkpoint` and move their directories into `logs/`.
 // 5. Create all topics in one metadata change. This commits the adoption.
 //
 // If the command is interrupted before step 5, the next broker startup removes the staged files and any
 // partitions that have no topic.
+//
 // Invariants:
 // - The source is never modified.
 // - After a crash at any point, the target has either all of the topics or none.
@@ -56,7 +58,7 @@ export interface AdoptOptions extends AdoptionSelection {
   readonly data: string;
   /** If true, all segments except the active one are hard-linked instead of copied. */
   readonly link: boolean;
-  /** Read and verify everything, but write nothing. */
+  /** If true, everything is read and verified, but nothing is written. */
   readonly dryRun: boolean;
   /** Called frequently with the progress. */
   readonly onProgress?: (progress: AdoptProgress) => void;
@@ -92,6 +94,8 @@ const SPACE_RESERVE_BYTES = 64 * 1024 * 1024;
 const DEFAULT_INDEX_INTERVAL_BYTES = 4096;
 
 /**
+ * Imports the selected topics.
+ *
  * @throws AdoptError, DataDirectoryError, MetadataError, LogError or DiskError. The target is then unchanged.
  */
 export async function adopt(options: AdoptOptions): Promise<AdoptReport> {
@@ -165,7 +169,7 @@ class Adoption {
   readonly #plan: AdoptionPlan;
   readonly #target: DataDirectory | undefined;
   readonly #notices: string[];
-  /** Topic IDs by name. Generated for topics that have none in Kafka. */
+  /** Topic IDs by topic name. A topic that has no ID in Kafka gets a new one. */
   readonly #ids = new Map<string, string>();
   readonly #checkpoints: PartitionCheckpoint[] = [];
   readonly #topics: AdoptedTopic[] = [];

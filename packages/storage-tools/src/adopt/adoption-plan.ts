@@ -16,11 +16,11 @@ import type { KafkaLogDir, KafkaPartitionDirectory } from './kafka-log-dir.ts';
 export interface AdoptionSelection {
   /** Topic name patterns, in which `*` matches any text. Undefined selects all topics. */
   readonly topics: readonly string[] | undefined;
-  /** Skip `__consumer_offsets` and `__transaction_state`. */
+  /** If true, `__consumer_offsets` and `__transaction_state` are skipped. */
   readonly withoutGroups: boolean;
   /** If true, a partition that is in none of the directories is created empty. */
   readonly allowMissing: boolean;
-  /** Allow missing segments in topics that are not compacted. */
+  /** If true, missing segments are also accepted in topics that are not compacted. */
   readonly allowGaps: boolean;
 }
 
@@ -275,7 +275,7 @@ class Planner {
       );
       return;
     }
-    // Kafka sets some dynamic configs to their default values, which need no notice.
+    // Kafka sets some dynamic configs to their default values. Those configs need no notice.
     const changed = [...metadata.brokerConfigs].filter(
       ([name, value]) => BROKER_CONFIG_DEFS.get(name)?.default !== value,
     );

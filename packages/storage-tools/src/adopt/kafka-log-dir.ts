@@ -17,7 +17,7 @@ import { parseProperties } from '@moldau/primitives/config';
 import { type Disk, DiskError, type DiskLock, readFileIfExists } from '@moldau/runtime';
 import { AdoptError } from './adopt-error.ts';
 
-// Parsers for Kafka's checkpoint files. They return undefined unless the whole file is valid.
+// Parsers for Kafka's checkpoint files. They return undefined unless the entire file is valid.
 //
 //   log-start-offset-checkpoint, recovery-point-offset-checkpoint     leader-epoch-checkpoint
 //     0                      version                                    0         version
@@ -83,17 +83,18 @@ export interface KafkaLogDir {
   readonly clusterId: string | undefined;
   /** True if the node ran in ZooKeeper mode. */
   readonly zooKeeper: boolean;
-  /** True after a clean shutdown. */
+  /** True if the node shut down cleanly. */
   readonly clean: boolean;
   readonly partitions: readonly KafkaPartitionDirectory[];
   readonly metadataDirectory: string | undefined;
-  /**
-   * The log start offset of each partition. This map and the following ones are keyed by `topic-partition`.
-   */
+  /** The log start offset of each partition, keyed by `topic-partition`. */
   readonly startOffsets: ReadonlyMap<string, number>;
-  /** The offset up to which each log was durable. After a clean shutdown, this is the log end offset. */
+  /**
+   * The offset up to which each log was durable, keyed by `topic-partition`. After a clean shutdown, this is
+   * the log end offset.
+   */
   readonly recoveryPoints: ReadonlyMap<string, number>;
-  /** The offset up to which each log was compacted. */
+  /** The offset up to which each log was compacted, keyed by `topic-partition`. */
   readonly cleanedTo: ReadonlyMap<string, number>;
   readonly notices: readonly string[];
 }

@@ -5,9 +5,10 @@
 //     00000000000000012345-0000000003.checkpoint    a snapshot of all offsets below 12345
 //     00000000000000000000.log ...                  ordinary segments
 //
-// Records in a metadata transaction are applied when it ends, and dropped if it aborts.
+// The records of a metadata transaction are applied when the transaction ends, and dropped if it aborts.
 //
-// Invariants: an undecodable record is an error, because incomplete topic metadata would be dangerous.
+// An undecodable record is an error, because it would be dangerous to continue with incomplete topic
+// metadata.
 import { describeBatchFailure, scanBatches } from '@moldau/broker/storage';
 import { DecodeError, uuidToString } from '@moldau/protocol';
 import { CompressionError } from '@moldau/protocol/compression';
@@ -57,7 +58,10 @@ const TOPIC_RESOURCE = 2;
 const BROKER_RESOURCE = 4;
 const SNAPSHOT_NAME = /^(\d{20})-(\d{10})\.checkpoint$/;
 const SEGMENT_NAME = /^(\d{20})\.log$/;
-/** Record types that are dropped without a notice, because they do not concern data. */
+/**
+ * Record types that are dropped without a notice, because they describe only the state of the Kafka cluster
+ * itself.
+ */
 const IGNORED_RECORDS: ReadonlySet<string> = new Set([
   'RegisterBrokerRecord',
   'UnregisterBrokerRecord',
@@ -90,7 +94,7 @@ export async function readClusterMetadata(disk: Disk, directory: string): Promis
           'the log directory of another node with a complete copy.',
       );
     }
-    // The last segment may end with a torn write.
+    // The last segment can end with a torn write.
     await replayFile(disk, `${directory}/${name}`, metadata, metadata.endOffset, next !== undefined);
   }
   return metadata;
@@ -147,7 +151,7 @@ function replayBatch(
   }
 }
 
-/** Applies metadata records. Exported for tests. Use `readClusterMetadata`. */
+/** Builds the cluster metadata by applying metadata records in order. */
 class MetadataReplay implements ClusterMetadata {
   readonly topics = new Map<string, KafkaTopic>();
   readonly topicConfigs = new Map<string, Map<string, string>>();
@@ -216,8 +220,8 @@ class MetadataReplay implements ClusterMetadata {
           isr: isr ?? before.isr,
           leader: leader === NO_LEADER_CHANGE ? before.leader : leader,
           // The record does not contain the new leader epoch. Kafka's controller bumps the epoch on every
-          // leader change and on some replica changes. We bump it for all of them, so our epoch may be too
-          // high but is never too low.
+          // leader change and on some replica changes. We bump it on every leader or replica change, so our
+          // epoch can be too high but is never too low.
           leaderEpoch: before.leaderEpoch + (leader === NO_LEADER_CHANGE && replicas === null ? 0 : 1),
         });
         return;

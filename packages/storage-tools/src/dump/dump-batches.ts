@@ -47,7 +47,7 @@ import type { DumpRow, DumpSink, DumpValue } from './dump-row.ts';
 import { decodeRecord, decoderForTopic, type RecordDecoder } from './record-decoders.ts';
 
 export interface BatchDumpOptions {
-  /** Also print the records. */
+  /** If true, the records are printed as well as the batch header. */
   readonly records: boolean;
   readonly decoder: RecordDecoder;
 }
@@ -160,10 +160,10 @@ function bytesAsHex(_name: string, value: unknown): unknown {
   return value instanceof Uint8Array ? Buffer.from(value).toString('hex') : value;
 }
 
-// Dumps a `.log` file or a KRaft snapshot. After a corrupt region, it continues with the next valid batch.
-
 /**
- * Dumps the file and returns the number of corruptions found.
+ * Dumps a `.log` file or a KRaft snapshot, and returns the number of corruptions found. After a corrupt
+ * region, the dump continues with the next valid batch.
+ *
  * @throws DiskError
  */
 export async function dumpSegment(
@@ -228,12 +228,13 @@ const CORRUPT_MIDDLE_ADVICE =
   'The records between this position and `next` are lost. Restore the file from a backup or ' +
   'another replica.';
 
-// Dumps a WAL file frame by frame. A frame is one write to the WAL. It consists of a header and of sections,
-// each of which concerns one partition. WAL files are reused, and each use has its own epoch, so the dump
+// Dumps a WAL file frame by frame. A frame is one write to the WAL. It consists of a header and of sections.
+// Each section concerns one partition. WAL files are reused, and each use has its own epoch, so the dump
 // ignores leftover frames from another epoch.
 //
 // A single WAL file does not show whether an invalid frame had been acknowledged to producers. The dump
-// reports corruption if a valid frame of the same epoch follows, and a torn write otherwise.
+// reports an invalid frame as corruption if a valid frame of the same epoch follows it. Otherwise it treats
+// the invalid frame as the end of the file's content.
 
 const WAL_ADVICE =
   'Start the broker. It scans all WAL files, truncates unacknowledged writes, and fails with ' +
@@ -334,8 +335,9 @@ class WalDump {
   }
 
   /**
-   * Dumps one section, whose batches (if the frame contains them) start at `at`. Returns the position after
-   * those batches.
+   * Dumps one section of a frame, and returns the file position after the section's batches.
+   *
+   * @param at the file position of the section's batches, if the frame contains them
    */
   async #dumpSection(section: FrameSection, at: number): Promise<number> {
     const id = this.#partitions.get(section.walNumber);

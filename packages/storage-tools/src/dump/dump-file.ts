@@ -1,10 +1,16 @@
 // `moldau dump-log`: prints one file of a Kafka or Moldau log. The file name determines the format.
-//   <offset>.log, <offset>-<epoch>.checkpoint     batches          <n>.wal        Moldau's WAL
-//   <offset>.index, .timeindex, .txnindex         indexes          <n>.metadata   Moldau's metadata log
-//   <offset>.snapshot                             producer state   checkpoint     Moldau's log checkpoint
-//   leader-epoch-checkpoint, *-offset-checkpoint, partition.metadata
+//
+//   <offset>.log, <offset>-<epoch>.checkpoint       batches
+//   <offset>.index, .timeindex, .txnindex           indexes
+//   <offset>.snapshot                               producer state
+//   leader-epoch-checkpoint, *-offset-checkpoint    Kafka's checkpoints
+//   partition.metadata                              the topic ID
+//   <n>.wal                                         Moldau's write-ahead log
+//   <n>.metadata                                    Moldau's metadata log
+//   checkpoint                                      Moldau's log checkpoint
 //
 // A trailing `.deleted`, `.cleaned` or `.swap` is ignored when the format is determined.
+//
 // Invariants:
 // - Any file content is handled without throwing.
 // - Memory use is limited to one batch, one frame header or one small file.
@@ -30,7 +36,8 @@ import { decoderForTopic, type RecordDecoder } from './record-decoders.ts';
 
 // Dumps a segment's offset, time and transaction indexes.
 //
-// Zeros after the last entry are preallocated space that a crashed broker had not used. The dump stops there.
+// An index can end in zeros, which are preallocated space that a crashed broker had not used. The dump stops
+// at those zeros.
 
 type IndexKind = 'index' | 'timeindex' | 'txnindex';
 
@@ -126,8 +133,8 @@ class IndexEntryReader {
       this.#kind === 'index'
         ? [block.readUInt32BE(at), block.readUInt32BE(at + 4)]
         : [block.readUInt32BE(at + 8), Number(block.readBigInt64BE(at))];
-    // A time index may have equal neighbors, because Kafka may repeat the last entry when it closes a
-    // segment. Its first entry may also have offset 0.
+    // Consecutive entries of a time index can be equal, because Kafka sometimes repeats the last entry when
+    // it closes a segment. The first entry of a time index can also have offset 0.
     const isInOrder =
       this.#kind === 'index'
         ? offset > this.#offset && positionOrTimestamp > this.#positionOrTimestamp
@@ -142,8 +149,8 @@ class IndexEntryReader {
   }
 }
 
-// Dumps a file of Moldau's metadata log: its snapshot, then each frame of changes. The whole file is read
-// into memory, as at startup.
+// Dumps a file of Moldau's metadata log. The file holds a snapshot of the metadata, followed by checksummed
+// frames of changes. The entire file is read into memory, as it is at broker startup.
 
 const METADATA_ADVICE =
   'Start the broker. It truncates a torn write, or fails with details if durable data is ' +
@@ -291,7 +298,7 @@ const dumpCheckpoint: SmallFileDump = async (disk, path, sink) => {
 
 export interface DumpOptions {
   readonly disk: Disk;
-  /** Also print the records of each batch. */
+  /** If true, the records of each batch are printed as well as its header. */
   readonly records: boolean;
   /** How to decode records. By default, this is chosen by the topic in the directory name. */
   readonly decoder: RecordDecoder | undefined;

@@ -27,8 +27,8 @@ export interface ClusterEndpointOptions extends BucketOptions {
 }
 
 /**
- * The interval at which a cluster renews its ownership of the bucket. A migration does not renew it. Here the
- * value only determines how long to wait after a restart of PostgreSQL.
+ * The interval at which a cluster renews its ownership of the bucket. A migration does not renew the
+ * ownership. It uses this value only to determine how long to wait after a restart of PostgreSQL.
  */
 const OWNERSHIP_INTERVAL_MS = 6000;
 

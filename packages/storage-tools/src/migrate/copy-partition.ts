@@ -1,10 +1,13 @@
-// Copies one partition to another storage engine. Every batch keeps its bytes, offset and leader epoch.
+// Copies one partition to another storage engine, and computes the digest that verifies the copy. Every batch
+// keeps its bytes, offset and leader epoch.
 //
 //   source            [ 40..44 ]         [ 50..59 ][ 60 ]    compacted, start offset 42
 //   target   [ empty ][ 40..44 ][ empty ][ 50..59 ][ 60 ]    then everything before 42 is deleted
+//
 // Appends must be contiguous, so compaction gaps are filled with empty batches. An interrupted copy resumes
 // at the target's end offset.
-// Invariants: nothing else writes to the source or the target during the copy.
+//
+// Invariant: nothing else writes to the source or the target during the copy.
 import { createHash } from 'node:crypto';
 import type { Partition } from '@moldau/broker/local-storage';
 import {
@@ -23,8 +26,7 @@ import {
 } from '@moldau/protocol/records';
 import { MigrateError } from './migrate-error.ts';
 
-// Reads a log's batches and epochs through the PartitionLog interface.
-
+/** The maximum number of bytes to request in one read. */
 const READ_BYTES = 4 * 1024 * 1024;
 
 /**
@@ -115,7 +117,7 @@ export async function copyPartition(
 
 /**
  * Returns the leader epoch at `offset`, and the offset at which that epoch ends. Offsets before the first
- * epoch are assigned to the first epoch. That is harmless, because they are deleted after the copy.
+ * epoch are assigned to the first epoch. That is harmless, because those offsets are deleted after the copy.
  */
 function epochAt(epochs: readonly EpochEntry[], offset: number): { epoch: number; end: number } {
   const next = epochs.findIndex(({ startOffset }, i) => i > 0 && startOffset > offset);

@@ -1,8 +1,10 @@
-// The errors of `moldau migrate`. Copied data is kept, so that the next attempt resumes.
+// The errors of `moldau migrate`. After an error, the data copied so far is kept, so that the next attempt
+// can resume.
 
 /**
+ * The reason for a MigrateError:
  * - `IN_USE`: brokers are running on the source or the target.
- * - `SOURCE`: the source is empty or changed during the migration.
+ * - `SOURCE`: the source is empty, or it changed during the migration.
  * - `TARGET`: the target holds other data or cannot be written.
  * - `DIFFERENT`: the copy does not match the source.
  */

@@ -1,5 +1,5 @@
-// `moldau migrate` moves all data from a local data directory to a cluster (PostgreSQL and object storage),
-// or the other way. For clients, only the broker address changes.
+// `moldau migrate` copies all data from a local data directory to a cluster (PostgreSQL and object storage),
+// or from a cluster to a data directory. For clients, only the broker address changes.
 //
 // The command creates the topics, copies every partition, rereads and compares both sides, and then copies
 // the remaining metadata. An interrupted migration resumes when it is run again with the same source.
@@ -24,19 +24,20 @@ import { CommittedGroups } from '../adopt/committed-groups.ts';
 import { computeDigest, copyPartition } from './copy-partition.ts';
 import { MigrateError } from './migrate-error.ts';
 
-// Copies the metadata in two steps, one before and one after the logs are copied.
+// The metadata is copied in two steps, one before and one after the logs are copied.
 // 1. Topics are created first, with their IDs and epochs but without leaders. Brokers assign leaders at
 //    startup.
 // 2. After the logs are copied and verified, the configs, ACLs, quotas, users and producer IDs follow. The
 //    cluster ID is last.
-// Invariants: topics without a cluster ID indicate an unfinished migration, and no broker starts on such a
-// target.
+//
+// Invariant: a target that has topics but no cluster ID holds an unfinished migration. No broker starts on
+// such a target.
 
 const NO_LEADER = -1;
 
 /**
- * Returns the changes that create the topics that the target lacks. For topics from an earlier attempt, the
- * changes update any leader epochs that have since changed in the source.
+ * Returns the metadata changes that create the missing topics in the target. If an earlier attempt already
+ * created a topic, the changes only update the leader epochs that have since changed in the source.
  */
 function topicChanges(source: MetadataImage, target: MetadataImage): MetadataChange[] {
   return [...source.topics.values()].flatMap(({ name, id, internal, partitions }): MetadataChange[] => {
@@ -99,7 +100,10 @@ function configChanges(
   }));
 }
 
-/** Copying a small partition is mostly waiting, so several are copied concurrently. */
+/**
+ * The number of partitions that are processed concurrently. Copying a small partition consists mostly of
+ * waiting for I/O.
+ */
 const PARTITION_CONCURRENCY = 8;
 
 export type MigrationEndpoint = Pick<Storage, 'metadata' | 'logs' | 'close'>;
@@ -242,8 +246,8 @@ class Migration {
     const partition = new Partition(id, { ...config, log }, clock);
     const { leaderEpoch } = this.#image.topics.get(id.topic)!.partitions[id.partition]!;
     const open = () => logs.open(id, log, partition.observer, leaderEpoch);
-    // Retry once if fenced. A delayed SQL statement from an interrupted migration uses the same leader epoch,
-    // and may reach the database only now.
+    // Retry once if the open is fenced. A delayed SQL statement from an interrupted migration uses the same
+    // leader epoch, and might reach the database only now.
     const opened = await open().catch((error: unknown) => {
       if (error instanceof LogError && error.code === 'FENCED') return open();
       throw error;
@@ -260,8 +264,9 @@ class Migration {
 }
 
 /**
- * The target must be empty or hold an unfinished migration of the same source.
- * @throws MigrateError
+ * Checks that the target is empty or holds an unfinished migration of the same source.
+ *
+ * @throws MigrateError otherwise
  */
 function checkTarget(target: MetadataImage, source: MetadataImage): void {
   if (target.clusterId !== '') {

@@ -44,7 +44,8 @@ export async function withCluster<Result>(
       );
     const objects = await openBucket({ ...options, mustExist: true });
     cleanup.push(async () => objects.close());
-    // `onFatal` is empty, because a failed metadata store also rejects every proposal with the same error.
+    // `onFatal` has nothing to do, because a failed metadata store also rejects every later metadata change
+    // with the same error.
     const metadata = await openPostgresMetadataStore({ database, clock, random, logger, onFatal: () => {} });
     cleanup.push(() => metadata.close());
     return await work({ database, objects, metadata, storeId, clock, random });

@@ -1,10 +1,13 @@
 // `moldau cluster takeover`: makes a restored, copied or stale database the owner of its bucket prefix.
 //
-// Only one database may own a prefix. The owner proves it by periodically writing a "generation" to the
-// bucket: a numbered object that may also list end offsets and leader epochs. Brokers do not start on a
-// blocked database. Orphans are objects that this database does not reference.
+// Only one database is allowed to own a prefix. The owner proves its ownership by periodically writing a
+// "generation" to the bucket. A generation is a numbered object that can also list end offsets and leader
+// epochs. "The old cluster" is the previous owner.
 //
 //   assess --> block the database --> fence the old owner --> raise epochs --> mark orphans --> unblock
+//
+// Blocking the database keeps brokers from starting on it. Orphans are objects that this database does not
+// reference.
 //
 // Invariants:
 // - Nothing changes unless the takeover is lossless or the caller accepts the loss.
@@ -33,8 +36,8 @@ import type { RecoveryContext } from './open-recovery.ts';
 import { listLogObjects } from './verify.ts';
 
 /**
- * Added to every leader epoch. It covers the leader changes that the old cluster made after it last listed
- * its epochs in the bucket.
+ * The amount that is added to every leader epoch. It covers the leader changes that the old cluster made
+ * after it last listed its epochs in the bucket.
  */
 const EPOCH_MARGIN = 1000;
 /** An upper bound on the number of producer ids that a cluster allocates during one generation. */
@@ -56,29 +59,37 @@ const MARK_ORPHANS: Statement = {
 
 export interface TakeoverReport {
   /**
+   * The result of the takeover:
    * - `done`: the database now owns the bucket.
    * - `already-owner`: the database already owned the bucket. Nothing was changed.
-   * - `needs-acceptance`: records are or may be lost, and the caller did not accept that. Nothing was
-   *   changed.
+   * - `needs-acceptance`: the takeover would or might lose records, and the caller did not accept data loss.
+   *   Nothing was changed.
    * - `in-use`: brokers are running on this database. Nothing was changed.
    */
   readonly outcome: 'done' | 'already-owner' | 'needs-acceptance' | 'in-use';
   readonly databaseGeneration: number;
   readonly bucketGeneration: number;
-  /** True if the old cluster was shut down and the database has everything up to that shutdown. */
+  /**
+   * True if the takeover loses no records: the database already owns the bucket, or it has everything up to
+   * the old cluster's shutdown.
+   */
   readonly lossless: boolean;
   /**
-   * The offsets that the old cluster acknowledged but this database lacks. The list may be incomplete,
-   * because the old cluster may have acknowledged more in its last seconds.
+   * The offsets that the old cluster acknowledged but this database lacks. The list can be incomplete,
+   * because the old cluster might have acknowledged more records in its last seconds.
    */
   readonly lost: readonly LostRange[];
   /** Hosts of the brokers that are running on this database. */
   readonly runningHosts: readonly string[];
-  /** The number of objects that only the old cluster referenced. They are deleted after the grace period. */
+  /** The number of objects that only the old cluster referenced. They are deleted after a grace period. */
   readonly orphanedObjects: number;
 }
 
-/** @throws DatabaseError, ObjectStoreError, MetadataError (rejects) */
+/**
+ * Performs the takeover, unless the report's `outcome` says otherwise.
+ *
+ * @throws DatabaseError, ObjectStoreError or MetadataError
+ */
 export async function takeOver(context: RecoveryContext, acceptDataLoss: boolean): Promise<TakeoverReport> {
   const { database, objects, metadata, storeId, clock, random } = context;
   await migrate(database);
@@ -140,7 +151,7 @@ function skipAhead(
 
 /**
  * Marks for deletion every object that the database does not know. Otherwise those objects would stay in the
- * bucket forever. Returns their number.
+ * bucket forever. Returns the number of marked objects.
  */
 async function markOrphansForDeletion(database: Database, objects: ObjectStore): Promise<number> {
   let count = 0;

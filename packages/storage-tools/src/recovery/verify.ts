@@ -1,14 +1,14 @@
 // `moldau cluster verify`: checks that the bucket has every object that the database references.
 //
-// The database references batches from two tables. New commits go to `journal`, and are later moved to
-// per-partition rows in `batches`. The bytes are either in an object or "inline", which means in PostgreSQL
+// Two database tables reference batches. New commits go to `journal`, and are later moved to per-partition
+// rows in `batches`. The bytes of a batch are either in an object or "inline", which means in PostgreSQL
 // itself.
 //
 // Invariants:
-// - Nothing is written. The command can therefore run against a live cluster, against a database copy on
-//   which brokers may not start, or with read-only credentials.
-// - An unreadable range is reported only if the database still references it after the check failed. A live
-//   cluster merges and deletes rows while they are being checked.
+// - Nothing is written. The command therefore works with a live cluster, with a database copy on which
+//   brokers are not allowed to start, and with read-only credentials.
+// - An unreadable range is reported only if the database still references it after the check failed. This is
+//   needed because a live cluster merges and deletes rows while they are being checked.
 import { forEachConcurrent } from '@moldau/primitives';
 import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
 import {
@@ -29,14 +29,18 @@ import { MetadataError } from '@moldau/broker/metadata';
 import type { RecoveryContext } from './open-recovery.ts';
 
 const PAGE_ROWS = 1000;
-/** Kept low because one row can refer to 32 MB of batches. */
+/** The maximum number of concurrent reads. It is low because one row can refer to 32 MB of batches. */
 const CONCURRENT_READS = 4;
-/** A failed check is repeated, because a single bad response does not prove that an object is corrupt. */
+/**
+ * The maximum number of attempts of one check. A single bad response does not prove that an object is
+ * corrupt.
+ */
 const READ_ATTEMPTS = 3;
 const SCAN_TIMEOUT_MS = 600_000;
 const LOG_OBJECT = /^log\/([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})$/;
 
 /**
+ * The reason why a range of offsets is unreadable:
  * - `missing`: the object does not exist.
  * - `truncated`: the object is shorter than the database expects.
  * - `corrupt`: the bytes fail their checksum or hold the wrong batches.
@@ -64,7 +68,7 @@ export interface VerifyReport {
    */
   readonly unreferencedObjects: number;
   readonly unreferencedBytes: number;
-  /** Sorted by topic, partition and offset. Empty if the cluster is intact. */
+  /** The unreadable ranges, sorted by topic, partition and offset. Empty if the cluster is intact. */
   readonly unreadable: readonly UnreadableRange[];
   /**
    * Problems with the two objects that hold no records: the marker that identifies the cluster, and the key
@@ -81,7 +85,7 @@ export interface VerifyOptions {
   readonly checksums: boolean;
 }
 
-/** Batches of one partition, from a row of `batches` or from the journal. */
+/** A reference to batches of one partition, from a row of `batches` or from an entry of `journal`. */
 interface Reference extends Span, RowLocation {
   /** The partition's id in PostgreSQL. */
   readonly logId: number;
@@ -175,7 +179,11 @@ export async function* listLogObjects(
   }
 }
 
-/** @throws DatabaseError, ObjectStoreError (rejects) */
+/**
+ * Checks every reference in the database against the bucket.
+ *
+ * @throws DatabaseError or ObjectStoreError
+ */
 export async function verifyCluster(context: RecoveryContext, options: VerifyOptions): Promise<VerifyReport> {
   const { database, objects, metadata } = context;
   const sizes = new Map<string, number>();
@@ -261,8 +269,8 @@ class ReferenceChecker {
   readonly #checksums: boolean;
 
   /**
-   * @param sizes the size of each object by id, from a bucket listing. Objects that are not listed are
-   *   checked with a request.
+   * @param sizes the size of each object by id, from a bucket listing. An object that is missing from the
+   *   listing is checked with its own request.
    */
   constructor(
     database: Queries,
@@ -331,7 +339,10 @@ interface PartitionRow {
   readonly startOffset: number;
 }
 
-/** Joins adjacent findings of the same kind and omits deleted offsets. */
+/**
+ * Converts findings to unreadable ranges. Joins adjacent findings that have the same problem, and omits
+ * deleted offsets.
+ */
 function toRanges(
   findings: readonly Finding[],
   partitions: readonly PartitionRow[],

@@ -1,5 +1,7 @@
 // Determines which offsets of a partition are intact and which are lost, from its segments and `.kept` files.
-// When a partition goes offline, the broker saves its acknowledged but unflushed batches in a `.kept` file.
+// When a partition goes offline, the broker writes a `.kept` file with the batches that it has acknowledged
+// but not yet written to a segment.
+//
 //     start offset                                       end offset in the checkpoint
 //       [ 0.log ........ ] lost [ 0.log .. ][ 2000.log ][ 2500.kept ] lost
 //
@@ -20,14 +22,14 @@ import {
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@moldau/protocol/records';
 import type { Disk } from '@moldau/runtime';
 
-// Finds the runs of consecutive intact batches in a file.
+// An IntactRun is a run of consecutive intact batches in a file.
 //
 //     [batch][batch] ...corrupt... [batch][batch]
 //      \____ run ___/               \____ run ___/
 
 interface IntactRun {
   readonly path: string;
-  /** The run occupies the file positions [from, to). */
+  /** The file position at which the run starts. The run occupies the positions [from, to). */
   readonly from: number;
   to: number;
   readonly baseOffset: number;
@@ -42,13 +44,14 @@ interface FileToRead {
   readonly baseOffset: number;
   /** The file position at which to stop reading. */
   readonly limit: number;
-  /** True if the file is compacted and may have offset gaps. */
+  /** True if the file is compacted, so that offset gaps are normal. */
   readonly mayHaveGaps: boolean;
 }
 
 /**
- * Scans a file and returns its intact runs. Adds each batch's epoch to `epochs`. Calls `onProblem` for each
- * corrupt region, with the first offset that may be lost.
+ * Scans a file and returns its intact runs. Adds each batch's leader epoch to `epochs`.
+ *
+ * @param onProblem called for each corrupt region, with the first offset that might be lost
  * @throws DiskError
  */
 async function findIntactRuns(
@@ -205,8 +208,8 @@ function segmentBases(
 }
 
 /**
- * Orders the runs by offset. A `.kept` file takes precedence over a segment, whose data at the same offsets
- * may have been rolled back.
+ * Orders the runs by offset, and finds the gaps between them. A `.kept` file takes precedence over a segment,
+ * because the segment's data at the same offsets might have been rolled back.
  */
 function arrangeRuns(
   segmentRuns: readonly IntactRun[],

@@ -2,14 +2,15 @@
 // consumers skip.
 //
 // 1. Intact segments stay as they are. All other intact data is written to `<base>.log.cleaned` files and
-//    synced. This includes `.kept` files, which hold the unflushed batches of an offline partition.
+//    synced. This includes the data in `.kept` files, which hold the batches that had been acknowledged but
+//    not yet written to a segment when the partition went offline.
 // 2. The files to be replaced are hard-linked into `quarantine/`.
 // 3. The `.cleaned` files are renamed to `.log`.
 // 4. Obsolete segments, `.kept` files and indexes are deleted. The broker rebuilds the indexes.
 //
 // Invariants:
 // - After a crash at any point, a second run finds either the original data or the repaired data.
-// - A corrupt file is always preserved in `quarantine/`.
+// - A corrupt segment is always preserved in `quarantine/`.
 import type { Disk, DiskFile } from '@moldau/runtime';
 import { batchBaseOffset, batchNextOffset } from '@moldau/protocol/records';
 import {
@@ -82,7 +83,7 @@ class RepairedSegmentWriter {
   async copy({ run, from, to }: IntactPart): Promise<void> {
     const source = await this.#disk.open(run.path, { mode: 'read' });
     try {
-      // Copy only the batches that are entirely within the part.
+      // Copy only the batches that are entirely within the offsets [from, to).
       let first = { offset: to, position: run.to };
       let end = { offset: from, position: run.from };
       if (from === run.baseOffset && to === run.endOffset) {

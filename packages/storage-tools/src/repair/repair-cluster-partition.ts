@@ -4,8 +4,8 @@
 // In a cluster, a partition is a series of rows in the PostgreSQL table `batches`. Each row covers a range of
 // offsets, and its bytes are either in object storage or in the row itself.
 //
-// The command can run while brokers are running. A leader that could not open the partition succeeds at its
-// next attempt.
+// The command can run while brokers are running. After the repair, a leader that failed to open the partition
+// succeeds at its next attempt.
 //
 // Invariants:
 // - An outage is never mistaken for data loss. Data counts as lost only if its object is missing or its bytes
@@ -52,13 +52,17 @@ import {
 } from '@moldau/protocol/records';
 import { type Clock, type ObjectStore, ObjectStoreError, type Random } from '@moldau/runtime';
 
-// Rebuilds an unreadable row from its intact batches.
-//   stored    [ batch ][ corrupt ....... ][ batch ]
-//   rebuilt   [ batch ][empty][abort][empty][ batch ]
+// `salvageRow` rebuilds an unreadable row from its intact batches.
+//
+//   stored    [ batch ][ corrupt .......... ][ batch ]
+//   rebuilt   [ batch ][empty][abort][empty ][ batch ]
+//
 // Empty batches replace the lost offsets, and consumers skip them. Lost abort markers are recreated, because
 // a read_committed consumer discards a producer's records until it sees the marker.
-// Invariants: the result covers every offset of the row exactly once. Only batches that pass their checksum
-// are kept.
+//
+// Invariants:
+// - The result covers every offset of the row exactly once.
+// - Only batches that pass their checksum are kept.
 
 /** A range of offsets that includes both ends. */
 interface InclusiveOffsetRange {
@@ -130,9 +134,9 @@ function* intactBatches({
     const fits = at + size <= bytes.length && batchLastOffset(bytes, at) < row.nextOffset;
     const batch = fits ? Buffer.from(bytes.subarray(at, at + size)) : undefined;
     if (batch !== undefined && seed !== undefined) toggleMask(batch, 0, seed);
-    // If there is a seed, the stored CRC is XORed with a hash of the object id, partition and base offset, so
-    // a valid CRC also confirms the base offset. A plain CRC does not cover the base offset, so without a
-    // seed we trust only the contiguous batches at the start of the row.
+    // If `seed` is defined, the stored CRC is masked: it is XORed with a hash of the object id, partition and
+    // base offset. A valid masked CRC therefore also confirms the base offset. A plain CRC does not cover the
+    // base offset, so without a seed we trust only the contiguous batches at the start of the row.
     const isOffsetTrusted = batch !== undefined && (seed !== undefined || batchBaseOffset(batch, 0) === next);
     if (isOffsetTrusted && hasValidCrc(batch, 0)) {
       yield { at, batch };
@@ -144,8 +148,9 @@ function* intactBatches({
 }
 
 function abortMarker(offset: number, producerId: number, leaderEpoch: number, timestamp: number): Uint8Array {
-  // The two epochs are placeholders. An aborted transaction in the database precedes the latest producer
-  // snapshot, so no leader replays this marker to rebuild producer state.
+  // The coordinator epoch and the producer epoch are placeholders. Every aborted transaction that the
+  // database lists is older than the latest producer snapshot, so no leader replays this marker to rebuild
+  // producer state.
   const marker = { type: 'abort', coordinatorEpoch: 0, producerId, producerEpoch: 0, timestamp } as const;
   const batch = Buffer.from(buildEndTransactionBatch(marker));
   batch.writeBigInt64BE(BigInt(offset), BATCH_BASE_OFFSET_AT);
@@ -161,7 +166,10 @@ const ROW_LIMITS = { maxRows: 1000, maxBytes: 8 * 1024 * 1024 };
 const REBUILT_ROW_BYTES = 256 * 1024;
 
 const statement = (text: string): Statement => ({ name: '', text });
-/** Locks the partition, which blocks row merges, compaction and retention. */
+/**
+ * Locks the partition's row. This blocks compaction, retention and the background merging of rows in
+ * `batches`.
+ */
 const LOCK = statement(
   'select start_offset as start from partitions where id = $1 and not deleted for update',
 );
@@ -181,7 +189,7 @@ export interface ClusterRepairOptions {
   readonly random: Random;
   readonly topic: string;
   readonly partition: number;
-  /** If false, the lost offsets are only reported. */
+  /** If true, the lost offsets are replaced with empty batches. If false, they are only reported. */
   readonly acceptDataLoss: boolean;
 }
 
@@ -190,8 +198,11 @@ export interface LostOffsets extends InclusiveOffsetRange {
 }
 
 /**
+ * Examines the partition, and repairs it if `acceptDataLoss` is set. After an error, it is safe to call this
+ * again.
+ *
  * @returns the lost offsets, or undefined if there is no such partition
- * @throws DatabaseError, MetadataError, ObjectStoreError (rejects). It is safe to run again.
+ * @throws DatabaseError, MetadataError or ObjectStoreError
  */
 export async function repairClusterPartition(
   options: ClusterRepairOptions,
@@ -204,8 +215,8 @@ export async function repairClusterPartition(
   try {
     const topicId = metadata.image.topics.get(topic)?.id;
     const sequencer = new FencedSequencer(tables, newObjectId(random));
-    // describe() also moves the partition's recent commits from the `journal` table to `batches`, so that
-    // rows cover all offsets.
+    // describe() also moves the partition's recent commits from the `journal` table to `batches`. Afterwards,
+    // the rows in `batches` cover all offsets.
     const [partitionState] = topicId === undefined ? [] : await sequencer.describe([{ topicId, partition }]);
     if (partitionState === undefined) return undefined;
     const lost = await repairRows(options, sequencer, partitionState);
@@ -319,7 +330,7 @@ async function replaceRow(
       logId,
       batchBaseOffset(bytes, 0),
       batchLastOffset(group.at(-1)!, 0) + 1,
-      // If no batch has a timestamp, keep that of the old row. A row without a timestamp would block
+      // If no batch has a timestamp, keep the old row's timestamp. A row without a timestamp would block
       // retention.
       maxTimestamp >= 0 ? maxTimestamp : row.maxTimestamp,
       bytes.length,

@@ -1,8 +1,10 @@
 // `moldau doctor --data` reads every batch in a stopped broker's data directory and reports the lost offsets.
 // On request, it rebuilds the affected logs from their intact data.
-// It locks the directory, runs startup recovery, examines each partition, rebuilds the selected ones and
-// writes a checkpoint.
-// Invariants: unless a partition is selected for repair, the only changes are those of a normal startup.
+//
+// The command locks the directory, runs startup recovery and examines each partition. It then rebuilds the
+// partitions that are selected for repair, and writes a checkpoint.
+//
+// Invariant: unless a partition is selected for repair, the only changes are those of a normal startup.
 import type { Clock, Disk } from '@moldau/runtime';
 import {
   DataDirectoryError,
@@ -55,7 +57,10 @@ export async function repairStore({ data, ...options }: RepairOptions): Promise<
   }
 }
 
-/** Like `repairStore`, for a log store directory that the caller has locked. */
+/**
+ * Like `repairStore`, but takes the `logs` subdirectory of a data directory that the caller has already
+ * locked.
+ */
 export async function repairLogs({
   disk,
   clock,

@@ -1,7 +1,7 @@
 // `moldau cluster status` reports a cluster's processes, leases, leadership and storage use. It reads
-// PostgreSQL directly, because the brokers may be the problem.
+// PostgreSQL directly, so that it also works when the brokers are unhealthy.
 //
-// Invariants: nothing is written, and no statement waits for a lock.
+// Invariant: `clusterStatus` writes nothing, and none of its statements waits for a lock.
 import type { MetadataImage } from '@moldau/broker/metadata';
 import {
   type BlockReason,
@@ -72,12 +72,12 @@ interface StorageStatus {
   /** The part of `bytes` that is stored in PostgreSQL. */
   readonly inlineBytes: number;
   /**
-   * The total number of rows in the `batches` and `journal` tables, which record where the batches are
-   * stored.
+   * The total number of rows in the `batches` and `journal` tables. Both tables record where record batches
+   * are stored.
    */
   readonly rows: number;
   readonly objects: number;
-  /** The number of objects that are no longer referenced. They are deleted after the grace period. */
+  /** The number of objects that are no longer referenced. They are deleted after a grace period. */
   readonly endedObjects: number;
   /** The size of the whole database, including indexes. */
   readonly databaseBytes: number;
@@ -202,11 +202,13 @@ function summarizeImage(
   };
 }
 
-// Decides whether a cluster is healthy. `moldau cluster status` exits non-zero if there is any problem.
-
+/** PostgreSQL's SQLSTATE for a column that does not exist. */
 const UNDEFINED_COLUMN = '42703';
 
-/** Returns the problems that are visible in PostgreSQL's tables, as messages for the user. */
+/**
+ * Returns the problems that are visible in PostgreSQL's tables, as messages for the user. `moldau cluster
+ * status` exits non-zero if there is any problem.
+ */
 export function statusProblems({
   processes,
   leaderless,

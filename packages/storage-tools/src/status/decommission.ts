@@ -1,7 +1,7 @@
 // `moldau cluster decommission` permanently removes a stopped broker from the cluster.
 //
-// Brokers hold no data, so there is nothing to drain. Running brokers replace the removed broker in replica
-// lists. Its dynamic configs are deleted, and its ID becomes free.
+// Brokers hold no data, so there is nothing to drain. Running brokers take the removed broker's place in
+// replica lists. The removed broker's dynamic configs are deleted, and its ID becomes free.
 //
 // Invariants:
 // - Everything changes in one transaction, and only while no running process holds the broker ID.
@@ -27,8 +27,8 @@ const IS_REGISTERED: Statement = { name: '', text: 'select id from broker_ids wh
 
 export type DecommissionResult =
   /**
-   * `replaced` counts the partitions in which another broker took over the replica. `reduced` counts those
-   * that lost a replica instead.
+   * The broker was removed. `replaced` counts the partitions in which another broker took over its replica.
+   * `reduced` counts the partitions that lost a replica instead.
    */
   | { readonly outcome: 'done'; readonly replaced: number; readonly reduced: number }
   | { readonly outcome: 'running' | 'unknown' }
@@ -46,7 +46,11 @@ export interface DecommissionOptions {
   readonly reduceReplicationFactor: boolean;
 }
 
-/** @throws DatabaseError, MetadataError (rejects) */
+/**
+ * Removes the broker, unless the result's `outcome` says otherwise.
+ *
+ * @throws DatabaseError or MetadataError
+ */
 export async function decommission(options: DecommissionOptions): Promise<DecommissionResult> {
   const { database, brokerId, reduceReplicationFactor } = options;
   const metadata = await openPostgresMetadataStore({ ...options, logger: silentLogger(), onFatal: () => {} });

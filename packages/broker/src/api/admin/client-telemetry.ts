@@ -75,7 +75,7 @@ function newClientInstanceId(random: Random): Uint8Array {
   return id;
 }
 
-/** Kafka reserves the UUIDs from zero up to this number. */
+/** Kafka reserves the UUIDs whose numeric value is below this number. */
 const RESERVED_UUIDS = 100;
 
 export const pushTelemetry = defineApi<PushTelemetryRequest, PushTelemetryResponse>({

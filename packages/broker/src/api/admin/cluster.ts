@@ -117,7 +117,8 @@ export const describeQuorum = defineApi<DescribeQuorumRequest, DescribeQuorumRes
   guard: requireClusterOperation(AclOperation.DESCRIBE, () => newDescribeQuorumResponse(CLUSTER_DENIAL)),
   async handle(broker, { apiVersion, connection }, { topics: requested }) {
     const message = apiVersion >= QUORUM_NODES_VERSION ? { errorMessage: '' } : {};
-    // As in Kafka, a request for anything but the metadata partition fails for all partitions.
+    // As in Kafka, the request must name only the metadata partition. Otherwise every requested partition
+    // fails.
     const [only] = requested;
     const metadataOnly =
       requested.length === 1 &&

@@ -89,8 +89,8 @@ export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigs
       derivedConfigs: getDerivedConfigs(broker),
     };
     const results = new Map<string, DescribeConfigsResult>();
-    // A few request bytes, such as a group name, produce kilobytes of response, so the response size is
-    // limited.
+    // The response size is limited, because a few request bytes, such as a group name, produce kilobytes of
+    // response.
     let remainingBytes = config.maxDescribedConfigBytes;
     for (const { resourceType, resourceName, configurationKeys } of request.resources) {
       await scheduler.yieldIfNeeded(connection);
@@ -393,7 +393,7 @@ function toResourceDenial({ resourceType, resourceName }: ConfigResourceRef) {
 }
 
 /**
- * Creates the ACL check for the dead-letter topic that a share group has after a config change. The API's
+ * Creates the ACL check for a share group's dead-letter topic, as configured after the change. The API's
  * `guard` cannot do this check, because it sees only the request and not the resulting config.
  */
 function createDeadLetterAuthorizer(

@@ -92,7 +92,7 @@ async function completeFromLeaders(
       for (const partition of forwardedPartitions)
         Object.assign(partition, described.get(partition.partitionIndex));
     } catch (error) {
-      // The partitions keep NOT_LEADER_OR_FOLLOWER, which is retriable.
+      // The leader could not be reached, so these partitions keep the retriable error NOT_LEADER_OR_FOLLOWER.
       if (!(error instanceof PeerError)) throw error;
     }
   });

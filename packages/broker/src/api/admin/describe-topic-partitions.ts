@@ -50,7 +50,7 @@ export const describeTopicPartitions = defineApi<
     const cursor = request.cursor;
     const response = newDescribeTopicPartitionsResponse();
     // As in Kafka, an unknown topic does not count towards the request's `responsePartitionLimit`. It does
-    // count towards the broker's limit, which `capacity` tracks.
+    // count towards the broker's `max.request.partition.size.limit`.
     let capacity = broker.config.maxRequestPartitionSizeLimit;
     let remaining = Math.max(
       1,

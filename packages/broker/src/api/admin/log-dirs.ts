@@ -61,8 +61,8 @@ function* buildAlterLogDirsResponse(
   broker: BrokerContext,
   dirs: AlterReplicaLogDirsRequest['dirs'],
 ): Generator<undefined, AlterReplicaLogDirsResponse> {
-  // Keyed by topic and partition. If a partition is listed under two directories, the last one wins, as in
-  // Kafka.
+  // The error codes by topic and partition. If a partition is listed under two directories, the last one
+  // wins, as in Kafka.
   const outcomes = new Map<string, Map<number, ErrorCode>>();
   let processed = 0;
   for (const { path, topics } of dirs) {

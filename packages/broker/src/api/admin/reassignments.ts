@@ -90,7 +90,7 @@ export const alterPartitionReassignments = defineApi<
 });
 
 /**
- * The list is always empty. Brokers share their storage, so a reassignment is complete as soon as it is
+ * Always returns an empty list. Brokers share their storage, so a reassignment is complete as soon as it is
  * committed.
  */
 export const listPartitionReassignments = defineApi<

@@ -119,7 +119,7 @@ export const createTopics = defineApi<CreateTopicsRequest, CreateTopicsResponse>
     );
     if (quota !== undefined) context.throttle(quota.throttleMs);
     const topics = result ?? request.topics.map(({ name }) => ({ name, ...failure }));
-    // One result per name, as Kafka does for duplicates.
+    // As in Kafka, a name that the request lists twice gets only one result.
     const byName = new Map(topics.map((topic) => [topic.name, toCreatableTopicResult(topic)]));
     return newCreateTopicsResponse({ topics: [...byName.values()] });
   },
@@ -212,8 +212,8 @@ const deleteTopicsGuard: Guard<DeleteTopicsRequest, DeleteTopicsResponse> = (acl
   const canDeleteAny = acl.allowsCluster(AclOperation.DELETE);
   const canDelete = (name: string): boolean => canDeleteAny || acl.allowsTopic(AclOperation.DELETE, name);
   const canDescribe = (name: string): boolean => canDeleteAny || acl.allowsTopic(AclOperation.DESCRIBE, name);
-  // Report a missing topic here. If it were passed to the handler, it could be created in the meantime and
-  // then deleted without permission.
+  // The guard reports a missing topic itself. If the name were passed to the handler, the topic could be
+  // created in the meantime and then deleted without permission.
   const errorForName = (name: string) =>
     newDeletableTopicResult({
       ...(!topics.has(name) && canDescribe(name) ? UNKNOWN_NAME : TOPIC_DENIAL),

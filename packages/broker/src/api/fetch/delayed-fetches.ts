@@ -1,6 +1,5 @@
-// Delayed fetches (long polls), the equivalent of Kafka's fetch purgatory. Each is woken by its partitions or
-// by its timeout.
-//
+// Delayed fetches (long polls), the equivalent of Kafka's fetch purgatory. A delayed fetch is woken by one of
+// its partitions or by its timeout.
 // Invariants:
 // - A delayed fetch ends exactly once, and then holds no resources.
 // - At most `maxFetches` fetches wait. Any further fetch completes immediately with the available records.
@@ -12,10 +11,7 @@ import type { PartitionWaiter } from '../../partition/partition-observer.ts';
 /** Why a delayed fetch woke: records may be available, it timed out, or the connection or broker closed. */
 export type WakeReason = 'records' | 'time' | 'closed';
 
-/**
- * The memory that a delayed fetch uses per partition: the request, the fetch target and the waiter
- * registration.
- */
+/** The estimated memory that a delayed fetch uses for each of its partitions. */
 export const DELAYED_FETCH_PARTITION_BYTES = 1000;
 
 /** A partition or a share partition. */
@@ -74,8 +70,8 @@ export class DelayedFetch implements PartitionWaiter {
   readonly #onEnd: () => void;
   #woken = false;
   /**
-   * True if a wakeup arrived while the fetch was reading. The new records may be in a partition that it had
-   * already read.
+   * True if a wakeup arrived while the fetch was reading. The fetch must then read again, because the new
+   * records may be in a partition that it had already read.
    */
   #missedWakeup = false;
   #endReason: WakeReason | undefined;

@@ -1,5 +1,5 @@
-// Builds the Fetch response from the partition reads. An incremental response includes only partitions that
-// have changed.
+// Builds the Fetch response from a `FetchPass`, which holds one read of each requested partition. An
+// incremental response includes only partitions that have changed.
 import { ErrorCode } from '@moldau/protocol';
 import {
   type FetchableTopicResponse,

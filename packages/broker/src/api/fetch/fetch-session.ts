@@ -49,15 +49,13 @@ export class FetchSession {
   }
 }
 
-// The fetch sessions of one broker. Sessions are only an optimization: a client without one sends full
-// fetches, and a client whose session is evicted creates a new one. A session therefore never outlives its
-// connection, and the cache is limited:
-//
+// The fetch sessions of one broker. Sessions are only an optimization: a client without a session sends full
+// fetches, and a client whose session is evicted creates a new one. The broker can therefore drop a session
+// when its connection closes, and can limit the cache:
 // - The number of sessions is limited to `max.incremental.fetch.session.cache.slots` in total, and to
 //   MAX_SESSIONS_PER_CONNECTION for each connection.
 // - The number of partitions is limited to a total derived from `moldau.memory.max.bytes`. One session may
 //   hold a quarter of that total.
-//
 // Invariants:
 // - There are never more sessions than slots.
 // - A session used within the last two minutes is evicted for a smaller session only if its client holds more
@@ -69,7 +67,10 @@ export class FetchSession {
  * for this long.
  */
 export const SESSION_EVICTION_MS = 120_000;
-/** A connection normally has one session. Exceeding this limit evicts the connection's oldest session. */
+/**
+ * The maximum number of sessions per connection. A connection normally has one. Exceeding the limit evicts
+ * the connection's oldest session.
+ */
 export const MAX_SESSIONS_PER_CONNECTION = 8;
 
 /** A session belongs to the connection that used it last. */
@@ -96,8 +97,8 @@ export class FetchSessionCache {
   readonly #owners = new Map<object, ConnectionSessions>();
   readonly #connectionBySession = new Map<FetchSession, object>();
   /**
-   * The weight (memory use, in units of one partition) that each session contributes to `#partitions`. It is
-   * out of date if the session has changed since it was last counted.
+   * The weight that each session contributes to `#partitions`. A weight is memory use, in units of one
+   * partition. After a session changes, its entry is out of date until `touch` is called.
    */
   readonly #sizes = new Map<FetchSession, number>();
   readonly #slots = new FairPool<FetchSession>();
@@ -121,7 +122,10 @@ export class FetchSessionCache {
     return this.#sessions.get(id);
   }
 
-  /** Marks the session as used by `owner` and recounts its partitions. */
+  /**
+   * Marks the session as used by `owner` and recounts its partitions. Evicts sessions, possibly this one, if
+   * a partition limit is exceeded.
+   */
   touch(session: FetchSession, owner: SessionOwner): void {
     if (!this.#sessions.delete(session.id)) return;
     this.#sessions.set(session.id, session);

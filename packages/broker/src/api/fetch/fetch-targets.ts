@@ -15,8 +15,8 @@ const topicBytes = (name: string): number => 256 + 4 * name.length;
 export const TOPIC_IDS_VERSION = 13;
 
 /**
- * A topic as the client identified it. It is resolved on every fetch, because it may be deleted and
- * recreated.
+ * A topic as the client identified it. The name or ID is looked up again on every fetch, because the topic
+ * may be deleted and recreated.
  */
 export interface FetchTopic {
   /** The topic name. Empty from version 13, which uses topic IDs. */

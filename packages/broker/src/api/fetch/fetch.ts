@@ -1,5 +1,6 @@
 // Fetch: reads records from many partitions, with or without a fetch session (KIP-227). The request waits
-// until `minBytes` are available, a partition has an error or other urgent update, or `maxWaitMs` expires.
+// until `minBytes` are available or `maxWaitMs` expires. It returns early if a partition has an error, a
+// diverging epoch or a preferred read replica to report.
 import { ErrorCode, Writer } from '@moldau/protocol';
 import {
   fetchRequest,
@@ -24,7 +25,7 @@ import {
   type TargetRead,
 } from './read-targets.ts';
 
-// Fetch quotas. A response that would exceed the quota is replaced by an empty one with a throttle time
+// Fetch quotas. A response that would exceed the quota is replaced by an empty response with a throttle time
 // (KIP-219), so a client cannot exceed its rate with large fetches. The withheld bytes are not counted, and
 // the client fetches them again.
 
@@ -64,7 +65,7 @@ function encodedResponseSize(response: FetchResponse, version: number): number {
   return writer.length + LENGTH_SIZE;
 }
 
-/** A value of `isolationLevel`. */
+/** The `isolationLevel` value for read_committed. */
 const READ_COMMITTED = 1;
 
 /** The partitions to fetch and the fetch session, if any. */

@@ -1,9 +1,9 @@
 // Fetching from the closest replica (KIP-392). If the leader is not in the client's rack, it redirects the
-// client to a replica that is.
+// client to a replica in that rack.
 //
 // Invariants: in cluster mode, compacted topics are read only from the leader, because followers are not
-// notified of compaction. A follower could report aborted transactions whose markers have been removed, or
-// serve cached records that are no longer known to be aborted.
+// notified of compaction. A follower could otherwise report aborted transactions whose markers have been
+// removed. It could also serve cached records of an aborted transaction without reporting the abort.
 import { ErrorCode } from '@moldau/protocol';
 import type { MetadataImage, PartitionImage } from '../../metadata/image/image.ts';
 import { getTopicConfig } from '../../config/topic-config.ts';
@@ -24,7 +24,10 @@ export function findPreferredReadReplica(
   return isr.find((id) => brokers.get(id)?.rack === rack) ?? -1;
 }
 
-/** Returns the partition if this broker leads it, or may serve it as a follower to a client in `rack`. */
+/**
+ * Returns the partition if this broker is its leader, or is a follower that is allowed to serve a client in
+ * `rack`. Otherwise returns the error.
+ */
 export function findReadablePartition(
   broker: BrokerContext,
   topic: string,

@@ -22,7 +22,7 @@ export const offsetForLeaderEpoch = defineApi<OffsetForLeaderEpochRequest, Offse
   request: offsetForLeaderEpochRequest,
   response: offsetForLeaderEpochResponse,
   guard(acl, request) {
-    // In Kafka, followers send this request too, for any topic.
+    // In Kafka, followers also send this request, so CLUSTER_ACTION gives access to every topic.
     const isBroker = acl.allowsCluster(AclOperation.CLUSTER_ACTION);
     const { allowed, denied } = splitByAccess(
       request.topics,

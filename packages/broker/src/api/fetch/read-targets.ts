@@ -2,9 +2,10 @@
 // of reads is called a pass.
 //
 // Invariants:
-// - The first partition with data returns at least one whole batch, however large. Everything else fits the
-//   limits (KIP-74).
-// - A read never passes the high watermark (read_uncommitted) or the last stable offset (read_committed).
+// - The first partition with data returns at least one whole batch, however large. All other batches stay
+//   within the limits (KIP-74).
+// - A read never goes beyond the high watermark (read_uncommitted) or the last stable offset
+//   (read_committed).
 import { ErrorCode } from '@moldau/protocol';
 import { batchNextOffset, batchSizeInBytes } from '@moldau/protocol/records';
 import type { Partition } from '../../partition/partition.ts';
@@ -89,14 +90,14 @@ export interface FetchPass {
 }
 
 /**
- * Yield after a read of at least this size. Such a read takes most of a millisecond, and many consumers may
- * fetch at the same time.
+ * The fetch yields to the event loop after a read of at least this size. Such a read takes almost a
+ * millisecond, and many consumers may fetch at the same time.
  */
 const LARGE_READ_BYTES = 256 * 1024;
 
 /**
- * The response counts as full once this many partitions had a next batch that did not fit. Otherwise every
- * remaining partition would be read from disk or object storage in vain.
+ * A fetch stops reading once this many partitions have returned nothing because their next batch did not fit
+ * in the response. Otherwise every remaining partition would be read from disk or object storage in vain.
  */
 export const MAX_OVERSIZED_READS = 4;
 
@@ -166,7 +167,10 @@ function prefetch(broker: BrokerContext, target: FetchTarget, limits: FetchLimit
     partition.log.prefetch?.(target.fetchOffset);
 }
 
-/** For a partition with unread records: returns true if its next batch did not fit. */
+/**
+ * Returns true if a read returned nothing because the next batch was too large. Valid only for a partition
+ * that has unread records.
+ */
 export const didNotFit = ({ error, slice }: Pick<TargetRead, 'error' | 'slice'>): boolean =>
   error === ErrorCode.NONE && slice.byteLength === 0;
 

@@ -86,8 +86,8 @@ export const joinGroup = defineApi<JoinGroupRequest, JoinGroupResponse>({
   ),
   handle(broker, context, request) {
     const response = broker.groups.joinGroup(request, context);
-    // Waiting for other members can take long. Meanwhile, release the memory reserved for the response, and
-    // the permit that limits concurrent large requests.
+    // Waiting for other members can take a long time, so release the memory reserved for the response. This
+    // also releases the request's slot in the broker's limit on concurrent large requests.
     void context.reserveResponseBytes(0);
     return response;
   },
@@ -100,7 +100,7 @@ export const syncGroup = defineApi<SyncGroupRequest, SyncGroupResponse>({
   guard: requireGroupRead(() => newSyncGroupResponse({ errorCode })),
   handle(broker, context, request) {
     const response = broker.groups.syncGroup(request, context);
-    // As in JoinGroup, release the reserved memory and the permit while waiting for other members.
+    // As in JoinGroup, release the request's resources while waiting for other members.
     void context.reserveResponseBytes(0);
     return response;
   },

@@ -1,5 +1,5 @@
-// The shared guard of ConsumerGroupDescribe, ShareGroupDescribe and StreamsGroupDescribe. The client needs
-// DESCRIBE on the group and on every topic that the group uses.
+// The ACL check that ConsumerGroupDescribe, ShareGroupDescribe and StreamsGroupDescribe have in common. The
+// client needs DESCRIBE on the group and on every topic that the group uses.
 import { ErrorCode } from '@moldau/protocol';
 import { AclOperation, ResourceType } from '../../metadata/image/acl-binding.ts';
 import { GROUP_OPERATIONS, type Guard, splitByAccess } from '../guard.ts';

@@ -41,7 +41,7 @@ import { defineApi, succeeded } from '../define-api.ts';
 import { type Guard, type RequestAuthorizer, splitByAccess } from '../guard.ts';
 import type { BrokerContext } from '../context.ts';
 
-// ACL checks. The group is checked first, then each topic.
+// The ACL checks test the group first, then each topic.
 
 /** From these versions, topics are identified by ID. */
 const COMMIT_BY_ID_VERSION = 10;
@@ -52,7 +52,10 @@ const FETCH_TOP_LEVEL_ERROR_VERSION = 2;
 /** From this version, OffsetFetch can request several groups. */
 const FETCH_GROUPS_VERSION = 8;
 
-/** Returns the topic's name, or undefined for an unknown topic ID. The handler reports that error. */
+/**
+ * Returns the topic's name, or undefined for an unknown topic ID. The handler, not the ACL check, reports
+ * unknown IDs.
+ */
 function resolveTopicName(
   acl: RequestAuthorizer,
   { name, topicId }: { readonly name: string; readonly topicId: Uint8Array },
@@ -264,9 +267,10 @@ export const offsetFetch = defineApi<OffsetFetchRequest, OffsetFetchResponse>({
 });
 
 /**
- * Returns false if this broker may have been replaced as the groups' coordinator without noticing. It would
- * then return stale offsets, which make a consumer reprocess records. Other coordinator APIs need no such
- * check, because they write records, and a replaced coordinator's writes are fenced.
+ * Returns false if another broker may have taken over as the groups' coordinator without this broker
+ * noticing. This broker would then return stale offsets, which make a consumer reprocess records. Other
+ * coordinator APIs need no such check, because they write records, and a replaced coordinator's writes are
+ * fenced.
  */
 async function isStillCoordinator(
   { groups, partitions, metadata }: BrokerContext,
@@ -284,8 +288,8 @@ async function isStillCoordinator(
 
 /**
  * Replaces the response's offsets with NOT_COORDINATOR errors. Each partition gets the error too, because the
- * oldest versions have no top-level error code. Their clients would otherwise conclude that nothing was
- * committed.
+ * oldest versions have no top-level error code. Clients that use those versions would otherwise conclude that
+ * nothing was committed.
  */
 function toNotCoordinatorResponse({ groups, topics }: OffsetFetchResponse): OffsetFetchResponse {
   const errorCode = ErrorCode.NOT_COORDINATOR;

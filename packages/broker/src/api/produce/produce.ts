@@ -1,4 +1,4 @@
-// Produce: appends one record batch to each partition and responds once all of them are durable. acks=1
+// Produce: appends one record batch to each partition and responds once all the batches are durable. acks=1
 // behaves like acks=all: nothing is acknowledged until it would survive a power failure. acks=0 gets no
 // response.
 import { ErrorCode, isZeroUuid, uuidToString } from '@moldau/protocol';
@@ -87,7 +87,7 @@ const produceGuard: Guard<ProduceRequest, ProduceResponse> = (acl, request) => {
 const CURRENT_LEADER_VERSION = 10;
 /** The number of topics and partitions processed between yields. */
 const PARTITIONS_PER_STEP = 100;
-/** acks=all */
+/** The wire value of acks=all. */
 const ALL_REPLICAS = -1;
 
 export const produce = defineApi<ProduceRequest, ProduceResponse>({
@@ -95,11 +95,11 @@ export const produce = defineApi<ProduceRequest, ProduceResponse>({
   response: produceResponse,
   guard: produceGuard,
   handle(broker, context, request) {
-    // Record the quota usage before appending. If the client is throttled, the requests queued after this one
-    // then do not start.
+    // Record the quota usage before appending, so that a throttle also delays the requests queued after this
+    // one.
     recordProduceQuota(broker, context);
-    // Use the same metadata image as the ACL check. A topic ID that appears in a later image has not been
-    // authorized.
+    // Use the same metadata image as the ACL check. A topic ID that first appears in a later image has not
+    // been authorized.
     const { topicNamesById } = broker.metadata.image;
     return new Promise((resolve, reject) => {
       const response = newProduceResponse();
@@ -150,8 +150,8 @@ export const produce = defineApi<ProduceRequest, ProduceResponse>({
 });
 
 /**
- * For each connection with a partly appended request, the promise of its most recent Produce request. Later
- * Produce requests of the connection wait for that promise, to preserve order.
+ * Maps each connection whose Produce requests are still being appended to the promise of the most recent one.
+ * The connection's next Produce request waits for that promise, to preserve order.
  */
 const appending = new WeakMap<object, Promise<void>>();
 

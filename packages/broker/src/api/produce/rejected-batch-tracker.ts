@@ -2,11 +2,12 @@
 // pipelined after it fail with the same error.
 //
 // Suppose a client sends the batches R1, R2 and R3. The broker rejects R1 because it is not the leader yet,
-// and then becomes the leader. Kafka would reject R2 with OUT_OF_ORDER_SEQUENCE_NUMBER. librdkafka reacts by
-// bumping its epoch for all partitions, which duplicates batches that were stored but not yet acknowledged
-// (librdkafka issue 4953). If the partition does not know the producer yet, R2 would be accepted and R1 lost.
-// Repeating R1's error makes every client resend all three in order.
+// and then becomes the leader. In Kafka, one of two things happens:
+// - R2 is rejected with OUT_OF_ORDER_SEQUENCE_NUMBER. librdkafka then bumps its epoch for all partitions,
+//   which duplicates batches that were stored but not yet acknowledged (librdkafka issue 4953).
+// - If the partition does not know the producer yet, R2 is accepted and R1 is lost.
 //
+// Repeating R1's error makes every client resend all three batches in order.
 // Invariants:
 // - Only retriable errors are repeated.
 // - A batch sent after the client received R1's error is delayed only briefly.
@@ -46,7 +47,7 @@ export interface BatchIdentity {
 interface RejectedBatch extends BatchIdentity {
   readonly error: ErrorCode;
   readonly untilMs: number;
-  /** How many more batches may be in flight after this one. */
+  /** The maximum number of further batches that can still be in flight after this one. */
   remaining: number;
 }
 

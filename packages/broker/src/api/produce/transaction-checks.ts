@@ -1,5 +1,5 @@
-// The transactional checks of Produce. Validates transactional requests, and verifies a transaction with its
-// coordinator before a partition accepts its first batch (KIP-890).
+// The transactional checks of Produce. Validates transactional requests. Also asks the coordinator to verify
+// a transaction before a partition accepts the transaction's first batch (KIP-890).
 import { backoff, sleep } from '@moldau/primitives';
 import { ErrorCode } from '@moldau/protocol';
 import type { ProduceRequest } from '@moldau/protocol/messages/produce';
@@ -95,8 +95,8 @@ export function createTransactionGate(
 }
 
 /**
- * Maps a coordinator error to an error that this Produce version understands. The result is retriable if a
- * retry can succeed.
+ * Maps a coordinator error to an error that clients of this Produce version understand. A temporary
+ * coordinator error becomes an error that the client retries.
  */
 function toProduceError(error: ErrorCode, apiVersion: number): ErrorCode {
   switch (error) {

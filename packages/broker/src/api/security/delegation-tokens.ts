@@ -56,7 +56,9 @@ import { propose } from '../propose.ts';
 import type { RequestContext, BrokerContext } from '../context.ts';
 
 const USER = 'User';
-/** The timestamp in responses to requests that are rejected before any token is examined. */
+/**
+ * The value of the timestamp fields in a response if the request is rejected before any token is examined.
+ */
 const NO_TIMESTAMP = -1;
 
 const toUserPrincipal = (principalName: string) => ({ principalType: USER, principalName });
@@ -84,8 +86,8 @@ async function proposeTokenChange(
 ): Promise<DelegationToken | ErrorCode> {
   const { result, failure } = await propose(broker, (image): TokenProposal => {
     const nowMs = broker.clock.now();
-    // The client's user may have been deleted without this broker having seen that yet. Check against the
-    // image that `propose` passes in, which is always the newest.
+    // The client's user may have been deleted by a change that this broker had not seen when the request
+    // arrived. Check the credential against the image that `propose` passes in, which is always the newest.
     if (connection.authenticator.credentialValidUntilMs(image) <= nowMs)
       return { changes: [], response: ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED };
     return decide(image, nowMs);
@@ -96,7 +98,7 @@ async function proposeTokenChange(
 export const createDelegationToken = defineApi<CreateDelegationTokenRequest, CreateDelegationTokenResponse>({
   request: createDelegationTokenRequest,
   response: createDelegationTokenResponse,
-  /** Tokens are identified by their ID, which is not secret. */
+  /** Audit entries identify a token by its ID, which is not secret. */
   audit: (_, response) => [
     {
       action: 'token.create',
@@ -235,8 +237,8 @@ export const describeDelegationToken = defineApi<
 
 /**
  * Returns true if the client has ALTER on the cluster. Unlike in Kafka, such a client may list and expire
- * every token. That gives it no extra access, because the same permission lets it set passwords and ACLs.
- * Without an authorizer, every client is an administrator.
+ * every token. That gives the client no extra access, because the same permission lets it set passwords and
+ * ACLs. Without an authorizer, every client is an administrator.
  */
 const isAdministrator = ({ access }: BrokerContext, context: RequestContext): boolean =>
   access.isAllowed(context, AclOperation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME);

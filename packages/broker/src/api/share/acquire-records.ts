@@ -6,8 +6,8 @@
 // 3. If no records are available, join each partition's wait queue. A member that leaves the queue wakes the
 //    next member.
 //
-// Invariants: no records are acquired for a session that has ended, because they would stay locked until
-// their acquisition lock expires.
+// Invariants: no records are acquired for a session that has ended, because the records would stay locked
+// until their acquisition lock expires.
 import { ErrorCode } from '@moldau/protocol';
 import {
   batchBaseOffset,
@@ -100,7 +100,7 @@ export interface AcquireLimits {
 export interface AcquiredPartitionRecords {
   readonly partition: SessionPartition;
   readonly error: ErrorCode;
-  /** The partition's metadata, if it exists. Used to name the leader. */
+  /** The partition's metadata, if the partition exists. The response takes the current leader from it. */
   readonly image: PartitionImage | undefined;
   readonly acquired: readonly AcquiredRange[];
   readonly records: readonly Uint8Array[];
@@ -158,7 +158,7 @@ export async function acquireRecords(
       releaseReads(pass, []);
       if (isExpired) return [];
       if (delayedFetch === undefined) {
-        // Read once more after registering, in case records arrived in between.
+        // Register the delayed fetch and then read once more, in case records arrived since the last read.
         delayedFetch = broker.delayedFetches.open(shares, limits.maxWaitMs);
         if (delayedFetch === undefined) return [];
         continue;
@@ -186,7 +186,7 @@ async function readSessionPartitions(
   const reads: SharePartitionRead[] = [];
   let byteLength = 0;
   let oversizedReads = 0;
-  // Copy, because the session may change while this function yields.
+  // Copy the partitions, because the session may change while this function yields.
   const partitions = session.partitions.values().toArray();
   for (const partition of partitions) {
     const yielded = broker.scheduler.yieldIfNeeded(context.connection);

@@ -30,7 +30,7 @@ import {
   resolveShareSession,
 } from './share-session-request.ts';
 
-/** The `shareAcquireMode` that never acquires more than `maxRecords`. */
+/** The `shareAcquireMode` value with which a fetch never acquires more than `maxRecords` records. */
 const RECORD_LIMIT = 1;
 
 export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
@@ -121,7 +121,8 @@ async function acquireForRequest(
   const fetchesNothing = request.isRenewAck || request.maxRecords <= 0 || request.maxBytes <= 0;
   if (request.shareSessionEpoch === FINAL_EPOCH || fetchesNothing) return [];
   return acquireRecords(broker, context, session, {
-    // Do not wait if an acknowledgement failed, so that the client learns of it promptly.
+    // Do not wait for records if an acknowledgement failed, so that the client learns of the failure
+    // promptly.
     maxWaitMs: acknowledged.some(({ failure }) => failure !== undefined) ? 0 : request.maxWaitMs,
     minBytes: Math.max(1, request.minBytes),
     maxBytes: Math.min(request.maxBytes, broker.config.fetchMaxBytes),

@@ -80,10 +80,7 @@ const describeShareGroupOffsetsGuard: Guard<
   };
 };
 
-/**
- * The number of elements per chunk when a large request is split (see `chunking.ts`). Existing partitions are
- * queried sequentially regardless of this size.
- */
+/** The number of elements per chunk when a large request is split (see `chunking.ts`). */
 const CHUNK_SIZE = 1000;
 const DISABLED = { errorCode: ErrorCode.UNSUPPORTED_VERSION };
 const TOPIC_LEVEL: Omit<ChunkLevel, 'responseField'> = { requestField: 'topics', keyFields: ['topicName'] };

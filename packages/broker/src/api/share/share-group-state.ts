@@ -64,8 +64,8 @@ function shareStateGuard<Request extends StateRequest, Response>(
 }
 
 /**
- * Splits a large request into chunks. They are small, because the coordinator validates each partition and
- * may write a record for it.
+ * How to split a large request into chunks. The chunks are small, because the coordinator validates each
+ * partition and may write a record for it.
  */
 const chunking: ChunkSpec = {
   levels: [

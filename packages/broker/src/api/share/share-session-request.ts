@@ -45,7 +45,10 @@ function* iteratePartitions(topics: readonly RequestedTopic[]): Generator<Reques
   }
 }
 
-/** Returns the member's session, or an error. Creates one only if `canCreate` is set. */
+/**
+ * Returns the member's share session, or an error. A request with the initial epoch creates a session if
+ * `canCreate` is true, and fails otherwise.
+ */
 export function resolveShareSession(
   { shares }: BrokerContext,
   context: RequestContext,
@@ -83,7 +86,7 @@ const failedLookup = (error: ErrorCode): LeaderLookup => ({
 export interface AcknowledgeResult {
   readonly partition: SessionPartition;
   readonly failure: AcknowledgeError | undefined;
-  /** The partition's metadata, used to name the current leader. */
+  /** The partition's metadata. The response takes the current leader from it. */
   readonly image: PartitionImage | undefined;
 }
 

@@ -54,8 +54,8 @@ export const initProducerId = defineApi<InitProducerIdRequest, InitProducerIdRes
   request: initProducerIdRequest,
   response: initProducerIdResponse,
   /**
-   * An idempotent producer without a transactional ID needs WRITE on any topic (KIP-679) or IDEMPOTENT_WRITE
-   * on the cluster.
+   * An idempotent producer without a transactional ID needs WRITE on at least one topic (KIP-679) or
+   * IDEMPOTENT_WRITE on the cluster.
    */
   guard(acl, request) {
     const deny = (errorCode: ErrorCode) => ({
@@ -86,7 +86,7 @@ const brokerAddPartitionsGuard: Guard<AddPartitionsToTxnRequest, AddPartitionsTo
         denied: newAddPartitionsToTxnResponse({ errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED }),
       };
 
-/** If any topic is denied, no partition is added. */
+/** The ACL check for the versions that clients send. If any topic is denied, no partition is added. */
 const clientAddPartitionsGuard: Guard<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse> = (
   acl,
   request,
@@ -114,7 +114,7 @@ const clientAddPartitionsGuard: Guard<AddPartitionsToTxnRequest, AddPartitionsTo
   };
 };
 
-/** From v4, only brokers send this request, and it can cover many transactions. */
+/** From v4, only brokers send AddPartitionsToTxn, and one request can cover many transactions. */
 export const addPartitionsToTxn = defineApi<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse>({
   request: addPartitionsToTxnRequest,
   response: addPartitionsToTxnResponse,

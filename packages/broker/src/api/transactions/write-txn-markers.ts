@@ -1,7 +1,6 @@
 // WriteTxnMarkers: the transaction coordinator writes commit or abort markers to partitions that this broker
-// leads. The response waits until each marker is durable, because the coordinator then treats the transaction
-// as complete.
-//
+// leads. The broker responds only when every marker is durable, because the coordinator treats the
+// transaction as complete once it gets the response.
 // Markers for `__consumer_offsets` go through the group coordinator, which then applies or discards the
 // transaction's offsets.
 import { ErrorCode } from '@moldau/protocol';

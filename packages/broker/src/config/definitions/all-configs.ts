@@ -1,4 +1,4 @@
-// Indexes the definitions of all tables by resource type and config name.
+// Indexes the config definitions of the other files in this directory, by resource type and config name.
 import { type ConfigDefinition, indexByName, listDefinitions } from '../config-definition.ts';
 import { GENERAL_CONFIGS, NODE_CONFIGS } from './broker-configs.ts';
 import { CLIENT_METRICS_CONFIGS } from './client-metrics-configs.ts';

@@ -2,7 +2,7 @@
 // do not exist in Kafka. The broker-wide defaults of topic configs are declared in topic-configs.ts.
 import { boolean, double, int, list, long, MAX_INT, oneOf, string } from '../config-definition.ts';
 
-/** Each key is a field of `BrokerConfig`. */
+/** The general broker configs. Each entry becomes a field of `BrokerConfig`. */
 export const GENERAL_CONFIGS = {
   brokerRack: string('broker.rack', null, {
     doc: 'The rack that the brokers of this process report to clients.',
@@ -233,7 +233,10 @@ export const GENERAL_CONFIGS = {
   }),
 };
 
-/** broker-config.ts and listeners.ts combine these keys into fields of `BrokerConfig`. */
+/**
+ * The configs that need further parsing. broker-config.ts and listeners.ts combine them into fields of
+ * `BrokerConfig`.
+ */
 export const NODE_CONFIGS = {
   nodeId: int('node.id', 0, {
     valid: '[0,...]',

@@ -16,7 +16,7 @@ import {
 export const IN_MEMORY_DESCRIPTION_PLUGIN =
   'org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin';
 
-/** Each key is a field of `BrokerConfig`. */
+/** Each entry becomes a field of `BrokerConfig`. */
 export const COORDINATOR_CONFIGS = {
   groupInitialRebalanceDelayMs: int('group.initial.rebalance.delay.ms', 3000, {
     doc:

@@ -7,7 +7,7 @@ import { boolean, type ConfigOf, int, list, long, oneOf, string } from '../confi
  */
 export const STICKY_ASSIGNOR = 'sticky';
 
-/** Groups that use the consumer protocol (KIP-848). */
+/** The configs of groups that use the consumer protocol (KIP-848). */
 export const CONSUMER_GROUP_CONFIGS = {
   sessionTimeoutMs: int('consumer.session.timeout.ms', 45_000, {
     valid: '[1,...]',
@@ -36,7 +36,7 @@ export const CONSUMER_GROUP_CONFIGS = {
 
 export type ConsumerGroupConfig = ConfigOf<typeof CONSUMER_GROUP_CONFIGS>;
 
-/** Share groups (KIP-932). */
+/** The configs of share groups (KIP-932). */
 export const SHARE_GROUP_CONFIGS = {
   sessionTimeoutMs: int('share.session.timeout.ms', 45_000, {
     valid: '[1,...]',
@@ -109,7 +109,7 @@ export const SHARE_GROUP_CONFIGS = {
 
 export type ShareGroupConfig = ConfigOf<typeof SHARE_GROUP_CONFIGS>;
 
-/** Streams groups (KIP-1071). */
+/** The configs of streams groups (KIP-1071). */
 export const STREAMS_GROUP_CONFIGS = {
   sessionTimeoutMs: int('streams.session.timeout.ms', 45_000, {
     valid: '[1,...]',
@@ -168,7 +168,7 @@ export const STREAMS_GROUP_CONFIGS = {
 
 export type StreamsGroupConfig = ConfigOf<typeof STREAMS_GROUP_CONFIGS>;
 
-/** The group configs that no coordinator reads. */
+/** The group configs that are only validated, stored and described. No coordinator reads them. */
 export const OTHER_GROUP_CONFIGS = {
   consumerAssignorOffloadEnable: boolean('consumer.assignor.offload.enable', true, {
     internal: true,

@@ -4,10 +4,10 @@ import { boolean, double, int, list, long, MAX_LONG, oneOf } from '../config-def
 const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;
 
-/** In a broker config, any negative retention means unlimited. */
+/** Converts any negative retention to -1 (unlimited). Broker configs allow any negative value. */
 const normalizeUnlimited = (limit: number): number => Math.max(-1, limit);
 
-/** Each key is a field of `TopicConfig`. */
+/** Each entry becomes a field of `TopicConfig`. */
 export const TOPIC_CONFIGS = {
   log: {
     segmentBytes: int('segment.bytes', 1_073_741_824, {

@@ -81,7 +81,9 @@ export function deleteGroups(
   return respondWith(context, response, records);
 }
 
-/** From this version on, an unknown group returns GROUP_ID_NOT_FOUND in addition to the `Dead` state. */
+/**
+ * From this version on, an unknown group is reported with GROUP_ID_NOT_FOUND in addition to the `Dead` state.
+ */
 const DESCRIBE_NOT_FOUND_VERSION = 6;
 const CLASSIC_TYPE = 'classic';
 /** Each of the following names is used as both the group type and the protocol type. */
@@ -153,7 +155,8 @@ export async function handleListGroups(
     if (result.status === 'fulfilled') for (const group of result.value) groups.push(group);
     else {
       const error = toKafkaError(result.reason);
-      // If the shard has moved, its new coordinator lists those groups.
+      // NOT_COORDINATOR means that the shard has moved to another broker, which then lists the shard's
+      // groups.
       if (error !== 'NOT_COORDINATOR') return newListGroupsResponse({ errorCode: ErrorCode[error] });
     }
   }
@@ -182,8 +185,8 @@ function* listedGroups(state: GroupMetadataManager): Generator<ListedGroup> {
 }
 
 /**
- * Returns the IDs that belong to share groups. It reads the latest state, which may not be durable yet, so
- * `deleteGroups` checks the group type again.
+ * Returns the IDs that belong to share groups. This reads the latest state, which might not be durable yet,
+ * so `deleteGroups` checks the group type again.
  */
 const filterShareGroups = (shards: GroupShards, groupIds: readonly string[]): string[] =>
   groupIds.filter((groupId) => shards.latestState(groupId).shareGroups.get(groupId) !== undefined);
@@ -196,8 +199,8 @@ export async function handleDeleteGroups(
   const shardResults = [...shards.byPartition(message.groupsNames)].map(
     async ([partition, groupIds]): Promise<DeletableGroupResult[]> => {
       try {
-        // If deleting a share group's partition state fails, that state is orphaned. Nothing reads it, and it
-        // is removed when its topic is deleted.
+        // If deleting a share group's partition state fails, that state is orphaned. Orphaned state is never
+        // read, and is removed when its topic is deleted.
         await Promise.all(
           filterShareGroups(shards, groupIds).map((groupId) => deleteShareState(shards, persister, groupId)),
         );

@@ -71,7 +71,7 @@ export interface GroupCoordinatorConfig {
   readonly maxPendingMembers: number;
   /**
    * Memory limit for the members of all groups, in bytes. Above the limit, a member is accepted only if it
-   * uses no more than a fair share of the memory.
+   * uses no more than its fair share of that limit.
    */
   readonly maxMembersBytes: number;
   /**
@@ -79,11 +79,14 @@ export interface GroupCoordinatorConfig {
    * groups and offsets are rejected.
    */
   readonly maxStoredBytes: number;
-  /** Maximum number of pending requests per partition. */
+  /** Maximum number of pending requests per partition of `__consumer_offsets`. */
   readonly maxPendingRequests: number;
-  /** Delay before handling an expired timer again, if the records that it produced could not be written. */
+  /** How long to wait before handling an expired timer again, after the write of its records has failed. */
   readonly retryDelayMs: number;
-  /** How long requests wait for a partition to load before they fail with COORDINATOR_LOAD_IN_PROGRESS. */
+  /**
+   * How long requests wait for a partition of `__consumer_offsets` to load before they fail with
+   * COORDINATOR_LOAD_IN_PROGRESS.
+   */
   readonly loadWaitMs: number;
 }
 
@@ -111,6 +114,7 @@ export const DEFAULT_GROUP_COORDINATOR_CONFIG: GroupCoordinatorConfig = {
 
 /**
  * Derives the group coordinator's config from the broker config.
+ *
  * @param memory this broker's memory budget
  * @param consumers per-group config of consumer groups
  * @param streams per-group config of streams groups

@@ -128,7 +128,10 @@ export class GroupCoordinator {
     this.#onError = options.onError;
   }
 
-  /** Returns the group's partition of `__consumer_offsets`. Its leader is the group's coordinator. */
+  /**
+   * Returns the group's partition of `__consumer_offsets`. That partition's leader is the group's
+   * coordinator.
+   */
   partitionFor(groupId: string): number {
     return this.#shards.partitionFor(groupId);
   }
@@ -198,7 +201,7 @@ export class GroupCoordinator {
     return handleOffsetDelete(this.#shards, this.#topics, request);
   }
 
-  /** The API handler fills in `authorizedOperations`. */
+  /** Describes classic groups. Leaves `authorizedOperations` for the API handler to fill in. */
   describeGroups(request: DescribeGroupsRequest, client: ClientContext): Promise<DescribeGroupsResponse> {
     return handleDescribeGroups(this.#shards, request, client);
   }
@@ -218,7 +221,7 @@ export class GroupCoordinator {
     return handleConsumerGroupHeartbeat(this.#shards, this.#patterns, request, client);
   }
 
-  /** The API handler fills in `authorizedOperations`. */
+  /** Describes consumer groups. Leaves `authorizedOperations` for the API handler to fill in. */
   consumerGroupDescribe(
     request: ConsumerGroupDescribeRequest,
     _client: ClientContext,
@@ -238,8 +241,8 @@ export class GroupCoordinator {
   }
 
   /**
-   * The result's `missing` field lists the internal topics that do not exist yet. The API handler creates
-   * them.
+   * Handles a streams group heartbeat. The result's `missing` field lists the internal topics that do not
+   * exist yet, which the API handler then creates.
    */
   streamsGroupHeartbeat(
     request: StreamsGroupHeartbeatRequest,
@@ -248,7 +251,7 @@ export class GroupCoordinator {
     return handleStreamsGroupHeartbeat(this.#shards, request, client);
   }
 
-  /** The API handler fills in `authorizedOperations`. */
+  /** Describes streams groups. Leaves `authorizedOperations` for the API handler to fill in. */
   streamsGroupDescribe(request: StreamsGroupDescribeRequest): Promise<StreamsGroupDescribeResponse> {
     return handleStreamsGroupDescribe(this.#shards, request);
   }

@@ -32,8 +32,9 @@ export type GroupChange =
 export type GroupDecision = Decision<GroupChange>;
 
 /**
- * The part of GroupMetadataManager that the share and streams decision functions read. They cannot import the
- * manager without a cycle, because the manager calls them when timers expire.
+ * The part of GroupMetadataManager that the decision functions of share and streams groups read. Importing
+ * the manager there would create an import cycle, because the manager calls those functions when timers
+ * expire.
  */
 export interface GroupStateView {
   readonly config: GroupCoordinatorConfig;

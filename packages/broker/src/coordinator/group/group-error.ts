@@ -22,7 +22,8 @@ export const groupError = (error: ErrorName, message: string): GroupError => ({ 
 
 export const isGroupError = (result: object): result is GroupError => 'error' in result;
 
-// Errors shared by consumer, share and streams groups. Except for the memory limit, the messages are Kafka's.
+// Errors shared by consumer, share and streams groups. The messages are Kafka's, except that of
+// `MEMORY_LIMIT_ERROR`.
 
 export const MEMORY_LIMIT_ERROR: GroupError = groupError(
   'GROUP_MAX_SIZE_REACHED',
@@ -36,8 +37,8 @@ export const unknownMemberError = (groupId: string, memberId: string): GroupErro
  * Returns the FENCED_MEMBER_EPOCH error.
  *
  * @param receivedEpoch the member epoch in the request
- * @param previousMemberEpoch the member's previous epoch. Pass it only for share groups, whose message
- *   includes it.
+ * @param previousMemberEpoch the member's previous epoch. Pass it only for share groups, because only their
+ *   error message includes it.
  */
 export function fencedEpochError(
   groupType: 'consumer' | 'share' | 'streams',

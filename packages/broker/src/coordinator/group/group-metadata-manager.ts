@@ -1,12 +1,13 @@
 // The state machine of one shard (a partition of `__consumer_offsets`), run by CoordinatorRuntime. It holds
 // the groups that hash to the partition and their committed offsets. Consumer, share and streams groups are
-// called modern groups, as opposed to classic groups.
+// called modern groups, as opposed to classic groups. A decision is the result of a request or an expired
+// timer: records to append, in-memory changes and replies.
 //
 // Invariants:
 // - Only `apply` and `applyMarker` change persisted state. Only `applyChange` changes in-memory state, such
 //   as pending requests and deadlines.
-// - A classic group that is Empty or Stable matches its last record. The exceptions are pending member IDs
-//   and the members' protocols other than the selected one, which are not stored.
+// - A classic group that is Empty or Stable matches its last record, except for two things that are not
+//   stored: pending member IDs, and each member's protocols other than the selected protocol.
 // - Every committed offset belongs to a group, even if that is an Empty group that no member has joined.
 import assert from 'node:assert/strict';
 import type { CoordinatorRecord, TransactionalProducer } from '../runtime/coordinator-log.ts';
@@ -201,7 +202,7 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
     producer: TransactionalProducer | undefined,
   ): void {
     if (offset === undefined) {
-      // Pending transactional offsets precede the tombstone in the log, so it deletes them too.
+      // The tombstone also deletes pending transactional offsets, because they precede it in the log.
       this.offsets.delete(groupId, topic, partition);
       this.pendingOffsets.delete(groupId, topic, partition);
       return;
@@ -218,8 +219,8 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
     const transactionOffsets = this.pendingOffsets.end(producerId);
     if (transactionOffsets === undefined || !committed) return;
     for (const { groupId, topic, partition, offset } of transactionOffsets.all()) {
-      // The commit with the higher log offset wins. This matches compaction, which keeps the last record of a
-      // key.
+      // The commit that was written later in the log wins. This matches compaction, which keeps the last
+      // record of a key.
       const other = this.offsets.get(groupId, topic, partition);
       if (other === undefined || other.recordOffset < offset.recordOffset)
         this.offsets.set(groupId, topic, partition, offset);
@@ -302,7 +303,7 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
   }
 
   /**
-   * Postpones a deadline that is due, and returns false if there was none. Checks the group types in the same
+   * Postpones one deadline that is due. Returns false if none is due. Checks the group types in the same
    * order as `expire`.
    */
   postponeDeadline({ monotonicMs }: DecisionContext): boolean {

@@ -84,8 +84,8 @@ export const groupMetadataRecord = (group: ClassicGroup): CoordinatorRecord => (
 });
 
 /**
- * Encodes a group that must still rebalance after a restart. The record marks this by having members but no
- * leader, a combination that Kafka never writes.
+ * Encodes a group that still needs a rebalance after a restart. Such a record has members but no leader, a
+ * combination that Kafka never writes.
  */
 export const rebalancingGroupRecord = (group: ClassicGroup): CoordinatorRecord =>
   groupMetadataRecord({

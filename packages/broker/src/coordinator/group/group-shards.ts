@@ -23,7 +23,7 @@ export interface GroupShardsOptions {
   readonly topics: TopicCatalog;
   /** Returns the partition count of `__consumer_offsets`, which is known only once the topic is created. */
   partitions(): number;
-  /** Called for failures that belong to no request, such as a failed write for a timeout. */
+  /** Called for failures that belong to no request, such as a failed write after a session timeout. */
   readonly onError: (error: unknown) => void;
 }
 
@@ -49,7 +49,7 @@ export class GroupShards {
   }
 
   /**
-   * Loads the partition for leader epoch `epoch`. Meanwhile, requests may fail with
+   * Loads the partition for leader epoch `epoch`. While it loads, requests can fail with
    * COORDINATOR_LOAD_IN_PROGRESS.
    */
   onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
@@ -77,8 +77,9 @@ export class GroupShards {
   }
 
   /**
-   * Returns the latest state of the group's shard, which may not be durable. Use it only to plan a request,
-   * never to build a response.
+   * Returns the latest state of the group's shard, which might not be durable yet. Use it only to prepare a
+   * request, never to build a response.
+   *
    * @throws CoordinatorError if this broker is not the group's coordinator or is still loading
    */
   latestState(groupId: string): GroupMetadataManager {

@@ -4,9 +4,8 @@
 //
 // Clients choose their own session timeouts, so expiry alone does not bound the memory. All members therefore
 // share one memory limit. Above the limit, a member is rejected if it needs more than a fair share, which is
-// the limit divided by the number of members. Smaller members are still admitted. The resulting excess over
-// the limit grows only logarithmically with their number.
-//
+// the limit divided by the number of members. Members that need less are still admitted. The total can
+// therefore exceed the limit, but the excess grows only logarithmically with the number of members.
 // Invariant: the limit is checked against the memory that a request adds to the coordinator's state, not
 // against the request size. A 100-byte heartbeat can cause a member to be assigned 10,000 partitions.
 
@@ -83,8 +82,8 @@ export function classicGroupMemory(group: ClassicGroup | undefined): MemberMemor
 export interface MemoryGrowth {
   readonly bytes: number;
   /**
-   * The usage per member after the change, which is compared with the fair share. It is based on the group's
-   * total, not only on the growth, so that a member cannot exceed its share in many small steps.
+   * The group's memory per member after the change, or the added bytes if that is more. It is compared with
+   * the fair share. Using the group's total prevents a member from exceeding its share in many small steps.
    */
   readonly bytesPerMember: number;
   /** True if the change adds a member. */
@@ -93,7 +92,7 @@ export interface MemoryGrowth {
 
 export const NO_GROWTH: MemoryGrowth = { bytes: 0, bytesPerMember: 0, addsMember: false };
 
-/** Computes the growth of one group. */
+/** Computes the memory growth of one group from its usage before and after a change. */
 export function computeGrowth(before: MemberMemory, after: MemberMemory): MemoryGrowth {
   const bytes = after.bytes - before.bytes;
   const bytesPerMember = Math.max(bytes, after.bytes / Math.max(1, after.members));

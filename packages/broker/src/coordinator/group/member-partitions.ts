@@ -3,7 +3,10 @@
 /** A target assignment. */
 export type TargetPartitions = ReadonlyMap<string, ReadonlySet<number>>;
 
-/** A current assignment. Maps each partition to the member epoch in which it was assigned. */
+/**
+ * A current assignment. Maps each topic ID and partition to the member epoch in which the partition was
+ * assigned.
+ */
 export type OwnedPartitions = ReadonlyMap<string, ReadonlyMap<number, number>>;
 
 export const NO_PARTITIONS: ReadonlyMap<string, never> = new Map<string, never>();
@@ -49,7 +52,7 @@ export const sameOwned = (left: OwnedPartitions, right: OwnedPartitions): boolea
       [...topicPartitions].every(([partition, epoch]) => right.get(topicId)?.get(partition) === epoch),
     ));
 
-/** Returns the partitions that satisfy `predicate`. Omits topics that have none. */
+/** Returns the partitions that satisfy `predicate`. Omits topics without a matching partition. */
 export function filterOwned(
   owned: OwnedPartitions,
   predicate: (topicId: string, partition: number) => boolean,

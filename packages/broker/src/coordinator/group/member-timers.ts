@@ -1,13 +1,12 @@
-// The timers of consumer, share and streams groups.
+// The timers of consumer, share and streams groups. The kinds of timer, and what their expiry means:
 //
-//   session      the member has not sent a heartbeat
-//   revocation   the member has not revoked its partitions
-//   join, sync   a classic member has not rejoined, or has not fetched its assignment
-//   delay        the group's initial rebalance delay (uses the empty member ID)
+// - session: the member has not sent a heartbeat in time.
+// - revocation: the member has not revoked its partitions in time.
+// - join, sync: a classic member has not rejoined, or has not fetched its assignment, in time.
+// - delay: the group's initial rebalance delay is over. This timer uses the empty member ID.
 //
-// Timers are stored outside the groups for two reasons. A heartbeat must not modify the group. And a
-// heartbeat must still extend the session if a failed write rolls the group's state back.
-//
+// Timers are stored outside the groups for two reasons. A heartbeat should not have to modify the group. A
+// heartbeat must also extend the session even if a failed write rolls the group's state back.
 // The priority queue holds a lower bound on each group's next deadline. Heartbeats only move deadlines later,
 // so the bound is recomputed only when it becomes due.
 
@@ -73,7 +72,10 @@ export class MemberTimers {
     }));
   }
 
-  /** Postpones the group that is due so that others run first. Returns false if no group is due. */
+  /**
+   * Postpones the deadline of the group that is due, so that other groups' deadlines are handled first.
+   * Returns false if no group is due.
+   */
   postpone(nowMs: number): boolean {
     const due = this.earliest();
     if (due === undefined || due.atMs > nowMs) return false;

@@ -1,5 +1,5 @@
 // The state, serialization and storage that share groups (KIP-932) and streams groups (KIP-1071) have in
-// common. A group is an immutable value.
+// common. "Modern group" means either of these types. A group is an immutable value.
 import { type Codec, Reader } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
 import { type UndoLog, UndoMap } from '../runtime/undo-log.ts';
@@ -144,7 +144,10 @@ export class ModernGroupSerde<Member, Group extends ModernGroup<Member>> {
     this.#options = options;
   }
 
-  /** Returns the records that turn `before` into `after`. Undefined means that the group does not exist. */
+  /**
+   * Returns the records that turn `before` into `after`. `before` is undefined for a new group, and `after`
+   * is undefined for a deleted group.
+   */
   diff(groupId: string, before: Group | undefined, after: Group | undefined): CoordinatorRecord[] {
     const { newGroup, metadata, target, assignment, epoch, others } = this.#options;
     const oldGroup = before ?? newGroup(groupId);
@@ -326,7 +329,7 @@ export class ModernGroupStore<Member, Group extends ModernGroup<Member>> {
 
   /**
    * Returns the group's member count and estimated size. An empty group that still holds state counts as one
-   * member. Otherwise a client could gain another member's memory allowance each time it joins and leaves.
+   * member, so that a client cannot accumulate memory by repeatedly joining and leaving.
    */
   #measure(group: Group | undefined): MemberMemory {
     const bytes = group === undefined ? 0 : this.#estimateBytes(group);
@@ -372,7 +375,7 @@ export class ModernGroupStore<Member, Group extends ModernGroup<Member>> {
   }
 
   /**
-   * Starts the members' timers that are not running. Call this after loading, or after a rollback has
+   * Starts each member timer that is not already running. Call this after loading, or after a rollback has
    * restored members.
    */
   restoreTimers(

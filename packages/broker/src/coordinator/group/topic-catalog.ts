@@ -48,7 +48,10 @@ export interface PartitionResult {
 export const hasPartition = (topic: { readonly partitions: number }, partition: number): boolean =>
   partition >= 0 && partition < topic.partitions;
 
-/** Collects the partitions of a commit request. The returned results are final only after `complete`. */
+/**
+ * Collects the partitions of a commit request. The results that `add` returns are final only after `complete`
+ * has been called.
+ */
 export class CommitPartitions {
   /** The requested partitions that exist. */
   readonly known: CommitPartition[] = [];

@@ -1,11 +1,9 @@
 // Hashes the topic metadata that affects assignment. A changed hash triggers a new assignment.
 //
-// Kafka 4.1 and later store this hash in the group's record. Ours must be identical, so that an imported
-// group continues without a rebalance.
-//
+// Kafka 4.1 and later store this hash in the group's record. Moldau must compute the same value, so that a
+// group imported from Kafka continues without a rebalance.
 //   topic hash   0 | ID | name | partition count | per partition: index | sorted replica racks
 //   group hash   the topic hashes, sorted by topic name; 0 if there are no topics
-//
 // Numbers are little-endian. A string is its UTF-16 code units followed by its length. A rack is also
 // preceded by its length.
 import assert from 'node:assert/strict';

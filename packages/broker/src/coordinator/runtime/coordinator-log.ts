@@ -20,7 +20,9 @@ export interface CoordinatorRecord {
   readonly value: Uint8Array | null;
 }
 
-/** The producer whose open transaction the records belong to. They take effect only if it commits. */
+/**
+ * Identifies the producer of transactional records. The records take effect only if its transaction commits.
+ */
 export interface TransactionalProducer {
   readonly producerId: number;
   readonly producerEpoch: number;
@@ -67,7 +69,10 @@ export interface CoordinatorLog {
   appendMarker(marker: TransactionMarker, timestampMs: number, onComplete: (error?: Error) => void): number;
   /** Reads the whole log. Rejects if any part cannot be read. */
   load(visitor: LogVisitor): Promise<void>;
-  /** Deletes the records before `offset`. If not implemented, the log retains or compacts all records. */
+  /**
+   * Deletes the records before `offset`. A log that does not implement this method relies on its own
+   * retention or compaction.
+   */
   deleteBefore?(offset: number): Promise<void>;
 }
 

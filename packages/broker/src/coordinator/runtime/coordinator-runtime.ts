@@ -1,22 +1,23 @@
 // Runs one coordinator shard: a replicated state machine stored in one partition of an internal topic. Unlike
 // Kafka's CoordinatorRuntime, there is one instance per partition.
 //
+// A request handler (`decide`) does not modify the state. It returns a decision, which lists the records to
+// append, the in-memory changes to apply and the replies to send. The runtime then executes the decision.
 //   request --decide--> Decision { records, changes, replies }     synchronous, pure, on the latest state
 //                          |
 //                          +-> log.append(records)                  in memory, not yet durable
 //                          +-> state.apply(record) ...              the same code that loading uses
 //                          +-> state.applyChange(change) ...        soft state: waiting members, timers
 //                          +-> replies are held until all earlier appends are durable
-//
 //   loading --load resolved--> active --close--> unloaded
 //      +------load rejected--> failed              (requests wait a limited time for loading to finish)
 //
 // Invariants:
 // - No response is sent before the state it depends on is durable. This includes errors and reads.
-// - A discarded append rolls back every later change, and every later request fails with UNAVAILABLE.
-//   Requests that were already waiting keep waiting in the restored state. Clients never observe the
-//   rolled-back changes.
-// - Only decisions change the state. Timeouts are decisions too, made by `expire`.
+// - If the log discards an append, that append and every later change are rolled back. The request that
+//   caused the append fails with UNAVAILABLE, and so do the pending requests that arrived after it. Earlier
+//   requests stay pending. Clients never observe the rolled-back changes.
+// - Only decisions change the state. A timeout also produces a decision, through `expire`.
 import assert from 'node:assert/strict';
 import type { Clock, Random, Timer } from '@moldau/runtime';
 import type { TransactionMarker } from '../../partition/transaction-marker.ts';
@@ -32,7 +33,7 @@ import { EarliestTimer } from './earliest-timer.ts';
 import { UndoLog } from './undo-log.ts';
 
 /**
- * Groups a decision's records into batches. Only a `splittable` decision can produce more than one.
+ * Groups a decision's records into batches. Only a `splittable` decision can produce more than one batch.
  * @throws CoordinatorError TOO_LARGE if records that must be atomic do not fit in one batch
  */
 function splitIntoBatches(
@@ -79,14 +80,14 @@ export class DeferredRequests {
     this.#max = max;
   }
 
-  /** Starts deferring requests for up to `ms` milliseconds. */
+  /** Starts deferring requests. Each request is held for at most `ms` milliseconds. */
   begin(clock: Clock, ms: number): void {
     if (ms > 0) this.#timeout = { clock, ms };
   }
 
   /**
-   * Calls `submit` when loading ends or the wait times out. Returns undefined if not deferring or if the
-   * queue is full.
+   * Holds a request, and calls `submit` when loading ends or the wait times out. Returns undefined if
+   * requests are not being deferred or the queue is full.
    */
   hold<Response>(submit: () => Promise<Response>): Promise<Response> | undefined {
     const timeout = this.#timeout;
@@ -168,8 +169,8 @@ export function respondWith(
 }
 
 /**
- * A coordinator's state machine. All state visible to requests must be held in UndoMaps that share its
- * UndoLog.
+ * A coordinator's state machine. All state that requests can observe must be held in UndoMaps that use the
+ * runtime's UndoLog, so that it can be rolled back.
  */
 export interface CoordinatorState<Change> {
   /** Applies a record, during loading or after an append. Must accept any record that was ever written. */
@@ -230,7 +231,10 @@ interface Waiter {
 interface PendingAppend {
   /** The UndoLog's position before the batch was applied. */
   readonly position: number;
-  /** Requests with this ID or a later one may depend on the batch. */
+  /**
+   * The ID of the first request that can depend on the batch. If the batch is discarded, this request and all
+   * later ones fail.
+   */
   readonly firstDependent: ReplyId;
   /** The replies to send once the batch is durable. */
   readonly replies: Reply[];
@@ -265,7 +269,9 @@ export class CoordinatorRuntime<Change, State extends CoordinatorState<Change>> 
     return this.#waiting.size;
   }
 
-  /** The latest state, which may include changes that are not durable. Use it only for tests and metrics. */
+  /**
+   * The latest state, which can include changes that are not yet durable. Do not build a response from it.
+   */
   get state(): State {
     return this.#state;
   }

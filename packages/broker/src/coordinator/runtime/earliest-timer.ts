@@ -16,8 +16,8 @@ export class EarliestTimer {
   }
 
   /**
-   * Fires at monotonic time `atMs`, unless already set to an earlier time. Pass Infinity if there is no
-   * deadline.
+   * Sets the timer to fire at monotonic time `atMs`, unless it is already set to an earlier time. Pass
+   * Infinity if there is no deadline.
    */
   setTo(atMs: number): void {
     if (this.#timer !== undefined && this.#atMs <= atMs) return;

@@ -88,8 +88,8 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
   }
 
   /**
-   * Retries for as long as storage is unavailable, because a failed load is never restarted. Closing the log
-   * after a leader change ends the loop.
+   * Reads from the partition, and retries for as long as storage is unavailable, because a failed load is
+   * never restarted. A leader change closes the log, which ends the retries.
    */
   async #read(offset: number, limits: ReadLimits): Promise<LogSlice> {
     for (;;) {
@@ -163,9 +163,9 @@ function visitMarker(bytes: Uint8Array, position: number, from: number, visitor:
 }
 
 /**
- * A CoordinatorLog whose partition is still being opened. It lets the coordinator accept requests as soon as
- * the metadata names this broker as leader. Those requests wait as they do during loading. Otherwise they
- * would fail with NOT_COORDINATOR, which some clients retry only three times.
+ * A CoordinatorLog whose partition is still being opened. With it, the coordinator can hold requests as soon
+ * as the metadata names this broker as leader, as it does during loading. Without it, those requests would
+ * fail with NOT_COORDINATOR, which some clients retry only three times.
  */
 export class OpeningCoordinatorLog implements CoordinatorLog {
   readonly #opened: Promise<CoordinatorLog>;

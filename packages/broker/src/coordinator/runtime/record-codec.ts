@@ -3,8 +3,8 @@
 import { type Codec, Reader, Writer } from '@moldau/protocol';
 
 /**
- * The initial buffer size. It is large enough for keys and offset values, and the buffer grows for group
- * values.
+ * The initial buffer size. Keys and committed offsets normally fit. The buffer grows for larger values, such
+ * as group metadata.
  */
 const INITIAL_BYTES = 128;
 

@@ -42,7 +42,10 @@ export class ShardRegistry<S extends Shard> {
     for (const { shard } of this.#entries.values()) yield shard;
   }
 
-  /** Creates and loads the partition's shard, unless it has one for this or a later leader epoch. */
+  /**
+   * Creates and loads the partition's shard. Does nothing if the partition already has a shard for this or a
+   * later leader epoch.
+   */
   async load(partition: number, epoch: number, create: () => S): Promise<void> {
     const previous = this.#entries.get(partition);
     if (previous !== undefined && previous.epoch >= epoch) return;

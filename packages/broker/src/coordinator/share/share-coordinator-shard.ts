@@ -1,13 +1,13 @@
 // The state machine of one `__share_group_state` partition, run by CoordinatorRuntime. It holds the delivery
-// state of the share partitions that hash to it. Partition leaders write the state, and the group coordinator
-// initializes and deletes it.
-//
+// state of the share partitions whose keys hash to that partition. Partition leaders write the state, and the
+// group coordinator initializes and deletes it.
 //   initialize (snapshot) --> write (update, periodically a snapshot) ... --> delete (tombstone)
 //
 // Invariants:
-// - A replaced leader cannot write. Every write carries the leader epoch, and a new leader's read raises it.
+// - A replaced leader cannot write. Every write carries a leader epoch, and the stored epoch is raised when a
+//   new leader reads the state.
 // - A write with an older `stateEpoch` cannot overwrite a reinitialized partition.
-// - The log from the oldest live snapshot on contains the whole state. Earlier records are pruned
+// - The records from the oldest live snapshot onwards contain the complete state. Earlier records are pruned
 //   periodically.
 import { ErrorCode } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
@@ -40,13 +40,13 @@ export interface ShareCoordinatorConfig {
   /** How often to delete obsolete records (`share.coordinator.state.topic.prune.interval.ms`). */
   readonly pruneIntervalMs: number;
   /**
-   * How many records a snapshot may lag behind the log end, in addition to one record per share partition. An
-   * older snapshot is rewritten, so that the records before it can be deleted.
+   * How far a snapshot can fall behind the log end, in records, before it is rewritten. The effective limit
+   * is this value plus the number of share partitions. Rewriting a snapshot lets older records be deleted.
    */
   readonly maxSnapshotLag: number;
   /** Memory limit for the state of all share partitions. Above it, no new partition is initialized. */
   readonly maxStoredBytes: number;
-  /** Maximum number of pending requests per partition. */
+  /** Maximum number of pending requests per partition of `__share_group_state`. */
   readonly maxPendingRequests: number;
   /** Delay before retrying a background write that failed. */
   readonly retryDelayMs: number;
@@ -82,7 +82,9 @@ export type ShareDecision = Decision<ShareChange>;
 
 const ENTRY_BYTES = 600;
 const BATCH_BYTES = 80;
-/** Maximum number of snapshots, and of tombstones, written per prune. */
+/**
+ * Maximum number of snapshots that one pruning run writes. The same limit applies separately to tombstones.
+ */
 const MAX_SNAPSHOTS_PER_PRUNE = 500;
 
 export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
@@ -169,8 +171,8 @@ export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
   }
 
   /**
-   * Prunes the log up to the oldest snapshot. Rewrites old snapshots, so that an idle group does not block
-   * pruning, and deletes the state of deleted partitions.
+   * Prunes the log up to the oldest snapshot. Also rewrites old snapshots, so that an idle group does not
+   * block pruning, and deletes the state of deleted partitions.
    */
   expire(context: DecisionContext): ShareDecision {
     const changes = [this.#nextPrune(context)];
@@ -191,7 +193,7 @@ export class ShareCoordinatorShard implements CoordinatorState<ShareChange> {
       ...stale.map((entry) => snapshotRecord(entry, { ...entry, snapshotEpoch: entry.snapshotEpoch + 1 })),
     ];
     const prune: ShareDecision = { records: [], changes, replies: [], effects };
-    // The records may be split across batches, and such a decision must put its side effects in `parts`.
+    // A splittable decision cannot carry side effects itself, so the log deletion goes into `parts`.
     return { records, splittable: true, changes: [], replies: [], parts: [prune] };
   }
 
@@ -273,11 +275,11 @@ export interface StateWrite extends SharePartitionId {
 }
 
 /**
- * Maximum number of state batches per partition and per write. A snapshot must hold them all, at 20 bytes
- * each. A partition leader has at most one state batch per in-flight record.
+ * Maximum number of state batches per partition and per write. All of them must fit in one snapshot record,
+ * at 20 bytes each. A partition leader has at most one state batch per in-flight record.
  */
 const MAX_BATCHES = 40_000;
-/** The number of state batches that a partition may have even at the memory limit. */
+/** The limit on state batches per partition while the coordinator is at its memory limit. */
 const MIN_BATCH_LIMIT = 100;
 
 export function writeState(

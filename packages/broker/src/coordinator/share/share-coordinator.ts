@@ -1,10 +1,11 @@
-// The entry point of the share coordinator (KIP-932). It persists the delivery state of share partitions for
-// their leaders.
+// The entry point of the share coordinator (KIP-932). Partition leaders use it to persist the delivery state
+// of their share partitions.
 //
 //   Initialize-, Read-, Write-, DeleteShareGroupState, ReadShareGroupStateSummary
 //       --> ShareShards            routes each partition of the request to a `__share_group_state` partition
-//       --> CoordinatorRuntime     decides, appends, applies and responds once durable
-//       --> decision functions     pure functions over ShareCoordinatorShard
+//       --> CoordinatorRuntime     calls a decision function, appends the resulting records, applies them in
+//                                  memory, and responds once the append is durable
+//       --> decision functions     read a ShareCoordinatorShard and return the records and the response
 import type {
   DeleteShareGroupStateRequest,
   DeleteShareGroupStateResponse,
@@ -81,7 +82,7 @@ export class ShareShards {
   }
 
   /**
-   * Loads the partition for leader epoch `epoch`. Meanwhile, requests may fail with
+   * Loads the partition for leader epoch `epoch`. While it loads, requests can fail with
    * COORDINATOR_LOAD_IN_PROGRESS.
    */
   onElection(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
@@ -128,7 +129,7 @@ export class ShareShards {
   }
 }
 
-/** The shape that all five requests share. */
+/** The fields that all five share state requests have in common. */
 interface StateRequest<Partition> {
   readonly groupId: string;
   readonly topics: readonly { readonly topicId: Uint8Array; readonly partitions: readonly Partition[] }[];

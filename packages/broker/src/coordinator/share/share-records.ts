@@ -28,7 +28,10 @@ export interface SharePartitionId {
   readonly partition: number;
 }
 
-/** The FindCoordinator key, which selects the partition of `__share_group_state` as in Kafka. */
+/**
+ * Returns the share partition's FindCoordinator key. As in Kafka, the key determines which partition of
+ * `__share_group_state` stores the state.
+ */
 export const shareKey = ({ groupId, topicId, partition }: SharePartitionId): string =>
   `${groupId}:${topicId}:${partition}`;
 

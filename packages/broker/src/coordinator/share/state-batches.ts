@@ -1,7 +1,6 @@
 // State batches store the delivery state of a share partition. A batch is a range of adjacent offsets with
 // the same state and delivery count. Offsets between batches have no stored state. A write contains only
-// changes and overlays the stored batches:
-//
+// changes and overlays the stored batches (`x1` is the delivery count):
 //   stored  [0-9 available x1]          [15-19 acknowledged]
 //   write          [5-14 acknowledged          ]               start offset 2
 //   result    [2-4 available x1][5-19 acknowledged         ]
@@ -40,7 +39,10 @@ const canCoalesce = (last: StateBatch, next: StateBatch): boolean =>
   last.deliveryState === next.deliveryState &&
   last.deliveryCount === next.deliveryCount;
 
-/** Sorts batches by offset, with later ones overriding earlier ones. Merge sort avoids quadratic time. */
+/**
+ * Sorts batches by offset. Where two overlap, the one that comes later in `batches` takes precedence. Uses
+ * merge sort to avoid quadratic time.
+ */
 function flatten(batches: readonly StateBatch[]): readonly StateBatch[] {
   if (batches.length <= 1) return batches;
   const half = batches.length >>> 1;

@@ -2,9 +2,8 @@
 // AddPartitionsToTxnManager.
 //
 // At most one request is in flight to each remote broker. Calls made meanwhile go into the next request. A
-// request to the local broker is sent right after the current tick, so that all partitions of one Produce
-// request are added with one record.
-//
+// request to the local broker is sent right after the current event loop tick, so that the coordinator adds
+// all partitions of one Produce request with a single `__transaction_state` record.
 // Invariant: every call resolves, and resolves with NONE only if the coordinator returned NONE.
 import {
   newAddPartitionsToTxnRequest,
@@ -36,6 +35,7 @@ type Mode = 'verify' | 'add';
 
 /** All pending calls for one producer and mode. */
 interface Batch {
+  /** The argument of the first call, which supplies the transactional ID and the producer for the batch. */
   readonly first: TransactionPartition;
   readonly mode: Mode;
   /** The waiting callers, by topic and partition. */

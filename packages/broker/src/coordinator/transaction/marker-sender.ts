@@ -265,8 +265,8 @@ export class MarkerSender {
 }
 
 /**
- * Whether the error code means that no retry is needed. INVALID_PRODUCER_EPOCH means that the partition has
- * seen a later producer epoch, so the transaction is not open there.
+ * Whether the marker needs no retry. INVALID_PRODUCER_EPOCH counts as success, because it means that the
+ * partition has seen a later producer epoch, so the transaction is no longer open there.
  */
 const isWritten = (code: number): boolean =>
   code === ErrorCode.NONE || code === ErrorCode.INVALID_PRODUCER_EPOCH;

@@ -14,9 +14,8 @@ export interface TransactionPartition {
 
 export interface PartitionVerifier {
   /**
-   * In `verify` mode, checks that the partition is in the producer's ongoing transaction. In `add` mode, adds
-   * it durably.
-   *
+   * In `verify` mode, checks that the partition is in the producer's ongoing transaction. In `add` mode,
+   * durably adds the partition to the transaction.
    * Resolves with NONE or with the error for the client's response. Never rejects. If the coordinator is
    * loading, has moved or is unreachable, the result is NOT_ENOUGH_REPLICAS, which all clients retry (as in
    * Kafka).

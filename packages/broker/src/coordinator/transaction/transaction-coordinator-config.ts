@@ -21,13 +21,13 @@ export interface TransactionCoordinatorConfig {
   /** Maximum number of pending requests per partition. */
   readonly maxPendingRequests: number;
   /**
-   * How long a client's request waits for a prepared transaction to complete before it fails with
-   * CONCURRENT_TRANSACTIONS.
+   * How long a client's request waits for a prepared transaction to complete. After this time, the request
+   * fails with CONCURRENT_TRANSACTIONS.
    */
   readonly clientCompletionWaitMs: number;
   /**
-   * Like `clientCompletionWaitMs`, but for a broker's request. It is shorter because the wait delays all
-   * transactions in that request.
+   * How long another broker's request waits for a prepared transaction to complete. It is shorter than
+   * `clientCompletionWaitMs`, because the wait delays all transactions in that request.
    */
   readonly brokerCompletionWaitMs: number;
   /** Delay before retrying a background write that failed. */

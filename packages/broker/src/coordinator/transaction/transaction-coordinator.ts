@@ -1,11 +1,12 @@
 // The entry point of the transaction coordinator. It has one method per API, and callbacks for leadership
 // changes.
 //
-//   request --> *-requests.ts          converts between wire versions and internal types
-//           --> TransactionShards      routes to a partition of `__transaction_state`
-//           --> CoordinatorRuntime     decides, appends, applies and responds once durable
-//           --> decision functions     pure functions over TransactionStateManager
-//           --> MarkerSender           writes the outcome to every partition of the transaction
+//   request --> transaction-requests.ts   converts between wire versions and internal types
+//           --> TransactionShards         routes the request to a partition of `__transaction_state`
+//           --> CoordinatorRuntime        calls a decision function, appends the resulting records, applies
+//                                         them in memory, and responds once the append is durable
+//           --> decision functions        read a TransactionStateManager and return records and a response
+//           --> MarkerSender              writes a commit or abort marker to the transaction's partitions
 import type {
   AddOffsetsToTxnRequest,
   AddOffsetsToTxnResponse,
@@ -102,7 +103,10 @@ export class TransactionCoordinator {
     return this.#markers.pending;
   }
 
-  /** Returns the ID's partition of `__transaction_state`. Its leader is the ID's coordinator. */
+  /**
+   * Returns the transactional ID's partition of `__transaction_state`. That partition's leader is the ID's
+   * coordinator.
+   */
   partitionFor(transactionalId: string): number {
     return this.#shards.partitionFor(transactionalId);
   }

@@ -88,7 +88,10 @@ export function initProducerId(
   return respondWithProducer(state, context, replaced);
 }
 
-/** Whether the producer ID is the current one, or the previous one with an exhausted epoch. */
+/**
+ * Whether the request's producer ID is the current one, or is the previous one and has an exhausted epoch.
+ * Any producer ID is accepted if no epoch has been issued yet.
+ */
 function isValidProducerId(
   existing: TransactionMetadata,
   { producerId, producerEpoch }: { readonly producerId: number; readonly producerEpoch: number },
@@ -172,8 +175,8 @@ function validateProducer(
 
 /**
  * Completes a prepared transaction once all of its markers are durable.
- * @param prepared the transaction whose markers were written. A different transaction with the same ID is not
- *   affected.
+ * @param prepared the transaction whose markers were written. If the transactional ID has since moved on to
+ *   another transaction, nothing changes.
  */
 export function completeTransaction(
   state: TransactionStateManager,
@@ -207,7 +210,7 @@ export function describeTransaction(
   return respondWith(context, response);
 }
 
-/** A transaction must match every filter that is defined. */
+/** The filters of a ListTransactions request. A transaction must match every filter that is defined. */
 export interface TransactionFilter {
   readonly statuses: ReadonlySet<TransactionStatus> | undefined;
   readonly producerIds: ReadonlySet<number> | undefined;

@@ -60,8 +60,8 @@ export type TransactionStatus = (typeof TRANSACTION_STATUSES)[number];
 export const statusNumber = (status: TransactionStatus): number => TRANSACTION_STATUSES.indexOf(status);
 
 /**
- * Whether the outcome is decided but the markers are not all written. The transaction cannot change
- * meanwhile.
+ * Whether the outcome is decided but the markers are not all written. The transaction cannot change until
+ * they are written.
  */
 export const isPrepared = (status: TransactionStatus): status is 'PrepareCommit' | 'PrepareAbort' =>
   status === 'PrepareCommit' || status === 'PrepareAbort';
@@ -75,7 +75,10 @@ export const NO_PRODUCER_EPOCH = -1;
 /** The highest epoch. It is never issued to a producer, so that every producer can still be fenced. */
 const MAX_PRODUCER_EPOCH = 32_767;
 
-/** The timeout of a transaction that an external coordinator drives (KIP-939). It never expires. */
+/**
+ * The timeout value that marks a transaction as driven by an external coordinator (KIP-939). Such a
+ * transaction never times out.
+ */
 export const NO_TIMEOUT = 2_147_483_647;
 
 /** The `transaction.version` from which ending a transaction bumps the producer epoch (KIP-890). */
@@ -103,7 +106,10 @@ export interface TransactionMetadata {
   readonly lastUpdateMs: number;
   /** The `transaction.version` that the client uses for this transaction. */
   readonly clientTransactionVersion: number;
-  /** The monotonic time at which the transaction times out, or undefined if it cannot. Not persisted. */
+  /**
+   * The monotonic time at which the transaction times out. Undefined if no transaction is open or it has no
+   * timeout. Not persisted.
+   */
   readonly deadlineMs: number | undefined;
 }
 
@@ -197,7 +203,7 @@ export function incrementProducerEpoch(
   };
   if (expectedEpoch === undefined) return bump(NO_PRODUCER_EPOCH);
   if (producerEpoch === NO_PRODUCER_EPOCH || expectedEpoch === producerEpoch) return bump(producerEpoch);
-  // A retry after a lost response.
+  // The producer is retrying after a lost response, so the epoch has already been bumped.
   if (expectedEpoch === lastProducerEpoch)
     return transitionTo(transaction, 'Empty', nowMs, withoutTransaction(timeoutMs));
   return undefined;
@@ -285,7 +291,8 @@ const TOPIC_BYTES = 240;
 const PARTITION_BYTES = 30;
 
 /**
- * Estimates the memory used by a transactional ID, which can be 32 KB long and have any number of partitions.
+ * Estimates the memory used by a transactional ID and its transaction. The ID can be 32 KB long, and the
+ * transaction can have any number of partitions.
  */
 export function transactionBytes(transaction: TransactionMetadata | undefined): number {
   if (transaction === undefined) return 0;

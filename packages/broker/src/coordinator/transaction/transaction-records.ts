@@ -90,7 +90,7 @@ export function readTransactionRecord(record: CoordinatorRecord): TransactionRec
 
 function fromLogValue(transactionalId: string, value: TransactionLogValue): TransactionMetadata {
   const status = TRANSACTION_STATUSES[value.transactionStatus];
-  // Guessing a state could undo a commit or an abort.
+  // Fail on an unknown state, because guessing one could undo a commit or an abort.
   if (status === undefined)
     throw new DecodeError('transactionStatus', `unknown transaction state ${value.transactionStatus}`, 0);
   return {

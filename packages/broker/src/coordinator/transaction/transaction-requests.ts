@@ -63,8 +63,8 @@ import {
 } from './transaction-state-manager.ts';
 
 /**
- * The first versions that support PRODUCER_FENCED. Older ones get INVALID_PRODUCER_EPOCH, which is also
- * fatal.
+ * The first version of each API that supports PRODUCER_FENCED. Older versions get INVALID_PRODUCER_EPOCH,
+ * which is also fatal for the producer.
  */
 const FENCED_SINCE = { initProducerId: 4, addPartitions: 2, addOffsets: 2, endTxn: 2 } as const;
 /** From this version on, AddPartitionsToTxn is sent by brokers and can contain several transactions. */
@@ -124,7 +124,7 @@ function initProducer(
   const { config } = deps;
   if (request.enable2Pc && !config.twoPhaseCommit)
     return withoutProducer('TRANSACTIONAL_ID_AUTHORIZATION_FAILED');
-  // As in Kafka, the field exists but is not implemented yet (KIP-939).
+  // As in Kafka, `keepPreparedTxn` (KIP-939) is not implemented yet.
   if (request.keepPreparedTxn) return withoutProducer('UNSUPPORTED_VERSION');
   const timeoutMs = request.transactionTimeoutMs;
   if (!request.enable2Pc && !isValidTimeout(timeoutMs, config))
@@ -252,7 +252,10 @@ async function verify(
   }
 }
 
-/** Clients send versions up to 3. Brokers send later versions, which can contain several transactions. */
+/**
+ * Handles AddPartitionsToTxn. Clients send versions up to 3. Brokers send later versions, which can contain
+ * several transactions.
+ */
 export async function handleAddPartitionsToTxn(
   deps: TransactionRequestDeps,
   request: AddPartitionsToTxnRequest,

@@ -1,8 +1,7 @@
-// Holds one shard for each partition of `__transaction_state` that this broker leads. Routes each
-// transactional ID to its shard and drives prepared transactions to completion:
+// Holds one shard (a state machine) for each partition of `__transaction_state` that this broker leads.
+// Routes each transactional ID to its shard and drives prepared transactions to completion:
 //
-//   Prepare* durable --effect--> MarkerSender --all markers durable--> write Complete*
-//
+//   Prepare record is durable --> MarkerSender --all markers durable--> write the Complete record
 // If writing the Complete record fails, it is retried after `retryDelayMs` for as long as this broker leads
 // the partition.
 import type { Clock, Random } from '@moldau/runtime';
@@ -26,12 +25,12 @@ import {
 // Lets a request wait for the previous transaction of its transactional ID to complete.
 //
 // If a producer starts a transaction right after a commit, its request arrives a few milliseconds before the
-// markers are durable. CONCURRENT_TRANSACTIONS would cost the producer a backoff of 20 to 100 ms. So the
-// coordinator holds the request and evaluates it again after the transaction completes.
+// markers are durable. Responding with CONCURRENT_TRANSACTIONS would make the producer back off for 20 to 100
+// ms. Instead, the coordinator holds the request and evaluates it again after the transaction completes.
 //
 // Invariants:
 // - No caller waits longer than its timeout.
-// - A waiter is woken by the first completion and must check the state itself.
+// - The first completion wakes all waiters for the ID. Each waiter must then check the state again.
 
 export class CompletionWaiters {
   readonly #clock: Clock;
@@ -88,7 +87,8 @@ export interface TransactionShardsOptions extends TransactionEnvironment {
 }
 
 /**
- * Fractions of `maxStoredBytes`. Above the threshold, idle IDs are evicted until usage falls to the target.
+ * Fractions of `maxStoredBytes`. When memory usage exceeds the threshold, idle transactional IDs are evicted
+ * until it falls to the target.
  */
 const EVICTION_THRESHOLD = 7 / 8;
 const EVICTION_TARGET = 3 / 4;
@@ -150,7 +150,10 @@ export class TransactionShards {
     return bytes;
   }
 
-  /** Evicts idle IDs, in batches, from the shards that use more than an equal share. */
+  /**
+   * Evicts idle transactional IDs, in batches, from each shard that uses more than an equal share of the
+   * eviction target.
+   */
   async #evict(): Promise<void> {
     this.#isEvicting = true;
     const { clock, config, onError } = this.#options;
@@ -183,8 +186,8 @@ export class TransactionShards {
   }
 
   /**
-   * Like `decide`, but if `isTooEarly` matches the response, waits up to `waitMs` for the previous
-   * transaction to complete and retries.
+   * Runs `decide` on the ID's shard. If `isTooEarly` returns true for the response, waits up to `waitMs` for
+   * the previous transaction to complete and runs `decide` again.
    */
   async decideAfterCompletion<Response>(
     transactionalId: string,
@@ -199,8 +202,8 @@ export class TransactionShards {
       if (!isTooEarly(response)) return response;
       const remainingMs = untilMs - clock.monotonic();
       if (remainingMs <= 0) return response;
-      // The transaction may have completed while the response was held back for earlier records to become
-      // durable.
+      // Check before waiting, because the transaction can complete while the runtime delays the response
+      // until earlier records are durable.
       if (
         this.#isCompleting(transactionalId) &&
         !(await this.#completions.waitForCompletion(transactionalId, remainingMs))
@@ -220,7 +223,10 @@ export class TransactionShards {
     this.#shards.close();
   }
 
-  /** Reads the latest state, which may not be durable. Use it only to decide whether to wait. */
+  /**
+   * Whether the ID's transaction is prepared but not yet complete. This reads state that is possibly not
+   * durable, so use the result only to decide whether to wait.
+   */
   #isCompleting(transactionalId: string): boolean {
     const shard = this.#shards.get(this.partitionFor(transactionalId));
     const transaction = shard?.state.transaction(transactionalId);

@@ -6,8 +6,8 @@
 // - Only `apply` changes persisted state. Only `applyChange` changes in-memory state (deadlines and the last
 //   producer epoch).
 // - PrepareCommit and PrepareAbort are followed only by the matching Complete state.
-// - Once a Prepare record is durable, its markers are requested exactly once. The request is a side effect of
-//   appending the record or of loading it.
+// - A shard asks exactly once for the markers of a prepared transaction to be sent. It does so when the
+//   Prepare record becomes durable, or after loading that record.
 import { PriorityQueue } from '@moldau/primitives';
 import type { ErrorName } from '@moldau/protocol';
 import type { CoordinatorRecord } from '../runtime/coordinator-log.ts';
@@ -58,8 +58,8 @@ function expireIds(state: TransactionStateManager, context: DecisionContext): Tr
 }
 
 /**
- * Evicts idle IDs until the shard uses at most `targetBytes`, but no more than MAX_EVICTIONS_PER_DECISION
- * IDs. Responds with the number evicted.
+ * Evicts idle IDs until the shard uses at most `targetBytes`. One call evicts at most
+ * MAX_EVICTIONS_PER_DECISION IDs. Responds with the number of evicted IDs.
  */
 export function evictIdleIds(
   state: TransactionStateManager,
@@ -103,8 +103,8 @@ export interface ProducerResult {
 }
 
 /**
- * An internal response that means that no producer ID was available. The caller allocates one and retries the
- * decision.
+ * An internal response for the case that no producer ID is available. The caller reserves more IDs and
+ * retries.
  */
 export const NEEDS_PRODUCER_ID: unique symbol = Symbol('needs producer ID');
 
@@ -140,9 +140,8 @@ export function storeTransaction(
 //
 // With transaction version 2 (KIP-890), every commit or abort bumps the epoch, which distinguishes a retry
 // from a new request. A retry carries the previous epoch, or the last epoch of the previous producer ID. The
-// response depends on the state, the requested outcome and whether the request is a retry or has the current
-// epoch:
-//
+// table shows the response for each state (rows). The columns are the requested outcome and whether the
+// request is a retry or has the current epoch:
 //                     abort                  commit
 //                     retry     current      retry     current
 //   Empty             FENCED    abort        FENCED    INVALID
@@ -150,12 +149,13 @@ export function storeTransaction(
 //   CompleteCommit    INVALID   abort        NONE      INVALID
 //
 // FENCED is PRODUCER_FENCED and INVALID is INVALID_TXN_STATE. NONE means that the request was already
-// executed. A cell with "abort" means that an empty transaction is aborted.
+// executed. A cell with "abort" means that the coordinator aborts an empty transaction.
 //
-// PrepareAbort and PrepareCommit return CONCURRENT_TRANSACTIONS for any epoch. A request can arrive in these
-// states because EndTxn responds before the markers are written.
+// In the PrepareAbort and PrepareCommit states, the response is CONCURRENT_TRANSACTIONS for any epoch. A
+// request can arrive in these states because EndTxn responds before the markers are written.
 //
-// Versions 0 and 1 detect a retry from the state alone and cannot end an empty transaction.
+// With transaction versions 0 and 1, a retry is detected from the state alone, and an empty transaction
+// cannot be ended.
 
 export interface TransactionToEnd {
   readonly transactionalId: string;
@@ -167,8 +167,8 @@ export interface TransactionToEnd {
 }
 
 /**
- * Responds with a ProducerResult, or with NEEDS_PRODUCER_ID. From version 2 on, the result has the ID and
- * epoch to use next.
+ * Handles EndTxn. Responds with a ProducerResult, or with NEEDS_PRODUCER_ID. From transaction version 2 on,
+ * the result has the producer ID and epoch to use next.
  */
 export function endTransaction(
   state: TransactionStateManager,
@@ -317,7 +317,7 @@ export type TransactionChange =
   | { readonly kind: 'timeouts-checked'; readonly nextCheckMs: number }
   | { readonly kind: 'ids-checked'; readonly nextCheckMs: number };
 
-/** The effect that requests the markers of a prepared transaction. */
+/** The side effect that makes the coordinator send the markers of a prepared transaction. */
 export interface MarkersNeeded {
   readonly kind: 'markers';
   readonly transaction: TransactionMetadata;
@@ -365,8 +365,8 @@ export class TransactionStateManager implements CoordinatorState<TransactionChan
   }
 
   /**
-   * Whether the transaction may grow to `next`. Once the headroom above `maxStoredBytes` is used up, only
-   * transactions of at most average size may grow.
+   * Whether there is enough memory for the transaction to grow to `next`. Once the headroom above
+   * `maxStoredBytes` is used up, a transaction is allowed to grow only up to the average size.
    */
   hasMemoryFor(next: TransactionMetadata): boolean {
     const bytes = transactionBytes(next);
@@ -467,5 +467,8 @@ export class TransactionStateManager implements CoordinatorState<TransactionChan
   }
 }
 
-/** Existing transactions may add partitions up to this multiple of `maxStoredBytes`. */
+/**
+ * Existing transactions can add partitions until total memory usage reaches this multiple of
+ * `maxStoredBytes`.
+ */
 const PARTITION_HEADROOM_FACTOR = 5 / 4;

@@ -1,10 +1,10 @@
-// Replaces permanently removed brokers in replica lists.
+// Replaces permanently removed brokers in replica lists, and handles UnregisterBroker.
 //
-// All brokers share the same data, so a replica is only a broker that may become leader, and replacing one
-// moves no data. The substitute comes from the rack with the fewest replicas of the partition. Within that
-// rack, it is the broker with the fewest replicas overall.
+// All brokers share the same storage, so a replica is merely a candidate for leadership, and replacing a
+// replica moves no data. The substitute comes from the rack with the fewest replicas of the partition. Within
+// that rack, it is the broker with the fewest replicas overall.
 //
-// Invariants:
+// Invariants of `replaceReplicas`:
 // - Leaders and leader epochs do not change.
 // - The replication factor does not change. Without a substitute, the absent broker stays in the list.
 import { ErrorCode } from '@moldau/protocol';

@@ -1,30 +1,30 @@
 // Reassigns partition leadership when the set of live brokers changes: a process starts, stops or loses its
-// lease. All brokers share the same storage, so any broker can lead any partition. The target count is the
-// number of partitions divided by the number of live brokers.
+// lease. All brokers share the same storage, so any broker can lead any partition. The "target count" is the
+// number of partitions that each broker should lead: all partitions divided by the number of live brokers.
 //
-// - A live leader keeps its partition, unless the preferred leader is back and below the target count.
-// - If the leader is down, the live replica that leads the fewest partitions becomes leader.
+// - A live leader keeps its partition, unless the preferred leader is back and leads fewer partitions than
+//   the target count.
+// - If the leader is down, one of the less loaded live replicas becomes leader.
 // - If no replica is live, the partition gets new replicas.
-// - A new broker below the target count takes partitions from the busiest brokers. A new broker above the
-//   target count gives partitions to the least loaded brokers.
+// - A new broker that leads fewer partitions than the target count takes partitions from the busiest brokers.
+//   A new broker that leads more hands the excess to the least loaded brokers.
 // - Replicas leave the ISR while their broker is down and rejoin when it returns.
-//
 // Only new brokers trigger balancing. A placement chosen by an administrator is kept as long as the brokers
 // do not change.
 //
-// Invariant: the leader epoch increases when the leader changes, and also when the same broker id returns
-// after being absent. This fences in-flight writes of its previous process.
+// Invariant: the leader epoch increases when the leader changes, and also when the leader's broker ID returns
+// after being absent. This fences in-flight writes from the broker's previous process.
 import type { MetadataChange } from '../image/change.ts';
 import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.ts';
 import { chooseReplicas, interleaveRacks } from './replica-placement.ts';
 
 // Tracks how many partitions each broker leads, and moves leadership so that new brokers reach the target
-// count.
+// count. For example:
 //
 //   loads        A 6  B 6  C 0 (new)        target: 12 / 3 = 4
 //   transfers    A gives 2, B gives 2, C takes 4
-//   partitions   first those that spread a topic more evenly, then any
 //
+// Moves that spread a topic's leaders more evenly are made first.
 // Invariant: no more partitions move than the balancing requires.
 
 /** A partition whose leader is being determined. */
@@ -42,7 +42,7 @@ interface LeaderAssignment {
  */
 const IMBALANCE_THRESHOLDS = [2, 1, -Infinity];
 
-/** How many partitions each broker gives or takes. */
+/** The number of partition leaderships that each broker hands over (`gives`) or receives (`takes`). */
 interface Transfers {
   readonly gives: Map<number, number>;
   readonly takes: Map<number, number>;
@@ -76,8 +76,9 @@ class LeaderBalancer {
   }
 
   /**
-   * Picks the leader for one more partition of the topic. Among brokers below the target, it prefers the one
-   * that leads the fewest partitions of that topic.
+   * Picks one of `ids` to lead a partition of the topic. Among brokers below the target count, prefers the
+   * one that leads the fewest partitions of that topic. If there is no such broker, picks the least loaded
+   * one.
    */
   choose(topic: string, ids: readonly number[]): number {
     const below = ids.filter((id) => !this.isFull(id));
@@ -86,7 +87,7 @@ class LeaderBalancer {
       : maxBy(ids, (id) => -this.#getLoad(id));
   }
 
-  /** Updates `assignments` in place so that each of `newcomers` leads the target count. */
+  /** Updates `assignments` in place so that each broker in `newcomers` reaches the target count. */
   rebalance(newcomers: readonly number[], assignments: readonly LeaderAssignment[]): void {
     const transfers = this.#transfers(newcomers);
     if (transfers.takes.size === 0) return;
@@ -137,7 +138,8 @@ class LeaderBalancer {
 
   /**
    * Returns the replica list with `next` as the preferred leader. If `next` is not a replica yet, it replaces
-   * one. The first choice is an absent broker, then a broker in the same rack, then the previous leader.
+   * an existing replica. That replica is an absent broker if there is one, else a broker in the same rack,
+   * else the previous leader.
    */
   #withLeader({ replicas, leader }: LeaderAssignment, next: number): readonly number[] {
     if (replicas.includes(next)) return withPreferredLeader(replicas, next);
@@ -198,7 +200,7 @@ export interface MembershipChangeOptions {
    * the partitions (`auto.leader.rebalance.enable`). Default: true.
    */
   readonly rebalance?: boolean;
-  /** The brokers that should reach the target count. Default: those that are not yet in the image. */
+  /** The brokers to bring to the target count. Default: the brokers that are not yet in the image. */
   readonly newcomers?: readonly number[];
 }
 
@@ -239,7 +241,7 @@ function assignLeaders(
   for (const { name, partitions } of image.topics.values()) {
     for (const [index, before] of partitions.entries()) {
       const leader = findRetainedLeader(before, balancer, rebalance);
-      // If the preferred leader is live but does not lead, make the current leader the preferred one.
+      // If the preferred leader is live but does not lead, make the current leader the preferred leader.
       const makePreferred = rebalance && leader !== undefined && balancer.has(before.replicas[0] as number);
       const replicas = makePreferred ? withPreferredLeader(before.replicas, leader) : before.replicas;
       const assignment = { topic: name, index, before, leader: leader ?? -1, replicas };
@@ -256,8 +258,8 @@ function assignLeaders(
     );
     if (liveReplicas.length === 0) {
       const count = Math.min(orphan.replicas.length, brokers.length);
-      // With too few live brokers, absent ones stay in the replica list until replica-healer.ts replaces
-      // them.
+      // If there are too few live brokers, absent brokers stay in the replica list until replica-healer.ts
+      // replaces them.
       const absent = orphan.replicas.slice(count);
       orphan.replicas = [...chooseReplicas(rackOrder, orphan.leader, orphan.index, count), ...absent];
     }

@@ -18,7 +18,7 @@ export function checkPartitionsPerRequest(requested: number, config: BrokerConfi
       );
 }
 
-/** Tracks the partitions that one request adds. */
+/** Checks the partitions that one request adds against the per-request and cluster-wide limits. */
 export class PartitionLimits {
   readonly #config: BrokerConfig;
   readonly #memoryLimit: number;

@@ -1,7 +1,8 @@
-// Validates ElectLeaders (KIP-460) and AlterPartitionReassignments (KIP-455) requests.
+// Validates ElectLeaders (KIP-460) and AlterPartitionReassignments (KIP-455) requests, and computes their
+// metadata changes.
 //
-// Replicas share their storage, so an unclean election never loses data. It is needed only for a partition
-// without a leader.
+// Replicas share their storage, so an unclean election never loses data. An unclean election is needed only
+// for a partition without a leader.
 import { ErrorCode, errorMessage } from '@moldau/protocol';
 import { errorOutcome, type Outcome, SUCCESS } from '../../config/outcome.ts';
 import type { MetadataChange } from '../image/change.ts';
@@ -26,7 +27,7 @@ export interface ElectedTopic {
 
 /**
  * Returns the changes and the response for an ElectLeaders request, for use in `MetadataStore.propose`. As in
- * Kafka, the response to a request for all partitions omits those that need no election.
+ * Kafka, if the request is for all partitions, the response omits the partitions that need no election.
  */
 export function electLeaders(
   image: MetadataImage,
@@ -97,11 +98,10 @@ function toOutcome(code: ErrorCode): Outcome {
 }
 
 // Validates AlterPartitionReassignments requests (KIP-455). Brokers share their storage, so new replicas are
-// in sync immediately. A reassignment completes as soon as it is committed, and there is never one to cancel.
+// in sync immediately. A reassignment completes as soon as it is committed, so it can never be cancelled.
 //
 //   replicas 0 1, leader 0   -- to 1 2 -->   replicas 1 2, leader 1, new leader epoch
-//                            -- to 2 0 -->   replicas 2 0, leader 0; ElectLeaders moves it to 2
-//
+//                            -- to 2 0 -->   replicas 2 0, leader 0 until ElectLeaders makes 2 the leader
 // Invariants, as in Kafka:
 // - The leader stays if it is among the new replicas.
 // - The leader epoch increases if the leader changes or any replica is removed.

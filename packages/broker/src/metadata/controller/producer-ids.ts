@@ -15,10 +15,10 @@ export class ProducerIdManager {
     this.#metadata = metadata;
   }
 
-  /** Returns a new id. If the block is exhausted, it starts reserving the next one and returns undefined. */
+  /** Returns a new ID. If the block is exhausted, starts reserving the next block and returns undefined. */
   tryAllocate(): number | undefined {
     if (this.#next < this.#end) return this.#next++;
-    // Callers that await reserve() receive the error.
+    // A failure is ignored here, because callers that await reserve() receive the error.
     this.reserve().catch(() => {});
     return undefined;
   }

@@ -1,8 +1,8 @@
-// Restores the replication factor after a broker has been absent for `moldau.replica.replace.delay.ms`.
+// Replaces a broker in all replica lists after it has been absent for `moldau.replica.replace.delay.ms`. This
+// restores the number of live replicas.
 //
-// The delay keeps assignments stable across restarts. Every process runs a healer. The first healer to commit
-// its change wins, and the others then find nothing to change.
-//
+// The delay keeps assignments stable across restarts. Every process runs a ReplicaHealer. The first one to
+// commit its change wins, and the others then find nothing to change.
 // Invariants:
 // - A broker's absence is measured on the monotonic clock, from when this process first noticed the absence.
 // - No timer runs while all replicas are present.
@@ -23,7 +23,7 @@ export interface ReplicaHealerOptions {
 export class ReplicaHealer {
   readonly #options: ReplicaHealerOptions;
   readonly #unsubscribe: () => void;
-  /** Monotonic time at which each absent broker may be replaced. */
+  /** The monotonic time at which each absent broker becomes due for replacement, by broker ID. */
   #dueAtMs = new Map<number, number>();
   #timer: Timer | undefined;
   #closed = false;
@@ -47,8 +47,8 @@ export class ReplicaHealer {
     const dueAtMs = clock.monotonic() + delayMs;
     const absent = [...absentReplicas(metadata.image)];
     this.#dueAtMs = new Map(absent.map((id) => [id, this.#dueAtMs.get(id) ?? dueAtMs]));
-    // Include brokers whose delay has already passed. They may have had no substitute until a new broker
-    // joined.
+    // Include brokers whose delay has already passed, because a broker that has just joined can be the
+    // substitute that was missing earlier.
     this.#scheduleAt(Math.min(...this.#dueAtMs.values()));
   }
 

@@ -1,11 +1,11 @@
-// Chooses the replicas of new partitions. The first replica is the preferred leader.
+// Chooses the replicas of new partitions. The first replica is the preferred leader. For example, with
+// brokers 0, 1 and 2 and three replicas:
 //
-//   brokers 0 1 2, three replicas:   partition 0: 0 1 2   1: 1 2 0   2: 2 0 1   3: 0 2 1   4: 1 0 2 ...
-//
+//   partition   0       1       2       3       4
+//   replicas    0 1 2   1 2 0   2 0 1   0 2 1   1 0 2
 // Leaders are assigned round-robin, starting with the broker that leads the fewest partitions, which balances
 // leadership across all topics. Followers are also assigned round-robin, with a shift in each round, so that
 // a failed broker's partitions spread over all the others.
-//
 // With `broker.rack`, brokers are ordered so that racks alternate, and each follower comes from the rack with
 // the fewest replicas so far. If the replication factor equals the number of racks, each rack gets one
 // replica.
@@ -15,6 +15,7 @@ import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.
 
 /** Places the partitions of one request. Each placement takes the earlier ones into account. */
 export class ReplicaPlacer {
+  /** The number of live brokers. */
   readonly #brokers: readonly BrokerImage[];
   /** Partition counts by preferred leader. */
   readonly #leaderCounts: Map<number, number>;

@@ -1,4 +1,4 @@
-// Validates CreateTopics, CreatePartitions and DeleteTopics requests. For each topic, it returns a metadata
+// Validates CreateTopics, CreatePartitions and DeleteTopics requests. The result for each topic is a metadata
 // change or an error. Topics succeed or fail independently. Error codes, messages and the order of the checks
 // match Kafka's. Internal topics and auto-created topics are also created through this code.
 import { ErrorCode, errorMessage } from '@moldau/protocol';
@@ -23,7 +23,10 @@ export interface TopicToCreate {
   readonly name: string;
   /** The partition count. -1 means `num.partitions`, or the number of manual assignments. */
   readonly numPartitions: number;
-  /** The number of replicas. -1 means `default.replication.factor`, or the size of the manual assignments. */
+  /**
+   * The number of replicas. -1 means `default.replication.factor`, or the number of replicas in each manual
+   * assignment.
+   */
   readonly replicationFactor: number;
   readonly assignments: readonly { readonly partitionIndex: number; readonly brokerIds: readonly number[] }[];
   readonly configs: readonly { readonly name: string; readonly value: string | null }[];
@@ -78,7 +81,10 @@ export function createTopics(
   return { changes: context.validateOnly ? [] : creation.created, response };
 }
 
-/** Returns the number of partitions that a topic requests. A non-positive count yields the default. */
+/**
+ * Returns the number of partitions requested for a topic. Without manual assignments or a positive
+ * `numPartitions`, this is the broker's `num.partitions`.
+ */
 export function countRequestedPartitions(
   { assignments, numPartitions }: Pick<TopicToCreate, 'assignments' | 'numPartitions'>,
   config: BrokerConfig,
@@ -99,8 +105,8 @@ class TopicCreation {
   readonly #placer: ReplicaPlacer;
   readonly #limits: PartitionLimits;
   /**
-   * The names of the topics in `created`, keyed by `unifiedName`. It detects names that collide because they
-   * differ only in '.' versus '_'.
+   * The names of the topics in `created`, keyed by `unifiedName` (the name with '.' replaced by '_'). Used to
+   * detect names that collide because they differ only in those two characters.
    */
   readonly #createdByUnifiedName = new Map<string, string>();
   readonly #requestError: Outcome | undefined;
@@ -160,8 +166,8 @@ class TopicCreation {
     if (nameError !== undefined) {
       return errorOutcome(ErrorCode.INVALID_TOPIC_EXCEPTION, nameError);
     }
-    // Skip the collision check for internal topics. A client could otherwise block groups by creating a
-    // colliding name first.
+    // Skip the collision check for internal topics. A client could otherwise prevent the creation of
+    // `__consumer_offsets` by creating a topic with a colliding name first.
     if (INTERNAL_TOPICS.has(name)) return undefined;
     const collisionKey = unifiedName(name) ?? '';
     const colliding =

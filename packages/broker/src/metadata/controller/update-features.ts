@@ -1,9 +1,9 @@
 // Validates UpdateFeatures requests (KIP-584). A request's updates succeed or fail together. Error codes,
-// messages and the order of the checks match Kafka's.
+// messages and the order of the checks match Kafka's. The upgrade types are:
 //
 //   upgrade           to the same or a higher level
 //   safe downgrade    to a lower level without losing metadata
-//   unsafe downgrade  to a lower level even if metadata is lost; no feature here needs this
+//   unsafe downgrade  to a lower level even if metadata is lost (no downgrade in Moldau loses metadata)
 import { ErrorCode } from '@moldau/protocol';
 import { errorOutcome, SUCCESS, type Outcome } from '../../config/outcome.ts';
 import type { MetadataChange } from '../image/change.ts';

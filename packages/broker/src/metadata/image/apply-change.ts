@@ -1,15 +1,14 @@
-// Applies metadata changes to an image. Both proposals and recovery use this code, so a restart reproduces
-// exactly the state that was committed.
-//
+// Applies metadata changes to an image (an immutable snapshot of the metadata). Both new writes and recovery
+// use this code, so a restart reproduces exactly the state that was committed.
 //   image N --change--> image N+1     N is not modified, and shares everything unchanged with N+1
 //
-// A cluster may have hundreds of thousands of partitions, so the cost of a change must not depend on their
+// A cluster can have hundreds of thousands of partitions, so the cost of a change must not depend on their
 // number. Large maps use structural sharing (image-map.ts), and a topic's partition list is copied at most
 // once per batch of changes.
 //
-// Invariant: a change that is inconsistent with the image (an unknown topic, a partition out of order) throws
-// an AssertionError and leaves the image unchanged. It indicates a bug in the proposer, or a log written by
-// other code.
+// Invariant: a change that is inconsistent with the image (for example, one that names an unknown topic)
+// throws an AssertionError and leaves the image unchanged. Such a change indicates a bug in the code that
+// proposed it, or a metadata log that this release did not write.
 import assert from 'node:assert/strict';
 import { type AclBinding, aclKey } from './acl-binding.ts';
 import type { ConfigResource, MetadataChange } from './change.ts';
@@ -237,7 +236,7 @@ export class ImageDraft {
         this.#nextProducerId = change.next;
         break;
       default:
-        // A newer Moldau version wrote this log. Stopping is safer than ignoring the change.
+        // A newer Moldau version wrote this change. Stopping is safer than ignoring it.
         assert.fail(`unknown kind of metadata change: ${String((change as { kind?: unknown }).kind)}`);
     }
     this.#version += 1;

@@ -1,6 +1,6 @@
-// The metadata changes. Each change is validated against the current image, made durable, and then applied by
-// `applyChange`, which recovery also uses. To add a kind of change, extend `MetadataChange` and add a case in
-// apply-change.ts.
+// The kinds of metadata change. Each change is validated against the current image, made durable, and then
+// applied by `applyChange`, which recovery also uses. To add a kind of change, extend `MetadataChange` and
+// add a case in apply-change.ts.
 import type { AclBinding } from './acl-binding.ts';
 import type { QuotaEntity } from './client-quota-entity.ts';
 import type { DelegationToken, ScramCredential } from './credentials.ts';
@@ -9,7 +9,7 @@ import type { BrokerImage, PartitionImage } from './image.ts';
 export type ConfigResource = 'topic' | 'broker' | 'group' | 'client-metrics';
 
 export type MetadataChange =
-  /** Always the first change. */
+  /** Creates the cluster and sets its ID. */
   | { readonly kind: 'cluster-created'; readonly clusterId: string }
   /** Replaces the set of live brokers. Brokers that are not listed are removed. */
   | { readonly kind: 'brokers-set'; readonly brokers: readonly BrokerImage[] }
@@ -33,7 +33,7 @@ export type MetadataChange =
       readonly partition: number;
       readonly state: PartitionImage;
     }
-  /** Sets (string) or removes (null) configs of one resource. */
+  /** Changes the configs of one resource. A string sets a config, and null removes it. */
   | {
       readonly kind: 'configs-changed';
       readonly resource: ConfigResource;
@@ -42,7 +42,7 @@ export type MetadataChange =
     }
   /** Finalizes feature levels by name. Level 0 removes the feature. */
   | { readonly kind: 'features-changed'; readonly levels: Readonly<Record<string, number>> }
-  /** Sets (number) or removes (null) quotas of one entity. */
+  /** Changes the quotas of one entity. A number sets a quota, and null removes it. */
   | {
       readonly kind: 'client-quotas-changed';
       readonly entity: QuotaEntity;

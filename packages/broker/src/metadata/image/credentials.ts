@@ -16,8 +16,8 @@ export interface ScramCredential {
   readonly storedKey: string;
   readonly serverKey: string;
   /**
-   * The metadata version at which the credential was created. A password change does not alter this version,
-   * so it distinguishes a recreated user from the deleted one. Absent in credentials created by earlier
+   * The metadata version at which the credential was created. A password change keeps this version, so a
+   * different version means that the user was deleted and recreated. Absent in credentials created by earlier
    * releases.
    */
   readonly createdVersion?: number | undefined;
@@ -35,16 +35,16 @@ export const scramKey = (user: string, mechanism: number): string => `${mechanis
 export interface DelegationToken {
   /** 16 random bytes as base64url. The id is not secret. */
   readonly id: string;
-  /** User name of the owner. `requester` created the token, and `renewers` may also renew it. */
+  /** The user name of the token's owner. */
   readonly owner: string;
+  /** The user name of the principal that created the token. */
   readonly requester: string;
+  /** The user names of additional principals that are allowed to renew the token. */
   readonly renewers: readonly string[];
-  /**
-   * When the token was issued, in milliseconds since the Unix epoch. `expiresMs` and `maxMs` use the same
-   * unit.
-   */
+  /** When the token was issued, in milliseconds since the Unix epoch. */
   readonly issuedMs: number;
+  /** When the token expires unless it is renewed, in milliseconds since the Unix epoch. */
   readonly expiresMs: number;
-  /** Renewals cannot extend the token beyond this time. */
+  /** The latest time to which renewals can extend the token, in milliseconds since the Unix epoch. */
   readonly maxMs: number;
 }

@@ -6,7 +6,10 @@
 // - eligible.leader.replicas.version, because every replica can always lead without data loss.
 // - kraft.version, because there is no controller quorum to reconfigure.
 
-/** `4.3-IV0` and `4.4-IV2`. Moldau has one metadata format, so these levels all behave alike. */
+/**
+ * The `metadata.version` levels of Kafka's `4.3-IV0` and `4.4-IV2`. Moldau has one metadata format, so all
+ * supported levels behave alike.
+ */
 const METADATA_VERSION_4_3 = 30;
 const METADATA_VERSION_4_4 = 33;
 
@@ -16,9 +19,9 @@ export const TRANSACTION_VERSION = 'transaction.version';
 export const GROUP_VERSION = 'group.version';
 
 /**
- * Level 1 enables share groups (KIP-932). In Kafka, level 2 adds dead-letter queues (KIP-1191). Earlier
- * Moldau releases offered dead-letter queues at level 1. They stay enabled at that level, so that an upgraded
- * cluster does not silently drop dead letters.
+ * Level 1 enables share groups (KIP-932). In Kafka, level 2 adds dead-letter queues (KIP-1191). Moldau
+ * enables dead-letter queues at level 1 already, because its earlier releases did. Otherwise an upgraded
+ * cluster would silently drop dead letters.
  */
 export const SHARE_VERSION = 'share.version';
 
@@ -44,7 +47,10 @@ export const SUPPORTED_FEATURES: ReadonlyMap<string, SupportedFeature> = new Map
   [KRAFT_VERSION, { minVersion: 0, maxVersion: 1 }],
 ]);
 
-/** The levels of a new cluster, and of one whose metadata predates stored feature levels. */
+/**
+ * The feature levels of a new cluster. They also apply to a cluster whose metadata was written before feature
+ * levels were stored.
+ */
 export const DEFAULT_FEATURES: ReadonlyMap<string, number> = new Map([
   [METADATA_VERSION, METADATA_VERSION_4_4],
   [TRANSACTION_VERSION, 2],

@@ -12,10 +12,13 @@
 
 /** From this size on, sharing is cheaper than copying. */
 const SHARING_THRESHOLD = 1000;
-/** About the square root of the largest expected map, which balances the costs of copying and merging. */
+/**
+ * The delta size at which the delta is merged into a new base. It is about the square root of the largest
+ * expected map size, which balances the costs of copying and merging.
+ */
 const MAX_DELTA_SIZE = 500;
 
-/** Returns a writable successor of `map`. It may be modified until its image is published. */
+/** Returns a writable copy of `map`. Do not modify the copy after its image has been published. */
 export function forkMap<Key, Value>(map: ReadonlyMap<Key, Value>): Map<Key, Value> | ImageMap<Key, Value> {
   if (map instanceof ImageMap) return map.fork();
   return map.size < SHARING_THRESHOLD ? new Map(map) : new ImageMap(map, new Map(), map.size);

@@ -15,7 +15,7 @@ export interface BrokerImage {
   readonly port: number;
   readonly rack: string | null;
   /**
-   * Endpoints by listener name. Set if the broker has several listeners or one not named PLAINTEXT. `host`
+   * The broker's endpoints, by listener name. Absent if the broker's only listener is named PLAINTEXT. `host`
    * and `port` are those of the first listener.
    */
   readonly endpoints?: Readonly<Record<string, { readonly host: string; readonly port: number }>>;
@@ -25,7 +25,8 @@ export interface PartitionImage {
   /** The leader's broker id, or -1 if there is none. */
   readonly leader: number;
   /**
-   * Increases with each leader change. Batches, Metadata, Fetch and OffsetForLeaderEpoch all use this epoch.
+   * The leader epoch, which increases with each leader change. Record batches, Metadata, Fetch and
+   * OffsetForLeaderEpoch all use it.
    */
   readonly leaderEpoch: number;
   readonly replicas: readonly number[];
@@ -44,7 +45,7 @@ export interface TopicImage {
 /** The dynamic configs of one resource, by name. Defaults are not included. */
 export type ConfigOverrides = ReadonlyMap<string, string>;
 
-/** The quotas of one entity, keyed by quota name (`producer_byte_rate`, ...). */
+/** The client quotas of one entity. `values` is keyed by quota name, such as `producer_byte_rate`. */
 export interface EntityQuotas {
   readonly entity: QuotaEntity;
   readonly values: ReadonlyMap<string, number>;
@@ -58,8 +59,8 @@ export interface MetadataImage {
   readonly topics: ReadonlyMap<string, TopicImage>;
   readonly topicNamesById: ReadonlyMap<string, string>;
   /**
-   * Topic names, keyed by `unifiedName`. It detects names that collide because they differ only in '.' versus
-   * '_'.
+   * Topic names, keyed by `unifiedName` (the name with '.' replaced by '_'). Used to detect names that
+   * collide because they differ only in those two characters.
    */
   readonly topicNamesByUnified: ReadonlyMap<string, string>;
   /** Number of partitions per preferred leader. */
@@ -72,13 +73,13 @@ export interface MetadataImage {
   readonly clientMetricsConfigs: ReadonlyMap<string, ConfigOverrides>;
   /** The finalized level of each feature (KIP-584). Features at level 0 are absent. */
   readonly features: ReadonlyMap<string, number>;
-  /** Keyed by `quotaEntityKey`. Entities without quotas are absent. */
+  /** The client quotas, keyed by `quotaEntityKey`. Entities without quotas are absent. */
   readonly clientQuotas: ReadonlyMap<string, EntityQuotas>;
-  /** Keyed by `aclKey`. */
+  /** The ACL bindings, keyed by `aclKey`. */
   readonly acls: ReadonlyMap<string, AclBinding>;
-  /** Keyed by `scramKey`. */
+  /** The SCRAM credentials, keyed by `scramKey`. */
   readonly scramCredentials: ReadonlyMap<string, ScramCredential>;
-  /** Keyed by token id. May include expired tokens. */
+  /** The delegation tokens, keyed by token ID. The map can include expired tokens. */
   readonly delegationTokens: ReadonlyMap<string, DelegationToken>;
   /**
    * The number of times that the set of brokers has been replaced. DescribeQuorum reports it as the leader

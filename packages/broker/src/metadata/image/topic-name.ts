@@ -38,8 +38,9 @@ export function findCollidingTopic(name: string, topics: Iterable<string>): stri
 }
 
 /**
- * Returns the name with `.` replaced by `_`, as in metric names. Topics with the same unified name collide.
- * Returns undefined if the name has neither character.
+ * Returns the name with `.` replaced by `_`, as in metric names. Two topics collide if this function returns
+ * the same string for both. Returns undefined if the name has neither character, because it then cannot
+ * collide.
  */
 export function unifiedName(name: string): string | undefined {
   return /[._]/.test(name) ? name.replaceAll('.', '_') : undefined;

@@ -1,23 +1,22 @@
-// The metadata store of the local engine: one log on disk with a single writer.
+// The metadata store for a local data directory: one log on disk with a single writer. Each call to `propose`
+// (a proposal) computes changes to the image, which is an immutable snapshot of the metadata.
 //
-//   propose --queue--> [ decide, decide, decide ] --one frame--> write, sync
-//                                                   --> next image --> subscribers --> responses
-//
+//   queue proposals --> compute their changes --> write one frame, fsync --> publish the image --> respond
 // Proposals that arrive during a write form the next group commit and share one fsync. Each proposal is
 // evaluated against the image that the previous proposal produced. A proposal without changes also waits for
 // the group commit, because its response may depend on changes that are not yet durable.
 //
-// When the log outgrows its snapshot, the image is written to a new file (metadata-file.ts) and the log
-// continues there. The previous file is kept as a fallback, and older ones are deleted.
+// When the logged changes grow larger than the file's snapshot, the image is written to a new file
+// (metadata-file.ts) and the log continues there. The previous file is kept as a fallback, and older files
+// are deleted.
 //
 // Failures:
 // - If the file would exceed `maxBytes`, it is first compacted into a new file. If that is not enough,
 //   changes that add metadata fail with FULL.
-// - If a write finds the disk full, the group fails with UNAVAILABLE and the image is unchanged. The next
-//   group overwrites the partial write.
+// - If the disk is full, the group commit fails with UNAVAILABLE and the image is unchanged. The next group
+//   commit overwrites the partial write.
 // - After a failed fsync or any other I/O error, the disk contents are unknown. All further proposals fail
 //   with UNAVAILABLE, and `onFatal` is called once.
-//
 // Invariant: `image` and everything reported to subscribers and proposers is durable.
 import { type Disk, DiskError, type DiskFile, makeDurableDirectory } from '@moldau/runtime';
 import { emptyImage } from '../image/apply-change.ts';
@@ -59,8 +58,8 @@ export interface LocalMetadataStoreOptions {
   /** Called once if changes can no longer be made durable. The process should exit and recover. */
   readonly onFatal?: (error: Error) => void;
   /**
-   * The minimum number of bytes of changes between two snapshots. The changes must also exceed the size of
-   * the last snapshot. Default: 1 MiB.
+   * The minimum size in bytes of the changes between two snapshots. A new snapshot is written only once the
+   * changes are also as large as the last snapshot. Default: 1 MiB.
    */
   readonly snapshotAfterBytes?: number;
   /**
@@ -85,7 +84,8 @@ export async function openLocalMetadataStore(options: LocalMetadataStoreOptions)
     const { file, end } = await createMetadataFile(disk, directory, image);
     return new LocalMetadataStore(options, file, { image, end, snapshotEnd: end });
   }
-  // Restrict the older fallback file to its owner. An earlier release may have made it readable by all users.
+  // Make the older fallback files readable only by their owner. An earlier release may have made them
+  // readable by all users.
   for (const name of files.slice(1))
     await (await disk.open(`${directory}/${name}`, { mode: 'read', ownerOnly: true })).close();
   const file = await disk.open(`${directory}/${newest}`, { mode: 'write', ownerOnly: true });
@@ -106,7 +106,7 @@ export async function openLocalMetadataStore(options: LocalMetadataStoreOptions)
     const { unproven } = recovered;
     if (unproven !== undefined) await file.write([unproven.bytes], unproven.position);
     // After a crash between write and fsync, the recovered data may exist only in the page cache. Sync it
-    // before anyone can observe it. Sync the directory too, so that the next recovery finds the same newest
+    // before the image is published. Sync the directory too, so that the next recovery finds the same newest
     // file.
     await file.sync();
     await disk.syncDirectory(directory);
@@ -186,7 +186,7 @@ class LocalMetadataStore implements MetadataStore {
 
   /** Runs group commits until the queue is empty. Never rejects. */
   async #run(): Promise<void> {
-    // Wait one microtask, so that proposals made together form one group.
+    // Wait one microtask, so that proposals made together share one group commit.
     await Promise.resolve();
     while (this.#queue.length > 0) {
       const group = this.#queue;
@@ -233,8 +233,8 @@ class LocalMetadataStore implements MetadataStore {
   }
 
   /**
-   * Rolls to a new snapshot if a significant part of the file may be obsolete. Returns true if that freed
-   * space.
+   * Starts a new file from a snapshot, if enough changes have been logged since the last snapshot. Returns
+   * true if the new file is smaller.
    */
   async #compact(): Promise<boolean> {
     const previous = this.#end;
@@ -281,7 +281,7 @@ class LocalMetadataStore implements MetadataStore {
         this.#snapshotAt = this.#end + this.#snapshotAfterBytes;
         return;
       }
-      // It is now unknown which of the two files a restart would find, so neither may be written.
+      // It is now unknown which of the two files a restart would find, so writing to either is unsafe.
       this.#failPermanently(error);
       return;
     }
@@ -306,7 +306,10 @@ class LocalMetadataStore implements MetadataStore {
     );
   }
 
-  /** Returns the error for a failed group commit. Any error other than a full disk is fatal. */
+  /**
+   * Returns the error for a failed group commit. Unless the disk is merely full, this also fails the store
+   * permanently.
+   */
   #failure(error: unknown): MetadataError {
     if (error instanceof DiskError && error.code === 'NO_SPACE') {
       return new MetadataError(

@@ -1,15 +1,13 @@
-// One file of the metadata log: a snapshot followed by changes, one frame per group commit.
-//
+// One file of the metadata log: a snapshot followed by changes, one frame per group commit. In this example,
+// `@N` is the metadata version after the frame:
 //   [file header][snapshot @40][changes @43][changes @44][mark @44]
-//
 // The header and snapshot are written to a temporary file that is then renamed. Each frame of changes takes
 // one write and one fsync. After the fsync, a mark is written: an empty frame that records that everything
 // before it is durable. The mark is not synced, and the next frame overwrites it.
 //
-// Recovery: at most one frame is in flight, so an invalid frame is a torn write at the end of the log, unless
-// a valid frame or mark follows it. In that case the invalid frame was once durable, and the file is corrupt.
-// The mark therefore distinguishes a corrupt last frame from a torn one.
-//
+// Recovery: at most one frame is in flight, so an invalid frame is normally a torn write at the end of the
+// log. If a valid frame or mark follows it, however, the invalid frame was once durable and the file is
+// corrupt. The mark therefore distinguishes a corrupt last frame from a torn one.
 // Invariants:
 // - Durable data is never truncated.
 // - The file is not modified until it has been read completely without finding corruption.
@@ -61,12 +59,15 @@ export interface RecoveredFile {
   readonly end: number;
   /** The end position of the snapshot. */
   readonly snapshotEnd: number;
-  /** Number of trailing bytes, after `end` and any mark, that were never durable and must be truncated. */
+  /**
+   * The number of bytes at the end of the file that were never durable and must be truncated. A valid mark is
+   * not counted.
+   */
   readonly tornBytes: number;
   /**
-   * The last frame, if no mark proves it durable. Its fsync may have failed, in which case the page cache
-   * holds bytes that are not on the device and that no later fsync will write. The caller must rewrite the
-   * frame.
+   * The last frame, if no mark proves that it is durable. Its fsync may have failed. In that case, the page
+   * cache holds bytes that are not on the device, and no later fsync will write them. The caller must rewrite
+   * the frame.
    */
   readonly unproven: { readonly bytes: Uint8Array; readonly position: number } | undefined;
 }
@@ -178,10 +179,10 @@ export function encodeChanges(changes: readonly string[], sequence: number): Uin
 }
 
 /**
- * Creates a file that starts with a snapshot of `image`. It writes and syncs a temporary file, renames it and
- * syncs the directory.
- * @param beforeRename called just before the rename. After a later failure, it is unknown which file a
- *   restart will find.
+ * Creates a file that starts with a snapshot of `image`. Writes and syncs a temporary file, renames that file
+ * and syncs the directory.
+ * @param beforeRename called just before the rename. If a failure occurs after this call, it is unknown
+ *   whether a restart will find the old file or the new one.
  */
 export async function createMetadataFile(
   disk: Disk,
@@ -211,8 +212,8 @@ export async function createMetadataFile(
 }
 
 /**
- * Writes the snapshot in chunks, yielding to the event loop between them. Resolves with its end position once
- * it is durable.
+ * Writes the snapshot in chunks, yielding to the event loop between them. Resolves with the snapshot's end
+ * position once the snapshot is durable.
  */
 async function writeSnapshot(file: DiskFile, image: MetadataImage): Promise<number> {
   const chunks: Uint8Array[] = [];

@@ -130,7 +130,10 @@ export function decodeFrame(bytes: Buffer, at: number): Frame | { readonly probl
   };
 }
 
-/** Returns the first valid frame that starts after `at` and its position, or undefined if there is none. */
+/**
+ * Returns the first valid frame that starts after `at`, together with the frame's position. Returns undefined
+ * if there is none.
+ */
 export function findFrame(
   bytes: Buffer,
   at: number,

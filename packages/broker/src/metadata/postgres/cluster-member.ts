@@ -1,20 +1,19 @@
 // Manages this process's cluster membership: its session (a row in PostgreSQL), the session's lease, and its
 // brokers in the metadata.
-//
 //   register --> join --> ready --> renew, renew ... --> leave
 //                  ^         |
 //                  |         v  the lease expired, and other processes took over its partitions
 //                  +--- register again
 //
-// Each renewal also checks for other expired leases. An expired session is evicted: it is deleted and its
-// brokers are removed from the metadata in one transaction. After a PostgreSQL outage longer than a lease,
-// all leases have expired although every process is alive. A process therefore evicts others only after it
-// has renewed its own lease without a gap for a full lease period. That gives the others time to renew
-// theirs.
+// Each renewal also checks whether the leases of other processes have expired. An expired session is evicted:
+// one transaction deletes it and removes its brokers from the metadata. After a PostgreSQL outage longer than
+// a lease, all leases have expired although every process is alive. A process therefore evicts others only
+// after it has renewed its own lease without a gap for a full lease period. That gives the other processes
+// time to renew their leases.
 //
 // Invariants:
 // - A broker is in the metadata only while its process has a session.
-// - Renewal never waits for a shared connection or for other cluster work, which runs in the background.
+// - Renewal has a dedicated connection and never waits for other cluster work, which runs in the background.
 import { sleep } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 import { DatabaseError, type OrderedQueries } from '../../storage/postgres/database.ts';
@@ -93,8 +92,8 @@ export class LocalLease {
   }
 
   /**
-   * Whether the lease is valid now. This reads the clock directly, because a process that resumes from a
-   * pause handles requests before its timers fire.
+   * Whether the lease is valid now. This reads the clock and does not rely on the timer alone, because a
+   * process that resumes from a pause handles requests before its timers fire.
    */
   get isHeld(): boolean {
     return !this.#lapsed && this.#clock.monotonic() < this.#expiresAt;
@@ -134,9 +133,7 @@ const RENEWALS_PER_LEASE = 6;
 
 /** Delay between two steps of moving leadership to a new broker. */
 const REBALANCE_STEP_MS = 400;
-/**
- * The limit on partitions moved per step. A quarter of the remaining partitions is the limit if that is more.
- */
+/** One step moves at most this many partitions, or a quarter of the remaining partitions if that is more. */
 const MOVES_PER_STEP = 6;
 
 export interface ClusterMemberDeps {
@@ -158,10 +155,9 @@ export class ClusterMember implements Cluster {
   #secret = '';
   readonly members: Cluster['members'];
   #renewals = 0;
-  /**
-   * When the current series of renewals without a gap began. `#renewedAt` is the time of the latest renewal.
-   */
+  /** When the current unbroken series of renewals began, in monotonic time. */
   #steadySince = 0;
+  /** When the lease was last renewed, in monotonic time. */
   #renewedAt = -Infinity;
   readonly #outage: LeaseOutageLogger;
   #timer: Timer | undefined;
@@ -223,13 +219,13 @@ export class ClusterMember implements Cluster {
 
   async ready(): Promise<void> {
     this.#needsRebalance = true;
-    // On failure, other brokers keep leading and the next renewal retries.
+    // If this fails, the other brokers keep leading, and rebalancing is retried after the next renewal.
     await this.#rebalanceLeaders().catch((error: unknown) => this.#handleError(error));
   }
 
   /**
    * Moves leadership to this process gradually, starting with one partition. A process that has just started
-   * is slow, and clients would otherwise wait for all partitions to open.
+   * is slow. If all partitions moved in one step, clients would have to wait until it had opened all of them.
    */
   async #rebalanceLeaders(): Promise<void> {
     const { clock, config } = this.#options;
@@ -265,7 +261,8 @@ export class ClusterMember implements Cluster {
   }
 
   async close(): Promise<void> {
-    // Startup failed. Leave now, so that others need not wait for the lease to expire.
+    // If the brokers never joined, startup failed. Leave now, so that other processes need not wait for the
+    // lease to expire.
     if (this.#brokers.length === 0) await this.leave();
     await this.#stop();
     this.#renewalConnection.close();
@@ -335,7 +332,10 @@ export class ClusterMember implements Cluster {
     }
   }
 
-  /** Runs `work` unless another background task is running. The next renewal triggers skipped work again. */
+  /**
+   * Runs `work` unless another background task is running. If `work` is skipped, the next renewal triggers it
+   * again.
+   */
   #runInBackground(work: () => Promise<void>): void {
     this.#task ??= work()
       .catch((error: unknown) => this.#handleError(error))
@@ -349,7 +349,10 @@ export class ClusterMember implements Cluster {
     else this.#outage.onFailure(error);
   }
 
-  /** Returns true if renewals have succeeded without a gap for a full lease period. */
+  /**
+   * Records a successful renewal. Returns true if renewals have succeeded without a gap for a full lease
+   * period.
+   */
   #isSteady(): boolean {
     const { clock, leaseMs } = this.#options;
     const now = clock.monotonic();
@@ -392,8 +395,8 @@ export class ClusterMember implements Cluster {
   }
 
   /**
-   * The data directory's id and location. The id alone is ambiguous, because a copy of the directory has the
-   * same id and may be in use.
+   * The data directory's ID and location. The ID alone is ambiguous, because a copy of the directory has the
+   * same ID and might be in use by another process.
    */
   get #directoryIdentity(): string {
     const { directory, host } = this.#deps;
@@ -403,7 +406,7 @@ export class ClusterMember implements Cluster {
   /**
    * Starts a session.
    * @param replacePrevious if true, earlier sessions of this data directory are ended immediately. Their
-   *   process is dead, because this one holds the directory lock.
+   *   process must have exited, because this process holds the directory lock.
    */
   async #register(replacePrevious: boolean): Promise<void> {
     const { clock, leaseMs } = this.#options;

@@ -20,7 +20,7 @@ import type { ConfigCipher } from './config-cipher.ts';
 export interface ClusterOptions {
   /** The PostgreSQL connection pool. The caller closes it. */
   readonly database: Database;
-  /** Encrypts sensitive broker configs in the database. */
+  /** The cipher that encrypts sensitive broker configs in the database. */
   readonly cipher?: ConfigCipher;
   readonly disk: Disk;
   /** The data directory, which stores this process's identity. The caller must hold its lock. */
@@ -31,15 +31,16 @@ export interface ClusterOptions {
   readonly config: BrokerConfig;
   /** The Moldau version, shown by `moldau cluster status`. */
   readonly program?: string;
-  /** How long after its last renewal a process's partitions fail over. */
+  /** The lease duration. A process's partitions fail over if it does not renew its lease within this time. */
   readonly leaseMs: number;
   /** The number of brokers in this process. */
   readonly brokers: number;
   /** The first broker id, if configured. Otherwise the cluster assigns the ids. */
   readonly brokerIds?: number | undefined;
   /**
-   * The generation of the last disaster recovery with `moldau cluster takeover`. If the data directory
-   * recorded its view of the database before that takeover, the record is ignored. Default: 0.
+   * The generation number of the last disaster recovery (`moldau cluster takeover`). A data directory
+   * normally records what it has seen in the database, so that lost commits can be detected. That record is
+   * ignored if it predates this generation. Default: 0.
    */
   readonly takeover?: number;
   /**
@@ -62,18 +63,18 @@ export interface Cluster {
    */
   readonly brokerIds: readonly number[];
   /**
-   * Credentials with which processes authenticate each other. A member that cannot be looked up is treated as
-   * unknown.
+   * The credentials with which the cluster's processes authenticate each other. If a process's credentials
+   * cannot be looked up, that process is treated as unknown.
    */
   readonly members: Membership;
   /**
-   * Adds the brokers, whose ids must be `brokerIds`, to the cluster. They lead only partitions that no other
-   * broker can lead.
+   * Adds the brokers to the cluster. Their IDs must be `brokerIds`. Until `ready` is called, they lead only
+   * partitions that no other broker can lead.
    */
   join(brokers: readonly BrokerImage[]): Promise<void>;
   /**
-   * Call this once the brokers serve requests. It rebalances leadership to them. Until then other brokers
-   * lead, so that no client waits for a starting process.
+   * Rebalances leadership to this process's brokers. Call it once they serve requests. Until then other
+   * brokers lead, so that no client waits for a starting process.
    */
   ready(): Promise<void>;
   /** Immediately moves all leadership to other brokers and leaves the cluster. */
@@ -84,8 +85,9 @@ export interface Cluster {
    */
   close(): Promise<void>;
   /**
-   * Calls back with true when the lease may have expired, so that other brokers may have taken over. Calls
-   * back with false once the metadata is current again.
+   * Registers a callback. It is called with true when the lease may have expired, which means that other
+   * brokers may have taken over the partitions. It is called with false once the lease is renewed and the
+   * metadata is current again.
    */
   onClusterUnreachable(callback: (unreachable: boolean) => void): void;
   /**
@@ -93,7 +95,10 @@ export interface Cluster {
    * stores the list for `moldau cluster status`.
    */
   reportUnopened(partitions: () => readonly string[]): void;
-  /** False from the moment that the lease may have expired until the process has caught up again. */
+  /**
+   * Whether this process holds its lease. False from the moment that the lease may have expired until the
+   * process has renewed it and caught up with the metadata.
+   */
   readonly holdsLease: boolean;
 }
 
@@ -117,8 +122,9 @@ export class ClusterError extends Error {
 }
 
 /**
- * Creates the error for a database that has lost committed data. An operator must resolve it. Records may be
- * missing too, and continuing would contradict earlier acknowledgements.
+ * Creates the error for a database that has lost committed data. The process cannot continue until an
+ * operator intervenes, because acknowledged records may be missing too.
+ * @param missing a description of the data that is missing
  */
 export function lostHistoryError(database: string, missing: string): ClusterError {
   return new ClusterError(

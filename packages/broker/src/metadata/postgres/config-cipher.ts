@@ -78,8 +78,9 @@ export interface ConfigCipherOptions {
 }
 
 /**
- * Reads the key from the bucket or creates it, and encrypts what an earlier release stored in plain text.
- * @throws ObjectStoreError, DatabaseError, MetadataError (rejects)
+ * Reads the key from the bucket, or creates the key if it is missing. Also encrypts the sensitive configs
+ * that an earlier release stored in plain text.
+ * @throws ObjectStoreError, DatabaseError or MetadataError
  */
 export async function openConfigCipher(options: ConfigCipherOptions): Promise<ConfigCipher> {
   const { database, objects, random, readOnly = false } = options;
@@ -120,8 +121,8 @@ export function undecryptedConfigs({ brokerConfigs }: MetadataImage): string[] {
 }
 
 /**
- * Returns an error message that lists the configs that could not be decrypted, or an empty array if there are
- * none.
+ * Returns an array with one error message, which lists the configs that could not be decrypted. The array is
+ * empty if all configs were decrypted.
  */
 export function decryptionProblems(image: MetadataImage): string[] {
   const configs = undecryptedConfigs(image);
@@ -132,7 +133,9 @@ export function decryptionProblems(image: MetadataImage): string[] {
   ];
 }
 
-/** Applies `map` to the values in a change of broker configs. Any other change is returned as it is. */
+/**
+ * Applies `map` to the config values if `change` alters broker configs. Returns any other change unmodified.
+ */
 export function mapChange(change: MetadataChange, map: ValueMapper): MetadataChange {
   if (change.kind !== 'configs-changed' || change.resource !== 'broker') return change;
   const entries = Object.entries(change.configs);

@@ -1,12 +1,13 @@
-// Lets `moldau cluster status` ask every process to check its storage, through the `sessions` table.
+// Lets `moldau cluster status` ask every broker process to check its storage, through the `sessions` table.
 //
-//   status:   health_requested += 1  ............................>  waits for health_answered >= its request
-//   process:           sees the request, runs the check, stores health_problems and health_answered
+// 1. The command increments `health_requested` in each live session.
+// 2. Each process sees the request, runs the check, and stores `health_problems` and `health_answered`.
+// 3. The command waits until `health_answered` has reached the number of its request.
 //
-// The processes run the check because they have the credentials and the network path that matter. The command
-// needs only PostgreSQL.
+// The broker processes run the check, because it must test their own storage credentials and network path.
+// The command needs access only to PostgreSQL.
 //
-// Invariants: a stored result comes from a check that finished after the request was made.
+// Invariant: a stored result comes from a check that finished after the request was made.
 import { sleep } from '@moldau/primitives';
 import type { Clock, Timer } from '@moldau/runtime';
 import { DatabaseError, type Database, type Statement } from '../../storage/postgres/database.ts';
@@ -50,9 +51,8 @@ export interface HealthResult {
 }
 
 /**
- * Asks all live processes and waits for their results.
- *
- * @throws DatabaseError (rejects)
+ * Asks all live processes to check their storage, and waits for their results.
+ * @throws DatabaseError
  */
 export async function requestHealth(database: Database, clock: Clock): Promise<readonly HealthResult[]> {
   const requests = await database.query<{ id: string; request: number }>(REQUEST);
@@ -70,7 +70,7 @@ export interface HealthResponderOptions {
   readonly clock: Clock;
   /** The current session id. It changes when the process rejoins. */
   session(): string;
-  /** Resolves to the problems found, and never rejects. */
+  /** Checks the storage. Resolves with the problems found, and never rejects. */
   check(): Promise<readonly string[]>;
 }
 

@@ -1,6 +1,6 @@
-// Removes the brokers that a copy of the database inherited from the original database. Those brokers still
-// run at the addresses in the metadata. If they stayed, clients and brokers of the copy would connect to the
-// original cluster.
+// Cleans up a copy of a cluster's database by removing the sessions (one per broker process) and brokers that
+// it inherited from the original. Those brokers still run at the addresses in the metadata. If they stayed in
+// the metadata, clients and brokers of the copy would connect to the original cluster.
 import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import type { Queries, Statement } from '../../storage/postgres/database.ts';
@@ -10,8 +10,8 @@ import { endSession, type SessionInfo } from './sessions.ts';
 
 const POLL_MS = 250;
 /**
- * The longest wait for leases to expire. The copy's clock may lag the original's, which makes leases look
- * longer than they are.
+ * The maximum time to wait for leases to expire. The limit is needed because the copy's clock can lag behind
+ * the original's, which makes leases look longer than they are.
  */
 const MAX_WAIT_MS = 60_000;
 
@@ -26,12 +26,14 @@ const SESSIONS: Statement = {
 export interface ClassifiedSessions {
   /** The sessions that renew their lease in this database. */
   readonly live: readonly SessionRow[];
+  /** The sessions that did not renew their lease, and therefore belong to the original cluster. */
   readonly inherited: readonly SessionRow[];
 }
 
 /**
- * Waits until each session has either renewed its lease or let it expire.
- * @throws DatabaseError (rejects)
+ * Separates live sessions from inherited ones, by waiting until each session has either renewed its lease or
+ * let it expire.
+ * @throws DatabaseError
  */
 export async function classifySessions(database: Queries, clock: Clock): Promise<ClassifiedSessions> {
   const deadline = clock.monotonic() + MAX_WAIT_MS;

@@ -1,24 +1,24 @@
-// The metadata tables, which form an append-only chain:
-//
+// The SQL for the metadata tables, which form an append-only chain:
 //   metadata_snapshot        changes                                          metadata (one row)
 //   [version 40] <----- [41..43 | id b, after a] <----- [44 | id c, after b] <----- version 44, id c
 //
-// The row in `metadata` is the head of the chain. An append is a compare-and-swap. It names the head that it
-// was based on, and does nothing if the head has moved. All processes therefore share one history, and every
+// The row in `metadata` is the head of the chain. An append is a compare-and-swap: it specifies the head that
+// it expects, and does nothing if the head has moved. All processes therefore share one history, and every
 // change was validated against all earlier ones.
 //
 // Invariants:
 // - One statement moves the head, inserts the changes and updates the partitions' leader epochs.
-// - Locks are taken in the global order: the head, then `writers`, then `partitions`, each by ascending id.
+// - Rows are always locked in this table order: `metadata`, `writers`, `partitions`. Within a table, they are
+//   locked by ascending ID.
 import type { Queries, Statement } from '../../storage/postgres/database.ts';
 import type { MetadataImage, TopicImage } from '../image/image.ts';
 
 // Computes the updates to the `partitions` table for a metadata change. That table holds each partition's
-// leader epoch next to its offsets, and log commits are fenced against it.
+// leader epoch next to its offsets, so that a commit from a stale leader can be rejected.
 //
 // Invariants:
-// - A partition row has the same leader epoch as the image.
-// - A deleted partition's epoch is higher than any in which it was led.
+// - A partition row has the same leader epoch as the metadata image.
+// - Deleting a partition raises its leader epoch, which fences its last leader.
 
 interface PartitionRow {
   readonly topicId: string;
@@ -77,7 +77,7 @@ export interface ChainPosition {
 
 export const CHAIN_START: ChainPosition = { version: 0, id: '' };
 
-/** Stored sizes, in characters. */
+/** The total size of the changes since the last snapshot, and the size of that snapshot, in characters. */
 export interface MetadataSizes {
   readonly changeSize: number;
   readonly snapshotSize: number;
@@ -92,7 +92,7 @@ export interface StoredChanges extends ChainPosition {
 export interface ChangesPage {
   readonly end: ChainPosition;
   readonly sizes: MetadataSizes;
-  /** The changes after the requested version, in order. Limited to one page. */
+  /** The changes after the requested version, in order. At most `PAGE_ROWS` rows are returned. */
   readonly changes: readonly StoredChanges[];
 }
 
@@ -185,8 +185,8 @@ const FIND: Statement = {
 };
 
 /**
- * An update that changes nothing. Once a synchronous standby has committed it, the standby also has all
- * earlier commits.
+ * An update that changes nothing, used to wait for replication. Once a synchronous standby has committed it,
+ * the standby also has all earlier commits.
  */
 const CONFIRM: Statement = { name: 'metadata_confirm', text: 'update metadata set version = version' };
 
@@ -235,7 +235,10 @@ function toColumns(rows: readonly PartitionRow[]): [string[], number[], number[]
   ];
 }
 
-/** Returns true if the position is part of the chain, as far as the retained changes can show. */
+/**
+ * Returns true if the position is part of the chain. A position older than the retained changes cannot be
+ * checked, and is assumed to be part of it.
+ */
 export async function containsPosition(queries: Queries, { version, id }: ChainPosition): Promise<boolean> {
   if (version === 0) return true;
   const [row] = await queries.query<{ found: boolean }>(FIND, [version, id]);

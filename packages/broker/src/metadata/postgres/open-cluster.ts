@@ -1,5 +1,5 @@
-// Opens a process's cluster membership. It checks that PostgreSQL is configured safely, that this is the same
-// cluster as before and that no committed data is missing. It then acquires the broker ids.
+// Opens a process's cluster membership. Checks that PostgreSQL is configured safely, that the data directory
+// belongs to this cluster and that no committed data is missing. Then acquires the broker IDs.
 import { hostname } from 'node:os';
 import {
   type Disk,
@@ -20,12 +20,15 @@ import { type KnownSession, wasRolledBack } from './sessions.ts';
 
 // `cluster.json` in the data directory, which records this process's identity in the cluster:
 //
-// - The cluster id. The directory cannot be used with another cluster.
-// - The directory's own id, by which the cluster assigns the same broker ids after a restart.
-// - The latest metadata version seen, and the session's id with a recent count of its lease renewals. If
-//   PostgreSQL has an older version or a lower count, it has lost committed data.
+// - `cluster`: the cluster ID. The directory cannot be used with another cluster.
+// - `folder`: the directory's own ID, which lets the cluster assign the same broker IDs after a restart.
+// - `seen`: the latest metadata version that the process has seen.
+// - `session`: the ID of the process's row in the `sessions` table, with a recent count of its lease
+//   renewals.
 //
-// Invariant: the directory id is durable before it is sent to the cluster.
+// If PostgreSQL has an older metadata version or a lower renewal count, it has lost committed data.
+//
+// Invariant: the directory ID is durable before it is sent to the cluster.
 
 interface ClusterIdentity {
   /** The cluster id, or '' before the directory has joined a cluster. */
@@ -34,8 +37,8 @@ interface ClusterIdentity {
   readonly seen: ChainPosition;
   readonly session?: KnownSession | undefined;
   /**
-   * The generation of the last `moldau cluster takeover` when `seen` was written. Absent in files of earlier
-   * versions.
+   * The generation number of the latest disaster recovery (`moldau cluster takeover`) at the time that `seen`
+   * was written. Absent in files from earlier releases.
    */
   readonly takeover?: number;
 }
@@ -73,8 +76,9 @@ class IdentityFile {
 }
 
 /**
- * How often the lease renewal count is saved, in ms. If a backup that is newer than the saved count is
- * restored, the bucket's ownership check detects that instead.
+ * How often the lease renewal count is saved, in ms. The saved count cannot reveal the restore of a backup
+ * that was taken after the last save. The ownership check on the object storage bucket detects that case
+ * instead.
  */
 const SAVE_LEASE_INTERVAL_MS = 30_000;
 
@@ -98,8 +102,8 @@ export async function openCluster(options: ClusterOptions): Promise<Cluster> {
     if (readOnly) await endSessions(metadata, (await classifySessions(database, options.clock)).inherited);
     else if (takeover <= (identity.takeover ?? 0)) await checkHistory(database, identity);
     const cluster = await getOrCreateClusterId(metadata, options);
-    // Save nothing for a copy of the database. If the directory were later used with the original, the copy's
-    // versions would look like lost data.
+    // Save nothing if the database is a copy. If the directory were later used with the original database,
+    // the metadata versions seen in the copy would look like lost data.
     const saveIdentity = readOnly
       ? async (): Promise<void> => {}
       : createIdentitySaver(file, { ...identity, cluster, takeover }, metadata, options);
@@ -152,8 +156,8 @@ function getOrCreateClusterId(metadata: PostgresMetadataStore, { random }: Clust
 }
 
 /**
- * Returns a function that saves the metadata position whenever it has changed, and the lease state
- * periodically. That function never rejects.
+ * Returns a function that writes the identity file if the metadata position has changed or the lease renewal
+ * count is due to be saved. That function never rejects.
  */
 function createIdentitySaver(
   file: IdentityFile,

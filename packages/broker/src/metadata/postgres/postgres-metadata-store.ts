@@ -1,23 +1,23 @@
-// The metadata store of the cluster engine: one chain of changes in PostgreSQL (metadata-tables.ts). Every
-// process follows the chain, and any process may append to it.
+// The metadata store for cluster mode: one chain of changes in PostgreSQL (metadata-tables.ts). Every process
+// reads the chain into its image (an immutable snapshot of the metadata), and any process can append to it.
+// Each call to `propose` (a proposal) computes changes from the latest image.
 //
-//   propose --queue--> [ decide, decide ] --append if the head is unchanged--> next image
-//                           ^                 |                 |               --> subscribers, responses
+//   queue proposals --> compute changes --> append if the head is unchanged --> publish image, respond
+//                           ^                 |                 |
 //                           |                 | conflict        | no response
 //                           +--- catch up <---+                 +--> retry until the outcome is known
-//
 // A retry is safe because each append carries a unique id. The process also catches up when it receives a
 // notification, or when a lease renewal shows that the head has moved.
 //
 // Failures:
 // - While PostgreSQL is unreachable, the image stays readable and proposals fail with UNAVAILABLE after a
-//   timeout. Everything resumes when it is back.
+//   timeout. The store recovers by itself when PostgreSQL is reachable again.
 // - If PostgreSQL has lost committed data or holds changes that this release does not understand, the process
 //   must exit (`onFatal`).
 //
 // Invariants:
 // - One operation runs at a time, so the image only moves forward along the chain.
-// - A change reported to its proposer is permanently in the chain.
+// - Once `propose` has resolved, its changes are permanently in the chain.
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '@moldau/primitives';
@@ -62,8 +62,8 @@ import {
 } from './metadata-tables.ts';
 
 /**
- * Returns the topics that differ between two images. A process that catches up from a snapshot uses it to
- * notify its subscribers, because it does not have the changes in between.
+ * Returns the topics that differ between two images. Needed after catching up from a snapshot, when the
+ * individual changes are not available.
  */
 function diffTopics(before: MetadataImage, next: MetadataImage): ReadonlySet<string> {
   const names = new Set([...before.topics.keys(), ...next.topics.keys()]);
@@ -82,13 +82,16 @@ export interface PostgresMetadataStoreOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** Encrypts sensitive broker configs. Every process that can alter broker configs must supply a cipher. */
+  /**
+   * The cipher that encrypts sensitive broker configs. Required in every process that can alter broker
+   * configs.
+   */
   readonly cipher?: ConfigCipher | undefined;
   /** Called once if this process can no longer follow the metadata. */
   readonly onFatal: (reason: Error) => void;
   /**
-   * The minimum number of bytes of changes between two snapshots. The changes must also exceed the size of
-   * the last snapshot. Default: 1 MiB.
+   * The minimum size in bytes of the changes between two snapshots. A new snapshot is written only once the
+   * changes are also larger than the last snapshot. Default: 1 MiB.
    */
   readonly snapshotAfterBytes?: number;
   /** The size beyond which clients cannot add metadata. Default: 64 MiB. */
@@ -110,9 +113,10 @@ interface QueuedProposal extends Proposal {
 interface PendingAppend {
   readonly id: string;
   /**
-   * - `sent`: the append may have been committed.
-   * - `committed`: it was found in the chain.
-   * - `unknown`: the chain was read from a snapshot, which cannot show whether it was committed.
+   * - `new`: no attempt has ended without a response.
+   * - `sent`: an attempt got no response, so the append may have been committed.
+   * - `committed`: the append was found in the chain.
+   * - `unknown`: the chain was read from a snapshot, which cannot show whether the append was committed.
    */
   state: 'new' | 'sent' | 'committed' | 'unknown';
 }
@@ -188,8 +192,8 @@ export class PostgresMetadataStore implements MetadataStore {
   }
 
   /**
-   * Reports the head of the chain as seen by another query, such as a lease renewal. Catches up if it has
-   * moved.
+   * Catches up if the chain's head differs from the image's position. Call it with the head that another
+   * query, such as a lease renewal, has read.
    */
   observeHead({ version, id }: ChainPosition): void {
     if (version !== this.#position.version || id !== this.#position.id) this.#scheduleCatchUp();
@@ -269,7 +273,10 @@ export class PostgresMetadataStore implements MetadataStore {
     }
   }
 
-  /** Returns true if `image` is still the latest, so that responses computed from it are valid. */
+  /**
+   * Catches up with the chain. Returns true if `image` is still the latest, so that responses computed from
+   * it are valid.
+   */
   async #isNewest(image: MetadataImage): Promise<boolean> {
     await this.#withRetry(() => this.#catchUp());
     return this.image === image;
@@ -417,8 +424,8 @@ export class PostgresMetadataStore implements MetadataStore {
   }
 
   /**
-   * Writes a snapshot if a significant part of the stored changes may be obsolete. Returns true if that freed
-   * space.
+   * Writes a snapshot if enough changes have been stored since the last one. Returns true if that reduced the
+   * stored size.
    */
   async #compact(): Promise<boolean> {
     const { snapshotAfterBytes = DEFAULT_SNAPSHOT_AFTER_BYTES } = this.#options;

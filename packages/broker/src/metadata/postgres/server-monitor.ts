@@ -1,9 +1,11 @@
-// Polls PostgreSQL for as long as the process runs. Each poll rechecks the configs that durability depends
-// on, because a reload can change them at any time. It also synchronizes the cluster clock, which follows
-// PostgreSQL's clock.
+// Polls PostgreSQL for as long as the process runs. Each poll rechecks the PostgreSQL configs that durability
+// depends on, because a reload can change them at any time. Each poll also synchronizes the cluster clock,
+// which follows PostgreSQL's clock.
 //
-// Invariants: the clock is synchronized once before the monitor is returned, so the broker never runs on an
-// unchecked local clock. An unsafe config stops the process. An outage does not.
+// Invariants:
+// - The clock is synchronized before the monitor is returned, so the broker never runs on an unchecked local
+//   clock.
+// - An unsafe config stops the process. A PostgreSQL outage does not.
 import type { Clock, Timer } from '@moldau/runtime';
 import type { Logger } from '../../observability/logger.ts';
 import { type ConnectionLimit, CONNECTIONS_PER_PROCESS } from '../../storage/postgres/connection-check.ts';
@@ -30,8 +32,9 @@ const SERVER_STATE: Statement = {
 };
 
 /**
- * Checks that the server's configs are safe, and returns them together with its clock.
- * @throws ClusterError `UNSAFE` if the server can lose acknowledged commits, DatabaseError (rejects)
+ * Checks that the server's configs are safe, and returns them together with the server's time.
+ * @throws ClusterError `UNSAFE` if the server can lose acknowledged commits
+ * @throws DatabaseError if the query fails
  */
 export async function checkServer(database: Database): Promise<ServerState> {
   const [state] = await database.query<ServerState>(SERVER_STATE);
@@ -61,7 +64,7 @@ export interface ServerMonitor {
 
 /**
  * Checks the server once, then keeps polling it.
- * @throws ClusterError `UNSAFE`, DatabaseError (rejects)
+ * @throws ClusterError `UNSAFE` or DatabaseError, if the first check fails
  */
 export async function startServerMonitor(options: ServerMonitorOptions): Promise<ServerMonitor> {
   const { database, clock: local, limits, logger, onFatal } = options;
@@ -84,7 +87,7 @@ export async function startServerMonitor(options: ServerMonitorOptions): Promise
   await poll();
   const guard = new JumpGuard(clusterClock, limits, logger);
   // A new process has no earlier reading of PostgreSQL's clock, so it can detect a jump only by comparing
-  // with its own clock.
+  // that clock with this machine's.
   const wallMs = Math.min(local.now(), clusterClock.now());
   guard.resumeFrom({ wallMs, holds: [] }, "PostgreSQL's clock is far ahead of this machine's");
   let timer: Timer | undefined;
@@ -115,10 +118,9 @@ export async function startServerMonitor(options: ServerMonitorOptions): Promise
 }
 
 /**
- * Warns if PostgreSQL's connection limit would be too low with all processes under load. Call it once this
- * process has a session.
- *
- * @throws DatabaseError (rejects)
+ * Warns if PostgreSQL's connection limit is too low for all processes to open their maximum number of
+ * connections. Call it after this process has registered in the `sessions` table.
+ * @throws DatabaseError
  */
 export async function warnOfConnectionLimit(
   database: Database,

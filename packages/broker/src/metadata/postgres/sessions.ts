@@ -13,6 +13,7 @@ export interface Session {
   readonly folder: string;
   /** The host name, for display. */
   readonly host: string;
+  /** The Moldau version that the process runs. */
   readonly program: string;
   readonly schemaVersion: number;
   readonly brokerIds: readonly number[];
@@ -36,8 +37,8 @@ export interface KnownSession {
 }
 
 /**
- * The maximum number of names stored for partitions that a process leads but has not opened. Their total
- * count is stored too.
+ * The maximum number of partition names stored in `unopened_names`. That column lists partitions that the
+ * process leads but has not opened, and `unopened` holds their total count.
  */
 const MAX_UNOPENED_NAMES = 5;
 
@@ -109,8 +110,10 @@ const END_IF_EXPIRED: Statement = {
 };
 
 /**
- * Returns the broker ids of a data directory: its previous ids, plus new ones if it now runs more brokers.
- * @param first the first configured id. Configured ids are claimed even if another directory had them.
+ * Returns the broker IDs of a data directory: its previous IDs, plus new ones if its process now runs more
+ * brokers.
+ * @param first the first broker ID, if the IDs are configured. Configured IDs are claimed even if another
+ *   directory had them.
  */
 export async function acquireBrokerIds(
   queries: Queries,
@@ -132,7 +135,7 @@ export async function acquireBrokerIds(
   return [...existing, ...allocated].map(({ id }) => id).toSorted((a, b) => a - b);
 }
 
-/** Frees the id and blocks new sessions until the transaction ends. */
+/** Frees the broker ID. Also blocks new sessions until the calling transaction ends. */
 export async function releaseBrokerId(queries: Queries, id: number): Promise<void> {
   await queries.query(LOCK_IDS);
   await queries.query({ name: '', text: 'delete from broker_ids where id = $1' }, [id]);
@@ -164,7 +167,7 @@ export interface ProcessState {
   readonly unopened: readonly string[];
 }
 
-/** Renews the lease. The result also contains the head of the metadata chain. */
+/** Renews the lease. The result also contains the position of the latest metadata change. */
 export async function renewSession(
   queries: Queries,
   id: string,
@@ -200,7 +203,7 @@ export async function wasRolledBack(queries: Queries, session: KnownSession | un
   return (await queries.query(FEWER_RENEWALS, [session.id, session.renewals])).length > 0;
 }
 
-/** Locks the session row until the transaction ends. Returns false if it does not exist. */
+/** Locks the session row until the transaction ends. Returns false if the row does not exist. */
 export async function lockSession(queries: Queries, id: string): Promise<boolean> {
   return (await queries.query(LOCK_SESSION, [id])).length > 0;
 }

@@ -1,8 +1,8 @@
-// Stores the latest value of each pushed metric per client instance, for a metrics endpoint to read. Delta
-// sums are accumulated into totals.
+// Stores the latest value of each metric that a client instance has pushed (KIP-714), for a metrics endpoint
+// to read. Sums that are reported as deltas are accumulated into totals.
 //
-// Invariant: memory is bounded regardless of what clients push. At a limit, the least recently updated client
-// of the source address that uses the most memory is evicted.
+// Invariant: memory is bounded regardless of what clients push. When a limit is reached, the store finds the
+// source address that uses the most memory and evicts that address's least recently updated client.
 import { FairPool } from '../../resources/fair-pool.ts';
 import type { MetricPoint } from './otlp-metrics.ts';
 import type { ClientIdentity } from './subscription.ts';
@@ -44,7 +44,9 @@ export interface ClientMetricsLimits {
   readonly maxValues?: number;
   /** The maximum estimated memory use. Default 16 MB. */
   readonly maxBytes?: number;
-  /** The maximum length of a metric name with its attributes. Longer ones are dropped. Default 512. */
+  /**
+   * The maximum combined length of a metric's name and attributes. Longer metrics are dropped. Default 512.
+   */
   readonly maxNameLength?: number;
 }
 
@@ -65,7 +67,7 @@ interface ClientEntry {
 
 export class RecentClientMetrics implements ClientMetrics {
   readonly #limits: Required<ClientMetricsLimits>;
-  /** Keyed by client instance ID, least recently updated first. */
+  /** The clients, keyed by client instance ID, with the least recently updated first. */
   readonly #clients = new Map<string, ClientEntry>();
   readonly #pool = new FairPool<string>();
   #values = 0;

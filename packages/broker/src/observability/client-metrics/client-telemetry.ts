@@ -1,10 +1,10 @@
 // Client telemetry (KIP-714): assigns subscriptions to clients and accepts their pushed metrics. All brokers
-// of a process share one ClientTelemetry, so a client may push to any of them.
+// of a process share one ClientTelemetry, so a client can push to any of them.
 //
 // Invariants:
-// - The number of client instances is bounded. At the limit, an instance of the source address with the most
-//   instances is evicted.
-// - Invalid pushed data fails only its own request.
+// - The number of client instances is bounded. At the limit, one instance is evicted from the source address
+//   that has the most instances.
+// - Invalid data in a push fails only that request.
 import { CODEC_NAMES, codecName, CompressionError } from '@moldau/protocol/compression';
 import { ErrorCode } from '@moldau/protocol';
 import type { Clock } from '@moldau/runtime';
@@ -22,12 +22,13 @@ import {
 
 // The rate limits for one telemetry client instance (KIP-714):
 //
-// - It may request its subscription once per interval, or immediately after a push failed because of a
-//   changed subscription or unsupported compression.
-// - It may push at any time after receiving its subscription, and then once per interval.
+// - The client is allowed to request its subscription once per push interval. It need not wait if its last
+//   push failed because of a changed subscription or unsupported compression.
+// - The first push after receiving the subscription is accepted at any time. Later pushes are accepted once
+//   per interval.
 // - After a terminating push, the next push is rejected.
 //
-// Invariants: a throttled request does not restart the interval.
+// Invariant: a throttled request does not restart the interval.
 
 /** The metadata of a PushTelemetry request. */
 export interface PushInfo {
@@ -115,7 +116,10 @@ export interface ClientTelemetryOptions {
   readonly logger: Logger;
   /** Returns the current subscriptions. The same array is returned until one changes. */
   readonly subscriptions: () => readonly ClientMetricsSubscription[];
-  /** The polling interval for clients that match no subscription. */
+  /**
+   * The push interval for clients that match no subscription. It is also the upper bound for all other
+   * clients.
+   */
   readonly defaultIntervalMs: number;
   readonly decompression: Decompressor;
   /** The memory limit. An eighth is for client instances, and the rest for their metrics. */
@@ -138,7 +142,7 @@ interface InstanceEntry {
 export class ClientTelemetry {
   readonly #options: ClientTelemetryOptions;
   readonly #maxInstances: number;
-  /** Keyed by client instance ID. */
+  /** The client instances, keyed by client instance ID. */
   readonly #instances = new Map<string, InstanceEntry>();
   readonly #pool = new FairPool<string>();
   /** The client instance ID that each connection used last. */
@@ -198,7 +202,8 @@ export class ClientTelemetry {
 
   /**
    * Associates the client instance with a connection. When the connection closes, the instance is removed, so
-   * the client may request its subscription again immediately. Its metrics remain until they are stale.
+   * that the client is not throttled when it requests its subscription again. The client's metrics remain
+   * until they are stale.
    */
   trackConnection(
     connection: object,
@@ -233,7 +238,10 @@ export class ClientTelemetry {
     }
   }
 
-  /** Returns the client's instance. Creates a new one if it is unknown or the subscriptions have changed. */
+  /**
+   * Returns the client's instance. Creates a new instance if the client is unknown or the subscriptions have
+   * changed.
+   */
   #instance(client: ClientIdentity): ClientInstance {
     const id = client.client_instance_id ?? '';
     const subscriptions = this.#options.subscriptions();

@@ -1,14 +1,15 @@
-// Decodes the numeric values from OpenTelemetry's MetricsData (v1) Protocol Buffers message. The field
-// numbers are:
+// Decodes the numeric values from OpenTelemetry's MetricsData (v1) Protocol Buffers message. These fields are
+// read (field numbers in parentheses):
 //
-//   MetricsData > ResourceMetrics 1 > ScopeMetrics 2 > Metric 2: name 1, gauge 5 | sum 7
-//   gauge or sum > data point 1: attributes 7, double 4 | integer 6, flags 8
-//
+//   MetricsData       resource metrics (1)
+//   ResourceMetrics   scope metrics (2)
+//   ScopeMetrics      metrics (2)
+//   Metric            name (1), gauge (5) or sum (7)
+//   Gauge, Sum        data points (1); a sum also has a temporality (2)
+//   data point        double (4) or integer (6), attributes (7), flags (8)
 // Kafka clients push only gauges and sums. Histograms and summaries are counted as skipped.
-//
 // The fields are read with protobufjs's wire reader, because its generated decoders cannot limit the number
 // of fields. Import this module lazily, so that the library is loaded only when a client pushes.
-//
 // Invariants: for any input, decoding terminates and either returns points or throws ProtobufError.
 import protobuf from 'protobufjs/minimal.js';
 
@@ -22,8 +23,8 @@ const LEN = 2;
 const START_GROUP = 3;
 
 /**
- * The number of fields that may still be read, shared by a message and its nested messages. A field can be as
- * small as two bytes, but costs time and memory.
+ * The number of fields that can still be read, shared by a message and its nested messages. The limit is
+ * needed because a field can be as small as two bytes on the wire but still costs time and memory.
  */
 interface FieldBudget {
   remaining: number;
@@ -85,13 +86,13 @@ export interface MetricPoint {
 
 export interface DecodedMetrics {
   readonly points: readonly MetricPoint[];
-  /** The number of data points that were of another type, had no value, or exceeded `maxPoints`. */
+  /** The number of data points that were neither gauges nor sums, had no value, or exceeded `maxPoints`. */
   readonly skipped: number;
 }
 
 /**
- * The limit on fields per push, at any depth. It allows for thousands of partitions. Each field costs up to a
- * microsecond of event loop time.
+ * The maximum number of fields per push, including nested fields. It is enough for the metrics of thousands
+ * of partitions. Each field costs up to a microsecond of event loop time.
  */
 export const MAX_FIELDS_PER_PUSH = 100_000;
 

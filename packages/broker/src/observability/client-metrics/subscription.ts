@@ -49,7 +49,8 @@ export interface ResolvedSubscription {
 
 /**
  * Merges the subscriptions that match the client.
- * @param defaultIntervalMs the polling interval if no subscription matches
+ * @param defaultIntervalMs the push interval if no subscription matches. It is also the upper bound on the
+ *   result's interval.
  */
 export function resolveSubscription(
   client: ClientIdentity,
@@ -70,8 +71,8 @@ export function resolveSubscription(
 }
 
 /**
- * The longest selector value that can match. The limit bounds the cost of trying every subscription's
- * patterns.
+ * A client attribute that is longer than this matches no pattern. The limit bounds the cost of trying every
+ * subscription's patterns.
  */
 const MAX_MATCHED_LENGTH = 512;
 

@@ -1,12 +1,11 @@
 // Authorizes the dead-letter writes of share groups (KIP-1191).
-//
 // The broker writes dead letters itself, often with no request in progress. It writes with the permissions of
 // the grantor, which is the client that last changed the group's `errors.deadletterqueue.*` configs. This
 // works like a SQL view with definer's rights. Group members need no permission on the dead-letter topic.
 //
-// Invariant: a dead letter is written only if the grantor could produce it at that moment. The grantor needs
-// WRITE on the dead-letter topic, CREATE if the broker creates that topic, and READ on the source topic if
-// records are copied.
+// Invariant: a dead letter is written only if the grantor has permission to produce it at that moment. The
+// grantor needs WRITE on the dead-letter topic, CREATE if the broker creates that topic, and READ on the
+// source topic if records are copied.
 import { AclOperation, PatternType, PermissionType, ResourceType } from '../../metadata/image/acl-binding.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';
 import { DEAD_LETTER_GRANTOR } from '../../config/group-config.ts';
@@ -80,7 +79,7 @@ export function findGrantors(
   const candidates = [...image.acls.values()]
     .filter((acl) => matchesFilter(filter, acl))
     .map(({ principal, host }) => ({ principal: principal.replace(/^User:/, ''), clientHost: host }));
-  // The wildcard stands for the clients that allow.everyone.if.no.acl.found admits.
+  // The wildcard entry represents clients that are allowed only because of allow.everyone.if.no.acl.found.
   return [...candidates, { principal: '*', clientHost: '*' }].filter((client) =>
     access.isAllowed(client, AclOperation.ALTER_CONFIGS, ResourceType.GROUP, groupId),
   );

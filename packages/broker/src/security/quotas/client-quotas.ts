@@ -48,7 +48,7 @@ export class ClientQuotas {
 
   /**
    * @param image returns the current metadata image
-   * @param ratesBytes the memory limit for each quota type
+   * @param maxBytesPerType the memory limit for each quota type
    */
   constructor(image: () => MetadataImage, windows: QuotaWindows, ratesBytes: number) {
     this.#image = image;
@@ -83,9 +83,9 @@ export class ClientQuotas {
   }
 
   /**
-   * Records a fetch response and returns the throttle time in ms. A client that has been idle is never
-   * throttled, because it could otherwise never read a batch larger than `maxFetchBytes`. Its next fetch is
-   * throttled instead.
+   * Records a fetch response and returns the throttle time in ms. The first fetch after an idle period is
+   * never throttled, because the client could otherwise never read a batch larger than `maxFetchBytes`. The
+   * client's next fetch is throttled instead.
    */
   recordFetch(client: QuotaClient, bytes: number, nowMs: number): number {
     const quota = this.#limits.find(CONSUMER_BYTE_RATE, client);
@@ -126,8 +126,9 @@ export class ClientQuotas {
   }
 
   /**
-   * Records a new connection. Returns 0 if it may be served. Otherwise the connection is not counted, and
-   * must be closed after the returned delay in ms (at most one window).
+   * Records a new connection. Returns 0 if the connection is within the quota. Otherwise returns a delay in
+   * ms (at most one window), after which the caller must close the connection. A rejected connection does not
+   * count towards the quota.
    */
   recordConnection(address: string, nowMs: number): number {
     const limit = this.#limits.connectionRate(address);
@@ -169,7 +170,7 @@ export class ClientQuotas {
   }
 }
 
-/** Scales a duration so that its rate per second is a percentage. */
+/** Converts milliseconds to a percentage of one second, which is the unit of `request_percentage`. */
 function percentOfSecond(ms: number): number {
   return ms / 10;
 }

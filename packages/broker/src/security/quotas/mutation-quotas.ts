@@ -80,7 +80,9 @@ export class MutationQuota {
     this.#clock = clock;
   }
 
-  /** Call this before each attempt at the request. It refunds the tokens that an earlier attempt took. */
+  /**
+   * Refunds the tokens that an earlier attempt to process the request took. Call this before each attempt.
+   */
   begin(): void {
     if (this.#taken > 0) this.#take(-this.#taken);
     this.#taken = 0;

@@ -16,8 +16,6 @@ import { isIPv4 } from 'node:net';
 import type { QuotaEntity } from '../../metadata/image/client-quota-entity.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';
 
-// The quota config keys and their valid values.
-
 /** Bytes per second that a client may produce. */
 export const PRODUCER_BYTE_RATE = 'producer_byte_rate';
 /** Bytes per second that a client may fetch. */
@@ -136,7 +134,7 @@ function userSharingKey(principal: string): string {
   return `u${principal}`;
 }
 
-/** The length prefix makes the key unambiguous. */
+/** Builds the sharing key for a user and client ID. The length prefix makes the key unambiguous. */
 function userClientSharingKey(principal: string, clientId: string): string {
   return `b${principal.length}:${principal}${clientId}`;
 }

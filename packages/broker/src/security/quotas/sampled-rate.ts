@@ -1,14 +1,13 @@
 // A per-second rate over a sliding set of sample windows. It follows Kafka's algorithm, so clients see the
 // same rates and throttle times.
 //
-// The rate is always computed over at least `windows - 1` full windows, so a client that has been idle may
-// burst.
-//
+// The rate is always computed over at least `windows - 1` full windows, so a client that has been idle can
+// send a burst without being throttled.
 // Invariant: at most `windows + 1` samples are stored. The extra sample covers the window that has only
 // partly expired.
 
-// Samples are stored in a flat number array, which needs a third of the memory of one object per sample. This
-// matters because there may be thousands of rates.
+// Samples are stored in a flat number array, which needs a third as much memory as one object per sample.
+// This matters because a broker can track thousands of rates.
 
 /**
  * The array offsets of a sample's fields: start time, time of the last update, and sum of the recorded
@@ -55,7 +54,7 @@ export class SampledRate {
     return sum / (spanMs / 1000);
   }
 
-  /** Returns the duration over which the rate is computed. */
+  /** Discards expired samples, and returns the duration over which the rate is computed. */
   spanMs(nowMs: number): number {
     const retentionMs = this.#windows * this.#windowMs;
     let oldestMs = nowMs;

@@ -7,7 +7,7 @@
 // Invariants: `#entries` is ordered by last use and has the same keys as `#pool`.
 import { FairPool } from '../../resources/fair-pool.ts';
 
-/** Measured size of a rate with all its windows, without its key. */
+/** The measured size of one SampledRate with all its windows, excluding the entry's key. */
 const ENTRY_BYTES = 700;
 const CHARACTER_BYTES = 2;
 /** An entry expires after this long without use, as in Kafka. */

@@ -73,7 +73,7 @@ function createExchangeFactory(
     return ({ address }) =>
       plainExchange(async (user, password) => {
         // Look the credential up before checking the password. If the credential changes during the check,
-        // SaslAuthenticator sees that the returned one is outdated and rejects the client.
+        // SaslAuthenticator sees that the returned credential is outdated and rejects the client.
         const credential = passwords.find(user);
         return (await passwords.check(user, password, address)) && (credential ?? false);
       });

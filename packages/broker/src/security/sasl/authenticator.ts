@@ -21,7 +21,7 @@ import { PEER_MECHANISM } from './peer-authentication.ts';
 /** The remote end of a connection. */
 export interface SaslClient {
   readonly address: string;
-  /** The TLS channel binding (see `TlsPeer`). Empty without TLS. */
+  /** Returns the TLS channel binding (see `TlsPeer`), which is empty without TLS. */
   readonly binding: () => Uint8Array;
 }
 
@@ -136,8 +136,8 @@ export class SaslAuthenticator {
     const step = (await this.#exchange?.next(message)) ?? rejected();
     if (step.kind === 'accepted') {
       const { image, clock } = this.#policy;
-      // Check the credential again. The exchange read it when the exchange began, which may have been many
-      // seconds ago.
+      // Check the credential again. It was read at the start of the exchange, and might have been revoked or
+      // changed since then.
       if (step.credential !== undefined && !canAuthenticate(image(), step.credential, clock.now()))
         return this.#advance({ kind: 'step', step: rejected() });
       this.#credential = step.credential;

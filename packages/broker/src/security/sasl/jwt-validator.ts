@@ -1,8 +1,7 @@
 // Validates JWTs for OAUTHBEARER with the jose library: signature, expiry, issuer and audience.
 //
 // The JSON Web Key Set (JWKS) is fetched when the first token arrives. It is fetched again after the refresh
-// interval, or when a token has an unknown key ID, but at most once per retry interval.
-//
+// interval, or when a token has an unknown key ID. At most one fetch happens per retry interval.
 // Invariants:
 // - Cached keys stay in use while the JWKS endpoint is unavailable.
 // - Tokens with made-up key IDs cannot force repeated fetches.

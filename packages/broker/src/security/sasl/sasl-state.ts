@@ -16,7 +16,10 @@ import { ApiKey, ErrorCode } from '@moldau/protocol';
 import type { SaslStep } from './exchange.ts';
 import { PEER_MECHANISM } from './peer-authentication.ts';
 
-/** Reauthenticating more often than this returns ILLEGAL_SASL_STATE, as in Kafka. */
+/**
+ * The minimum time between authentications on a connection. An earlier attempt gets ILLEGAL_SASL_STATE, as in
+ * Kafka.
+ */
 const MIN_REAUTHENTICATION_INTERVAL_MS = 1000;
 
 interface SaslSession {

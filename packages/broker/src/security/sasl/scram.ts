@@ -1,12 +1,9 @@
-// SASL/SCRAM (RFC 5802, RFC 7677). The client and the broker prove that they know the password without
-// sending it.
-//
+// SASL/SCRAM (RFC 5802, RFC 7677). The client and the broker authenticate each other without sending the
+// password.
 //   client: n,,n=USER,r=CNONCE                   broker: r=CNONCE+SNONCE,s=SALT,i=ITERATIONS
 //   client: c=biws,r=CNONCE+SNONCE,p=PROOF       broker: v=SIGNATURE
-//
 // With the extension `tokenauth=true`, USER is a delegation token ID and the password is the token's HMAC
 // (KIP-48). The client is then authenticated as the token's owner.
-//
 // Invariant: an unknown user gets a normal challenge with a stable fake salt, and is rejected only when the
 // proof is checked. This prevents user enumeration.
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
@@ -38,7 +35,10 @@ const CLIENT_FINAL = new RegExp(
 );
 /** The GS2 header, which must not request channel binding. */
 const GS2_HEADER = /^n,(?:a=[^,]+)?,$/;
-/** The defaults of Moldau's own tools. They are used for fake credentials if no real user exists. */
+/**
+ * The iteration count and salt length of a fake credential when there is no real user to copy them from. They
+ * match the defaults of Moldau's own tools.
+ */
 const DEFAULT_ITERATIONS = 4096;
 const DEFAULT_SALT_BYTES = 20;
 
@@ -65,7 +65,10 @@ interface ScramState {
   readonly bare: string;
   readonly serverFirst: string;
   readonly nonce: string;
-  /** The combined nonce with the client nonce prepended again, as old librdkafka versions send it. */
+  /**
+   * The combined nonce with a second copy of the client nonce in front. Old librdkafka versions send this
+   * form.
+   */
   readonly repeatedNonce: string;
   /** The stored credential, or undefined for an unknown user. */
   readonly credential: ScramCredential | undefined;
@@ -116,9 +119,9 @@ function handleClientFinal(hash: ScramHash, state: ScramState, text: string): Sa
   const groups = CLIENT_FINAL.exec(text)?.groups as
     | Record<'withoutProof' | 'binding' | 'nonce' | 'proof', string>
     | undefined;
-  // librdkafka before 2.6 prepends its own nonce a second time. That is safe to accept, because the server
-  // nonce is complete and the proof covers the nonce that was sent. Kafka has rejected the repeated nonce
-  // since 3.8.1. Earlier versions accepted any nonce (CVE-2024-56128).
+  // librdkafka before 2.6 prepends its own nonce a second time. That is safe to accept, because the message
+  // still contains the full server nonce and the proof covers the nonce that was sent. Kafka has rejected the
+  // repeated nonce since 3.8.1. Earlier Kafka versions accepted any nonce (CVE-2024-56128).
   if (groups === undefined || (groups.nonce !== state.nonce && groups.nonce !== state.repeatedNonce))
     return rejected();
   if (!GS2_HEADER.test(Buffer.from(groups.binding, 'base64').toString('utf8'))) return rejected();

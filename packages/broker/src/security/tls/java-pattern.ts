@@ -208,8 +208,9 @@ class Translator {
   }
 
   /**
-   * Returns a class for a code point range. Case-insensitive matching is done here, because Java's (?i) folds
-   * only ASCII letters. JavaScript's `i` flag would also let "ſ" match "s".
+   * Returns a character class for a code point range. For case-insensitive matching, the class also includes
+   * the other ASCII case, because Java's (?i) folds only ASCII letters. JavaScript's `i` flag is not used,
+   * because it would also let "ſ" match "s".
    */
   #range(first: number, last = first): string {
     const span = (from: number, to: number): string =>

@@ -47,7 +47,7 @@ function compileRule(pattern: string, replacement: string, letterCase: string): 
   return (subject) => {
     if (!fullMatchRegex.test(subject)) return undefined;
     // Kafka matches the pattern against the whole subject, but then calls replaceAll. An unanchored pattern
-    // can therefore be replaced more than once, and we do the same.
+    // can therefore match, and be replaced, more than once. We reproduce that behaviour.
     const name = subject.replaceAll(globalRegex, template);
     if (letterCase === 'L') return name.toLowerCase();
     return letterCase === 'U' ? name.toUpperCase() : name;

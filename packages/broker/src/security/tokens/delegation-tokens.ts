@@ -22,8 +22,8 @@ const MAX_TOKENS = 10_000;
 /** The maximum number of slots that one requester may hold. */
 export const MAX_SLOTS_PER_REQUESTER = 1000;
 /**
- * The last `RESERVED_TOKENS` free slots are reserved for requesters that hold few slots. This is needed
- * because valid tokens cannot be evicted.
+ * The last `RESERVED_SLOTS` free slots are reserved for requesters that hold few slots. Valid tokens cannot
+ * be evicted, so a few requesters could otherwise lock out all others.
  */
 const RESERVED_TOKENS = 2000;
 const MAX_RESERVED_SLOTS_PER_REQUESTER = 5;
@@ -47,7 +47,7 @@ type TokenRequest = Pick<DelegationToken, 'id' | 'owner' | 'requester' | 'renewe
  * Creates a token, and removes expired tokens.
  *
  * @param maxLifetimeMs the requested maximum lifetime. 0 or less selects `delegation.token.max.lifetime.ms`.
- * @param expiryNowMs tokens that have expired by this time are removed (see `expiryNow`)
+ * @param expiryCutoffMs tokens that have expired by this time are removed
  */
 export function createToken(
   image: MetadataImage,

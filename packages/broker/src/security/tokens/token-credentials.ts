@@ -1,7 +1,8 @@
 // Derives SCRAM credentials from delegation tokens, with the token's HMAC as the password.
 //
-// The HMAC cannot be guessed, so it needs no key stretching, but clients insist on the usual iteration count.
-// Deriving a credential is therefore expensive, so it is done on first use and the result is cached.
+// The HMAC cannot be guessed, so it needs no key stretching. Clients still require the usual iteration count,
+// which makes deriving a credential expensive. A credential is therefore derived on first use and then
+// cached.
 import type { Clock, Random } from '@moldau/runtime';
 import type { DelegationToken, ScramCredential } from '../../metadata/image/credentials.ts';
 import type { MetadataImage } from '../../metadata/image/image.ts';

@@ -21,6 +21,6 @@ export function verifyTokenHmac(hmac: Uint8Array, key: string): string | undefin
   return timingSafeEqual(hmac, computeTokenHmac(id, key)) ? id : undefined;
 }
 
-/** Extracts the token ID from an HMAC without verifying it. */
+/** Extracts the token ID from an HMAC without verifying the HMAC. */
 export const extractTokenId = (hmac: Uint8Array): string =>
   Buffer.from(hmac.subarray(0, ID_BYTES)).toString('base64url');

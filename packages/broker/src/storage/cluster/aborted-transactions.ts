@@ -40,7 +40,7 @@ export class AbortedTransactions {
     this.#recent.push(aborted);
   }
 
-  /** Returns the unsaved entries with markers below `offset`. */
+  /** Returns the unsaved entries whose markers are below `offset`. */
   unstored(offset: number): readonly AbortedTransaction[] {
     const entries = this.#recent.slice(this.#savedCount);
     const next = entries.findIndex(({ lastOffset }) => lastOffset >= offset);

@@ -3,15 +3,12 @@
 // or partition.
 //
 // Kafka's CRC proves that a batch is intact, but not that it is the batch that was requested. If an object
-// store or proxy returned the bytes of another object, they would pass the CRC check. So would a flipped bit
-// in the base offset or leader epoch, which the CRC does not cover. The CRC field of a stored batch is
-// therefore masked:
-//
+// store or proxy returned the bytes of another object, those bytes would pass the CRC check. A flipped bit in
+// the base offset or leader epoch would also go unnoticed, because the CRC does not cover those fields. The
+// CRC field of a stored batch is therefore masked:
 //   stored CRC = CRC xor mix(hash(object id, partition number), base offset, length, leader epoch)
-//
 // The reader removes the mask that it expects and then checks the CRC as usual. This needs no extra space,
 // and any range of whole batches can be verified.
-//
 // Invariants: only objects whose id ends in BOUND_SUFFIX are masked, so older objects stay readable. Batches
 // in PostgreSQL are never masked. The mask is a stored format and must never change.
 import { crc32 } from 'node:zlib';
@@ -23,14 +20,14 @@ import {
 } from '@moldau/protocol/records';
 
 /**
- * The last 40 bits of the ID of every object with masked checksums. The chance that an older, fully random ID
- * ends like this is 1 in 10^12.
+ * The suffix (40 bits, in hex) of the ID of every object with masked checksums. Older IDs were fully random,
+ * and have a chance of 1 in 10^12 of ending in this suffix.
  */
 export const BOUND_SUFFIX = 'b0c4ec5001';
 
 /**
- * If batches are smaller than this on average, their whole buffer is copied for masking. That is cheaper than
- * uploading each masked header as a separate buffer.
+ * If the batches in a buffer are smaller than this on average, the whole buffer is copied for masking. That
+ * is cheaper than uploading each masked header as a separate buffer.
  */
 const MIN_SPLIT_BYTES = 4096;
 
@@ -40,7 +37,7 @@ export interface PartitionBatches {
   readonly buffers: readonly Uint8Array[];
 }
 
-/** The seed for `toggleMask`, or undefined if batches at this location are not masked. */
+/** Returns the seed for `toggleMask`, or undefined if batches at this location are not masked. */
 export function maskSeed(object: string | undefined, partition: number): number | undefined {
   return object?.endsWith(BOUND_SUFFIX) === true ? crc32(`${object} ${partition}`) : undefined;
 }
@@ -54,8 +51,8 @@ export function toggleMask(bytes: Uint8Array, at: number, seed: number): void {
 }
 
 /**
- * Returns the buffers to upload as `object`, with the checksums masked if the object ID requires it. The
- * input is not modified, because consumers may be reading it.
+ * Returns the buffers to upload as `object`, with the checksums masked if the object ID ends in BOUND_SUFFIX.
+ * The input is not modified, because consumers might be reading it.
  */
 export function bindToObject(object: string, contents: readonly PartitionBatches[]): Uint8Array[] {
   const body: Uint8Array[] = [];

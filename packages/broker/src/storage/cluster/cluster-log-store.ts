@@ -48,8 +48,8 @@ import { StorageHealth } from './storage-health.ts';
 import { replay, StoredBatches } from './stored-batches.ts';
 import { UploadQueue } from './uploads.ts';
 
-// OpenBatcher combines concurrent requests to open partitions into one SQL statement. After a broker fails,
-// this process may become the leader of thousands of partitions.
+// OpenBatcher opens many partitions with one SQL statement, by combining concurrent requests. This matters
+// after a broker failure, when this process can become the leader of thousands of partitions.
 
 interface OpenRequest {
   readonly requested: PartitionToOpen;
@@ -76,8 +76,8 @@ export class OpenBatcher {
   }
 
   /**
-   * Opens a partition with the next statement. Retries for as long as PostgreSQL is unavailable. Resolves to
-   * undefined if this process is not the leader in the requested epoch.
+   * Queues a partition to be opened by the next SQL statement. Retries for as long as PostgreSQL is
+   * unavailable. Resolves to undefined if this process is not the leader in the requested epoch.
    * @throws LogError `CLOSED`
    */
   enqueue(requested: PartitionToOpen): Promise<OpenedPartition | undefined> {
@@ -204,8 +204,8 @@ export class ClusterLogStore implements SharedLogStore {
     const config = { ...DEFAULT_CLUSTER_LOG_CONFIG, ...options.config };
     const upload = async (body: readonly PartitionBatches[]): Promise<string> => {
       const id = await ids.allocate();
-      // Save producer snapshots once the object is written, so that the next leader need not read the object.
-      // Failover then works even during an object storage outage.
+      // Save producer snapshots once the object is written, so that the next leader does not have to read the
+      // object to rebuild the producer state. Failover then works even during an object storage outage.
       await this.#snapshots.saveAfter(() => writeObject(objects, ids, id, body));
       return id.id;
     };
@@ -285,7 +285,7 @@ export class ClusterLogStore implements SharedLogStore {
     else this.#scheduleRetention();
   }
 
-  /** The committed end offsets of the partitions that are open here. */
+  /** Returns the committed end offsets of the partitions that are open in this process. */
   acknowledged(): LogEnd[] {
     return Array.from(this.#open.values(), ({ id, leaderEpoch, durableEndOffset }) => ({
       ...id,
@@ -346,8 +346,8 @@ export class ClusterLogStore implements SharedLogStore {
   }
 
   /**
-   * Only releases the log. The metadata has already marked the partition as deleted, and the garbage
-   * collector removes the partition's rows and objects.
+   * Releases the log without deleting any data. The metadata has already marked the partition as deleted, and
+   * the garbage collector removes the partition's rows and objects.
    */
   remove(id: PartitionId): Promise<void> {
     return this.release(id);
@@ -387,7 +387,7 @@ export class ClusterLogStore implements SharedLogStore {
     this.#commit.stop();
     this.#snapshots.stop();
     const maintenance = this.#stopMaintenance();
-    // If this fails, the next leader replays more of the log.
+    // A failure is harmless here. The next leader only has to replay more of the log.
     if (this.#failure === undefined) await this.#snapshots.saveAll().catch(() => {});
     for (const log of this.#open.values()) log.terminate(new LogError('CLOSED', 'The log store is closed.'));
     await maintenance;

@@ -1,13 +1,12 @@
 // The leader's log of one partition in the cluster engine. Committed batches are stored as rows of the
 // PostgreSQL table `batches`. A row holds the bytes of consecutive batches, or their location in object
 // storage. The newest batches are also in memory.
-//
 //        rows and objects                     memory (the tail)
 //   [row][row][row in an object][row][row] ....[ committed ][ pending or in flight )
 //   startOffset                                             durableEndOffset       endOffset
 //
 // Invariants:
-// - Only `committed` advances `durableEndOffset`.
+// - Only the `committed()` method advances `durableEndOffset`.
 // - Once fenced, the log rejects appends and discards all uncommitted batches.
 import { Mutex } from '@moldau/primitives';
 import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records';
@@ -46,7 +45,7 @@ import type { SnapshotManager, SnapshotMember } from './snapshots.ts';
 import type { StoredBatches, StoredChunk } from './stored-batches.ts';
 import type { CommitMember } from './uploads.ts';
 
-// Retention applies Kafka's rules for segments to rows. The oldest row is deleted if the log still has at
+// Retention treats rows the way Kafka treats segments. The oldest row is deleted if the log still has at
 // least `retention.bytes` without it, or if all of the row's records are older than `retention.ms`.
 
 /** The maximum number of rows examined per retention check. */
@@ -57,7 +56,7 @@ interface RetainedLog {
   readonly startOffset: number;
   readonly durableEndOffset: number;
   readonly sizeInBytes: number;
-  /** When the log was opened. Used as the timestamp of rows that have none. */
+  /** When the log was opened. Retention uses this time for rows that have no timestamp. */
   readonly openedMs: number;
 }
 
@@ -147,8 +146,8 @@ async function findMaxTimestamp(
   const from = Math.max(start, row.baseOffset);
   const found = await findInRow(stored, log.logId, from, row.nextOffset, row.maxTimestamp);
   if (found !== undefined) return found;
-  // The row's max timestamp belongs to a batch before the start offset. Search the rest of the row and the
-  // later rows.
+  // The row's max timestamp belongs to a batch before the start offset, so it does not count. Search the rest
+  // of this row, and all later rows.
   let largest = (await sequencer.findMaxTimestamp(log.logId, row.nextOffset))?.maxTimestamp ?? -1;
   for await (const { bytes, starts } of readChunks(stored, log.logId, from, row.nextOffset))
     for (const at of starts) largest = Math.max(largest, recordsMaxTimestamp(bytes, at));
@@ -218,12 +217,13 @@ export class ClusterPartitionLog
   readonly offlineError = undefined;
   config: LogConfig;
   claim: number;
+  /** Bytes that have been appended but not yet picked up by a commit or an upload. */
   untakenBytes = 0;
   waiting = false;
   uploads = 0;
   /**
-   * The number of rows written since the merger last combined small rows. Starts at Infinity, so that the
-   * merger checks the previous leader's rows once.
+   * The number of rows written since small rows were last merged into larger ones. Starts at Infinity, so
+   * that the background merge checks the previous leader's rows once.
    */
   unmergedRows = Infinity;
   bytesSinceIdleMerge = 0;
@@ -231,13 +231,13 @@ export class ClusterPartitionLog
   endOffset: number;
   durableEndOffset: number;
   sizeInBytes: number;
-  /** The offset of the latest saved snapshot, where the next leader starts its replay. */
+  /** The offset of the latest saved producer snapshot, where the next leader starts its replay. */
   #snapshotOffset: number;
   /** Serializes compactions. */
   readonly #compactionMutex = new Mutex();
   /**
-   * The log start offset, including an advance that is still in progress. Offsets below it are no longer
-   * read.
+   * The log start offset, including an advance that is not yet committed to PostgreSQL. Reads below this
+   * offset return nothing.
    */
   #pendingStartOffset: number;
   /** True if the start offset has advanced since the last `#deleteRowsBeforeStart`. */
@@ -431,8 +431,8 @@ export class ClusterPartitionLog
   }
 
   /**
-   * Deletes rows below the start offset. A merge of rows may have recreated such a row if it ran while the
-   * start offset was changing.
+   * Deletes rows below the start offset. A background merge of small rows can recreate such a row if the
+   * merge runs while the start offset is advancing.
    */
   async #deleteRowsBeforeStart(): Promise<void> {
     if (!this.#startMoved) return;
@@ -449,8 +449,9 @@ export class ClusterPartitionLog
     const { sequencer, database, snapshots, commit } = this.#context;
     for (let attempt = 1; this.#terminationError === undefined; attempt++) {
       try {
-        // Save a newer snapshot before deleting past the current one. The next leader replays from the
-        // snapshot, so if a marker after the snapshot were deleted, its transaction would stay open forever.
+        // Save a newer producer snapshot before deleting records beyond the current snapshot. The next leader
+        // replays from the snapshot. If a marker after the snapshot were deleted, its transaction would stay
+        // open forever.
         if (offset > this.#snapshotOffset) await snapshots.saveNow(this, () => commit.next());
         if (!this.inactive) return await sequencer.moveStart(this, offset);
       } catch (error) {
@@ -499,8 +500,8 @@ export class ClusterPartitionLog
     const { cache, memory } = this.#context;
     this.aborted.compacted(from, to, markers);
     this.sizeInBytes += bytes;
-    // Drop cached copies, which may contain aborted records whose aborted-transaction entries were just
-    // removed.
+    // Drop cached batches. They might still contain aborted records, and the aborted-transaction entries that
+    // hide those records were just removed.
     cache.invalidate(this);
     memory.released(this.tail.evictTo(this.tail.writtenBelow(to)), 0);
   }

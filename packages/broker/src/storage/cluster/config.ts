@@ -10,19 +10,19 @@ import type { TailLimits } from '../tail.ts';
 export interface ClusterLogConfig extends TailLimits {
   /**
    * The maximum number of bytes that one commit stores inline. The limit is doubled while object storage is
-   * stalled. Batches beyond the limit are uploaded to an object.
+   * stalled. Batches beyond the limit are uploaded to object storage.
    */
   readonly inlineMaxBytes: number;
   /** The maximum inline bytes per partition and commit. */
   readonly inlinePartitionMaxBytes: number;
   /**
-   * The sustained rate limit for inline bytes. Even when the limit is reached, each commit may store a small
-   * amount inline.
+   * The sustained rate limit for inline bytes. Even when the limit is reached, each commit is still allowed
+   * to store a small amount inline.
    */
   readonly inlineBytesPerSecond: number;
   /**
-   * Journal entries are kept in memory, and are materialized once their total size reaches this value. At
-   * three times this value, commits wait for materialization.
+   * The total size of journal entries that triggers materialization. A copy of the entries is kept in memory
+   * until then. At three times this size, commits wait for materialization.
    */
   readonly materializeBytes: number;
   /** Materialization uploads an object only if the object would have at least this many bytes. */
@@ -31,7 +31,7 @@ export interface ClusterLogConfig extends TailLimits {
   readonly objectBytes: number;
   /** An upload also starts if no new batch has arrived for this long. */
   readonly uploadIdleMs: number;
-  /** An upload also starts this long after the previous upload finished. */
+  /** An upload also starts once this much time has passed since the previous upload finished. */
   readonly uploadWaitMs: number;
   /**
    * Object storage is considered stalled if no upload finishes for this long. Batches are then committed
@@ -44,7 +44,10 @@ export interface ClusterLogConfig extends TailLimits {
   readonly maxUploads: number;
   /** The number of object IDs to reserve in PostgreSQL at a time. */
   readonly reservedObjects: number;
-  /** A reserved ID must be used within this time. The garbage collector removes much older reservations. */
+  /**
+   * How long a reserved object ID stays usable. The garbage collector removes reservations that are much
+   * older than this.
+   */
   readonly reservationMs: number;
   /** The initial backoff after a PostgreSQL or object storage failure. It doubles up to `maxRetryMs`. */
   readonly retryMs: number;
@@ -78,11 +81,16 @@ export interface ClusterLogConfig extends TailLimits {
   readonly compactMinBytes: number;
   /** The average interval between garbage collection runs in each process. */
   readonly gcIntervalMs: number;
-  /** A reserved object that is still uncommitted after this time is marked for deletion. */
+  /**
+   * An object whose ID was reserved, but which no commit has referenced within this time, is marked for
+   * deletion.
+   */
   readonly intentMs: number;
   /** How long an unreferenced object is kept for in-flight reads. */
   readonly graceMs: number;
-  /** A deleted object is deleted again after this time, in case an upload was still in flight. */
+  /**
+   * The delay after which a deleted object is deleted a second time, in case a late upload has recreated it.
+   */
   readonly redeleteMs: number;
   /** The interval between retention checks (`log.retention.check.interval.ms`). */
   readonly retentionCheckIntervalMs: number;

@@ -86,8 +86,9 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
   }
 
   /**
-   * Replays the committed batches up to `nextOffset`.
-   * @throws LogError. Batches replayed before the error remain applied.
+   * Replays the committed batches up to `nextOffset`. If this fails, the batches replayed so far remain
+   * applied.
+   * @throws LogError
    */
   async follow({ startOffset, nextOffset }: OffsetRange): Promise<void> {
     const { cache } = this.#deps;
@@ -96,7 +97,7 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
       const chunk = cached ?? (await cache.load(this, this.endOffset));
       if (chunk === undefined) break;
       for (const [i, at] of chunk.starts.entries()) {
-        // Batches at or after `nextOffset` may not be confirmed as durable yet.
+        // Batches at or after `nextOffset` might not be confirmed as durable yet.
         if (chunk.baseOffsets[i]! < this.endOffset || chunk.baseOffsets[i]! >= nextOffset) continue;
         this.epochs.assign(batchLeaderEpoch(chunk.bytes, at), batchBaseOffset(chunk.bytes, at));
         this.#observer.replay(chunk.bytes, at);

@@ -1,28 +1,29 @@
 // Group commit for the cluster engine. One SQL statement commits the pending batches of all partitions. Small
 // writes are committed inline, which means that their bytes are stored in PostgreSQL. Large writes are first
-// uploaded to object storage, and the statement stores their location. A "section" is a range of consecutive
-// batches of one partition within a commit or upload.
+// uploaded to object storage, and the statement stores their location.
 //
-//   append -> pending -+- small ------------------------+-> in flight -+-> committed
-//                      +- large, or after -> upload ----+              +-> rejected ------+
-//                         an upload                     ^              +-> no response ---+-> claim
-//                                                       +------ not committed <-----------------+
-//                                                                       committed or fenced <---+
+// A "member" is the log of one partition that takes part in the group commit. A "section" is a range of
+// consecutive batches of one member within a commit or upload.
 //
-// A statement whose response was lost may still be in a network buffer or running on the server. To learn its
-// outcome, the process takes a new claim, which is a per-partition fencing token. PostgreSQL rejects commits
-// that carry an older claim, and grants the new claim only once it has locked the partition's row. The end
-// offset that is returned with the claim is therefore final.
+//   append --> pending --+-- small write -------------+--> commit in flight
+//                        +-- large write --> upload --+
 //
+//   commit in flight --+-- success ----------------------> committed
+//                      +-- rejected, or no response -----> new claim --> committed, fenced or retried
+//
+// A statement whose response was lost might still be in a network buffer or running on the server. To learn
+// its outcome, the process takes a new claim, which is a per-partition fencing token. PostgreSQL rejects
+// commits that carry an older claim, and grants the new claim only once it has locked the partition's row.
+// The end offset that is returned with the claim is therefore final.
 // While object storage is stalled, batches that are stuck in an upload are committed inline if they fit.
 //
-// Only one statement is in flight at a time. A second one would block anyway, because it needs the same rows
-// and connection.
+// Only one statement is in flight at a time. A second statement would block anyway, because it needs the same
+// rows and connection.
 //
 // Invariants:
 // - A partition's batches are committed in order. Batches that are appended during an upload wait for that
 //   upload.
-// - No observer is notified before the outcome is known.
+// - A log is not notified about a commit before the outcome is known.
 // - A commit is retried only once it is known to have failed.
 import assert from 'node:assert';
 import type { Clock, Timer } from '@moldau/runtime';
@@ -74,14 +75,13 @@ export class InlineBudget {
 }
 
 // UploadPacer decides when to upload pending batches to object storage.
-//
 // Each object costs one PUT, so the pacer lingers while more batches keep arriving, for at most
 // `uploadWaitMs`. It stops lingering once no more batches arrive, because a producer at its in-flight limit
 // sends nothing until it gets a response. Acknowledging an upload triggers the next produce requests, so the
 // pacer waits for that burst. Otherwise each request would end up in its own object.
 //
-// An upload starts immediately if enough bytes are pending, if object storage is stalled, or after an idle
-// period.
+// An upload starts immediately if enough bytes are pending, if object storage is stalled, or if the last
+// upload finished more than `uploadWaitMs` ago.
 
 type UploadPacerConfig = Pick<
   ClusterLogConfig,
@@ -95,7 +95,7 @@ export class UploadPacer {
   /** When the last upload finished, or when the first in-flight upload started. */
   #lastProgressMs = -Infinity;
   #nextCheckMs = 0;
-  /** The pending bytes at the last check. */
+  /** The number of pending bytes at the last check. */
   #bytesAtLastCheck = 0;
 
   constructor(clock: Clock, config: UploadPacerConfig) {
@@ -190,7 +190,7 @@ export class GroupCommit {
     this.schedule();
   }
 
-  /** Schedules a commit for after the currently ready I/O has been handled. */
+  /** Schedules a commit. The commit runs after the event loop has handled the I/O that is currently ready. */
   schedule(): void {
     if (this.#running) this.#rerun = true;
     if (this.#scheduled || this.#running || this.#stopped) return;
@@ -201,7 +201,10 @@ export class GroupCommit {
     });
   }
 
-  /** Resolves when the in-flight commit finishes, or the next one if none is in flight. */
+  /**
+   * Resolves when the in-flight commit finishes. If none is in flight, resolves when the next commit
+   * finishes.
+   */
   next(): Promise<void> {
     return new Promise((resolve) => this.#waiters.push(resolve));
   }
@@ -239,7 +242,10 @@ export class GroupCommit {
     this.#rerun = false;
   }
 
-  /** Takes the pending batches of the partitions that fit inline. Other partitions stay pending. */
+  /**
+   * Takes the pending batches of each partition whose batches fit within the inline limits. The other
+   * partitions stay pending.
+   */
   #takeInline(maxPartitionBytes: number): Section[] {
     const { availableBytes } = this.#budget;
     const sections: Section[] = [];
@@ -289,7 +295,8 @@ export class GroupCommit {
    */
   #upload(maxPartitionBytes: number): number {
     const { config, uploads } = this.#deps;
-    // A small write that follows an upload is committed inline once that upload finishes.
+    // Skip small writes that are waiting for an earlier upload of their partition. They are committed inline
+    // once that upload finishes.
     const uploadCandidates = this.#pending.filter(
       (member) => member.uploads === 0 || member.untakenBytes > maxPartitionBytes,
     );
@@ -378,8 +385,8 @@ export class GroupCommit {
   }
 
   /**
-   * Throws unless PostgreSQL's end offset is still the last committed one. No other process may write in this
-   * leader epoch, so any other value means data loss.
+   * Throws unless PostgreSQL's end offset equals the end offset that this process last committed. No other
+   * process may write in this leader epoch, so any other value means data loss.
    */
   #expectEnd({ tail, logId, leaderEpoch }: CommitMember, nextOffset: number): void {
     const expected = tail.at(tail.durable).baseOffset;

@@ -1,14 +1,14 @@
 // Allocates the IDs of objects in object storage. IDs are reserved in PostgreSQL ahead of time, so that
 // uploads do not wait for the database.
-//
 // An object's key is `<prefix>log/<id>`. The ID has at least 88 random bits, so it is never reused, even
 // after a restore of PostgreSQL or the bucket. An ID that ends in BOUND_SUFFIX marks an object whose batch
 // checksums incorporate the object ID (see bound-checksum.ts).
 //
 // Invariants:
 // - An ID is reserved before the first byte of its object is sent.
-// - An expired reservation is not used. A reservation can expire during the upload if the process is paused.
-//   The ID is then reserved again, because the garbage collector may have dropped the reservation.
+// - An upload never starts with an expired reservation. A reservation can still expire during the upload, if
+//   the process is paused. The ID is then reserved again, because the garbage collector might have dropped
+//   the reservation.
 import type { Clock, ObjectStore, Random } from '@moldau/runtime';
 
 import { BOUND_SUFFIX, bindToObject, type PartitionBatches } from './bound-checksum.ts';
@@ -22,8 +22,8 @@ export interface ObjectIdAllocatorDeps {
   readonly clock: Clock;
   readonly random: Random;
   /**
-   * Resolves to true if every broker can read checksums that incorporate the object ID. After it first
-   * returns true, it is not called again. If it is omitted, support is assumed.
+   * Resolves to true if every broker can read checksums that incorporate the object ID. Once this function
+   * has returned true, it is not called again. If the function is omitted, support is assumed.
    */
   readonly supportsIdChecksums?: (() => Promise<boolean>) | undefined;
   readonly config: Pick<ClusterLogConfig, 'reservedObjects' | 'reservationMs'>;
@@ -107,8 +107,9 @@ export function objectKey(id: string): string {
 }
 
 /**
- * Writes an object under a reserved ID.
- * @throws ObjectStoreError or DatabaseError. The garbage collector removes the object if it was written.
+ * Writes an object under a reserved ID. If this fails after the object was written, the garbage collector
+ * removes the object.
+ * @throws ObjectStoreError or DatabaseError
  */
 export async function writeObject(
   objects: ObjectStore,

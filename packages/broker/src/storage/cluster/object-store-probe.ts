@@ -1,17 +1,19 @@
 // Verifies at startup that the object store has the semantics that the cluster engine relies on. Some
 // S3-compatible stores report success without providing these semantics, which would lead to data loss.
 //
-//   LIST              is permitted, and returns new objects in order
-//   GET               returns a new object, even after an earlier 404 that a cache may have kept
+//   LIST              is permitted, and returns new objects in key order
+//   GET               returns a new object, even if an earlier GET returned 404 (which a proxy might cache)
 //   ranged GET        returns only that range
 //   conditional PUT   exactly one concurrent writer succeeds, and the others get an error
-//
 // The probe writes to `probe/<Unix time in ms>-<random>/<index>` and deletes its objects afterwards. It also
 // deletes objects left by probes that crashed.
 
 import { type Clock, type ObjectStore, ObjectStoreError, type Random } from '@moldau/runtime';
 
-/** The probe uses several objects, because a multi-node store may be inconsistent for only some keys. */
+/**
+ * The probe uses several objects, because a multi-node store can be inconsistent for some keys and not for
+ * others.
+ */
 const PROBE_OBJECTS = 8;
 
 /** Probe objects older than this were left by a crashed process. */
@@ -96,7 +98,7 @@ async function probeConditionalPut(store: ObjectStore, key: string): Promise<voi
       store,
       `allowed ${winners.length} writers to create the same object (If-None-Match: * has no effect)`,
     );
-  // A writer that got no response may have been the winner.
+  // A writer that got no response might still have created the object.
   if (winners.length === 0 && unansweredWrite === undefined)
     throw unsuitableStoreError(store, 'rejected every attempt to create a new object with If-None-Match: *');
   if (winners.length === 1 && !winners[0]!.equals(await store.get(key)))

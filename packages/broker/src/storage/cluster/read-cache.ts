@@ -12,8 +12,8 @@ import type { ClusterLogConfig } from './config.ts';
 import type { StoredBatches, StoredChunk } from './stored-batches.ts';
 
 /**
- * Smaller chunks count as this size towards the cache limit. Tailing a partition that another broker leads
- * adds up to 50 small chunks a second.
+ * Smaller chunks count as this size towards the cache limit. This bounds the number of chunks: following a
+ * partition that another broker leads adds up to 50 small chunks a second.
  */
 const MIN_CHUNK_WEIGHT = 4 * 1024;
 
@@ -114,7 +114,7 @@ export class ReadCache {
 // consumer would mistake the gap for compaction and lose data.
 
 export interface StoredLog extends ChunkOwner {
-  /** The first readable offset. Earlier offsets may have been deleted. */
+  /** The first readable offset. */
   readonly firstOffset: number;
   /**
    * The end of the range that is read from storage. Offsets at or after it are served from memory or do not
@@ -170,8 +170,8 @@ async function loadSlice(
 }
 
 /**
- * Returns true if the chunk has a batch that ends at or after `offset`. It may have none, because compaction
- * can remove the last offsets of a chunk's range.
+ * Returns true if the chunk has a batch that ends at or after `offset`. A chunk can cover `offset` and still
+ * have no such batch, because compaction can remove the last offsets of the chunk's range.
  */
 function hasBatchFrom({ bytes, starts }: StoredChunk, offset: number): boolean {
   const last = starts.at(-1);

@@ -16,6 +16,7 @@ import type { AbortedTransactions } from './aborted-transactions.ts';
 import type { Sequencer, Snapshot } from './sequencer/sequencer.ts';
 import type { ClusterLogConfig } from './config.ts';
 
+/** The log of one partition, as the snapshot manager sees it. */
 export interface SnapshotMember {
   readonly logId: number;
   readonly config: Pick<LogConfig, 'compacts' | 'maxCompactionLagMs'>;
@@ -119,7 +120,7 @@ export class SnapshotManager {
     const { clock, config } = this.#deps;
     const now = clock.monotonic();
     for (const [member, { bytes, sinceMs }] of this.#changed) {
-      // Only offsets below a snapshot can be compacted, so a compacted topic needs a snapshot within
+      // Only offsets below the latest snapshot can be compacted, so a compacted topic needs a snapshot within
       // `max.compaction.lag.ms`.
       const lagMs = member.config.compacts ? member.config.maxCompactionLagMs : Infinity;
       const isDue =
@@ -150,7 +151,7 @@ export class SnapshotManager {
   }
 
   /**
-   * Saves, with one statement, pending snapshots whose batches are all committed. Returns false if no
+   * Saves the pending snapshots whose batches are all committed, using one SQL statement. Returns false if no
    * snapshot is ready.
    */
   async #save(): Promise<boolean> {

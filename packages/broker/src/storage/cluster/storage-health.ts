@@ -1,13 +1,11 @@
 // Exercises the write and read paths of the cluster engine on demand, for `moldau doctor` and
 // `moldau cluster status`.
 //
-//   PostgreSQL       a commit that waits for the synchronous standby, as the commit of a produce request does
+//   PostgreSQL       a commit that waits for the synchronous standby, like a produce request's commit
 //   object storage   PUT, GET and DELETE of a small object under `probe/`, except in read-only mode
 //   stored data      one page of the bucket listing, compared with the objects that PostgreSQL references
-//
 // If the bucket has fewer than 1,000 objects, one page covers all of them. Otherwise the page is a random
 // sample.
-//
 // Invariants: check() never rejects and resolves within TIME_LIMIT_MS. At most one check runs at a time.
 import { ObjectStoreError, type Clock, type ObjectStore, type Random } from '@moldau/runtime';
 
@@ -25,8 +23,8 @@ const LAST_ID = 'ffffffff-ffff-ffff-ffff-ffffffffffff';
 const OBJECT_ID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
 /**
- * Selects the objects that PostgreSQL references but the listing lacks: their IDs are in the range ($1, $2]
- * and not in the listed IDs $3.
+ * Selects the objects that PostgreSQL references but that are missing from the bucket listing. ($1, $2] is
+ * the ID range that the listing covers, and $3 holds the listed IDs.
  */
 const UNLISTED: Statement = {
   name: 'log_unlisted',
@@ -85,8 +83,8 @@ export class StorageHealth {
 
   async #writeAndRead(): Promise<void> {
     const { objects, clock, random } = this.#deps;
-    // If this object is left behind, the startup probe removes it, because the key has the probe's format
-    // (object-store-probe.ts).
+    // If this object is not deleted, the next startup probe removes it, because the key has the probe's
+    // format (object-store-probe.ts).
     const key = `probe/${clock.now()}-${newObjectId(random)}/health`;
     const content = Buffer.from(key);
     await objects.put(key, [content]);
@@ -107,7 +105,7 @@ export class StorageHealth {
     const upTo = page.length >= LISTING_PAGE ? (listed.at(-1) ?? after) : LAST_ID;
     const problems: StorageProblem[] = [];
     for (const { id } of await database.query<{ id: string }>(UNLISTED, [after, upTo, listed])) {
-      // The object may have been written after the listing.
+      // Check again, because the object might have been written after the listing.
       if (await exists(objects, objectKey(id))) continue;
       const location = `${objectKey(id)} in ${objects.name}`;
       problems.push({ location, message: `object ${location} holds records and is missing` });

@@ -91,8 +91,8 @@ async function exists(objects: ObjectStore, key: string): Promise<boolean> {
 }
 
 /**
- * Writes the marker object and saves the store ID. This is idempotent: brokers that start together write the
- * same marker, and so does a retry after a crash.
+ * Writes the marker object and saves the store ID. This is idempotent: brokers that start at the same time,
+ * or a broker that retries after a crash, all write the same marker.
  */
 async function register(database: Queries, objects: ObjectStore): Promise<string> {
   const [{ id } = { id: '' }] = await database.query<{ id: string }>(NEW_STORE_ID, []);

@@ -32,15 +32,14 @@ import type { OpenedPartition, RowLocation, Sequencer, Span, StoredRow } from '.
 // ObjectBlockCache caches objects in blocks of 1 MB. One object can hold batches of a thousand partitions. A
 // new leader, or a consumer of all those partitions, reads many small ranges of the object in quick
 // succession.
-//
 //   object   |  block 0  |  block 1  |  block 2  |
 //                 [p7]   [p8   ]          small ranges use the cache; large ranges bypass it
 //
 // Invariants:
 // - The cached blocks total at most `objectBlockBytes`.
 // - Reads return copies, so a small read never pins a block in memory.
-// - A block can only be verified range by range, against each partition's rows. The caller therefore verifies
-//   every read and evicts the block at the first failure.
+// - The cache cannot verify a whole block, because each range must be checked against its partition's row.
+//   The caller therefore verifies every read, and evicts the block at the first failure.
 
 const BLOCK_BYTES = 1024 * 1024;
 /** Ranges of at least this size are cheaper to read directly. */
@@ -59,9 +58,9 @@ export class ObjectBlockCache {
   }
 
   /**
-   * Fills `into` and returns the number of bytes read.
-   * @throws ObjectStoreError. Do not reuse `into` after an error, because other requests may still write to
-   *   it.
+   * Fills `into` and returns the number of bytes read. Do not reuse `into` after an error, because requests
+   * that are still in flight can write to it.
+   * @throws ObjectStoreError
    */
   async read(key: string, start: number, into: Uint8Array): Promise<number> {
     const { length } = into;
@@ -121,8 +120,8 @@ export class ObjectBlockCache {
 /** The maximum number of rows per query. */
 const MAX_ROWS = 1000;
 /**
- * The maximum number of rows read concurrently. A read is also limited to a quarter of the block cache,
- * because reads of other partitions are likely to need the blocks that are already cached.
+ * The maximum number of rows read concurrently. The number is also limited to a quarter of the block cache's
+ * capacity, so that one read does not evict blocks that reads of other partitions are likely to need.
  */
 const MAX_ROWS_PER_READ = 32;
 
@@ -202,7 +201,7 @@ export class StoredBatches {
     if (remaining >= wantedBytes) return [rest];
     const { nextOffset } = rest.row;
     const next = await this.#find(logId, nextOffset, wantedBytes - remaining);
-    // Use the following rows only if they start where this row ends. A background merge may have combined
+    // Use the following rows only if they start where this row ends. A background merge might have combined
     // this row with the next one.
     return next[0]?.row.baseOffset === nextOffset ? [rest, ...next] : [rest];
   }
@@ -240,7 +239,7 @@ export class StoredBatches {
       // No complete batch was read, so the next batch is larger than the read size.
       if (rest !== undefined && rest.row === remaining[0]!.row && rest.position === remaining[0]!.position)
         wantedBytes *= 2;
-      // Compaction may have removed the last offsets of a row.
+      // Continue with the next row if this row is exhausted. Compaction can remove the last offsets of a row.
       remaining = rest === undefined ? await this.#find(logId, chunk.toOffset, wantedBytes) : [rest];
     }
     return undefined;
@@ -264,7 +263,7 @@ export class StoredBatches {
     const memory = this.#memory.allocate(length);
     const bytes = memory?.bytes ?? Buffer.allocUnsafeSlow(length);
     try {
-      // If one read fails, the others may still be writing to the buffer. The buffer is therefore not
+      // If one read fails, the others might still be writing to the buffer. The buffer is therefore not
       // returned to the pool after an error.
       await Promise.all(
         ranges.map((part) => this.#readRange(part, bytes.subarray(part.at, part.at + part.size))),
@@ -391,9 +390,9 @@ export async function fetchVerifiedRow(
 }
 
 /**
- * Verifies the bytes of a whole row and returns the position of each batch. The stored checksums are
- * converted back to Kafka's CRCs in place, so call this only once for the same bytes.
- *
+ * Verifies the bytes of a whole row and returns the position of each batch. Stored checksums incorporate the
+ * object ID (bound-checksum.ts). This function converts them back to Kafka's CRCs in place, so call it only
+ * once for the same bytes.
  * @throws LogError CORRUPT
  */
 export function verifyRow(logId: number, row: Span & RowLocation, bytes: Uint8Array): readonly number[] {
@@ -445,7 +444,7 @@ function verifyBatch(
   return size;
 }
 
-/** The bytes that were read are wrong. Either the stored data or only this response is corrupt. */
+/** A read failed verification. Either the stored data is corrupt, or it was corrupted in transit. */
 class CorruptRowError extends LogError {}
 
 function logBadRead(logger: StorageLogger | undefined, partition: number, attempt: number, err: Error): void {

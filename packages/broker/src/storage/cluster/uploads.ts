@@ -1,7 +1,7 @@
-// Runs the concurrent uploads to object storage. Each object holds one section per partition, which is a
+// Runs the concurrent uploads to object storage. Each object holds one section per partition. A section is a
 // range of consecutive batches. An upload is retried until it succeeds, and is then included in the next
-// PostgreSQL commit. If an upload is stuck, its sections may be committed inline instead, which stores their
-// bytes in PostgreSQL.
+// PostgreSQL commit. If an upload is stuck, its sections can be committed inline instead: their bytes are
+// then stored in PostgreSQL.
 //
 // Invariants:
 // - Uploads are committed in the order in which they started, so each partition's batches stay in order.
@@ -41,7 +41,7 @@ export interface CommitMember {
   readonly inactive: boolean;
   /** Called when all batches below tail index `upTo` are committed. */
   committed(upTo: number): void;
-  /** Called when the partition has another leader. */
+  /** Called when a commit finds that another process has become the partition's leader. */
   fenced(): void;
 }
 
@@ -57,7 +57,10 @@ export interface Section {
   readonly length: number;
 }
 
-/** Takes pending batches up to `maxBytes`, but at least one. The partition must have a pending batch. */
+/**
+ * Builds a section from the partition's pending batches. The section holds at most `maxBytes`, but always at
+ * least one batch. The partition must have a pending batch.
+ */
 export function takeSection(member: CommitMember, maxBytes: number): Section {
   const { tail } = member;
   const from = tail.taken;
@@ -92,7 +95,7 @@ export interface Upload {
   /** The object ID, or undefined until one has been allocated. */
   id: ObjectId | undefined;
   finished: boolean;
-  /** Sections that were committed inline instead, with their retained buffers. */
+  /** The sections that were committed inline without waiting for this upload, with their retained buffers. */
   readonly inlined: Map<Section, readonly PooledBuffer[]>;
 }
 

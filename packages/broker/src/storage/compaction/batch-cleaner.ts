@@ -63,8 +63,9 @@ export class TransactionOutcomes {
   }
 
   /**
-   * Processes a control batch. `removable` is true if the marker's transaction has no data left. `aborted` is
-   * the aborted transaction that the marker ends, if consumers still need that entry.
+   * Processes a control batch. In the result, `removable` is true if the marker's transaction has no data
+   * left. `aborted` is the aborted transaction that the marker ends. It is set only if some data of that
+   * transaction remains, which consumers must still skip.
    */
   onControl(
     bytes: Uint8Array,

@@ -6,9 +6,9 @@
 // - An emptied batch keeps its header if it is an active producer's last batch (to preserve its sequence and
 //   epoch), or the last batch of the compacted range (to preserve the end offset).
 //
-// The first compaction that sees a tombstone, or a marker whose transaction has no data left, sets the
-// batch's delete horizon (KIP-534). The horizon replaces the base timestamp, so the records' timestamp deltas
-// are rewritten.
+// A batch gets a delete horizon (KIP-534) the first time that compaction finds a tombstone in it. A marker
+// gets a delete horizon once its transaction has no data left. The horizon replaces the base timestamp, so
+// the records' timestamp deltas are rewritten.
 //
 // Invariants:
 // - A batch's base offset, last offset, leader epoch, producer fields and codec never change.
@@ -93,7 +93,7 @@ export interface FilterRules {
   readonly keys: KeyMap;
   /** The key map covers all records below this offset. Later records are kept. */
   readonly mappedTo: number;
-  /** The end of the compacted range. The header of the batch that ends here is kept. */
+  /** The end offset of the compacted range. The header of the batch that ends here is kept. */
   readonly endOffset: number;
   readonly nowMs: number;
   readonly deleteRetentionMs: number;

@@ -25,7 +25,7 @@ export class KeyMap {
   /**
    * @param maxBytes the memory limit
    * @param loadFactor the maximum fraction of slots in use
-   * @param maxKeys an upper bound on the number of keys, used to allocate less
+   * @param maxKeys an upper bound on the number of keys, which lets a small log use a smaller table
    */
   constructor(maxBytes: number, loadFactor: number, maxKeys = Infinity) {
     const needed = Math.ceil((maxKeys + 1) / loadFactor) + 1;

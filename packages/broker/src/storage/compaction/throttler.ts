@@ -6,7 +6,10 @@ import { sleep } from '@moldau/primitives';
 import type { Clock } from '@moldau/runtime';
 import { CooperativeScheduler } from '../../resources/cooperative-scheduler.ts';
 
-/** How long background work may run before it yields. Longer slices would show up in request latency. */
+/**
+ * The length of a time slice: how long background work runs before it yields. Longer slices would increase
+ * request latency.
+ */
 const SLICE_MS = 1;
 /**
  * The number of records between checks of the clock. Reading the clock for every record would be too slow.

@@ -1,6 +1,6 @@
-// The `checkpoint` file records the durable state of every partition's segments, and the first frame (one
-// group commit) of the write-ahead log (WAL) that is still needed. Each checkpoint replaces the file
-// atomically. Startup reads this one file, however many partitions there are.
+// The `checkpoint` file records the durable state of every partition's segments. It also records the first
+// frame of the write-ahead log (WAL) that is still needed. A frame holds one group commit. Each checkpoint
+// replaces the file atomically. Startup reads this one file, however many partitions there are.
 //
 //   moldau-log-checkpoint 1 <CRC-32C of the rest, 8 hex digits>\n
 //   { "walSequence": ..., "walEpoch": ..., "partitions": [ ... ] }\n
@@ -22,7 +22,7 @@ import type { SegmentProgressState } from './segment/segment-progress.ts';
 export interface PartitionCheckpoint {
   readonly id: PartitionId;
   readonly startOffset: number;
-  /** The end of the durable data in the segments. */
+  /** The end offset of the durable data in the segments. */
   readonly endOffset: number;
   /** Total size of all segments. */
   readonly sizeInBytes: number;
@@ -47,11 +47,11 @@ export interface AbortedMark {
 
 /** The compaction progress of a log. */
 export interface CompactionMark {
-  /** Offsets below this are compacted. The rest is dirty. */
+  /** The offset below which the log is compacted. The rest of the log is dirty. */
   readonly cleanedTo: number;
   /**
-   * Segments that start below this offset may have offset gaps. This value is made durable before such a
-   * segment is installed.
+   * Offset gaps can occur only in segments that start below this offset. This value is made durable before a
+   * compacted segment replaces the original segments.
    */
   readonly gapsBelow: number;
 }
@@ -60,14 +60,17 @@ export interface CompactionMark {
 export interface RemovedPartition {
   /** `<topic ID>-<partition>`. */
   readonly key: string;
-  /** A WAL sequence number. No frame at or above it belongs to the partition. */
+  /** A WAL sequence number. Only frames below it can contain batches of the removed partition. */
   readonly sequence: number;
 }
 
 export interface Checkpoint {
-  /** The first WAL frame that is still needed. */
+  /** The sequence number of the first WAL frame that is still needed. */
   readonly walSequence: number;
-  /** The oldest WAL file epoch that is still in use. Files with an older epoch count as empty. */
+  /**
+   * The oldest WAL file epoch that is still in use. A WAL file gets a new epoch each time it is reused. Files
+   * with an older epoch count as empty.
+   */
   readonly walEpoch: number;
   readonly partitions: readonly PartitionCheckpoint[];
   readonly removed: readonly RemovedPartition[];

@@ -2,8 +2,10 @@
 //
 // - A flush frees memory by writing tails (the in-memory batches of partitions) to segments. It starts with
 //   the partition that has waited longest.
-// - A checkpoint frees full write-ahead log (WAL) files. It syncs every partition that still depends on them,
-//   then replaces the checkpoint file.
+// - A checkpoint makes full write-ahead log (WAL) files reusable. It syncs every partition that still depends
+//   on those files, then replaces the checkpoint file.
+//
+// The WAL is a sequence of numbered frames, one per group commit.
 //
 // Invariants:
 // - A checkpoint's `walSequence` is never above the first frame that any partition still needs.
@@ -26,7 +28,10 @@ const SYNC_CONCURRENCY = 3;
 
 /** The view of a partition that the checkpointer needs. */
 export interface CheckpointMember extends TailOwner {
-  /** The first WAL frame that is not yet durable in the partition's segments, or 0 if there is none. */
+  /**
+   * The sequence number of the first WAL frame whose batches are not yet durable in the partition's segments,
+   * or 0 if there is no such frame.
+   */
   readonly dirtyFrom: number;
   /** Writes the committed batches to the segments. */
   flush(): Promise<void>;
@@ -102,7 +107,7 @@ export class Checkpointer {
     if (isLargeEnough || wal.full) this.start();
   }
 
-  /** Flushes tails to segments until the unwritten bytes are below half of `flushBytes`. */
+  /** Flushes tails to segments until at most half of `flushBytes` remains unwritten. */
   flush(): void {
     this.#flushing ??= this.#flush().finally(() => {
       this.#flushing = undefined;
@@ -188,8 +193,9 @@ export class Checkpointer {
     this.#waitersByLog = new Map();
     try {
       this.#throwIfFailed();
-      // Direct writes bypass the WAL, and crash recovery has to reread them. After many of them, sync all
-      // partitions. Otherwise sync only the partitions that still need a full WAL file.
+      // Large commits bypass the WAL and go directly to the segments, so crash recovery has to reread those
+      // segments. After many such direct writes, sync all partitions. Otherwise sync only the partitions that
+      // still depend on a full WAL file.
       const hasManyDirectWrites = commit.directBytes >= config.directCheckpointBytes;
       const syncUpToSequence = hasManyDirectWrites ? commit.nextSequence : wal.sealedUpTo;
       commit.directBytes = 0;

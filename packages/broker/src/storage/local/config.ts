@@ -1,8 +1,11 @@
-// Tuning options of the local engine and their defaults. Sizes are in bytes and times in milliseconds.
+// Tuning options of the local storage engine and their defaults. Sizes are in bytes and times in
+// milliseconds.
 
 /**
- * When a batch is acknowledged. `fsync`: once it would survive a power failure. `os`: once the operating
- * system has it, which survives only a process crash.
+ * When a batch is acknowledged.
+ * - `fsync`: once it would survive a power failure.
+ * - `os`: once it is in the operating system's page cache. It then survives a process crash, but not a power
+ *   failure.
  */
 type Durability = 'fsync' | 'os';
 
@@ -12,7 +15,9 @@ export interface LocalLogConfig {
    * The size of a preallocated write-ahead log (WAL) file. A commit that is larger gets a file of its own.
    */
   readonly walFileBytes: number;
-  /** Commits wait for a checkpoint once this much of the WAL is still needed. */
+  /**
+   * The maximum size of the WAL files in use. At this size, commits wait for a checkpoint to free some files.
+   */
   readonly walMaxBytes: number;
   /** A checkpoint starts once the full WAL files reach this size. */
   readonly walCheckpointBytes: number;
@@ -53,8 +58,8 @@ export interface LocalLogConfig {
    */
   readonly idleMarkMs: number;
   /**
-   * Crash recovery flushes at most this many partitions to segments. If more are affected, their batches stay
-   * in the WAL.
+   * The maximum number of partitions that crash recovery flushes to segments. If more partitions have batches
+   * in the WAL, the batches stay there.
    */
   readonly maxFlushedAtStartup: number;
   /** The maximum time that shutdown spends flushing. Unflushed batches stay in the WAL. */

@@ -1,4 +1,5 @@
-// Tracks whether the disk accepts writes.
+// Protects the local storage engine against a full or failing disk. DiskState tracks whether the disk accepts
+// writes. SpaceReserve sets disk space aside for crash recovery.
 //
 //   healthy --NO_SPACE--> full --a probe finds free space--> healthy
 //   healthy or full --any other write or fsync error--> failed
@@ -102,14 +103,15 @@ export class DiskState {
   }
 }
 
-// Reserves disk space for crash recovery. Recovery copies acknowledged batches from the WAL into segments. On
-// a full disk the copy would fail, and the broker could not even serve reads.
+// SpaceReserve sets disk space aside for crash recovery. Recovery copies acknowledged batches from the
+// write-ahead log into segments. On a full disk the copy would fail, and the broker could not even serve
+// reads.
 //
 // The file `<directory>/reserve` is created soon after the first commit. Startup deletes it if the disk is
 // full.
 //
-// Invariants: without the reserve, a nearly full disk accepts no appends (`isMissingOnFullDisk`). Recovery
-// therefore never needs more space than is available.
+// Invariant: if the reserve file is missing and the disk is nearly full, appends are rejected (see
+// `isMissingOnFullDisk`). Recovery therefore never needs more space than is available.
 
 /**
  * The delay before the reserve is created, so that the allocation does not compete with startup or with the
@@ -118,7 +120,7 @@ export class DiskState {
 const CREATE_DELAY_MS = 5000;
 /** The file grows by this much per step. */
 const STEP_BYTES = 1024 * 1024;
-/** The pause between steps, which leaves the disk to producers. */
+/** The pause between steps, which leaves disk bandwidth for produce requests. */
 const STEP_PAUSE_MS = 250;
 
 export class SpaceReserve {

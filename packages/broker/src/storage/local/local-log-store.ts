@@ -44,8 +44,8 @@ import { GroupCommit } from './wal/group-commit.ts';
 import { WalFiles } from './wal/wal-files.ts';
 
 /**
- * Removes a partition directory by renaming it with the suffix `-delete`, which makes the removal durable,
- * and deleting its files. The empty directory remains as a marker that stops recovery from replaying the
+ * Removes a partition directory. First renames it with the suffix `-delete`, which makes the removal durable,
+ * then deletes its files. The empty directory remains as a marker that stops recovery from replaying the
  * partition's WAL entries. The caller must keep the marker until a checkpoint records the removal.
  * @throws DiskError
  */
@@ -64,7 +64,10 @@ async function removePartitionDirectory(disk: Disk, storeDirectory: string, id: 
 }
 
 interface Owner {
-  /** The topic ID that owns the name, or undefined if partitions of several topic IDs may exist. */
+  /**
+   * The topic ID that owns the topic name. Undefined if the disk might hold partitions of several topic IDs
+   * under that name.
+   */
   readonly topicId: string | undefined;
   /** Resolves once the partitions of other topic IDs have been removed. */
   readonly cleanup: Promise<void>;
@@ -90,7 +93,8 @@ export class TopicNameIndex {
 
   /**
    * Registers a partition that is being opened.
-   * @param removeOthers called once if partitions of another topic ID may exist
+   * @param removeOthers removes the partitions that have the same topic name but another topic ID. Called
+   *   once, and only if such partitions might exist.
    */
   register(id: PartitionId, removeOthers: () => Promise<void>): Promise<void> {
     const known = this.#owners.get(id.topic);
@@ -373,7 +377,7 @@ export class LocalLogStore implements LogStore {
       const deadline = this.#options.clock.monotonic() + this.#config.closeTimeoutMs;
       const hasTimeLeft = (): boolean => this.#options.clock.monotonic() < deadline;
       await this.#checkpointer.finish(hasTimeLeft);
-      // Missing index entries are rebuilt from the segment later.
+      // It is safe to skip this step, because missing index entries are rebuilt from the segment later.
       for (const log of this.#open.values()) if (hasTimeLeft()) await log.writeAllIndexes();
     }
     await this.#reserve.close();

@@ -23,7 +23,7 @@ export interface LogContext {
   readonly commit: {
     /** Adds the partition's pending batches to the next group commit. */
     add(member: CommitMember): void;
-    /** The sequence number of the next write-ahead log frame (one group commit) to become durable. */
+    /** The sequence number of the next frame of the write-ahead log. A frame holds one group commit. */
     readonly nextSequence: number;
   };
   readonly logger: StorageLogger | undefined;
@@ -31,13 +31,13 @@ export interface LogContext {
   cleaner(): CleanerConfig;
   /** Returns an error if appends must be rejected because the disk is full or the engine has failed. */
   appendError(): LogError | undefined;
-  /** Records that the partition has data that no checkpoint covers. */
+  /** Records that the partition has data that is not yet part of a checkpoint. */
   markDirty(log: CheckpointMember): void;
   /** Resolves once a checkpoint that covers all current data of `log` is durable. */
   awaitCheckpoint(log: CheckpointMember): Promise<void>;
   /**
-   * Reports a failed background write. If the disk is full, the store waits for space. Otherwise it enters
-   * the failed state.
+   * Reports a failed background write and returns the error to pass on. If the disk is full, the store waits
+   * for space. After any other disk error, the store rejects all appends until it is restarted.
    */
   writeFailed(error: unknown): LogError;
 }

@@ -1,6 +1,6 @@
 // Startup recovery. Reads the checkpoint, then replays the later frames of the write-ahead log (WAL) into the
-// segments. If many partitions are affected, their batches are carried over into one new frame instead.
-// Partitions without WAL frames are not touched.
+// segments. If many partitions are affected, their batches are instead "carried over": rewritten as one new
+// frame. Partitions without WAL frames are not touched.
 //
 // A frame holds one group commit and is divided into per-partition sections. A section contains batches, a
 // new log start offset, or the location of a direct write (batches that bypassed the WAL and went straight to
@@ -147,7 +147,7 @@ async function rewriteSegment(log: LogState, section: SegmentSection): Promise<v
   await segment.log.write([bytes], section.position);
 }
 
-// Speeds up crash recovery when many partitions have data in the WAL.
+// CarriedOverBatches speeds up crash recovery when many partitions have data in the WAL.
 //
 // Flushing one partition to its segments takes a few ms, so thousands of partitions would take minutes.
 // Instead, recovery rewrites all unflushed batches as one frame in a new WAL file, which frees the old files.
@@ -175,8 +175,9 @@ export class CarriedOverBatches implements CheckpointMember {
   }
 
   /**
-   * The frame's sequence number while any log has yet to take its batches, so that checkpoints keep the
-   * frame. Otherwise 0. Open logs report the frames that they need themselves.
+   * The sequence number of the carry-over frame, or 0 once every log has taken its batches. A nonzero value
+   * makes checkpoints keep the frame. After a log has taken its batches, its own `dirtyFrom` protects the
+   * frame.
    */
   get dirtyFrom(): number {
     return this.#batches.size === 0 ? 0 : this.#sequence;
@@ -196,7 +197,7 @@ export class CarriedOverBatches implements CheckpointMember {
     this.#batches.delete(key);
   }
 
-  // Only open logs can be flushed to segments.
+  // These methods do nothing, because only open logs can be flushed to segments.
   async flush(): Promise<void> {}
   async sync(): Promise<void> {}
   onCheckpointed(): void {}
@@ -265,7 +266,10 @@ export interface RecoveryOptions {
   readonly config: LocalLogConfig;
 }
 
-/** The config used before the topic's config is known. No value in it affects recovery. */
+/**
+ * A placeholder config that is used before the topic's config is known. It disables segment rolling,
+ * retention and compaction.
+ */
 export const RECOVERY_CONFIG: LogConfig = {
   segmentBytes: Infinity,
   segmentMs: Infinity,
@@ -287,7 +291,11 @@ export function partitionKey(id: PartitionId): string {
   return `${id.topicId}-${id.partition}`;
 }
 
-/** @throws DiskError, or LogError `CORRUPT`, in which case nothing was changed */
+/**
+ * Recovers the store from its checkpoint and WAL.
+ * @throws DiskError
+ * @throws LogError `CORRUPT`, in which case nothing was changed
+ */
 export async function recoverStore(options: RecoveryOptions): Promise<RecoveredStore> {
   const { disk, directory } = options;
   const checkpoint = await readCheckpoint(disk, directory);
@@ -358,7 +366,7 @@ class StoreRecovery {
   readonly #options: RecoveryOptions;
   readonly #removed: ReadonlySet<string>;
   readonly #logs = new Map<string, LocalPartitionLog>();
-  /** Logs with batches that may not have been flushed. */
+  /** Logs that might have batches that are not yet flushed to segments. */
   readonly #unwritten = new Set<LocalPartitionLog>();
   /** Logs for which a direct write or a new log start offset was replayed. */
   readonly #logsWithOtherChanges = new Set<LocalPartitionLog>();
@@ -432,7 +440,8 @@ class StoreRecovery {
   async checkSegment(section: SegmentSection, id: PartitionId | undefined): Promise<string | undefined> {
     if (id === undefined) return `partition ${section.walNumber} is not defined`;
     if (this.#removed.has(partitionKey(id))) return undefined;
-    // A checkpoint covers these batches, and compaction may have replaced the segment since.
+    // Skip the check if a checkpoint covers these batches, because compaction may have replaced the segment
+    // since.
     const covered = this.partitions.get(partitionKey(id))?.endOffset ?? 0;
     if (section.batches.every((batch) => batch.lastOffset < covered)) return undefined;
     const path = `${this.#options.directory}/${partitionDirectoryName(id)}/${offsetName(section.segmentBase)}.log`;

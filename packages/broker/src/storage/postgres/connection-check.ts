@@ -38,6 +38,7 @@ export interface ConnectionLimit {
 }
 
 /**
+ * Runs the checks.
  * @param database the name of the database, for messages
  * @returns the lowest connection limit of the server
  * @throws DatabaseError
@@ -77,7 +78,7 @@ export async function checkConnections(database: string, connect: Connect): Prom
 
 /**
  * Builds the error for connections that could not be opened. Its code is the retriable `UNAVAILABLE`, because
- * other clients may release their connections.
+ * other clients might release their connections later.
  */
 function tooFewConnections(
   database: string,
@@ -99,7 +100,7 @@ function tooFewConnections(
 /**
  * Returns true if each connection has a server session of its own. A pooler that reuses the most recent
  * session gives two clients the same backend. A pooler that rotates its sessions gives one client different
- * backends. Querying the connections forwards and then backwards detects both.
+ * backends. Querying the connections in order and then in reverse order detects both kinds of pooler.
  */
 async function hasOwnSessions(connections: readonly Connection[]): Promise<boolean> {
   const backends = new Map<Connection, number>();

@@ -2,10 +2,10 @@
 // classified errors.
 //
 // Invariants:
-// - If a failed statement may have taken effect, the error code is `UNKNOWN`.
-// - After `UNKNOWN` for a write, the caller must determine the outcome with a statement that also writes.
-//   After a server crash, a read can see rows that the synchronous standby lacks. Only a later acknowledged
-//   commit proves that the standby has them.
+// - If a failed statement might have taken effect, the error code is `UNKNOWN`.
+// - If a write fails with `UNKNOWN`, the caller must find out its outcome with a statement that also writes.
+//   A read is not enough: after a server crash, it can see rows that the synchronous standby lacks. Only a
+//   later acknowledged commit proves that the standby has those rows.
 
 /**
  * A statement parameter. Numbers must be safe integers. Arrays become PostgreSQL arrays, as in
@@ -33,8 +33,8 @@ export interface Statement {
    */
   readonly text: string;
   /**
-   * The client-side timeout. On expiry the result is `UNKNOWN` and the connection is closed. Defaults to the
-   * database's timeout.
+   * The client-side timeout. When it expires, the statement fails with `UNKNOWN` and the connection is
+   * closed. Defaults to the timeout configured for the Database.
    */
   readonly limitMs?: number;
 }
@@ -54,7 +54,7 @@ export interface Database extends Queries {
   /**
    * Runs `work` in a transaction, and reruns it after a conflict. `UNKNOWN` is thrown only if the commit
    * itself got no response. Prefer a single statement, because a process that pauses inside a transaction
-   * blocks others for seconds.
+   * blocks other processes for seconds.
    * @throws DatabaseError, or the error from `work`
    */
   transaction<Result>(work: (queries: Queries) => Promise<Result>): Promise<Result>;
@@ -65,8 +65,9 @@ export interface Database extends Queries {
    */
   ordered(): OrderedQueries;
   /**
-   * Calls `listener` for each notification on the channel, and after each connect in case one was missed.
-   * NOTIFY serializes commits, so use it only for rare events.
+   * Calls `listener` for each notification on the channel. Also calls it each time the connection is
+   * established, because a notification might have been missed. NOTIFY serializes commits, so use it only for
+   * rare events.
    * @returns a function that unsubscribes
    */
   listen(channel: string, listener: () => void): () => void;
@@ -80,8 +81,8 @@ export interface OrderedQueries extends Queries {
 
 /**
  * - `UNAVAILABLE`: the server is unreachable or not serving. Nothing was executed. Retry later.
- * - `UNKNOWN`: the connection failed or timed out during the statement. It may have been executed, or may
- *   still be.
+ * - `UNKNOWN`: the connection failed or timed out during the statement. The statement might have been
+ *   executed, or might still be running.
  * - `CONFLICT`: a deadlock, serialization failure or lock timeout. Nothing was executed. Retry now.
  * - `REFUSED`: a permanent error, such as a constraint violation or missing permission. Nothing was executed.
  *   See `sqlState`.

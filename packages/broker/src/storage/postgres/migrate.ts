@@ -8,7 +8,7 @@
 import { DatabaseError, type Database, type Queries } from './database.ts';
 import { MIGRATIONS, type Migration } from './schema.ts';
 
-/** A migration may have to scan large tables. */
+/** The timeout of a migration. It is long because a migration might have to scan large tables. */
 const MIGRATION_TIMEOUT_MS = 3_600_000;
 
 const LOCK = {
@@ -19,8 +19,8 @@ const LOCK = {
 };
 /**
  * Creates the schema and the `migrations` table. The role needs permission to create a schema only if the
- * schema is missing. The short lock timeout keeps a migration from blocking other statements. On timeout, the
- * transaction is retried.
+ * schema is missing. The short lock timeout keeps a migration from blocking other statements. If the lock
+ * timeout expires, the transaction is retried.
  */
 const PREPARE = {
   name: '',
@@ -44,7 +44,7 @@ const OLDER_HOSTS = {
   name: '',
   text: `select string_agg(distinct host, ', ') as hosts from sessions where schema_version < $1 and lease_end > clock_timestamp()`,
 };
-/** Blocks processes from starting a session, which takes the same lock. */
+/** Keeps other processes from starting a session. Starting a session takes the same table lock. */
 const BLOCK_NEW_SESSIONS = { name: '', text: 'lock table broker_ids in share row exclusive mode' };
 /**
  * Raises `needs` to $1, unless a process with an older schema version has a session. Sessions with an expired
@@ -60,7 +60,10 @@ const RECORD_MIGRATION = {
   text: 'insert into migrations (version, name, needs) values ($1, $2, $3)',
 };
 
-/** @throws DatabaseError `REFUSED` if the schema is incompatible or the role may not create it */
+/**
+ * Applies the migrations that the database does not have yet.
+ * @throws DatabaseError `REFUSED` if the schema is incompatible or the role lacks permission to create it
+ */
 export function migrate(database: Database, steps: readonly Migration[] = MIGRATIONS): Promise<void> {
   const supported = steps.at(-1)?.version ?? 0;
   return database.transaction(async (queries) => {
@@ -78,10 +81,10 @@ export function migrate(database: Database, steps: readonly Migration[] = MIGRAT
 }
 
 /**
- * Completes a rolling upgrade. If no process older than `version` has a session, prevents such processes from
- * ever starting again.
+ * Completes a rolling upgrade. If every process that has a session supports schema `version`, prevents
+ * processes that do not support it from ever starting again.
  *
- * @returns whether data may now be written in a format that only `version` and later can read
+ * @returns true if it is now safe to write data in a format that only `version` and later can read
  * @throws DatabaseError
  */
 export async function lockOutOlder(database: Database, version: number): Promise<boolean> {

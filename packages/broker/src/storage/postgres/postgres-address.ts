@@ -41,7 +41,8 @@ async function resolveAddress(url: string): Promise<PostgresAddress> {
 
 async function parseClientConfig(url: string): Promise<ClientConfig> {
   const { parseIntoClientConfig } = await import('pg-connection-string');
-  // pg treats all of these modes as verify-full, but warns about them because psql is less strict.
+  // pg treats all of these modes as verify-full, and logs a warning because they are less strict in psql.
+  // Passing verify-full explicitly avoids the warning.
   const strict = url.replace(/([?&]sslmode=)(?:prefer|require|verify-ca)(?=&|$)/, '$1verify-full');
   try {
     return parseIntoClientConfig(strict);

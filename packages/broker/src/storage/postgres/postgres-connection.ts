@@ -1,7 +1,7 @@
 // A single connection to the first PostgreSQL server that is not a standby. The connection cannot be reused
 // after a failure.
 //
-// Invariants: a statement succeeds only after the server, and its synchronous standby if any, has committed.
+// Invariant: a statement succeeds only after the server, and its synchronous standby if any, has committed.
 // If the wait for the standby is canceled, PostgreSQL reports success and only sends a notice. This module
 // then throws a DatabaseError with code `UNKNOWN`.
 import type { Clock } from '@moldau/runtime';
@@ -15,8 +15,8 @@ import {
 } from './database.ts';
 import type { PostgresAddress } from './postgres-address.ts';
 
-// Encodes byte strings in PostgreSQL's binary `bytea[]` format, which avoids escaping. All numbers are
-// big-endian int32.
+// `encodeByteArrays` encodes byte strings in PostgreSQL's binary `bytea[]` format, which avoids escaping. All
+// numbers are big-endian int32.
 //
 //   dimensions 1 | has nulls 0 | element type 17 | count | lower bound 1 | length, bytes | length, bytes ...
 
@@ -36,7 +36,8 @@ function encodeByteArrays(list: readonly Uint8Array[]): Buffer {
   return encoded;
 }
 
-// Classifies PostgreSQL and connection errors by SQLSTATE. Message texts are localized and never inspected.
+// The following code classifies PostgreSQL and connection errors by SQLSTATE. It never inspects message
+// texts, because they are localized.
 
 /** Error codes by SQLSTATE prefix. The longest matching prefix wins. Unlisted states are `REFUSED`. */
 const CODES_BY_SQLSTATE: Readonly<Record<string, DatabaseErrorCode>> = {
@@ -118,21 +119,27 @@ export interface ConnectionConfig {
   readonly statementMs: number;
 }
 
-/** A process that pauses inside a transaction blocks others, so the server rolls back after this time. */
+/**
+ * How long a transaction can be idle before the server rolls it back. A process that pauses inside a
+ * transaction blocks other processes.
+ */
 const IDLE_IN_TRANSACTION_MS = 3000;
 const CLIENT_TIMEOUT_MARGIN_MS = 1000;
 const KEEP_ALIVE_AFTER_MS = 10_000;
 
 /**
- * Sets synchronous_commit for the session, so that a config reload cannot weaken it. The value is `on`,
- * unless the server, database or role is configured (`reset_val`) with `remote_apply`, the only stronger
- * value.
+ * Sets synchronous_commit for the session, so that a config reload cannot weaken it. The value is normally
+ * `on`. It is `remote_apply`, the only stronger value, if the server, database or role is configured that way
+ * (`reset_val`).
  */
 const PIN = `set_config('synchronous_commit', (
   select case reset_val when 'remote_apply' then reset_val else 'on' end
   from pg_settings where name = 'synchronous_commit'), false)`;
 const REPIN = { name: '', text: `select ${PIN}` };
-/** How often a session runs `PIN` again, so that it notices when the server is switched to `remote_apply`. */
+/**
+ * How often a session runs `SET_SYNCHRONOUS_COMMIT` again, so that it notices when the server is switched to
+ * `remote_apply`.
+ */
 const REPIN_MS = 10_000;
 
 const BEGIN_SESSION = {
@@ -148,7 +155,10 @@ const COMMIT = { name: '', text: 'commit' };
  * localized.
  */
 const SYNC_REP_WAIT_ROUTINE = 'SyncRepWaitForLSN';
-/** SQLSTATE for a write on a standby. The next connection may find the new primary. */
+/**
+ * The SQLSTATE for a write on a standby. The connection is then closed, so that the next connection can find
+ * the new primary.
+ */
 const READ_ONLY = '25006';
 
 /** @throws DatabaseError */
@@ -242,7 +252,7 @@ class PostgresConnection implements Connection {
     if (this.#clock.monotonic() - this.#pinnedAtMs >= REPIN_MS) {
       this.#pinnedAtMs = this.#clock.monotonic();
       const repinned = this.#run(REPIN, []);
-      // On a pipelined connection, waiting here would let later statements overtake this one. If `REPIN`
+      // On a pipelined connection, waiting here would let later statements overtake this one. If the refresh
       // fails, the previous synchronous_commit value stays in effect.
       if (this.#pipelined) repinned.catch(() => {});
       else await repinned;

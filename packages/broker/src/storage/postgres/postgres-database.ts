@@ -62,7 +62,8 @@ class NotificationListener {
         this.#schedulePing(connection);
       }
     } catch {
-      // Notifications only reduce latency. Other users of the database report the outage.
+      // Notifications only reduce latency, so retry silently. Other code that uses the database reports the
+      // outage.
       if (this.#connection === undefined) this.#scheduleReconnect();
       else this.#connection.close();
     }
@@ -85,13 +86,13 @@ class NotificationListener {
   }
 }
 
-// The connection pool for statements and transactions. Connections are opened on demand and closed when
-// unused, because each one costs PostgreSQL a process.
+// ConnectionPool provides the connections for statements and transactions. Connections are opened on demand
+// and closed when unused, because each one costs PostgreSQL a process.
 //
 // Invariants:
 // - Waiting for a connection times out.
-// - When a connection fails, all idle connections are closed too. Their server is probably down, and each
-//   would otherwise cost a caller a timeout.
+// - When a connection fails, all idle connections are closed too. Their server is probably down, and a caller
+//   that took one of them would have to wait for a timeout.
 
 const IDLE_TIMEOUT_MS = 60_000;
 
@@ -113,8 +114,8 @@ export class ConnectionPool {
   /** Idle connections, used as a stack so that surplus connections age out. */
   readonly #idle: IdleConnection[] = [];
   /**
-   * Callers that wait for a connection, in FIFO order. Each receives a connection, or undefined if it should
-   * open one in a freed slot.
+   * Callers that wait for a connection, in FIFO order. A caller receives either a connection or undefined.
+   * Undefined means that a slot was freed and the caller must open a new connection.
    */
   readonly #waiting = new Set<(connection: Connection | undefined) => void>();
   /** Slots in use, including connections that are being opened. */
@@ -213,7 +214,7 @@ export class ConnectionPool {
 }
 
 export interface PostgresOptions {
-  /** `postgres://user@host:port/database`. Several hosts may be separated by commas. */
+  /** `postgres://user@host:port/database`. To list several hosts, separate them with commas. */
   readonly url: string;
   readonly clock: Clock;
   /**
@@ -223,9 +224,9 @@ export interface PostgresOptions {
   readonly schema?: string;
   /** The pool size, excluding dedicated connections. Default 5. */
   readonly connections?: number;
-  /** The connect timeout. Default 3,000. */
+  /** The connect timeout in milliseconds. Default 3,000. */
   readonly connectMs?: number;
-  /** The default statement timeout. Default 8,000. */
+  /** The default statement timeout in milliseconds. Default 8,000. */
   readonly statementMs?: number;
 }
 

@@ -7,15 +7,15 @@
 //   writers, journal         fencing tokens, and recent commits that are not yet in `batches`
 //
 // During a rolling upgrade, old and new versions share the schema. The first upgraded process applies the
-// missing migrations while older ones are running. Each migration therefore declares `needs`, the minimum
-// schema version that a process must support afterwards.
+// missing migrations while older processes are still running. Each migration therefore declares `needs`, the
+// minimum schema version that a process must support afterwards.
 //
 // - Adding a table, an index, or a nullable or defaulted column keeps the previous `needs`.
 // - Removing or changing something that version N uses raises `needs` above N. The migration runs only when
-//   no such process is left, and none can start afterwards.
+//   no process of version N is left, and no such process can start afterwards.
 //
-// A breaking change thus takes two releases. The first adds the new form and writes both. A later one removes
-// the old form.
+// A breaking change thus takes two releases. The first release adds the new form and writes both forms. A
+// later release removes the old form.
 //
 // Invariants:
 // - A released migration is never changed.
@@ -25,13 +25,14 @@
 // one `journal` row and advances `writers.turn`, the writer's fencing token. A later step, called
 // materialization, moves many commits into `batches` and updates `partitions`.
 //
-// The token also advances when a partition is taken from the writer or changes epoch. A commit that presents
-// the current token has therefore seen every change to its partitions. See `FencedSequencer`.
+// The token also advances when the writer loses a partition or a partition's leader epoch changes. A writer
+// that commits with the current token has therefore seen every change to its partitions. See
+// `FencedSequencer`.
 //
 // Invariants:
 // - Rows are locked in this order: `writers`, `journal`, `partitions`, each by ID.
-// - `writers` rows are never deleted, and tokens only increase. A paused process would otherwise recreate its
-//   row with a token lower than the tokens that it and the readers of its journal have seen.
+// - `writers` rows are never deleted, and tokens only increase. Otherwise a paused process could recreate its
+//   row with a lower token than the readers of its journal have already seen.
 // - Fencing advances a token by a random amount. If PostgreSQL fails over to a standby that lacks some
 //   commits, the tokens of those commits are not issued again. The writer's next commit therefore detects the
 //   loss.
@@ -74,7 +75,8 @@ const JOURNAL_SCHEMA = `
     when (old.leader_epoch <> new.leader_epoch or old.deleted <> new.deleted) execute function end_turn();
 `;
 
-// The tables for bucket ownership. See docs/internals/bucket-ownership.md for the protocol.
+// The tables for bucket ownership, which determines the one database that is allowed to use an object storage
+// bucket. See docs/internals/bucket-ownership.md for the protocol.
 
 const OWNERSHIP_SCHEMA = `
   create table ownership (
@@ -119,8 +121,8 @@ export interface Migration {
 }
 
 /**
- * From this schema version on, processes serve health requests and can read checksums that incorporate the
- * object ID.
+ * The schema version that added health requests and a new kind of checksum. The new checksum depends on the
+ * ID of the object that holds the data, and older processes cannot verify it.
  */
 export const HEALTH_VERSION = 9;
 
@@ -288,7 +290,8 @@ export const MIGRATIONS: readonly Migration[] = [
   {
     version: 6,
     name: 'a journal: one row for a commit of many partitions',
-    // Older versions would ignore the journal when they take over a partition.
+    // This migration locks out older versions, because they would ignore the journal when they become a
+    // partition's leader.
     needs: 6,
     sql: JOURNAL_SCHEMA,
   },
@@ -313,8 +316,8 @@ export const MIGRATIONS: readonly Migration[] = [
   {
     version: HEALTH_VERSION,
     name: 'health requests, and checksums that are bound to their object',
-    // `lockOutOlder` raises this to HEALTH_VERSION before the first checksum that incorporates an object ID
-    // is written.
+    // `lockOutOlder` raises this value to `HEALTH_VERSION` before the first checksum of the new kind is
+    // written.
     needs: 6,
     sql: `
       alter table sessions
@@ -326,8 +329,8 @@ export const MIGRATIONS: readonly Migration[] = [
   {
     version: 10,
     name: 'bucket ownership',
-    // Older processes may keep running. Until the last one has stopped, they delete objects without a grace
-    // period or proof of bucket ownership.
+    // Older processes are allowed to keep running. Until they are upgraded, they delete objects without a
+    // grace period or proof of bucket ownership.
     needs: 6,
     sql: OWNERSHIP_SCHEMA,
   },

@@ -10,8 +10,8 @@ import type { Clock, Timer } from '@moldau/runtime';
 import type { Logger } from '../../observability/logger.ts';
 
 /**
- * If the two clocks differ by at most this much, the local wall clock is used, because it has no network
- * jitter.
+ * The largest difference from PostgreSQL's clock at which the local wall clock is still used. The local clock
+ * is preferred because it has no network jitter.
  */
 const AGREEMENT_MS = 100;
 /**
@@ -26,7 +26,7 @@ export class ClusterClock implements Clock {
   readonly #logger: Logger;
   /** PostgreSQL's wall clock minus the local monotonic clock. */
   #offsetMs: number;
-  /** Monotonic time of the last warning, while the skew lasts. */
+  /** The monotonic time of the last skew warning, or undefined if there is no unresolved skew. */
   #warnedAtMs: number | undefined;
 
   constructor(local: Clock, logger: Logger) {
@@ -47,7 +47,7 @@ export class ClusterClock implements Clock {
     // The server read its clock during the round trip, so its current time is within this interval.
     const withinRoundTrip = (ms: number): number =>
       Math.min(Math.max(ms, serverMs), serverMs + monotonicMs - sentAtMs);
-    // Correcting the estimate as little as possible keeps a slow response from disturbing it.
+    // Correct the estimate as little as possible, so that a slow response does not disturb it.
     this.#offsetMs = withinRoundTrip(monotonicMs + this.#offsetMs) - monotonicMs;
     this.#reportSkew(Math.round(localMs - (monotonicMs + this.#offsetMs)), monotonicMs);
   }

@@ -1,9 +1,10 @@
 // Delays time-based deletion after the wall clock jumps far forward.
 //
-// A jump is a step of the wall clock that the monotonic clock did not take. Each jump becomes a hold: for
-// `delayMs`, deletion runs on the time that the clock would show without the jump. Data therefore keeps
-// expiring at its normal pace, and an operator has time to correct the clock. A correction cancels the hold.
-// Timestamps always use the real wall clock, because the jump may have been the correction.
+// A jump is a sudden change of the wall clock relative to the monotonic clock. Each forward jump starts a
+// "hold": for `delayMs`, deletion uses the time that the clock would show without the jump. Data therefore
+// keeps expiring at its normal pace, and an operator has time to correct the clock. Setting the clock back
+// cancels the hold. Timestamps always use the real wall clock, because the jump itself might have corrected a
+// wrong clock.
 //
 // Invariants: expiryLagMs() samples both clocks itself, so no deletion can run between a jump and its
 // detection. A hold is measured in monotonic time.
@@ -52,7 +53,7 @@ export class JumpGuard implements Clock {
   /**
    * Compares the clock with `checkpoint` at startup. A large difference is treated as a jump.
    *
-   * @param cause explains the difference in the log
+   * @param cause the likely reason for a difference, for the log message
    */
   resumeFrom(checkpoint: ClockCheckpoint, cause: string): void {
     const monotonicMs = this.#clock.monotonic();
@@ -115,7 +116,7 @@ export class JumpGuard implements Clock {
     this.#warn(cause);
   }
 
-  /** The clock stepped back by `backMs`, which undoes the newest jumps. */
+  /** Handles a backward step of the clock by `backMs`, which cancels the newest holds. */
   #cancel(backMs: number): void {
     if (this.#holds.length === 0) {
       this.#logger.warn(

@@ -1,7 +1,8 @@
 // The clock of a single node. It is a JumpGuard, which delays time-based deletion after a forward jump of the
-// wall clock. Its state (the checkpoint) survives restarts in `<data>/clock.json`.
+// wall clock. The guard's state (the checkpoint) survives restarts in `<data>/clock.json`.
 //
-// A long downtime and a clock that is wrong after a reboot look the same, so both delay deletion.
+// The broker cannot distinguish a long downtime from a clock that is wrong after a reboot, so both delay
+// deletion.
 //
 // Invariants: a failed write never stops the broker. An outdated checkpoint only delays deletion further.
 import {
@@ -16,8 +17,8 @@ import type { Logger } from '../../observability/logger.ts';
 import { JumpGuard, type ClockCheckpoint, type JumpLimits } from './jump-guard.ts';
 
 /**
- * How often the checkpoint is saved within the jump threshold. It must be recent enough that a crash and a
- * quick restart do not look like a clock jump.
+ * How many times the checkpoint is saved per `thresholdMs`. The checkpoint must be recent enough that a crash
+ * and a quick restart do not look like a clock jump.
  */
 const SAVES_PER_THRESHOLD = 6;
 
@@ -32,13 +33,16 @@ export interface LocalClockOptions {
 
 export interface LocalClock {
   readonly clock: Clock;
-  /** Saves the checkpoint now and periodically. Offline tools do not call it. */
+  /** Saves the checkpoint now and periodically. Offline tools do not call this method. */
   startSaving(): Promise<void>;
   /** Saves a final checkpoint if saving was started. */
   close(): Promise<void>;
 }
 
-/** @throws DiskError (rejects) if the checkpoint exists and cannot be read */
+/**
+ * Opens the clock and restores its checkpoint, if there is one.
+ * @throws DiskError if the checkpoint exists and cannot be read
+ */
 export async function openLocalClock(options: LocalClockOptions): Promise<LocalClock> {
   const { clock, disk, directory, limits, logger } = options;
   if (limits.delayMs === 0) return { clock, startSaving: async () => {}, close: async () => {} };

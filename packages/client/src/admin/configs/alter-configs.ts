@@ -1,9 +1,8 @@
 // Changes configs with IncrementalAlterConfigs (KIP-339, Kafka 2.3). Older brokers support only AlterConfigs,
-// which replaces all configs of a resource. For those, we read the current configs and send them back with
-// the changes applied.
+// which replaces all configs of a resource. For those brokers, we read the current configs and send them back
+// with the changes applied, so a concurrent change to the same resource can be lost.
 //
-// Invariants: configs that the change does not name keep their values. On older brokers, a concurrent change
-// to the same resource can be lost.
+// Invariant: configs that the change does not name keep their values.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -186,8 +185,8 @@ function assertNoSensitiveConfigs(
 /**
  * Applies one operation as a broker would.
  *
- * @param inherited the effective value if the resource does not override the config. List operations start
- *   from it.
+ * @param inherited the effective value if the resource does not override the config. APPEND and SUBTRACT
+ *   start from this value.
  */
 export function applyOperation(
   values: Map<string, string | null>,

@@ -67,9 +67,8 @@ export interface ConfigsAdmin {
    */
   readonly describe: OneOrMany<ConfigResource, ReadonlyMap<string, ConfigEntry>, DescribeConfigsOptions>;
   /**
-   * Sets or resets configs, and adds to or removes from list configs (KIP-339). Other configs keep their
+   * Sets or resets configs, and appends or removes values in list configs (KIP-339). Other configs keep their
    * values.
-   *
    * Per-resource errors: INVALID_CONFIG, INVALID_REQUEST, UNKNOWN_TOPIC_OR_PARTITION, POLICY_VIOLATION,
    * TOPIC_AUTHORIZATION_FAILED, CLUSTER_AUTHORIZATION_FAILED.
    */

@@ -3,7 +3,7 @@
 import type { Clock } from '@moldau/runtime';
 
 export interface CallOptions {
-  /** Aborts the call with ABORTED. The cluster may still execute requests that were already sent. */
+  /** Aborts the call with ABORTED. The cluster might still execute requests that were already sent. */
   readonly signal?: AbortSignal | undefined;
   /** The timeout of the entire call, including retries, in milliseconds. Defaults to 60,000. */
   readonly timeout?: number;

@@ -33,7 +33,10 @@ export type Outcome<Value> = { readonly value: Value } | ItemFailure;
 interface ItemFailure {
   readonly errorCode: number;
   readonly message?: string | null;
-  /** Overrides the retry policy for this error code. `true` forces a retry and `never` prevents one. */
+  /**
+   * Overrides the retry policy for this error code. `true` forces a retry and `never` prevents one. `false`
+   * keeps the default policy.
+   */
   readonly retry?: boolean | 'never';
 }
 
@@ -258,8 +261,9 @@ function toItemResult<Item, Value>(
 }
 
 /**
- * Removes the internal request object that Kafka prints in its authorization errors, such as `Request
- * Request(processor=1, …) needs DESCRIBE permission.`
+ * Removes the internal request object that Kafka prints in its authorization errors, for example in:
+ *
+ *     Request Request(processor=1, …) needs DESCRIBE permission.
  */
 function stripRequestDump(message: string | null): string | null {
   return message?.replace(/^Request Request\(.*\) (?=needs |is not )/, 'The request ') ?? null;
@@ -372,7 +376,7 @@ const metadataApi = { request: metadataRequest, response: metadataResponse };
 
 /**
  * Sends a request to each broker, and returns a result per broker. If a broker stays unreachable until the
- * timeout, only its result is an error.
+ * timeout, its result is an error, and the other results are unaffected.
  */
 export async function executeOnBrokers<Value>(
   context: AdminContext,

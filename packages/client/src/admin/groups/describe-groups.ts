@@ -54,8 +54,6 @@ import {
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 import { type AclOperation, decodeOperations } from '../security/operations.ts';
 
-// ListGroups is sent to every broker, because each reports only the groups that it coordinates.
-
 /** The group protocol: `classic`, `consumer` (KIP-848), `share` (KIP-932) or `streams` (KIP-1071). */
 type GroupType = 'classic' | 'consumer' | 'share' | 'streams';
 
@@ -63,7 +61,7 @@ export interface ListedGroup {
   readonly group: string;
   /** The group state, for example `Stable`, `Empty` or `PreparingRebalance`. Undefined before Kafka 2.6. */
   readonly state: string | undefined;
-  /** The group type. Undefined before Kafka 3.7, where all groups are classic. */
+  /** The group type. Undefined before Kafka 3.7, when all groups were classic. */
   readonly type: GroupType | undefined;
   /**
    * The protocol type, for example `consumer` or `connect`. Empty for a group that only has committed
@@ -86,7 +84,11 @@ const listGroupsApi = { request: listGroupsRequest, response: listGroupsResponse
 const STATES_FILTER_MIN_VERSION = 4;
 const TYPES_FILTER_MIN_VERSION = 5;
 
-/** @throws KafkaError if any broker does not respond in time, because the list would be incomplete */
+/**
+ * Sends ListGroups to every broker, because each reports only the groups that it coordinates.
+ *
+ * @throws KafkaError if any broker does not respond in time, because the list would be incomplete
+ */
 export async function listGroups(
   context: AdminContext,
   options: ListGroupsOptions = {},
@@ -115,7 +117,7 @@ export async function listGroups(
     },
     options,
   );
-  // If a coordinator moved during the call, two brokers may report the same group.
+  // If a coordinator moved during the call, two brokers might report the same group.
   const byName = new Map(results.orThrow().flatMap((groups) => groups.map((group) => [group.group, group])));
   const { protocolTypes } = options;
   const matching = [...byName.values()].filter(
@@ -151,7 +153,7 @@ export interface GroupDescription {
   /** The group epoch. Undefined in classic groups. */
   readonly epoch: number | undefined;
   readonly members: readonly GroupMember[];
-  /** The operations that the caller may perform on the group. Undefined unless requested. */
+  /** The operations that the caller is allowed to perform on the group. Undefined unless requested. */
   readonly authorizedOperations?: readonly AclOperation[] | undefined;
 }
 

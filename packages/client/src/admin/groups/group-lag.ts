@@ -139,7 +139,8 @@ export function computeLag(
   ends: ReadonlyMap<string, number>,
 ): GroupLag {
   const byKey = new Map(committed.map((offset) => [partitionKey(offset.topic, offset.partition), offset]));
-  // Also include the committed partitions of deleted topics, which would otherwise be invisible.
+  // Also include partitions of deleted topics that still have committed offsets. The metadata no longer lists
+  // them.
   const all = new Map<string, TopicPartition>();
   for (const partition of [...partitions.filter(({ topic }) => topics.has(topic)), ...committed]) {
     all.set(partitionKey(partition.topic, partition.partition), partition);

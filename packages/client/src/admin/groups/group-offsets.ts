@@ -183,9 +183,6 @@ function toOffsetsOutcome(
   };
 }
 
-// Sets offsets with an OffsetCommit request from a client that is not a group member. Kafka allows this only
-// while the group has no members.
-
 export interface OffsetToSet extends TopicPartition {
   /** The offset of the next record to read. */
   readonly offset: number;
@@ -209,6 +206,10 @@ const GROUP_NOT_EMPTY_CODES: ReadonlySet<number | undefined> = new Set([
   ErrorCode.REBALANCE_IN_PROGRESS,
 ]);
 
+/**
+ * Sets offsets with an OffsetCommit request, without joining the group. Kafka allows this only while the
+ * group has no members.
+ */
 export async function alterOffsets(
   context: AdminContext,
   group: string,

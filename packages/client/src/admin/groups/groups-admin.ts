@@ -74,16 +74,18 @@ function deleteGroups(context: AdminContext): OneOrMany<string, void, CallOption
   );
 }
 
-// Removes members with LeaveGroup. From Kafka 2.4 (KIP-345), one request can remove several members,
-// including static ones. Older brokers accept one member ID per request.
-
 /** Identifies a member by its group instance ID or its member ID. */
 type MemberRef = { readonly instanceId: string } | { readonly memberId: string };
 
 const leaveGroupApi = { request: leaveGroupRequest, response: leaveGroupResponse };
 const BATCHED_LEAVE_MIN_VERSION = 3;
 
-/** Per-member errors: UNKNOWN_MEMBER_ID, GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED. */
+/**
+ * Removes members with LeaveGroup. From Kafka 2.4 (KIP-345), one request can remove several members,
+ * including static ones. Older brokers accept one member ID per request.
+ *
+ * Per-member errors: UNKNOWN_MEMBER_ID, GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED.
+ */
 async function removeMembers(
   context: AdminContext,
   group: string,
@@ -236,8 +238,7 @@ export interface GroupsAdmin {
     options?: CallOptions,
   ): Promise<Results<TopicPartition, void>>;
   /**
-   * Deletes the committed offsets of topics that the group is not subscribed to (KIP-496).
-   *
+   * Deletes committed offsets (KIP-496). The group must not be subscribed to their topics.
    * Per-partition errors: GROUP_SUBSCRIBED_TO_TOPIC, UNKNOWN_TOPIC_OR_PARTITION, GROUP_ID_NOT_FOUND,
    * GROUP_AUTHORIZATION_FAILED.
    */

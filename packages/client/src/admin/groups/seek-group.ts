@@ -27,10 +27,11 @@ import { shareGroupsAdmin } from './share-groups.ts';
  * The position to reset a group to.
  *
  * - `earliest`, `latest`: the start or end of each partition.
- * - `{ time }`: the first record at or after this time (a Date or ms since the Unix epoch), or else the end.
- * - `{ ago }`: the same as `time`, given as milliseconds before now.
+ * - `{ time }`: the first record at or after this time (a Date or ms since the Unix epoch). If there is no
+ *   such record, the end of the partition.
+ * - `{ ago }`: like `time`, but in milliseconds before now.
  * - `{ offset }`: this offset in every partition.
- * - `{ shift }`: the committed offset plus this number, which may be negative.
+ * - `{ shift }`: the committed offset plus this number, which can be negative.
  * - `{ offsets }`: an offset for each partition, as returned by `groups.export`.
  */
 export type SeekTarget =
@@ -233,8 +234,8 @@ function targetOffset(
 }
 
 /**
- * Describes the group, or returns undefined if it does not exist yet. Committing the new offsets then creates
- * it.
+ * Describes the group, or returns undefined if it does not exist. In that case, committing the new offsets
+ * creates the group.
  */
 async function findGroup(
   context: AdminContext,

@@ -44,7 +44,7 @@ export interface DelegationToken {
 }
 
 interface CreateTokenOptions extends CallOptions {
-  /** The principals that may renew the token in addition to the owner, for example `User:bob`. */
+  /** The principals besides the owner that are allowed to renew the token, for example `User:bob`. */
   readonly renewers?: readonly string[];
   /** The maximum lifetime in milliseconds. Defaults to the broker's `delegation.token.max.lifetime.ms`. */
   readonly maxLifetime?: number;
@@ -72,8 +72,8 @@ export interface TokensAdmin {
    */
   expire(hmac: Uint8Array, options?: CallOptions & { readonly in?: number }): Promise<number>;
   /**
-   * Lists the tokens that the caller may describe. With `owners`, returns only tokens whose owner, requester
-   * or renewer is in that list.
+   * Lists the tokens that the caller is allowed to describe. With `owners`, returns only tokens whose owner,
+   * requester or renewer is in that list.
    */
   list(options?: CallOptions & { readonly owners?: readonly string[] }): Promise<readonly DelegationToken[]>;
 }

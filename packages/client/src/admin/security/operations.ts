@@ -1,5 +1,5 @@
-// ACL operations and their protocol values. An ACL has one operation. Describe responses have a bit set of
-// the operations that the caller may perform (KIP-430).
+// ACL operations and their protocol values. An ACL names one operation. Describe responses carry a bit set of
+// the operations that the caller is allowed to perform (KIP-430).
 
 /** The operation names, indexed by their protocol value. */
 export const OPERATIONS = [

@@ -64,8 +64,7 @@ export interface UsersAdmin {
    */
   readonly describe: OneOrMany<string, ScramUser, CallOptions>;
   /**
-   * Creates or replaces SCRAM credentials. Each user may occur only once per call.
-   *
+   * Creates or replaces SCRAM credentials. A call must not list the same user twice.
    * Per-user errors: UNACCEPTABLE_CREDENTIAL, CLUSTER_AUTHORIZATION_FAILED.
    */
   readonly set: OneOrMany<UserToSet, void, CallOptions, string>;
@@ -91,7 +90,7 @@ export function usersAdmin(context: AdminContext): UsersAdmin {
         'any',
         async (target, request) => {
           // Both an empty list and null select all users. We send an empty list, because Kafka 4.3 never
-          // responds to a request with null if the caller is not authorized.
+          // responds if an unauthorized caller sends null.
           const message = newDescribeUserScramCredentialsRequest({ users: [] });
           const response = (await context.request(target, describeApi, message, request)).message;
           if (response.errorCode !== 0)

@@ -34,7 +34,7 @@ import type { TopicRef } from './describe-topics.ts';
 
 export interface NewPartitions {
   readonly topic: TopicName;
-  /** The new total number of partitions. Adding partitions changes the partition that a key maps to. */
+  /** The new total number of partitions. Adding partitions can change the partition that a key maps to. */
   readonly total: number;
   /** The broker IDs of the replicas of each new partition. By default, the broker assigns them. */
   readonly assignments?: readonly (readonly number[])[];

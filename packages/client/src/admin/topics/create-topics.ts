@@ -18,8 +18,8 @@ import type { CallOptions } from '../core/call-options.ts';
 import { executeBatch, type Outcome } from '../core/executor.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 
-// Broker defaults for the partition count and replication factor. From Kafka 2.4 (KIP-464), brokers apply
-// them. For older brokers, the client reads the configs and fills in the values.
+// The broker configs that hold the default partition count and replication factor. From Kafka 2.4 (KIP-464),
+// brokers apply these defaults. For older brokers, the client reads the configs and fills in the values.
 
 const NUM_PARTITIONS_CONFIG = 'num.partitions';
 const REPLICATION_FACTOR_CONFIG = 'default.replication.factor';

@@ -60,7 +60,7 @@ export interface TopicDescription {
   readonly internal: boolean;
   /** The partitions, sorted by partition number. */
   readonly partitions: readonly PartitionDescription[];
-  /** The operations that the caller may perform on the topic. Undefined unless requested. */
+  /** The operations that the caller is allowed to perform on the topic. Undefined unless requested. */
   readonly authorizedOperations?: readonly AclOperation[] | undefined;
 }
 
@@ -168,7 +168,7 @@ function advanceCursor(
   return next;
 }
 
-/** Merges one page into `found`. A topic may span several pages. */
+/** Merges one page into `found`. A topic can span several pages. */
 function addPage(
   context: AdminContext,
   found: Map<string, Outcome<TopicDescription>>,

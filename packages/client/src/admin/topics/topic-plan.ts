@@ -54,7 +54,7 @@ export type TopicStep =
       readonly from: readonly number[];
       readonly to: readonly number[];
     }
-  /** The declaration cannot be satisfied. No step of the plan is executed in that case. */
+  /** The declaration cannot be satisfied. If a plan contains this step, none of its steps is executed. */
   | { readonly step: 'rejected'; readonly topic: string; readonly reason: string };
 
 /** The current state of a topic. */

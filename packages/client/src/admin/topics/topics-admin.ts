@@ -35,8 +35,8 @@ interface ListedTopic {
 
 export interface TopicsAdmin {
   /**
-   * Lists the topics that the caller may describe, sorted by name. Internal topics are included only with
-   * `internal: true`.
+   * Lists the topics that the caller is allowed to describe, sorted by name. Internal topics are included
+   * only with `internal: true`.
    */
   list(options?: CallOptions & { readonly internal?: boolean }): Promise<readonly ListedTopic[]>;
   /**

@@ -1,9 +1,10 @@
-// Authenticates a connection with SASL. The last response may carry a session lifetime (KIP-368).
-//
+// Authenticates a connection with SASL. The last response can carry a session lifetime (KIP-368).
 //   SaslHandshake(mechanism) ──> SaslAuthenticate(first) ──> ... ──> SaslAuthenticate(last) ──> session
 //
-// Invariants: an error names the mechanism, the user and the broker's message, and has a hint. It never
-// contains a password or token.
+// Invariants:
+// - If the broker rejects the credentials, the error names the mechanism and the user, and includes the
+//   broker's message and a hint.
+// - An error never contains a password or token.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -22,15 +23,17 @@ import { type KafkaConnection, sendControlRequest } from '../kafka-connection.ts
 import type { OauthToken, SaslCustomOptions, SaslExchange, SaslOptions } from './sasl-options.ts';
 import { SaltedPasswordCache, scram } from './scram.ts';
 
-// SASL/OAUTHBEARER (RFC 7628, KIP-255), with Kafka's extensions (KIP-342).
-//
-//   client: n,,^Aauth=Bearer TOKEN^Akey=value^A^A
-//   broker: an empty message on success, or JSON with a `status` on failure
-//   client: ^A after a failure, to which the broker returns an error
-
 const SEPARATOR = '\u0001';
 
-/** @throws KafkaError INVALID_ARGUMENT if the token or an extension contains invalid characters */
+/**
+ * SASL/OAUTHBEARER (RFC 7628, KIP-255), with Kafka's extensions (KIP-342). ^A stands for SEPARATOR.
+ *
+ *   client: n,,^Aauth=Bearer TOKEN^Akey=value^A^A
+ *   broker: an empty message on success, or JSON with a `status` on failure
+ *   client: ^A after a failure, to which the broker returns an error
+ *
+ * @throws KafkaError INVALID_ARGUMENT if the token or an extension contains invalid characters
+ */
 function oauthBearer({ value, extensions = {} }: OauthToken): SaslExchange {
   if (typeof value !== 'string' || !/^[-._~+/A-Za-z0-9]+=*$/.test(value)) {
     throw clientError('INVALID_ARGUMENT', 'the OAUTHBEARER token callback returned an invalid token', {
@@ -92,7 +95,10 @@ export class Authenticator {
     this.#random = random;
   }
 
-  /** The timeout error to report while the token callback is pending, otherwise undefined. */
+  /**
+   * The error to report if connecting times out while the token callback is pending. Undefined if no callback
+   * is pending.
+   */
   get tokenTimeoutError(): KafkaError | undefined {
     return this.#tokenRequest === undefined ? undefined : tokenTimeoutError(this.#tokenTimeout);
   }
@@ -189,7 +195,7 @@ export class Authenticator {
       this.#token = await callback();
       return this.#token;
     } catch (cause) {
-      // Retriable, because the identity provider may recover.
+      // Retriable, because the identity provider might recover.
       throw clientError(
         'CONNECTION_FAILED',
         `the OAUTHBEARER token callback failed: ${(cause as Error)?.message ?? String(cause)}`,

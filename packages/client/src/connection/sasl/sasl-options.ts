@@ -21,7 +21,7 @@ export interface OauthToken {
    * omitted, the callback is called for every authentication.
    */
   readonly expiresAt?: number;
-  /** SASL extensions that the broker's validator may require (KIP-342). */
+  /** SASL extensions to send with the token (KIP-342). Some brokers require them. */
   readonly extensions?: Readonly<Record<string, string>>;
 }
 

@@ -18,20 +18,17 @@ import type { Random } from '@moldau/runtime';
 import { clientError, type KafkaError } from '../../errors/kafka-error.ts';
 import type { SaslExchange } from './sasl-options.ts';
 
-// Parses SCRAM server messages (RFC 5802), which are comma-separated one-letter attributes.
-//
-//   server-first:  r=<nonce>,s=<salt>,i=<iterations>          extra attributes are ignored
-//   server-final:  v=<signature>   or   e=<error>
-//
-// Invariants: every input is either parsed or rejected with a PROTOCOL_ERROR that names the problem.
-
 export interface ServerFirst {
   readonly nonce: string;
   readonly salt: Buffer;
   readonly iterations: number;
 }
 
-/** @throws KafkaError PROTOCOL_ERROR */
+/**
+ * Parses the server-first message. Extra attributes are ignored.
+ *
+ * @throws KafkaError PROTOCOL_ERROR
+ */
 export function parseServerFirst(message: string): ServerFirst {
   const [r, s, i, ...rest] = message.split(',');
   const nonce = attribute('r', r);
@@ -45,8 +42,7 @@ export function parseServerFirst(message: string): ServerFirst {
 }
 
 /**
- * Returns the server's signature or its error.
- *
+ * Parses the server-final message, which is `v=<signature>` or `e=<error>`.
  * @throws KafkaError PROTOCOL_ERROR
  */
 export function parseServerFinal(message: string): { signature: Buffer } | { error: string } {
@@ -120,8 +116,8 @@ export class SaltedPasswordCache {
 
 /**
  * Starts a SCRAM exchange.
- * @param passwords the cache of salted passwords. Its keys omit the password, so do not share it between
- *   passwords.
+ * @param passwords the cache of salted passwords. Its keys omit the password, so each password needs its own
+ *   cache.
  */
 export function scram(
   hash: ScramHash,

@@ -22,7 +22,7 @@ import {
 } from '../record-source.ts';
 
 export interface SourceHooks {
-  /** Called after a buffer was read, which may allow another fetch. */
+  /** Called after records were read from a buffer. The freed space might allow another fetch. */
   onDrained(partition: AssignedPartition): void;
   /** Called when a reader starts waiting for records. */
   onWaiting(): void;
@@ -279,8 +279,8 @@ export class BufferedSource implements RecordSource {
   }
 
   /**
-   * Wakes every waiter that could read now. Waking only one is not enough, because it may have been aborted
-   * and read nothing.
+   * Wakes every waiter that can read now. Waking only one is not enough, because that waiter might have been
+   * aborted and would read nothing.
    */
   #wake(): void {
     if (this.#waiters.size === 0) return;

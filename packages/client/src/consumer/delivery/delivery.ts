@@ -24,7 +24,10 @@ export class Delivery {
   /** The deliverable records of `#slice`. `deliveredCount` of them have been delivered. */
   records: readonly FetchedRecord[] = NO_RECORDS;
   deliveredCount = 0;
-  /** The offset after the current record, if interrupt() returned the rest of the slice to the buffer. */
+  /**
+   * The offset after the current record. Set only if interrupt() put the rest of the slice back into the
+   * buffer.
+   */
   #interruptedAt: number | undefined;
   /** Whether the slice was delivered as one batch. */
   #deliveredAsBatch = false;
@@ -61,7 +64,7 @@ export class Delivery {
   async poll(max: number, signal: AbortSignal | undefined): Promise<PolledSlice | undefined> {
     while (!this.#finished) {
       const slice = await this.#source.pollPartition(this.#only, max, signal);
-      // The partition may have been paused or revoked while the promise was resolving.
+      // The partition might have been paused or revoked while the promise was resolving.
       if (slice === undefined || this.#isDeliverable(slice)) return this.#begin(slice);
     }
     return undefined;
@@ -93,7 +96,7 @@ export class Delivery {
     return this.records[this.deliveredCount]?.offset;
   }
 
-  /** Returns this partition's undelivered records to its buffer. */
+  /** Puts this partition's undelivered records back into its buffer. */
   interrupt(partition: AssignedPartition): void {
     const slice = this.#slice;
     if (
@@ -134,8 +137,8 @@ export class Delivery {
   }
 
   /**
-   * Returns whether the slice may be delivered. If not, its records go back to the buffer, unless a seek or
-   * revocation has invalidated them.
+   * Returns whether the slice can still be delivered. If not, puts its records back into the buffer, unless a
+   * seek or revocation has invalidated them.
    */
   #isDeliverable(slice: PolledSlice): boolean {
     if (!slice.partition.valid) return false;

@@ -11,7 +11,10 @@ import type { FetchedRecord } from '../fetch/fetched-record.ts';
 import type { PolledSlice } from './buffered-source.ts';
 import type { Delivery } from './delivery.ts';
 
-/** The maximum number of records in a slice, which is what one poll decodes. Larger values are not faster. */
+/**
+ * The maximum number of records that one poll decodes. These records form a slice. Larger values are not
+ * faster.
+ */
 const SLICE_RECORDS = 256;
 
 export interface LoopOptions {
@@ -101,8 +104,8 @@ export class RecordLoop implements AsyncIterableIterator<FetchedRecord, undefine
   }
 
   /**
-   * On abort, returns the undelivered records of the slice to the buffer, so that the loop stops without
-   * processing them.
+   * On abort, puts the undelivered records back into the buffer, so that the loop stops without processing
+   * them.
    */
   readonly #interrupt = (): void => {
     const partition = this.#delivery.slice?.partition.assigned;
@@ -125,9 +128,6 @@ export class RecordLoop implements AsyncIterableIterator<FetchedRecord, undefine
     processChannel.asyncEnd.publish(context);
   }
 }
-
-// The iterator behind `consumer.batches()`. A batch counts as processed when the next one is requested. If
-// the loop exits, its last batch is redelivered.
 
 /**
  * Consecutive records of one partition. If the consumer reads several topics, this type is a union
@@ -154,6 +154,10 @@ type BatchStep = IteratorResult<RecordBatch, undefined>;
 
 const BATCHES_DONE: BatchStep = { done: true, value: undefined };
 
+/**
+ * The iterator that `consumer.batches()` returns. A batch counts as processed when the next one is requested.
+ * If the loop exits, its last batch is redelivered.
+ */
 export class BatchLoop implements AsyncIterableIterator<RecordBatch, undefined> {
   readonly #delivery: Delivery;
   readonly #max: number;

@@ -1,4 +1,5 @@
-// The iterator behind `consumer.partitionStreams()`. It yields one independent stream per assigned partition.
+// The iterator that `consumer.partitionStreams()` returns. It yields one independent stream per assigned
+// partition.
 
 import { abortedError } from '../../errors/kafka-error.ts';
 import type { ConsumerRecord } from '../../record.ts';

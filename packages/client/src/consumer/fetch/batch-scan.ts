@@ -1,4 +1,5 @@
-// Scans fetched bytes by batch header. A broker may truncate the last batch, which is then fetched again.
+// Scans the batch headers in fetched bytes. A broker can truncate the last batch, which is then fetched
+// again.
 
 import {
   batchIsControl,
@@ -13,7 +14,7 @@ import {
 export interface CompleteBatches {
   /**
    * Byte position after the last complete batch. If a batch has an invalid length, this is the end of the
-   * fetched bytes instead, so that the corruption is reported when they are read.
+   * fetched bytes instead, so that reading the bytes reports the corruption.
    */
   readonly end: number;
   /** The offset after the last complete batch, or undefined if there is none. */

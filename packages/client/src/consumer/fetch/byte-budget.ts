@@ -55,7 +55,7 @@ export class ByteBudget {
   }
 }
 
-/** Reference-counts the memory of one Fetch response, which the chunks of its partitions share. */
+/** Counts the references to one Fetch response. All chunks of the response share its memory. */
 export class ResponseBuffer {
   readonly #budget: ByteBudget;
   readonly #bytes: number;

@@ -15,7 +15,7 @@ import type { PartitionToFetch } from './fetch-session.ts';
 export interface BrokerPlan {
   readonly requested: Map<string, PartitionToFetch>;
   readonly partitions: Map<string, AssignedPartition>;
-  /** Partitions whose buffer is full but is being read, so that it should have space soon. */
+  /** Partitions whose buffer is full, but which the application is reading. They should have space soon. */
   draining: AssignedPartition[];
   /** Whether all topics have ids. */
   withIds: boolean;
@@ -32,8 +32,8 @@ export interface FetchPlan {
 /** Minimum allowance of a partition, regardless of the partition count. */
 const MIN_ALLOWANCE_BYTES = 8 * 1024;
 /**
- * The number of chunks that a partition may hold: one being read and one waiting. A chunk is the partition's
- * part of one Fetch response.
+ * The number of chunks that a partition is allowed to hold: one being read and one waiting. A chunk is the
+ * partition's part of one Fetch response.
  */
 const CHUNKS_PER_PARTITION = 2;
 /**
@@ -43,7 +43,7 @@ const CHUNKS_PER_PARTITION = 2;
  */
 export const MAX_RETENTION_RATIO = 2.5;
 
-/** Returns the number of bytes that each partition may request per fetch. */
+/** Returns the number of bytes that each partition is allowed to request per fetch. */
 export function partitionAllowance(budget: number, partitions: number, max: number): number {
   const allowance = Math.floor(
     budget / (CHUNKS_PER_PARTITION * MAX_RETENTION_RATIO * Math.max(1, partitions)),

@@ -18,7 +18,7 @@ import { type ByteBudget, ResponseBuffer } from './byte-budget.ts';
 import { type BrokerPlan, MAX_RETENTION_RATIO } from './fetch-plan.ts';
 import { AbortedTransactions } from './partition-buffer.ts';
 
-// Classifies one partition's result in a Fetch response.
+// The kinds of result that a Fetch response can have for one partition.
 
 type FetchOutcome =
   /** Buffer the records. */
@@ -92,7 +92,7 @@ const PREFERRED_REPLICA_TTL_MS = 300_000;
 export class FetchResponseHandler {
   readonly #cluster: Cluster;
   /**
-   * The backoff jitter. All partitions share it, so that those that failed together are retried in one
+   * The backoff jitter. All partitions share it, so that partitions that failed together are retried in one
    * request.
    */
   readonly #jitter: JitterSource;
@@ -117,7 +117,10 @@ export class FetchResponseHandler {
     this.#events = events;
   }
 
-  /** @param positionVersions each partition's `positionVersion` when the request was sent */
+  /**
+   * Buffers the records of a response and handles its partition errors.
+   * @param positionVersions each partition's `positionVersion` when the request was sent
+   */
   handle(
     broker: number,
     plan: BrokerPlan,
@@ -178,9 +181,9 @@ export class FetchResponseHandler {
         partition.preferredUntil = this.#cluster.clock.monotonic() + PREFERRED_REPLICA_TTL_MS;
         return;
       case 'out-of-range':
-        // A follower may be lagging, so retry on the leader.
+        // A follower might be lagging, so retry on the leader.
         if (fromFollower) partition.preferredUntil = 0;
-        // A reset would drop buffered and unprocessed records. Delay it until they are consumed.
+        // A reset would drop buffered and unprocessed records. Delay the reset until they are consumed.
         else if (partition.hasUnprocessed || partition.position < partition.fetchOffset)
           this.#backOff(partition, toFetchError(partition, data.errorCode, broker));
         else this.#events.onOutOfRange(partition);
@@ -244,8 +247,8 @@ export class FetchResponseHandler {
     }
     partition.oversizedBatchBytes = 0;
     if (nextOffset === undefined) {
-      // The batch is corrupt, which is reported when the application reads it. Back off, because every fetch
-      // returns the same batch until the application seeks past it.
+      // The batch is corrupt. The error is reported when the application reads the batch. Back off, because
+      // every fetch returns the same batch until the application seeks past it.
       this.#backOff(partition, toFetchError(partition, ErrorCode.CORRUPT_MESSAGE, undefined));
       if (partition.buffer.retainedBytes > 0) return;
     }

@@ -4,20 +4,19 @@
 // the response buffer and frees it only in a full collection. Responses of small records are therefore kept
 // smaller:
 //
-//     100 B records           16,384 records, 1.7 MiB
-//     256 B records or more   `fetch.maxBytes`, 4 MiB by default
+//     record size      response limit
+//     100 B            1.7 MiB (16,384 records)
+//     256 B or more    `fetch.maxBytes`, 4 MiB by default
 //
-// A response is also limited to twice the number of bytes that one partition may request (its allowance).
-// Each partition's records then fill about half of the response, and need not be copied out of it. With many
-// partitions, the allowance is small. MIN_RESPONSE_BYTES then applies instead, and the records are copied.
+// A response is also limited to twice the allowance, which is the number of bytes that one partition can
+// request. A partition's records then fill about half of the response, and need not be copied out of it. With
+// many partitions, the allowance is small. The limit is then MIN_RESPONSE_BYTES, and the records are copied.
 //
-// Invariants: the size never exceeds `max`, and is never so small that request overhead dominates.
+// Invariant: the limit never exceeds `fetch.maxBytes`, and is never so small that request overhead dominates.
 
 import type { FetchResponse } from '@moldau/protocol/messages/fetch';
 import { concatRecords } from '@moldau/protocol/records';
 import { countRecords } from './batch-scan.ts';
-
-// Measures a Fetch response from its batch headers, without decoding records.
 
 export interface FetchResponseSize {
   /** Size of the batches on the wire, before decompression. */
@@ -25,6 +24,7 @@ export interface FetchResponseSize {
   readonly records: number;
 }
 
+/** Measures a Fetch response from its batch headers, without decoding records. */
 export function measureFetchResponse(message: FetchResponse): FetchResponseSize {
   let bytes = 0;
   let records = 0;

@@ -1,8 +1,8 @@
 // The record object that the application receives. Its fields are plain own properties, so it can be spread,
 // logged and compared. All records have the same shape, which keeps property access fast in V8.
 //
-// Invariant: if the deserializers copy their input (string, JSON, numbers), a record does not keep the
-// fetched bytes in memory, unless it has headers that were never read.
+// Invariant: a record does not keep the fetched bytes in memory, provided that the deserializers copy their
+// input (string, JSON, numbers). The exception is a record with headers that were never read.
 
 import { MAX_RECORD_HEADERS, readRecordHeaders } from '@moldau/protocol/records';
 import { CLIENT_CODES, KafkaError } from '../../errors/kafka-error.ts';
@@ -44,14 +44,8 @@ export class FetchedRecord<Name extends string = string, K = unknown, V = unknow
   }
 }
 
-// The headers of a fetched record, decoded on first use. Most applications never read most headers.
-//
-// Invariants:
-// - A RecordCursor has already validated the bytes. Decoding fails only if there are more than
-//   MAX_RECORD_HEADERS headers.
-// - After first use, the headers do not keep the fetched batch alive.
-// - The decoded headers are cached only if there are at most MAX_CACHED_HEADERS, because an empty header
-//   takes about a hundred times more memory decoded than encoded.
+// Decoded headers are cached only if the record has at most this many. An empty header takes about a hundred
+// times more memory when decoded.
 
 const MAX_CACHED_HEADERS = 128;
 
@@ -59,6 +53,14 @@ type Pair = readonly [name: string, value: Uint8Array | null];
 
 const decoder = new TextDecoder();
 
+/**
+ * The headers of a fetched record, decoded on first use. Most applications never read most headers.
+ *
+ * Invariants:
+ * - A RecordCursor has already validated the bytes. Decoding fails only if there are more than
+ *   MAX_RECORD_HEADERS headers.
+ * - After first use, the headers do not keep the fetched batch alive.
+ */
 export class LazyHeaders implements Headers {
   readonly size: number;
   #bytes: Uint8Array | undefined;

@@ -1,19 +1,17 @@
 // Prefetches records while the application processes earlier ones. Each broker has at most one fetch in
 // flight. A fetch is sent when a partition has buffer space and the byte budget (the consumer's memory limit)
 // allows it.
-//
 //             wake()                 ┌────────── response ───────────┐
 //               v                    v                               │
 //   partitions ──> plan ──> per broker: in flight? budget? ──> Fetch (session)
 //
 // A partition is draining if its buffer is full but the application is reading it. A fetch is delayed by a
-// few ms so that it can include such a partition, which would otherwise have to wait for the whole long poll.
-// If the buffer does not drain in time, the partition is marked as slow.
+// few ms so that it can include such a partition. Otherwise the partition would have to wait for the whole
+// long poll. If the buffer does not drain in time, the partition is marked as slow.
 //
 // When the budget is exhausted, a partition is still fetched if its buffer is empty and a reader is waiting
-// for it. Each such partition exceeds the budget by at most one batch. Without this, the consumer could
-// deadlock, because the application may not read the other buffers until that reader gets records.
-//
+// for it. Each such partition exceeds the budget by at most one batch. Without this exception the consumer
+// could deadlock, because the application might not read the other buffers until that reader gets records.
 // Invariants:
 // - A response is ignored for partitions whose position changed after the request.
 // - No fetch waits for a slow, paused or backpressured partition, or for the memory that it uses.
@@ -154,7 +152,8 @@ export class Fetcher {
     if (closingRequest === undefined) return;
     const request = this.#buildRequest(closingRequest, 0, 1);
     try {
-      // Use the main connection, so as not to queue after a long poll. Sessions are not tied to a connection.
+      // Use the main connection, so that the request does not wait for a long poll. Sessions are not tied to
+      // a connection.
       await this.#cluster.request(broker, API, request, { timeout: CLOSE_TIMEOUT_MS, minVersion: 7 });
     } catch {
       // The broker evicts the session eventually.
@@ -218,8 +217,8 @@ export class Fetcher {
   }
 
   /**
-   * Evicts the buffers of paused partitions, whose memory could otherwise starve the other partitions. The
-   * evicted records are fetched again on resume. Returns whether the budget now has capacity.
+   * Evicts the buffers of paused partitions, which could otherwise use up the budget and starve the other
+   * partitions. The evicted records are fetched again on resume. Returns whether the budget now has capacity.
    */
   #evictPaused(): boolean {
     for (const partition of this.#partitions.values()) {

@@ -14,7 +14,7 @@
 
 import type { FetchResponseSize } from './fetch-sizer.ts';
 
-/** The heap bytes that must be allocated per response byte for minor GCs to free the responses in time. */
+/** The heap bytes to allocate per response byte, so that minor GCs run often enough to free the responses. */
 const HEAP_BYTES_PER_RESPONSE_BYTE = 3 / 8;
 /** Heap bytes that one record allocates: the record, its value view and the iterator result. */
 const BYTES_PER_RECORD = 300;

@@ -1,17 +1,17 @@
 // Buffers the fetched but unprocessed data of one partition. The batches from one Fetch response form a
-// chunk. Records are decoded lazily as they are read.
-//
+// chunk. Records are decoded lazily as they are read. Records that were read but not delivered can be put
+// back.
 //     processed, freed │ read, unprocessed │ put back │ open batch ▸ unread batches │ ...
 //                      └──── chunk ────────┴──────────┴──── chunk ────────────┘ └── chunk ──┘
 //                                          ^ position
-//
 // Reading skips transaction markers, aborted and empty batches, and records before the position. Large
 // compressed batches are decompressed off the event loop, one batch ahead of the reader.
 //
 // Invariants:
 // - Records are returned in offset order, without duplicates.
-// - A chunk is released exactly when all its records are processed, because records may be views of it.
-// - An error is thrown after all records that precede it, and repeats until the position changes.
+// - A chunk is released exactly when all its records are processed, because records can be views of it.
+// - An error is thrown only after all earlier records were returned. Every read throws it again until the
+//   position changes.
 
 import { decompress, decompressAsync } from '@moldau/protocol/compression';
 import {
@@ -35,22 +35,23 @@ import { DeserializationError, type RawRecord } from '../record-source.ts';
 import type { ByteBudget, ResponseBuffer } from './byte-budget.ts';
 import { FetchedRecord, LazyHeaders, NO_HEADERS } from './fetched-record.ts';
 
-// Filters out batches of aborted transactions for `read_committed`. A fetch response lists the aborted
-// transactions in its range. A producer's batches are skipped from the transaction's first offset up to its
-// abort marker. For example, if producer P has an aborted transaction with first offset 4:
-//
-//   offset     1     4     6     7     9              11
-//   producer   P     P     Q     P     P (marker)     P
-//   kept       yes   no    yes   no    no             yes
-//
-// Invariants: the caller passes batches, including markers, in offset order. Committed and non-transactional
-// batches are never skipped.
-
 export interface AbortedTransaction {
   readonly producerId: number;
   readonly firstOffset: number;
 }
 
+/**
+ * Filters out batches of aborted transactions for `read_committed`. A fetch response lists the aborted
+ * transactions in its range. A producer's batches are skipped from the transaction's first offset up to its
+ * abort marker. For example, if producer P has an aborted transaction with first offset 4:
+ *
+ *   offset     1     4     6     7     9              11
+ *   producer   P     P     Q     P     P (marker)     P
+ *   kept       yes   no    yes   no    no             yes
+ *
+ * The caller must pass batches, including markers, in offset order. Committed and non-transactional batches
+ * are never skipped.
+ */
 export class AbortedTransactions {
   /** The aborted transactions, sorted by first offset. */
   readonly #sorted: AbortedTransaction[];
@@ -87,17 +88,6 @@ export class AbortedTransactions {
   }
 }
 
-// Validates and decompresses fetched batches and returns a cursor over their records.
-//
-//   open(at) ──uncompressed or small──> cursor
-//       │                                 ^
-//       └──large──> async decompression ──┘   then `onReadable`; `prefetch` starts this for the next batch
-//
-// Invariants:
-// - At most one batch is being decompressed or is waiting to be opened.
-// - A decompression that finishes after `reset()` is discarded.
-// - Decompressed bytes count against the budget until their records are processed.
-
 /** Compressed batches of at least this size are decompressed off the event loop. */
 const ASYNC_DECOMPRESSION_BYTES = 64 * 1024;
 
@@ -123,6 +113,17 @@ interface PrefetchedBatch {
   failure: unknown;
 }
 
+/**
+ * Validates and decompresses fetched batches and returns a cursor over their records.
+ *
+ * Uncompressed and small batches are opened synchronously. Large ones are decompressed asynchronously, and
+ * `onReadable` is called when they are ready. `prefetch` starts decompressing the next batch early.
+ *
+ * Invariants:
+ * - At most one batch is being decompressed or is waiting to be opened.
+ * - A decompression that finishes after `reset()` is discarded.
+ * - Decompressed bytes count against the budget until their records are processed.
+ */
 export class BatchOpener {
   readonly #options: BatchOpenerOptions;
   #prefetched: PrefetchedBatch | undefined;
@@ -181,8 +182,8 @@ export class BatchOpener {
   }
 
   /**
-   * Opens a batch. Returns undefined while it is being decompressed, and calls `onReadable` afterwards.
-   *
+   * Opens a batch. Returns undefined while the batch is being decompressed, and calls `onReadable` when it is
+   * ready.
    * @throws if decompression fails
    */
   open(chunk: BatchBytes, at: number): RecordCursor | undefined {
@@ -386,7 +387,7 @@ export class PartitionBuffer {
     this.#opener.done(offset);
   }
 
-  /** Whether `read()` may return records or throw. */
+  /** Whether `read()` might return records or throw. */
   get readable(): boolean {
     if (this.#putBack !== undefined || this.#failure !== undefined || this.#cursor !== undefined) return true;
     const chunk = this.#chunks[this.#reading];
@@ -394,7 +395,7 @@ export class PartitionBuffer {
     return !this.#opener.isPending(chunk, this.#at);
   }
 
-  /** Returns undelivered records to the buffer. They are read first. */
+  /** Puts undelivered records back into the buffer. The next read returns them first. */
   putBack(read: ReadRecords): void {
     const first = read.records[0];
     if (first === undefined) return;
@@ -527,8 +528,8 @@ export class PartitionBuffer {
   }
 
   /**
-   * Opens the next batch that has records. Returns false if none is available. If `openRecords` is false, it
-   * only advances the position past markers and empty batches.
+   * Opens the next batch that has records. Returns false if none is available. If `openRecords` is false,
+   * this method only advances the position past markers and empty batches.
    */
   #open(openRecords: boolean): boolean {
     for (;;) {

@@ -1,5 +1,5 @@
-// Implements `Membership`. It chooses the group protocol at start and delegates to that protocol's member.
-// With `auto`, it falls back to the classic protocol if the brokers reject KIP-848.
+// Implements `Membership`. Chooses the group protocol at startup and delegates to that protocol's member.
+// With `auto`, falls back to the classic protocol if the brokers reject KIP-848.
 //
 // Invariants:
 // - The handler is not called after `leave()`.
@@ -46,7 +46,11 @@ import { GroupOffsets } from './offset-store.ts';
 // (group.consumer.migration.policy). The conversion overrides the other clients' assignors, so it happens
 // only with an explicit `protocol: 'consumer'`.
 
-/** @throws KafkaError, which may be retriable */
+/**
+ * Returns the protocol to use for the group.
+ *
+ * @throws KafkaError if a request fails. The error can be retriable.
+ */
 async function chooseProtocol(cluster: Cluster, groupId: string): Promise<'classic' | 'consumer'> {
   const coordinator = { coordinator: 'group', key: groupId } as const;
   const version = await cluster.version(coordinator, CONSUMER_GROUP_HEARTBEAT, { connectionKey: 'group' });

@@ -54,10 +54,15 @@ export const groupError = (
   details: { readonly message?: string | null; readonly fatal?: boolean; readonly retriable?: boolean } = {},
 ): KafkaError => brokerError(code, { group, hint: HINTS.get(code), ...details });
 
-/** Grace period added to the time for which the coordinator may delay a response. */
+/**
+ * Grace period added to `maxWaitMs`, the longest time that the coordinator is allowed to delay a response.
+ */
 const WAIT_MARGIN_MS = 5_000;
 
-/** Total time for leaving the group. It is short because the session expires anyway. */
+/**
+ * Total time allowed for leaving the group. The limit is short, because the coordinator removes the member
+ * anyway when its session expires.
+ */
 const LEAVE_TIMEOUT_MS = 5_000;
 
 /** Timeout of one attempt to leave. */

@@ -2,9 +2,10 @@
 //
 //   change ──> 100 ms ──> 200 ──> 400 ──> … ──> the coordinator's interval (5 s by default)
 //
-// With these protocols, a member learns its assignment only from heartbeat responses. A new assignment is
-// ready some time after the change that caused it, so at the normal interval the first record would take
-// seconds to arrive. After each change, the member therefore sends about six heartbeats at growing intervals.
+// With these protocols, a member learns its assignment only from heartbeat responses. The coordinator
+// computes a new assignment some time after a change, such as a join or a new subscription. At the normal
+// interval, the first record would take seconds to arrive. After each change, the member therefore sends
+// about six heartbeats at growing intervals.
 //
 // Invariants: without changes, at most one heartbeat is sent per interval.
 

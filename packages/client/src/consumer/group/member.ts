@@ -19,8 +19,8 @@ export interface Member {
 }
 
 /**
- * Notifies the consumer that partitions were assigned, lost or must be revoked. Calls `onRevoked` when a
- * revocation completes.
+ * Notifies the consumer that partitions were assigned, were lost or are being revoked. Calls `onRevoked` when
+ * a revocation completes.
  */
 export function applyOwnershipEffect(
   effect: OwnershipEffect,

@@ -156,8 +156,8 @@ interface FetchedOffsets {
 /**
  * Parses an OffsetFetch response.
  *
- * @throws KafkaError PROTOCOL_ERROR if it omits a requested partition. Treating that as "no committed offset"
- *   would skip or reprocess records.
+ * @throws KafkaError PROTOCOL_ERROR if the response omits a requested partition. Treating the omission as "no
+ *   committed offset" would skip or reprocess records.
  */
 function parseOffsetFetchResponse(
   response: OffsetFetchResponse,
@@ -210,13 +210,13 @@ function checkAllReturned(requested: readonly TopicPartition[], returned: readon
 const namesById = (ids: TopicIds): ReadonlyMap<string, string> =>
   new Map([...ids].filter(([, id]) => !isZeroUuid(id)).map(([name, id]) => [uuidToString(id), name]));
 
-/** Access to a group's committed offsets without membership, for manually assigned partitions. */
+/** Reads and commits a group's offsets without joining the group. Used for manually assigned partitions. */
 export interface OffsetStore {
   /**
    * Fetches committed offsets, omitting partitions that have none. Waits for pending transactional commits
    * (`RequireStable`).
    *
-   * @throws KafkaError
+   * @throws KafkaError if the offsets cannot be fetched
    */
   committed(partitions: readonly TopicPartition[], signal?: AbortSignal): Promise<readonly OffsetToCommit[]>;
   /**
@@ -231,14 +231,15 @@ export interface OffsetStore {
   /**
    * Commits offsets, retrying retriable errors for up to API_TIMEOUT_MS.
    *
-   * @throws KafkaError
+   * @throws KafkaError for a non-retriable error, or when that time has passed
    */
   commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal): Promise<void>;
 }
 
 /**
- * How long a commit or an offset fetch is retried. Equals Java's `default.api.timeout.ms`, and is long enough
- * for a coordinator failover regardless of `requestTimeout`. Callers can stop earlier with a signal.
+ * How long a commit or an offset fetch is retried. Equals the default of Java's `default.api.timeout.ms`, and
+ * is long enough for a coordinator failover regardless of `requestTimeout`. Callers can stop earlier with a
+ * signal.
  */
 const API_TIMEOUT_MS = 60_000;
 
@@ -294,7 +295,9 @@ export class GroupOffsets implements OffsetStore {
     this.#owner = owner;
   }
 
-  /** @param check called before each attempt. It throws if the offsets may no longer be committed. */
+  /**
+   * @param checkOwnership called before each attempt. It throws if the member no longer owns the partitions.
+   */
   commit(
     offsets: readonly OffsetToCommit[],
     signal?: AbortSignal,
@@ -373,8 +376,8 @@ export class GroupOffsets implements OffsetStore {
       const { found, pending, error } = await this.tryFetchCommitted(remaining, signal);
       for (const offset of found) all.push(offset);
       if (error === undefined) return all;
-      // Open transactions are awaited without a time limit. A topic that is still unknown at the deadline has
-      // been deleted.
+      // The deadline applies only to unknown topics: a topic that is still unknown by then has been deleted.
+      // Other retriable errors, such as an open transaction, are retried without a time limit.
       if (isUnknownTopic(error.errorCode) && this.#cluster.clock.monotonic() >= deadline) throw error;
       remaining = pending;
       await this.#sleepBackoff(++failures, signal);
@@ -451,7 +454,7 @@ export class GroupOffsets implements OffsetStore {
    * Checks that no topic was recreated between attempts, because the offsets would not apply to the new
    * topic.
    *
-   * @throws KafkaError UNKNOWN_TOPIC_ID
+   * @throws KafkaError UNKNOWN_TOPIC_ID if a topic was recreated
    */
   #checkNotRecreated(ids: TopicIds, originalIds: Map<string, Uint8Array>): void {
     for (const [topic, id] of ids) {
@@ -493,7 +496,10 @@ const topicNames = (partitions: readonly TopicPartition[]): string[] => [
   ...new Set(partitions.map(({ topic }) => topic)),
 ];
 
-/** Whether the topic is unknown to the coordinator, because it is new or was recreated. */
+/**
+ * Whether the error code means that the coordinator does not know the topic, for example because the topic is
+ * new or was recreated.
+ */
 const isUnknownTopic = (code: number | undefined): boolean =>
   code === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION || code === ErrorCode.UNKNOWN_TOPIC_ID;
 

@@ -52,7 +52,10 @@ export class Ownership {
     return this.#revocation?.deadline ?? Infinity;
   }
 
-  /** Returns the id of the partition's current assignment, or undefined if it is not owned. */
+  /**
+   * Returns the id of the partition's current assignment, or undefined if the member does not own the
+   * partition.
+   */
   assignmentId(partition: TopicPartition): number | undefined {
     return this.#assignmentIds.get(partitionKey(partition));
   }
@@ -95,7 +98,7 @@ export class Ownership {
     return this.lose(this.#owned.sorted());
   }
 
-  /** Marks partitions as lost. None of them may be part of the current revocation. */
+  /** Marks partitions as lost. The caller must not pass partitions that are being revoked. */
   lose(partitions: readonly TopicPartition[]): OwnershipEffect[] {
     if (partitions.length === 0) return [];
     this.#remove(partitions);

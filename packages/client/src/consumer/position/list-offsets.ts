@@ -48,7 +48,7 @@ const API = { request: listOffsetsRequest, response: listOffsetsResponse };
 /**
  * Resolves all queries, retrying retriable errors until the timeout. The result is keyed by `partitionKey`.
  *
- * @throws KafkaError
+ * @throws KafkaError for a non-retriable error, or when the timeout expires
  */
 export async function listOffsets(
   cluster: Cluster,

@@ -34,13 +34,13 @@ interface EpochQuery {
   readonly offsetEpoch: number;
 }
 
-/** The end offset of an epoch. It is -1 if the leader does not know the epoch. */
+/** The end of a leader epoch. `endOffset` is -1 if the leader does not know the epoch. */
 export interface EpochEnd {
   readonly leaderEpoch: number;
   readonly endOffset: number;
 }
 
-/** The first OffsetForLeaderEpoch version that consumers may use. */
+/** The first OffsetForLeaderEpoch version that consumers are allowed to use. */
 const MIN_CONSUMER_VERSION = 3;
 const CONSUMER_REPLICA_ID = -1;
 const API = { request: offsetForLeaderEpochRequest, response: offsetForLeaderEpochResponse };
@@ -89,7 +89,8 @@ async function fetchEpochEnd(
 
 /**
  * Chooses where to resume after OFFSET_OUT_OF_RANGE. Kafka's consumers apply the reset policy, so `latest`
- * skips all remaining records. This client never skips records that still exist:
+ * skips all remaining records. This client never skips records that still exist. Each column is a reset
+ * policy (`from`):
  *
  *   position            │ earliest     latest, time     error
  *   below the log start │ log start    log start        the consumer fails
@@ -128,7 +129,7 @@ export function detectTruncation(position: number, offsetEpoch: number, end: Epo
 }
 
 export interface OffsetFetcherOptions {
-  /** Returns a topic's reset policy. It may change while a lookup is in flight. */
+  /** Returns a topic's reset policy. The policy can change while a lookup is in flight. */
   readonly from: (topic: string) => StartPoint | 'error';
   readonly isolation: 'read_committed' | 'read_uncommitted';
   /** Fetches committed offsets. Undefined if the consumer has no group. */
@@ -138,7 +139,7 @@ export interface OffsetFetcherOptions {
 }
 
 export interface PositionEvents {
-  /** Called when new positions may be known. */
+  /** Called after each lookup, because partitions might now have a position. */
   onPositionsFound(): void;
   /** Called on a fatal error. */
   onFatalError(error: KafkaError): void;
@@ -147,8 +148,8 @@ export interface PositionEvents {
 interface ResetQuery extends OffsetQuery {
   readonly assigned: AssignedPartition;
   /**
-   * Where the partition should start. `at` differs from it during a preliminary lookup of the log start or
-   * end.
+   * Where the partition should start. The query's `at` differs from this value during a preliminary lookup of
+   * the log start or log end.
    */
   readonly from: StartPoint;
   /** The partition's `positionVersion` when the request was sent. */
@@ -288,8 +289,9 @@ export class OffsetFetcher {
       }
       const { topic, partition: partitionIndex, positionVersion } = partition;
       // For an out-of-range position (`lost`), look up the log start first, to learn whether the position is
-      // below or above the log. For a timestamp, look up the log end first. The log end is the fallback if no
-      // record matches, and looking it up afterwards could skip new records.
+      // below or above the log. For a timestamp, look up the log end first, as the fallback if no record
+      // matches. Looking up the log end after the timestamp would skip records that were produced between the
+      // two lookups.
       const firstLookup =
         lost !== undefined ? 'earliest' : typeof from === 'object' && end === undefined ? 'latest' : from;
       queries.push({

@@ -38,7 +38,7 @@ export interface ProcessingFailure {
 }
 
 export interface DeadLetterOptions {
-  /** The producer for dead letters. Default: one that the client creates. */
+  /** The producer for dead letters. Default: a producer that the client creates. */
   readonly producer?: DeadLetterProducer;
   /** Returns additional headers for a dead letter. */
   readonly headers?: (record: RawRecord, failure: ProcessingFailure) => HeadersToSend;
@@ -69,8 +69,8 @@ export function deadLetter(
 const MAX_MESSAGE_LENGTH = 1_000;
 const MAX_STACK_LENGTH = 4_000;
 /**
- * Maximum number of headers copied from the original record. It leaves space for the added headers, so that
- * the dead letter itself is not rejected.
+ * Maximum number of headers copied from the original record. The limit leaves space for the added headers, so
+ * that the dead letter itself is not rejected. If the record has more headers, none are copied.
  */
 const MAX_COPIED_HEADERS = MAX_RECORD_HEADERS - 1024;
 
@@ -106,7 +106,7 @@ function failureHeaders(record: RawRecord, failure: ProcessingFailure): (readonl
   return all.flatMap(([key, value]) => (value === undefined ? [] : [[`moldau.dlt.${key}`, value] as const]));
 }
 
-/** Extracts the header fields from any thrown value. */
+/** Extracts the values of the `moldau.dlt.error.*` headers from any thrown value. */
 function describeError(error: unknown): { name?: string; code?: string; message: string; stack?: string } {
   if (!(error instanceof Error)) return { message: safeString(error) };
   const code: unknown = 'code' in error ? error.code : undefined;

@@ -35,7 +35,7 @@ export class FailureHandler<R extends ConsumerRecord> {
    * Applies the policy to a record. Returns true if the record now counts as processed. Returns false if the
    * run must stop at the record, or if the task has ended or its partition's position has changed.
    *
-   * @throws KafkaError if the dead letter fails with a non-retriable error
+   * @throws KafkaError if sending the dead letter fails with a non-retriable error
    */
   async recover(
     task: Task<RunRecord<R>>,
@@ -77,8 +77,8 @@ export class FailureHandler<R extends ConsumerRecord> {
   }
 
   /**
-   * Sends the dead letter, retrying retriable errors indefinitely. Returns false if the task becomes
-   * obsolete.
+   * Sends the dead letter, retrying retriable errors indefinitely. Returns false if the task ends or its
+   * partition's position changes before the send succeeds.
    */
   async #send(
     policy: DeadLetter,

@@ -142,8 +142,8 @@ export class HandlerInvoker<R extends ConsumerRecord> {
   readonly #watchdog: ProcessingWatchdog<Task<RunRecord<R>>>;
   readonly #calls = new Map<Task<RunRecord<R>>, HandlerCall>();
   /**
-   * The objects that own these handlers. If a handler calls `close()` on one of them, that call does not
-   * wait.
+   * The consumer's record source and the client's `Cluster`. If a handler closes its own consumer or client,
+   * `close()` does not wait for the handlers.
    */
   readonly #owners: readonly object[];
   #stopRequest: { readonly reason: unknown } | undefined;
@@ -205,18 +205,20 @@ export class HandlerInvoker<R extends ConsumerRecord> {
     }
   }
 
-  /** Asks all current and future calls to stop. */
+  /** Aborts `stopSignal` for all running and future handler calls. */
   requestStopAll(reason: unknown): void {
     this.#stopRequest = { reason };
     for (const call of this.#calls.values()) call.requestStop(reason);
   }
 
-  /** Asks the calls of a partition that is being revoked to stop. */
+  /** Aborts `stopSignal` for the running handler calls of a partition that is being revoked. */
   requestStop(partition: OwnedPartition, reason: unknown): void {
     for (const call of this.#callsFor(partition)) call.requestStop(reason);
   }
 
-  /** Aborts the calls of a partition. Their results are ignored. */
+  /**
+   * Aborts both signals for the running handler calls of a partition. The results of those calls are ignored.
+   */
   abort(partition: OwnedPartition, reason: unknown): void {
     for (const call of this.#callsFor(partition)) call.abort(reason);
   }

@@ -47,7 +47,7 @@ export class RetryPolicy {
     this.#random = random;
   }
 
-  /** Returns the delay in ms before the next attempt, or undefined if there should be none. */
+  /** Returns the delay in ms before the next attempt, or undefined if the call must not be retried. */
   nextDelay(error: unknown, attempt: number): number | undefined {
     if (attempt >= this.#attempts || !this.#retryIf(error, attempt)) return undefined;
     return this.backoffMs(attempt);

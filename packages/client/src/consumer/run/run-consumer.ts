@@ -161,8 +161,8 @@ class ConsumerRun<R extends ConsumerRecord> {
     try {
       if (task.state === 'running') await this.#attempt(task);
     } catch (error) {
-      // This is a failed dead letter or a bug, not a handler error. The record is unprocessed, so the run
-      // must stop.
+      // Either a dead letter could not be sent, or this is a bug. Handler errors do not reach this point. The
+      // record is unprocessed, so the run must stop.
       this.#scheduler.abandon(task);
       this.#end({ error });
     }
@@ -200,7 +200,10 @@ class ConsumerRun<R extends ConsumerRecord> {
     return true;
   }
 
-  /** Processes a failed batch record by record. Only records that fail on their own go to `onFailure`. */
+  /**
+   * Processes a batch record by record, because it failed or contains a record that could not be
+   * deserialized. Only records that fail on their own go to `onFailure`.
+   */
   async #processIndividually(task: Task<RunRecord<R>>): Promise<void> {
     for (const entry of task.entries) {
       if (task.state !== 'running' || this.#finishIfOutdated(task)) return;

@@ -15,9 +15,9 @@ export interface ProcessingContext {
    */
   readonly signal: AbortSignal;
   /**
-   * Aborted when the partition is being revoked or the run is stopping. The handler may still finish, and its
-   * record then counts as processed. If it throws instead, the record is redelivered to the partition's next
-   * owner.
+   * Aborted when the partition is being revoked or the run is stopping. The handler is still allowed to
+   * finish, and its record then counts as processed. If the handler throws instead, the record is redelivered
+   * to the partition's next owner.
    */
   readonly stopSignal: AbortSignal;
   /** The attempt number, starting at 1. */
@@ -34,8 +34,8 @@ export interface WatchdogOptions {
    */
   readonly after?: number;
   /**
-   * What to do about a slow handler. Default: `report`. Unlike with `max.poll.interval.ms`, slowness alone
-   * does not remove the member from its group.
+   * What to do about a slow handler. With the default, `report`, the member stays in its group, unlike a Java
+   * consumer that exceeds `max.poll.interval.ms`.
    */
   readonly action?: 'report' | 'leave';
 }
@@ -99,7 +99,7 @@ export interface RunContext {
   readonly random: Random;
   /** The client's `Cluster`. It is used to detect that a handler is closing its own client. */
   readonly owner?: object;
-  /** Provides the default dead-letter producer. Called for the first dead letter. */
+  /** Returns the default dead-letter producer. Called when the first dead letter is sent. */
   readonly deadLetters?: () => DeadLetterProducer;
   /** Collects stall reasons for `consumer.status`. */
   readonly stalled: StallTracker;

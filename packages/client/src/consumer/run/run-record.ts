@@ -1,5 +1,5 @@
-// The records that `run()` schedules. Records that failed deserialization are scheduled in order like any
-// other.
+// The records that `run()` schedules. A record that failed deserialization keeps its position among the other
+// records.
 
 import type { ConsumerRecord } from '../../record.ts';
 import type { RawRecord, RecordSource, SkippedRecord } from '../record-source.ts';

@@ -1,6 +1,6 @@
-// Holds the latest stall reason of each task, for the consumer's status.
+// Holds the latest stall reason of each `run()` task (one record or batch), for the consumer's status.
 //
-// Invariants: a task that has ended or whose position has changed is never reported.
+// Invariants: a task is never reported after it has ended or its partition's position has changed.
 
 import type { Task } from './task-scheduler.ts';
 

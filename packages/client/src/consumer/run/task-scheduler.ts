@@ -1,20 +1,21 @@
-// The scheduler of `run()`, without I/O. It receives polled records and task outcomes. It emits which tasks
-// to start, which offsets are committable and which partitions to hold (stop polling).
+// The scheduler of `run()`. It performs no I/O. It receives polled records and task outcomes, and emits
+// effects that say which tasks to start, which offsets are committable and which partitions to hold (stop
+// polling).
 //
 //   polled ──> queues ──start──> running ──finished──> completed prefix ──done──> commits
 //
 // The completed prefix of a partition is all of its records before the first unfinished one.
 //
-// Order `partition` uses one queue per partition. Order `key` uses one queue per key, and records with a null
-// key share a queue, so they keep their partition order. Order `none` uses one queue per partition that does
-// not wait for running records.
+// Order `partition` uses one queue per partition. Order `key` uses one queue per key. Records with a null key
+// share a queue, so they keep their partition order. Order `none` also uses one queue per partition, but
+// starts the next record without waiting for the running ones.
 //
-// Unfinished records are limited by `maxRecords` and `maxBytes`, plus one poll per partition. At the limit, a
-// partition with no unfinished record may still poll one record. Stuck partitions can therefore fill the
-// budget without blocking others.
+// Unfinished records are limited by `maxRecords` and `maxBytes`, plus one poll per partition. At the limit,
+// one more record can still be polled for each partition that has no unfinished record. Stuck partitions
+// therefore do not block the others, even if they use up the limit.
 //
-// After a seek, queued records are dropped and the results of running tasks are ignored. The new position's
-// queue waits until the old task with the same key has ended.
+// After a seek, queued records are dropped and the results of running tasks are ignored. A record from the
+// new position does not start until the old task with the same key has ended.
 //
 // Invariants:
 // - A partition's `done` offset never passes an unfinished record.
@@ -26,8 +27,8 @@ import assert from 'node:assert/strict';
 import { Fifo } from '@moldau/primitives';
 import type { FetchedRecords, OwnedPartition } from '../record-source.ts';
 
-// Computes a partition's committable offset when records finish out of order. It is the first unfinished
-// offset.
+// Computes a partition's committable offset, which is the offset of its first unfinished record. Records can
+// finish out of order.
 //
 //   polled     5   6   7   9   10 (and markers up to 12)
 //   finished   x   x       x   x          next = 7, so 9 and 10 are reprocessed after a crash
@@ -161,7 +162,7 @@ export class OrderedQueue<R> {
 export class PartitionTasks<R> {
   readonly partition: OwnedPartition;
   readonly prefix = new CompletedPrefix<TaskEntry<R>>();
-  /** The queues by record key. Without key ordering there is one, under ''. */
+  /** The queues by record key. Without key ordering there is a single queue, whose id is the empty string. */
   readonly queues = new Map<string, OrderedQueue<R>>();
   /** Tasks that have started and not ended. */
   readonly tasks = new Set<Task<R>>();
@@ -223,7 +224,9 @@ export class TaskScheduler<R> {
   readonly #limits: SchedulerLimits;
   readonly #traits: RecordTraits<R>;
   readonly #partitions = new Map<OwnedPartition, PartitionTasks<R>>();
-  /** Revoked or lost partitions. A poll in progress may still return their records. */
+  /**
+   * Revoked or lost partitions. A poll in progress can still return their records, which are then ignored.
+   */
   readonly #closed = new WeakSet<OwnedPartition>();
   /** Queues with a task to start, in round-robin order. */
   readonly #readyQueues = new Set<OrderedQueue<R>>();
@@ -236,7 +239,10 @@ export class TaskScheduler<R> {
   #running = 0;
   #records = 0;
   #bytes = 0;
-  /** Set when the budget is exhausted, and cleared when half of it is free. */
+  /**
+   * Set when the unfinished records reach `maxRecords` or `maxBytes`. Cleared when they are down to half of
+   * both limits.
+   */
   #full = false;
   #stopped = false;
 
@@ -269,7 +275,10 @@ export class TaskScheduler<R> {
     );
   }
 
-  /** Returns the number of active tasks of a partition, including those of earlier positions. */
+  /**
+   * Returns the number of a partition's tasks that have started and not ended, including tasks from before a
+   * seek.
+   */
   activeTasks(partition: OwnedPartition): number {
     return (this.#partitions.get(partition)?.tasks.size ?? 0) + this.#outdatedTasks(partition).length;
   }
@@ -370,7 +379,7 @@ export class TaskScheduler<R> {
   }
 
   /**
-   * Starts no more tasks for the partition. Running tasks may still finish, and their offsets are then
+   * Starts no more tasks for the partition. Running tasks are allowed to finish, and their offsets are then
    * committable.
    */
   revoke(owned: OwnedPartition): void {

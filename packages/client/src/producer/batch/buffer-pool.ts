@@ -53,7 +53,7 @@ export class BufferPool {
   }
 
   /**
-   * Accounts for memory allocated elsewhere, such as compressor output. Usage may then exceed the limit,
+   * Accounts for memory allocated elsewhere, such as compressor output. Usage can then exceed the limit,
    * which is acceptable because the memory replaces a larger buffer.
    */
   charge(bytes: number): void {

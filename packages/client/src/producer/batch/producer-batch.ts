@@ -3,12 +3,14 @@
 //   open ──> closed ──compress──> sealed ──setSequence()──> sent, retried … ──> settled
 //               └── no compression ──^
 //
-// A caller waits in one of three ways: with a shared promise (`send()`), with its own callbacks (a `send()`
-// that had to wait for memory) or through a RecordGroup (`sendMany()`).
+// A sealed batch has its final payload. A settled batch has notified its callers of success or failure.
+//
+// A caller waits in one of three ways: with a promise derived from the batch's promise (`send()`), with its
+// own callbacks (a `send()` that had to wait for memory) or through a RecordGroup (`sendMany()`).
 //
 // Invariants:
 // - Each caller is notified exactly once.
-// - The records never change once the batch has a sequence. The sequence may change after a producer epoch
+// - The records never change once the batch has a sequence. The sequence can change after a producer epoch
 //   bump.
 
 import { codecId, type CodecName } from '@moldau/protocol/compression';
@@ -51,7 +53,7 @@ export type RecordOutcome = (index: number, timestamp: number) => StoredRecord |
 
 /** Consecutive records with the same timestamp. */
 interface PromiseRun {
-  /** Index of the first record in the batch. */
+  /** Index, within the batch, of the run's first record. */
   readonly index: number;
   readonly timestamp: number;
   count: number;
@@ -129,7 +131,7 @@ export function maxRecordSize(
 
 export class RecordBatchBuffer {
   bytes: Uint8Array;
-  /** The position that records must not exceed. */
+  /** The byte position in `bytes` beyond which nothing is written. */
   limit: number;
   end = RECORD_BATCH_OVERHEAD;
   count = 0;
@@ -142,8 +144,8 @@ export class RecordBatchBuffer {
   }
 
   /**
-   * Appends a record. Returns false, writing nothing, if it does not fit. The timestamp and its delta from
-   * the first record must be safe integers.
+   * Appends a record. Returns false and writes nothing if the record does not fit. The timestamp and its
+   * difference from the first record's timestamp must be safe integers.
    */
   append(
     timestamp: number,
@@ -217,13 +219,13 @@ export class ProducerBatch {
   inFlight = false;
   /** Whether the current request has been handed to a connection. */
   written = false;
-  /** Number of requests with this batch that were sent or may still be. */
+  /** Number of requests with this batch that were sent or are waiting to be sent. */
   attempts = 0;
   /** Whether an attempt ended with an unknown outcome. */
   uncertain = false;
   /** Whether the callers have been notified. */
   settled = false;
-  /** Whether a connection may still reference the buffer, which then must not be reused. */
+  /** Whether a connection might still reference the buffer. If so, the buffer must not be reused. */
   bufferPinned = false;
   lastError: KafkaError | undefined;
   #resolves: Resolve[] = [];
@@ -287,7 +289,7 @@ export class ProducerBatch {
     return this.#promises.add(index, timestamp);
   }
 
-  /** Assigns a record, by default the last one appended, to a group. */
+  /** Assigns a record, by default the last one appended, to a RecordGroup. */
   addToGroup(group: RecordGroup, index = this.records.count - 1): void {
     const runs = this.#runs;
     const last = runs.length === 0 ? undefined : runs[runs.length - 1];
@@ -417,7 +419,7 @@ export class ProducerBatch {
   }
 }
 
-// Splits a batch that is too large for its topic into batches of half its size.
+// Splits a batch that is too large for its topic into parts of at most half its size.
 //
 // Invariants: the parts keep the record order and take over all callers. An oversized record gets its own
 // part.
@@ -429,8 +431,8 @@ export function splitBatch(batch: ProducerBatch): ProducerBatch[] {
   const cursor = openBatch(batch.payload!);
   let part: ProducerBatch | undefined;
   /**
-   * Whether the current part holds an oversized record. No record is added to such a part, or repeated splits
-   * might never make it smaller.
+   * Whether the current part holds an oversized record. No other record is added to such a part, because
+   * otherwise repeated splits might never isolate the oversized record.
    */
   let full = false;
   let first = 0;

@@ -6,7 +6,7 @@
 
 import type { KafkaError } from '../../errors/kafka-error.ts';
 
-/** The records stored in one partition. Other producers' records may be interleaved with them. */
+/** The records stored in one partition. Other producers' records can be interleaved with them. */
 interface StoredRange {
   readonly partition: number;
   readonly records: number;

@@ -43,7 +43,10 @@ export class BatchSealer {
     return this.#compressOffThread(batch, codec);
   }
 
-  /** Seals synchronously regardless of size. The parts of a split batch need their sequences immediately. */
+  /**
+   * Seals a batch synchronously regardless of its size. Used for the parts of a split batch, which need their
+   * sequences immediately.
+   */
   sealSync(batch: ProducerBatch): void {
     if (this.#codec === 'none') void this.seal(batch);
     else this.#setCompressed(batch, compress(this.#codec, batch.recordBytes, this.#level));

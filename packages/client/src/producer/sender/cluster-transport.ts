@@ -72,8 +72,8 @@ export class ClusterTransport implements ProduceTransport {
     if (acks === 0) for (const { batch } of outgoing) batch.bufferPinned = true;
     let unsent = true;
     const buildRequest = (): ProduceRequest => {
-      // A batch failed while the request waited for a connection, so the request must not be sent. The other
-      // batches are retried.
+      // If a batch was reported as not stored while the request waited for a connection, the request must not
+      // be sent. The other batches are retried.
       if (outgoing.some(({ batch }) => batch.settled && !batch.uncertain)) throw expiredBeforeSendError();
       unsent = false;
       for (const { batch } of outgoing) batch.written = true;
@@ -83,7 +83,8 @@ export class ClusterTransport implements ProduceTransport {
       .request(broker, API, buildRequest, {
         timeout: requestTimeout,
         noResponse: acks === 0,
-        // Without responses, a write timeout is the only sign that the broker has stopped reading.
+        // With `acks: 0` there are no responses, so a write timeout is the only sign that the broker has
+        // stopped reading.
         disconnectOnTimeout: acks === 0,
         ...(maxVersion === Infinity ? {} : { maxVersion }),
         ...(this.#config.codec === 'zstd' ? { minVersion: ZSTD_VERSION } : {}),
@@ -188,7 +189,10 @@ function indexResponses(
   return topics;
 }
 
-/** Resolves a topic id. Single-topic requests, the common case, avoid the map. */
+/**
+ * Returns the name of the topic with this id. `names` is undefined for single-topic requests, the common
+ * case.
+ */
 function resolveTopicName(
   id: Uint8Array,
   names: ReadonlyMap<string, string> | undefined,

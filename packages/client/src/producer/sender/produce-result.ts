@@ -63,7 +63,7 @@ export function classifyProduceError(errorCode: number, records: number): Produc
   }
 }
 
-/** Whether the records may be in the log despite this error. */
+/** Whether the records might be in the log despite this error. */
 export function mayBeStored(errorCode: number): boolean {
   return (
     errorCode === ErrorCode.REQUEST_TIMED_OUT ||
@@ -167,7 +167,7 @@ export function expiredError(
   );
 }
 
-/** Returns the details of a connection error, because its code does not name the host. */
+/** Returns the details of a connection error, because the error code alone does not name the host. */
 function connectionDetails(lastError: KafkaError): string {
   const { cause } = lastError;
   return lastError.code === 'CONNECTION_FAILED'

@@ -1,13 +1,17 @@
-// Decides which batches to send to which broker and when, like `Sender` in the Java client. It is
+// Decides which batches to send to which broker and when, like `Sender` in the Java client. The sender is
 // synchronous, and a `ProduceTransport` performs the I/O.
 //
 //   records ──> PartitionQueue ──by leader──> NodeState: at most maxInFlight requests ──> transport
 //                    ^                                                                        │
 //                    └──── retry, resequence, split ──── BatchOutcomeHandler <── response ────┘
 //
-// A node's queues are drained at the end of a tick that added records, when full batches fill a request, on a
-// response, and when a linger or backoff timer fires. A full batch waits for the end of the tick, so that it
-// can share a request.
+// A node is the sender's state for one broker. Its queues are drained (their ready batches are sent):
+// - at the end of an event-loop tick that added records;
+// - when full batches fill a request;
+// - on a response;
+// - when a linger or backoff timer fires.
+//
+// A full batch waits for the end of the tick, so that it can share a request with other batches.
 //
 // A partial batch is sent when its broker has nothing in flight (Nagle's algorithm), linger has expired,
 // memory is short or a flush is pending. Batches therefore fill up under load, while a single record is sent
@@ -61,7 +65,7 @@ export interface BatchOutcomeDeps {
   refreshMetadata(): void;
   leaderMoved(queue: PartitionQueue, leader: number, leaderEpoch: number): void;
   release(batch: ProducerBatch): void;
-  /** Seals a closed batch synchronously. */
+  /** Builds the payload of a closed batch synchronously. */
   seal(batch: ProducerBatch): void;
 }
 
@@ -88,8 +92,8 @@ export class BatchOutcomeHandler {
   }
 
   /**
-   * Fails a batch whose delivery timeout has passed. The batch stays queued while it is in flight. It is
-   * still retried if the broker may have written it and pending batches depend on its sequence.
+   * Fails a batch whose delivery timeout has passed. The batch stays in its queue while it is in flight. The
+   * batch is still retried if the broker might have written it and later batches depend on its sequence.
    */
   expire(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError): void {
     const possiblyStored = batch.possiblyStored;
@@ -194,8 +198,8 @@ export class BatchOutcomeHandler {
    * remembers only each producer's last batch. If the broker accepts a later sequence, this batch was
    * written.
    *
-   * Returns true if the batch was completed, retried or probed (the next batch is sent ahead of it). Returns
-   * false if the caller must resequence it.
+   * Returns true if the batch was completed, a retry was scheduled, or the next batch will be sent first to
+   * find out whether this one was written. Returns false if the caller must resequence the batch.
    */
   #probeIfStored(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError): boolean {
     if (queue.hasLaterAck(batch)) {
@@ -269,7 +273,10 @@ export class BatchOutcomeHandler {
     this.#deps.release(batch);
   }
 
-  /** Whether an already failed batch must still be resent. */
+  /**
+   * Whether a batch whose callers have already received an error must still be resent, because later batches
+   * depend on its sequence.
+   */
   #mustResend(queue: PartitionQueue, batch: ProducerBatch): boolean {
     return batch.uncertain && !this.#deps.identity.transactional && queue.hasDependents(batch);
   }
@@ -324,7 +331,7 @@ export interface SenderEvents {
   memoryShort(): boolean;
   /** Called when metadata is stale. */
   refreshMetadata(): void;
-  /** Called for a leader hint (KIP-951). */
+  /** Called when a Produce response names a new leader (KIP-951). */
   leaderMoved(queue: PartitionQueue, leader: number, leaderEpoch: number): void;
 }
 
@@ -546,7 +553,8 @@ export class Sender {
     const outgoing: OutgoingBatch[] = [];
     let size = 0;
     let next = Infinity;
-    // A drained queue moves to the end for fairness. Iterate over a copy so that it is not visited twice.
+    // For fairness, a queue moves to the end of the set after one of its batches is taken. Iterate over a
+    // copy so that no queue is visited twice.
     for (const queue of node.queues.size === 1 ? node.queues : [...node.queues]) {
       const pick = queue.pick(conditions);
       if ('after' in pick) {
@@ -568,7 +576,10 @@ export class Sender {
     return outgoing;
   }
 
-  /** Seals the batch if necessary. Returns whether its payload and the producer identity are ready. */
+  /**
+   * Closes the batch and builds its payload if necessary. Returns whether the payload and the producer id are
+   * ready.
+   */
   #prepare(node: NodeState, queue: PartitionQueue, batch: ProducerBatch): boolean {
     if (!batch.closed) {
       batch.closed = true;

@@ -132,7 +132,7 @@ function errorDetails(context: ErrorContext): { group?: string; topic?: string; 
   };
 }
 
-/** Whether the same work may succeed in a new transaction. */
+/** Whether the same work might succeed in a new transaction. */
 export function isTransactionRetriable(error: unknown): boolean {
   if (!(error instanceof KafkaError) || error.fatal) return false;
   return error.retriable || (error.errorCode !== undefined && TRANSIENT.has(error.errorCode));

@@ -1,5 +1,6 @@
 // The `ProducerIdentity` of a transactional producer, like `TransactionManager` in the Java client. It sends
-// the requests that TransactionState asks for, and decides when the sender may send a batch.
+// the coordinator requests that TransactionState returns, and decides when the sender is allowed to send a
+// batch.
 //
 //   transaction() ──begin, commit, abort──> TransactionState <──ready, acknowledged, failed── Sender
 //                                              │  ^
@@ -155,7 +156,7 @@ export class TransactionManager implements ProducerIdentity {
   }
 
   /**
-   * Commits the transaction. All batches must have been acknowledged.
+   * Commits the transaction. Call this only after all batches have been acknowledged.
    *
    * @throws KafkaError that is either fatal or abortable. After an abortable error, call `abort()`.
    */
@@ -172,8 +173,9 @@ export class TransactionManager implements ProducerIdentity {
   }
 
   /**
-   * Aborts the transaction. `drain` must resolve once no batch is in flight.
+   * Aborts the transaction.
    *
+   * @param drain returns a promise that resolves once no batch is in flight
    * @throws KafkaError on a fatal error such as PRODUCER_FENCED
    */
   async abort(drain: () => Promise<unknown>): Promise<void> {
@@ -313,7 +315,7 @@ export class TransactionManager implements ProducerIdentity {
     if (this.#isClosed) return Promise.reject(this.#closedError());
     const { closed } = this.#cluster;
     return new Promise((resolve, reject) => {
-      // Listen only while waiting, because the client may outlive this producer.
+      // Listen only while waiting, because the client can outlive this producer.
       const onClosed = (): void => this.#settleWaiters();
       const removeListeners = (): void => {
         signal?.removeEventListener('abort', stop);

@@ -54,12 +54,12 @@ const ADD_PARTITIONS_MAX_VERSION = 3;
 /**
  * The first InitProducerId version with which a producer can bump its own epoch. The bump fails if the
  * producer has been fenced. On Kafka 2.4 and older, the producer instead reinitializes like a restarted
- * application, which fences any other producer.
+ * application, which fences any other producer with the same transactional id.
  */
 const INIT_WITH_ID_VERSION = 3;
 /** The first TxnOffsetCommit version for which the group coordinator validates the member. */
 const COMMIT_WITH_MEMBER_VERSION = 3;
-/** The first versions of transaction protocol V2. */
+/** The first TxnOffsetCommit and EndTxn versions of transaction protocol V2. */
 const COMMIT_V2_VERSION = 5;
 const END_V2_VERSION = 5;
 /** From this version on, TxnOffsetCommit identifies topics by id (KIP-1319). */
@@ -169,7 +169,7 @@ export async function sendTransactionRequest(
 }
 
 /**
- * Sends TxnOffsetCommit and removes the offsets that were stored from `job`, even if other offsets failed.
+ * Sends TxnOffsetCommit. Removes each successfully stored offset from `job`, even if other offsets failed.
  */
 async function commitOffsets(
   cluster: Cluster,

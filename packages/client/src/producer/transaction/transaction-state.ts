@@ -1,5 +1,5 @@
-// The state machine of a transactional producer, without I/O. It receives application calls and responses,
-// and yields the next coordinator request, one at a time.
+// The state machine of a transactional producer. It performs no I/O. It receives application calls and
+// responses, and returns the next coordinator request, one at a time.
 //
 //   new ──begin──> starting ──InitProducerId──> open
 //   idle ──begin──> open, or starting if a new epoch is needed
@@ -10,15 +10,17 @@
 //
 //   any state ──fenced, unauthorized or invalid state──> fatal
 //
-// - Protocol V1: AddPartitionsToTxn precedes a partition's first batch, and AddOffsetsToTxn a group's
-//   offsets. The epoch stays the same. After a lost batch, the abort is followed by InitProducerId (KIP-360).
+// - Protocol V1: AddPartitionsToTxn precedes a partition's first batch, and AddOffsetsToTxn precedes a
+//   group's offsets. The epoch stays the same across transactions. If a batch failed permanently, the abort
+//   is followed by InitProducerId, which bumps the epoch (KIP-360).
 // - Protocol V2 (KIP-890): Produce v12 and TxnOffsetCommit v5 add partitions and groups implicitly. EndTxn v5
 //   returns a new epoch, so late requests cannot join the next transaction.
 //
 // Invariants:
 // - With V1, no batch is sent before its partition has been added.
-// - EndTxn is sent only when no batch is in flight, and a commit only when all batches are acknowledged.
-// - A commit or abort that has been sent is retried until it gets a response, and is never changed.
+// - EndTxn is sent only when no batch is in flight. A commit also requires that all batches are acknowledged.
+// - A commit or abort that has been sent is retried until it gets a response. A commit is not turned into an
+//   abort in the meantime, or vice versa.
 
 import assert from 'node:assert/strict';
 import type { KafkaError } from '../../errors/kafka-error.ts';
@@ -93,7 +95,7 @@ export class TransactionState {
     return this.#error;
   }
 
-  /** Begins a transaction. It is open once the producer has an id. */
+  /** Begins a transaction. The transaction is open once the producer has an id. */
   begin(protocol: 1 | 2): void {
     assert(
       this.#phase === 'new' || this.#phase === 'idle',
@@ -108,8 +110,8 @@ export class TransactionState {
   }
 
   /**
-   * Updates the protocol of a new transaction. The cluster's features are known only after the first
-   * response.
+   * Updates the protocol version, unless the transaction has already sent something. The cluster's features
+   * are known only after the first response.
    */
   setProtocol(protocol: 1 | 2): void {
     if (this.#started === 'no' && this.#added.size === 0) this.#protocol = protocol;
@@ -147,7 +149,7 @@ export class TransactionState {
     else if (outcome.kind === 'abortable') this.#transitionToFailed(outcome.error, outcome.renew);
   }
 
-  /** Starts the commit. All batches must have been acknowledged. */
+  /** Starts the commit. Call this only after all batches have been acknowledged. */
   commit(): void {
     assert(this.#phase === 'open' && this.#jobs.length === 0);
     this.#phase = 'committing';
@@ -191,12 +193,16 @@ export class TransactionState {
     return { kind: job.added || this.#protocol === 2 ? 'commit-offsets' : 'add-offsets', id, job };
   }
 
-  /** Called when a request is sent. From then on the coordinator may have executed it. */
+  /** Called when a request is sent. From then on, the coordinator might have executed the request. */
   onRequestSent(request: TransactionRequest): void {
     if (request.kind !== 'init' && this.#started === 'no') this.#started = 'maybe';
   }
 
-  /** Applies the response to the request from `next()`. `id` comes from InitProducerId or EndTxn. */
+  /**
+   * Applies the response to the request that `next()` returned.
+   *
+   * @param id the producer id and epoch from an InitProducerId or EndTxn response
+   */
   handleResponse(request: TransactionRequest, outcome: TransactionOutcome, id?: IdAndEpoch): void {
     if (this.#phase === 'fatal') return;
     if (outcome.kind === 'fatal') {
@@ -251,7 +257,10 @@ export class TransactionState {
     this.#jobs.length = 0;
   }
 
-  /** Handles a failed abort. If the coordinator has lost the id, it has no open transaction either. */
+  /**
+   * Handles a failed abort. If the coordinator has lost the producer id, it has no open transaction for that
+   * id, so the abort counts as complete. Any other failure is fatal.
+   */
   #cannotAbort(error: KafkaError, idExpired: boolean): void {
     if (!idExpired) return this.#transitionToFatal(error);
     this.#needsNewEpoch = true;

@@ -34,7 +34,7 @@ type RecordInTransaction<T extends AnyTopic | string> = T extends AnyTopic
   ? RecordFor<T>
   : RecordToSend<Plain, Plain>;
 
-/** An offset for `sendOffsets()`. `offset` is the next record to read. */
+/** An offset for `sendOffsets()`. `offset` is the offset of the next record to read. */
 export type OffsetInTransaction = Omit<OffsetToCommit, 'leaderEpoch'> & { readonly leaderEpoch?: number };
 
 /** An open transaction. It is valid only until its callback returns. */
@@ -56,12 +56,12 @@ export interface Transaction {
     consumer: GroupMetadata | { readonly groupMetadata: GroupMetadata | undefined },
     offsets: readonly OffsetInTransaction[],
   ): Promise<void>;
-  /** Aborted when the transaction can no longer commit. */
+  /** A signal that is aborted when the transaction can no longer commit. */
   readonly signal: AbortSignal;
 }
 
 export interface TransactionOptions {
-  /** Aborts the transaction, unless its commit has already started. */
+  /** A signal that aborts the transaction, unless the commit has already started. */
   readonly signal?: AbortSignal | undefined;
   /** How many times the callback is rerun after a transient error aborts its transaction. Default: 3. */
   readonly retries?: number;
@@ -311,7 +311,10 @@ class OpenTransaction implements Transaction {
     this.#endController.abort(error);
   }
 
-  /** Tracks a call until it settles. Its failure is recorded here, so the caller may ignore the promise. */
+  /**
+   * Tracks a call until it settles. A failure is recorded here, so the caller does not have to await the
+   * promise.
+   */
   #tracked<T>(call: () => Promise<T>): Promise<T> {
     if (this.#endController.signal.aborted)
       return Promise.reject(
@@ -370,8 +373,8 @@ export interface TransactionalProducer extends AsyncDisposable {
    *
    * If a transient error aborts the transaction, `body` is called again, at most `retries` times.
    *
-   * @throws the error of `body`, KafkaError INVALID_STATE if another transaction is open, or the fatal
-   *   PRODUCER_FENCED if another producer has taken the id
+   * @throws the error of `body`, KafkaError INVALID_STATE if another transaction is open, or KafkaError
+   *   PRODUCER_FENCED (fatal) if another producer has started with the same transactional id
    */
   transaction<T>(body: (tx: Transaction) => Promise<T> | T, options?: TransactionOptions): Promise<T>;
   /**
@@ -412,7 +415,8 @@ export function createTransactionalProducer(
     const deadline = cluster.clock.monotonic() + Math.min(closeTimeout, timeout ?? Infinity);
     const remaining = (): number => Math.max(0, deadline - cluster.clock.monotonic());
     await transactions.close(remaining());
-    // Unacknowledged records belong to a failed transaction, whose caller already gets an error.
+    // Ignore the error. Unacknowledged records belong to a failed transaction, whose caller already gets an
+    // error.
     await producer.close({ timeout: remaining() }).catch(() => {});
     identity.close();
   };

@@ -37,7 +37,10 @@ export interface ChangeRules {
   readonly replacesNull: boolean;
   /** Assigns a logical type to a field that has none, and can convert its value. */
   readonly retype?: (field: string, data: Data) => Data;
-  /** The column for a value that is a string instead of a struct. Undefined rejects such values. */
+  /**
+   * The column that receives a record value that is a string instead of a struct. If undefined, such values
+   * are rejected.
+   */
   readonly stringColumn?: string | undefined;
 }
 
@@ -48,7 +51,7 @@ const NO_COLUMNS: ReadonlyMap<string, Data> = new Map();
 /**
  * Converts a record to a change.
  *
- * @throws RecordError or DataError if the record is not a row
+ * @throws RecordError or DataError if the record cannot be mapped to a row
  */
 export function toChange(record: SinkRecord, rules: ChangeRules): Change {
   const table = tableFor(record, rules);

@@ -1,8 +1,8 @@
 // Maps record schemas and values to PostgreSQL: selects the type of a new column, and encodes a value for an
 // existing column.
 //
-// PostgreSQL silently rounds or truncates in many assignments: numeric(p,s), real, timestamp(p), varchar(n),
-// money, name. Each of them is checked here, before the value is sent.
+// PostgreSQL silently rounds or truncates values for many column types: numeric(p,s), real, timestamp(p),
+// varchar(n), money and name. Values for these types are checked here before they are sent.
 //
 // Invariants: a value is encoded so that reading the column returns an equal value. If that is impossible,
 // encoding throws a DataError.
@@ -48,11 +48,12 @@ import type { Column, ColumnType } from './table-definition.ts';
 
 // Encodes dates, times, timestamps and durations for PostgreSQL's temporal columns.
 //
-// Invariants: the text does not depend on the session's TimeZone or DateStyle. A value with more precision
-// than the column is an error. The unit of a number comes from its schema and is never guessed from its
-// magnitude.
+// Invariants:
+// - The encoded text does not depend on the session's TimeZone or DateStyle.
+// - A value with more precision than the column causes an error.
+// - The unit of a number comes from its schema and is never guessed from its magnitude.
 
-/** Returns a time zone's offset from UTC at an instant. Both are in nanoseconds. */
+/** Returns a time zone's offset from UTC at an instant. The instant and the offset are in nanoseconds. */
 export type TimeZone = (instant: bigint) => bigint;
 
 export const UTC: TimeZone = () => 0n;
@@ -88,7 +89,8 @@ function parseOffset(text: string): bigint | undefined {
 }
 
 /**
- * A point on the time line. If it is not `zoned`, it is a wall-clock time that is counted as if it were UTC.
+ * A date and time, in nanoseconds since the Unix epoch. If `zoned` is false, it is a wall-clock time that is
+ * counted as if it were UTC.
  */
 interface Moment {
   readonly nanos: bigint;
@@ -137,7 +139,7 @@ function toMoment(value: unknown, schema: DataSchema | undefined): Moment {
     );
   if (typeof value !== 'string') throw mismatch('a date or a timestamp', value);
   if (!/[T ]/.test(value)) return { nanos: parseDate(value) * NANOS_PER_DAY, zoned: false };
-  // SQL separates date and time with a space, and abbreviates the offset.
+  // Convert SQL syntax to ISO 8601. SQL separates date and time with a space, and abbreviates the offset.
   const text = value
     .replace(' ', 'T')
     .replace(
@@ -178,7 +180,10 @@ function encodeTime(value: unknown, schema: DataSchema | undefined, column: Colu
   return `${formatTime(nanos)}${column.name === 'timetz' ? offset : ''}`;
 }
 
-/** The fields of an unrestricted `interval`, in the upper half of its type modifier. */
+/**
+ * The bit mask of an `interval` type without field restrictions, as stored in the upper 16 bits of its type
+ * modifier.
+ */
 const ALL_INTERVAL_FIELDS = 0x7fff;
 
 function encodeInterval(value: unknown, schema: DataSchema | undefined, column: ColumnType): string {
@@ -211,7 +216,10 @@ function checkPrecision(nanos: bigint, precision: number, value: unknown): void 
     );
 }
 
-/** The column type for instants. The JDBC sinks create `timestamp`, which holds the time in `db.timezone`. */
+/**
+ * The column type for instants. The Confluent and Debezium JDBC sinks create `timestamp`, which holds the
+ * time in `db.timezone`.
+ */
 export type InstantType = 'timestamp' | 'timestamptz';
 
 const PHYSICAL_TYPES: Readonly<Record<SchemaType, string>> = {
@@ -272,7 +280,8 @@ function schemalessTypeName(value: unknown, isKey: boolean, instants: InstantTyp
   if (typeof value === 'string') return 'text';
   if (typeof value === 'boolean') return 'bool';
   if (isNumeric(value)) {
-    // A JSON field that holds 10 now can hold 0.99 in the next record. Keys stay integers.
+    // Use `numeric`, because a JSON field that holds 10 now can hold 0.99 in the next record. Only integer
+    // keys get `int8`.
     const integer = isKey && isIntegerLiteral(value) ? toBigInt(value) : undefined;
     return integer !== undefined && BigInt.asIntN(64, integer) === integer ? 'int8' : 'numeric';
   }
@@ -280,7 +289,11 @@ function schemalessTypeName(value: unknown, isKey: boolean, instants: InstantTyp
   return value instanceof Date ? instants : 'jsonb';
 }
 
-/** Returns the input text of a value for a column, or null for NULL. @throws DataError */
+/**
+ * Encodes a value as PostgreSQL input text for a column. Returns null for NULL.
+ *
+ * @throws DataError if the column cannot hold the value exactly
+ */
 export function encodeValue({ schema, value }: Data, column: ColumnType, zone: TimeZone): string | null {
   if (value === null || value === undefined) return null;
   if (!column.array) return encodeScalar(value, schema, column, zone);
@@ -401,7 +414,8 @@ function toNumber(value: unknown, schema: DataSchema | undefined): Numeric {
 
 function encodeNumeric(number: Numeric, modifier: number): string {
   if (typeof number === 'number' && !Number.isFinite(number)) return String(number);
-  // The scale is an 11-bit signed integer. PostgreSQL checks the precision itself.
+  // Check that the value fits the column's scale, which the type modifier holds as an 11-bit signed integer.
+  // PostgreSQL checks the precision itself.
   if (modifier >= 0) toUnscaled(number, (((modifier - MODIFIER_OFFSET) & 0x7ff) ^ 1024) - 1024);
   return toDigits(number);
 }
@@ -428,8 +442,8 @@ function encodeFloat(number: Numeric, isFloat4: boolean): string {
 }
 
 /**
- * Returns whether a double represents a large integer such as 2^63 exactly, even though the double prints
- * with different digits.
+ * Returns whether `number` is a large integer, such as 2^63, that a double represents exactly even though the
+ * double prints with different digits.
  */
 function isExactBinary(number: Numeric): boolean {
   if (exactDouble(number) !== undefined || !Number.isInteger(Number(number))) return false;

@@ -3,8 +3,8 @@
 //     jdbc:postgresql://primary:5432,standby:5432/shop?currentSchema=sales&sslmode=verify-full
 //
 // Invariants:
-// - Each parameter is applied or rejected, unless it is known to affect neither the stored data nor the
-//   security of the connection.
+// - A parameter is ignored only if it affects neither the stored data nor the security of the connection.
+//   Every other parameter is applied or rejected.
 // - No error message contains a parameter's value, except for parameters with fixed choices.
 
 const SSL_MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'] as const;

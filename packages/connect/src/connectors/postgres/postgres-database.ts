@@ -13,7 +13,7 @@ import { ConnectorFailure, RecordError, RetriableError } from '../../connector.t
 import { errorMessage } from '../../sink/retry.ts';
 import type { ConnectionUrl } from './connection-url.ts';
 
-// Classifies PostgreSQL errors by SQLSTATE (https://www.postgresql.org/docs/current/errcodes-appendix.html).
+// Errors are classified by SQLSTATE (https://www.postgresql.org/docs/current/errcodes-appendix.html):
 //
 //     RecordError        caused by the values or field names of a record; follows errors.tolerance
 //     RetriableError     the server is unreachable, overloaded, read-only or shutting down
@@ -148,8 +148,9 @@ export class PostgresDatabase {
           ssl,
           database: url.database,
           user: url.user ?? options.user,
-          // Without a function, the driver falls back to PGPASSWORD and ~/.pgpass. It would send the worker's
-          // own password to any server that a connector names.
+          // If `password` is unset, the driver falls back to PGPASSWORD and ~/.pgpass, and would send the
+          // worker's own password to any server that a connector names. Passing a function prevents that
+          // fallback.
           password: () => requirePassword(url.password ?? options.password),
           options: url.options,
           application_name: url.applicationName,
@@ -254,8 +255,8 @@ async function connectToServer(routes: Route[]): Promise<{ connection: PoolClien
 }
 
 /**
- * Rethrows the error of a statement that contains no record data. A data error there is caused by the
- * configuration, so it becomes a ConnectorFailure.
+ * Rethrows a RecordError as a ConnectorFailure, and any other error unchanged. Use it for statements that
+ * contain no record data, where only the configuration can cause a data error.
  */
 export function rethrowAsConnectorFailure(error: unknown): never {
   if (error instanceof RecordError)

@@ -1,5 +1,7 @@
-// Writes the records of one partition exactly once. The transaction that writes the rows also advances the
-// partition's offset in the offsets table.
+// The partition writer of the `postgres` and `debezium-postgres` sinks, and the configs that they share.
+//
+// The writer writes the records of one partition exactly once. The transaction that writes the rows also
+// advances the partition's offset in the offsets table.
 //
 //     read tables ─> encode ─> DDL ─> read tables ─> encode ─> begin ─> offset 5000 -> 8000 ─> rows ─> commit
 //                        └──────── no DDL needed ──────────────┘          ^ only if it is still 5000
@@ -84,8 +86,8 @@ const CREATED_CONCURRENTLY = new Set(['23505', '42P07', '42701', '42710']);
  */
 const DEFINITION_CHANGED = new Set(['42P01', '42703', '42804']);
 /**
- * Maximum number of DDL rounds per batch. One round creates the table. If a concurrent CREATE TABLE won,
- * another round adds the missing columns.
+ * Maximum number of DDL rounds per batch. One round creates the table. If another session created the table
+ * first, the next round adds the missing columns.
  */
 const MAX_DDL_ROUNDS = 3;
 
@@ -184,7 +186,8 @@ class PostgresWriter implements PartitionWriter {
         throw new ConnectorFailure(
           `The table ${incomplete[0]} or some of its columns are still missing after they were created. Check for event triggers, and check the search path.`,
         );
-      // A DDL statement can exceed a limit because of one record, such as a key with more than 32 fields.
+      // A single record can make a DDL statement exceed a limit, for example if its key has more than 32
+      // fields. Bisect the batch to find and reject that record.
       await bisectBatch(
         batch.rows.map(({ pending }) => pending),
         async (part) => {
@@ -363,7 +366,7 @@ export function validateUrl(url: string): readonly string[] {
   }
 }
 
-/** Returns the local files that the URL names. */
+/** Returns the TLS certificate and key files that the URL names. */
 function tlsFiles(url: string): readonly string[] {
   if (validateUrl(url).length > 0) return [];
   const { rootCertFile, certFile, keyFile } = parseConnectionUrl(url).ssl;

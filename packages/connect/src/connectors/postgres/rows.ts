@@ -1,5 +1,5 @@
-// Encodes changes (a write, delete or truncate derived from a record) as rows of a table, and plans the
-// columns that the table lacks.
+// Encodes changes (a write, delete or truncate derived from a record) as rows of a table, plans the columns
+// that the table lacks, and builds the SQL statements.
 //
 // Invariants:
 // - New columns are planned only after all values of a change are encoded, so a record that is rejected here
@@ -17,7 +17,7 @@ import { type Column, quoteIdentifier, quoteTable, type TableDefinition } from '
 export interface RowOptions {
   readonly zone: TimeZone;
   readonly instants: InstantType;
-  /** The error hint that explains how to let the sink add columns. Undefined if the sink may add columns. */
+  /** The error hint that explains how to let the sink add columns. Undefined if adding columns is enabled. */
   readonly evolutionHint: string | undefined;
 }
 
@@ -35,7 +35,7 @@ export interface Row {
   readonly identity: string | undefined;
 }
 
-/** https://www.postgresql.org/docs/current/limits.html */
+/** PostgreSQL's column limit per table (https://www.postgresql.org/docs/current/limits.html). */
 const MAX_COLUMNS = 1600;
 const SYSTEM_COLUMNS = new Set(['tableoid', 'xmin', 'cmin', 'xmax', 'cmax', 'ctid']);
 
@@ -61,7 +61,7 @@ export class TablePlan {
    */
   encode({ table, action, key, fields }: Change): Row {
     const added = new Map<string, Column>();
-    // A new table gets the columns of the whole batch, even if columns may not be added later.
+    // A new table gets the columns of the whole batch, even if adding columns to existing tables is disabled.
     const mayAdd = this.#options.evolutionHint === undefined || this.existing === undefined;
     // New columns keep the order of the record's fields.
     for (const part of [key, fields])
@@ -145,8 +145,8 @@ export interface Statement {
 }
 
 /**
- * Groups the rows that one statement can write, because they have the same shape (table, action and columns).
- * The groups must be written in order.
+ * Splits rows into groups that a single statement can write. The rows of a group have the same shape (table,
+ * action and columns). The groups must be written in order.
  */
 export function groupRows(rows: readonly Row[]): readonly (readonly Row[])[] {
   const groups: Row[][] = [];
@@ -159,7 +159,8 @@ export function groupRows(rows: readonly Row[]): readonly (readonly Row[])[] {
     const shape = `${row.table}\0${row.action}\0${row.keyCount}\0${row.columns.join('\0')}`;
     let group = groupByShape.get(shape);
     const earlier = row.identity === undefined ? undefined : groupByKey.get(row.identity);
-    // Joining an older group would overtake the earlier change of this row.
+    // Start a new group if joining the existing one would put this change before an earlier change of the
+    // same row.
     if (group === undefined || (earlier !== undefined && earlier > group)) {
       group = groups.push([]) - 1;
       groupByShape.set(shape, group);
@@ -210,7 +211,7 @@ export function writeStatement(
   return { text: `${insert} ${selectLatest} on conflict (${keys.join(', ')}) do ${resolution}`, values };
 }
 
-/** Returns the CREATE TABLE or ALTER TABLE statement of a plan, or undefined if the table is sufficient. */
+/** Returns the CREATE TABLE or ALTER TABLE statement of a plan, or undefined if the table needs no change. */
 export function ddlStatement(table: string, { added, primaryKey }: TablePlan): string | undefined {
   const columns = [...added].map(([name, { cast }]) => `${quoteIdentifier(name)} ${cast}`);
   if (primaryKey !== undefined) {

@@ -18,7 +18,9 @@ export interface Column extends ColumnType {
   readonly cast: string;
   /** The type as the user declared it, for error messages. */
   readonly declared: string;
-  /** A generated column or a GENERATED ALWAYS identity column, which accepts no value. */
+  /**
+   * Whether this is a generated column or a GENERATED ALWAYS identity column. Such a column accepts no value.
+   */
   readonly generated: boolean;
 }
 
@@ -57,7 +59,7 @@ from pg_class c
   left join pg_type t on t.oid = b.type
 where c.oid = to_regclass($1) order by b.attnum`;
 
-/** Returns undefined if the table does not exist. */
+/** Reads a table's definition. Returns undefined if the table does not exist. */
 export async function readTable(query: Query, table: string): Promise<TableDefinition | undefined> {
   const { rows } = await query<Column & { slots: number; column: string | null }>(COLUMNS_QUERY, [
     quoteTable(table),

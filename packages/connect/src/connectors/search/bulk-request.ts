@@ -90,7 +90,8 @@ export function toAction(record: SinkRecord, options: BulkOptions): BulkAction |
   let type: BulkAction['type'] = options.method === 'upsert' ? 'update' : 'index';
   if (record.value === null) type = 'delete';
   else if (options.streams) type = 'create';
-  // An update increments the version by one, so a later delete cannot use the offset as its version.
+  // Upserts get no version. The search engine increments the version on each update, so a later delete cannot
+  // use the offset as its version either.
   const versioned = id !== undefined && !options.streams && options.method === 'insert';
   return {
     record,
@@ -113,7 +114,7 @@ function keyId({ key, keySchema }: SinkRecord): string {
 }
 
 /**
- * Sorts the fields of schemaless objects recursively. Their order is arbitrary, and must not change the
+ * Sorts the fields of schemaless objects recursively, so that their arbitrary order does not affect the
  * document id.
  */
 function sortFields(value: unknown, schemaless: boolean): unknown {
@@ -196,7 +197,7 @@ interface ItemResponse {
 const STORED: ItemResult = { outcome: 'stored' };
 /**
  * Error types that have a 4xx status but describe a temporary state of the cluster or index.
- * `validation_exception` reports that the shard limit is reached.
+ * `validation_exception` means that the cluster has reached its shard limit.
  */
 const RETRIABLE_TYPES =
   /^(?:cluster_block|index_not_found|index_closed|index_create_block|validation)_exception$/;
@@ -210,8 +211,8 @@ const MISCONFIGURED = /no write index|op_type of create|pipeline with id|routing
 /**
  * Returns one result for each item of the request.
  *
- * @throws RetriableError if an item can succeed later
- * @throws ConnectorFailure if no item can succeed with this configuration
+ * @throws RetriableError if any item failed with a temporary error
+ * @throws ConnectorFailure if the response is malformed, or shows that the connector is misconfigured
  */
 export function readResponse(response: unknown, sent: readonly BulkAction[]): readonly ItemResult[] {
   const { items } = (response ?? {}) as { items?: readonly Record<string, ItemResponse | undefined>[] };

@@ -117,7 +117,8 @@ export function mappingUpdate(documents: readonly EncodedDocument[]): MappingNod
   for (const { newFields } of documents) for (const [path, field] of newFields) addField(fields, path, field);
   const properties: Record<string, MappingNode> = {};
   for (const [path, { type }] of fields) {
-    // Adds the same `keyword` subfield as dynamic mapping does, so that strings can be sorted and aggregated.
+    // Adds the `keyword` subfield that dynamic mapping would add, so that strings can be sorted and
+    // aggregated.
     const keyword = type === 'text' ? { fields: { keyword: { type: 'keyword', ignore_above: 256 } } } : {};
     if (type !== undefined) setField(properties, path, { type, ...keyword });
   }
@@ -181,8 +182,8 @@ class Encoder {
     if (typeof value === 'number' && !Number.isFinite(value))
       throw new DataError(`The search engine cannot store ${value}.`);
     const integerField = INTEGER_TYPES.has(node?.type ?? '');
-    // Kafka Connect's sinks write times as integers, so an index that they created maps time fields as
-    // integers.
+    // Kafka Connect's sinks write dates and times as integers, so the indexes that those sinks created have
+    // integer fields for them.
     const payload =
       integerField && getTemporalType(schema) !== undefined
         ? toPayload(undefined, temporalCount(schema!, value))

@@ -1,4 +1,5 @@
-// An HTTP client for Elasticsearch and OpenSearch. It fails over to the next address when one is unavailable.
+// Access to Elasticsearch and OpenSearch. SearchEngine is an HTTP client that fails over to the next address
+// when a server is unavailable. IndexCatalog creates indexes and mappings.
 
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
@@ -26,7 +27,11 @@ export class SearchEngine {
     this.#compressed = compressed;
   }
 
-  /** @throws ConnectorFailure if the server is not a search engine, or rejects the credentials */
+  /**
+   * Checks that the server is reachable and is a search engine.
+   *
+   * @throws ConnectorFailure if the server is not a search engine, or rejects the credentials
+   */
   async ping(): Promise<void> {
     const { status, text } = await this.send({ method: 'GET', path: '/' });
     if (status < 300 && !/"version"\s*:\s*\{/.test(text))
@@ -36,8 +41,8 @@ export class SearchEngine {
   }
 
   /**
-   * Sends a request and returns the response. Client errors, such as invalid content or a missing privilege,
-   * are returned and not thrown.
+   * Sends a request and returns the response. A response with a client error, such as invalid content or a
+   * missing privilege, is returned like any other.
    *
    * @throws RetriableError if the search engine is unavailable or overloaded
    * @throws ConnectorFailure if the search engine rejects the credentials
@@ -83,12 +88,16 @@ export class SearchEngine {
   }
 }
 
-/** Returns the JSON body of a successful response. @throws ConnectorFailure for any other response */
+/**
+ * Returns the JSON body of a successful response.
+ *
+ * @throws ConnectorFailure for any other response
+ */
 export function requireJson(response: HttpResponse, action: string): unknown {
   try {
     if (response.status < 300) return JSON.parse(response.text) as unknown;
   } catch {
-    // The error below quotes the body.
+    // The body is not JSON. Fall through to the error below, which quotes the body.
   }
   const hint = response.status === 403 ? `Check the user's privileges.` : 'Check "connection.url".';
   throw new ConnectorFailure(
@@ -96,8 +105,7 @@ export function requireJson(response: HttpResponse, action: string): unknown {
   );
 }
 
-// IndexCatalog creates the resources that documents need in the search engine: the connector's template,
-// indexes, data streams and mappings.
+// IndexCatalog creates the templates, indexes, data streams and mappings that the connector's documents need.
 //
 // Invariants:
 // - Nothing is created before the first record, because the search engine can be unavailable at startup.

@@ -1,9 +1,10 @@
-// Writes a batch of records to a search engine.
+// Writes a batch of records to Elasticsearch or OpenSearch.
 //
 //     per index:  read mapping ─> encode ─> map new fields ─> read mapping ─> encode ─> _bulk ─> conflicts
 //
-// Invariants: write() resolves only after every record is stored, rejected, or skipped by configuration. The
-// changes of one document are sent in the order of their records.
+// Invariants:
+// - write() resolves only after every record is stored, rejected, or skipped by configuration.
+// - The changes of one document are sent in the order of their records.
 
 import {
   RecordError,
@@ -45,7 +46,7 @@ export interface SearchWriterOptions {
   readonly bulk: BulkOptions;
   readonly documents: (topic: string) => DocumentOptions;
   readonly maxRequestBytes: number;
-  /** Whether a record replaces a document with a higher version. */
+  /** Whether a record overwrites a stored document that has a higher version. */
   readonly overwrites: boolean;
   /** Handles a record that is not stored. Depending on the config, it rejects, logs or ignores the record. */
   readonly reject: (kind: Rejection, record: SinkRecord, error: Error, rejectRecord: RejectRecord) => void;
@@ -156,9 +157,9 @@ export class SearchWriter implements SinkWriter {
   async #store(items: readonly BulkItem[], reject: RejectHandler, signal: AbortSignal): Promise<void> {
     const results = await this.#send(items, signal);
     const failures: (readonly [Rejection, SinkRecord, Error])[] = [];
-    // Offsets of different partitions are not comparable, so a higher version does not prove that the stored
-    // document is newer. If the conflict comes from a replay, the newer record is replayed too and restores
-    // the document.
+    // The version is the record's offset, and offsets of different partitions are not comparable. So a higher
+    // version does not prove that the stored document is newer. If the conflict comes from a replay, the
+    // newer record is replayed too and restores the document.
     const overwrites = new Map<string | undefined, BulkItem>();
     for (const [position, result] of results.entries()) {
       const item = items[position]!;

@@ -1,4 +1,4 @@
-// The `search` sink: writes records as documents of Elasticsearch 7 to 9 or OpenSearch. Its configs and their
+// The `search` sink: writes records as documents to Elasticsearch 7 to 9 or OpenSearch. Its configs and their
 // semantics are those of Confluent's Elasticsearch sink and Aiven's OpenSearch sink.
 
 import { readFile } from 'node:fs/promises';
@@ -292,8 +292,8 @@ async function readTemplate(file: string | undefined): Promise<string | undefine
     JSON.parse(template);
     return template;
   } catch (error) {
-    // The message of a syntax error quotes the file's content, which the connector's author may not be
-    // allowed to read.
+    // The message of a syntax error quotes the file's content. Omit it, because the user who configured the
+    // connector might lack permission to read the file.
     const reason = error instanceof SyntaxError ? 'it is not valid JSON' : errorMessage(error);
     throw new ConnectorFailure(`Cannot read "template.file" ${file}: ${reason}.`);
   }

@@ -2,8 +2,8 @@
 // `/srv/*/logs/access.log`.
 //
 // A log directory is often writable by the application that logs into it, so its entries are untrusted. An
-// entry may be a FIFO, whose open() blocks forever, or a symbolic link to a file that the application could
-// not read itself.
+// entry might be a FIFO, whose open() blocks forever, or a symbolic link to a file that the application
+// itself has no permission to read.
 //
 // Invariants:
 // - Opening never blocks, and only regular files are read.
@@ -20,7 +20,10 @@ import { NodeDisk } from '@moldau/runtime/node/files';
 export type LogFile = Pick<DiskFile, 'read' | 'size' | 'close'>;
 
 export interface LogFiles extends Pick<Disk, 'list' | 'exists'> {
-  /** Resolves to undefined if there is no such file. Rejects if the file cannot or must not be read. */
+  /**
+   * Opens a file. Resolves to undefined if there is no such file. Rejects if the file is unreadable or is
+   * outside the allowed directories.
+   */
   open(path: string): Promise<LogFile | undefined>;
   /** Resolves symbolic links. Returns `path` itself if that fails. */
   realPath(path: string): Promise<string>;
@@ -36,8 +39,8 @@ export function patternRoot(pattern: string): string {
 
 export interface LogLocations {
   /**
-   * The directories that a file must be in after its symbolic links are resolved. If undefined, links may
-   * lead anywhere.
+   * The directories that a file must be in after its symbolic links are resolved. If undefined, links are
+   * followed to any location.
    */
   readonly roots: readonly string[] | undefined;
   /** The worker's allowlist. Undefined allows every path. */
@@ -60,7 +63,7 @@ export function nodeLogFiles({ roots, allowedPaths }: LogLocations): LogFiles {
       try {
         const real = await realpath(path);
         check(path, real);
-        // Opening a FIFO, even without blocking, would wake its writer.
+        // Check the file type first, because opening a FIFO, even without blocking, would wake its writer.
         const checked = await stat(real, { bigint: true });
         if (!checked.isFile()) throw new Error(`${path} is not a regular file.`);
         const handle = await open(real, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOFOLLOW);

@@ -18,10 +18,10 @@ import { findFiles, type LogFile, type LogFiles } from './log-files.ts';
 import type { ConnectorLogger } from '../../connector-log.ts';
 
 // FollowedLog follows one log, which is identified by its path. A log consists of the file that is currently
-// at the path, and of earlier files that may have unread lines.
+// at the path, and of earlier files that might have unread lines.
 //
 //     path ──> current   the file at the path, read whenever it grows
-//              rotated   files that were at the path; a program may still write to them
+//              rotated   files that were at the path; a program might still write to them
 //
 // Rotation changes and reuses file names and inode numbers. A file is therefore identified by its mark, which
 // is a hash of the bytes just before the read position:
@@ -60,7 +60,7 @@ export interface LogReader {
   readonly now: () => number;
   /** The read buffer. Its size limits the length of a line. */
   readonly buffer: Uint8Array;
-  /** Resolves when these complete lines are stored. */
+  /** Stores complete lines in Kafka. Resolves when they are stored. */
   readonly store: (path: string, lines: Uint8Array) => Promise<void>;
   /**
    * Receives the start of a line that does not fit in the buffer. The line is skipped, unless this function
@@ -76,7 +76,7 @@ interface TrackedFile extends LogPosition {
   readonly grewAt: number;
 }
 
-/** How long a program may keep writing to a rotated file. */
+/** How long a rotated file is still polled after it last grew, in case a program is still writing to it. */
 const ROTATED_IDLE_TIMEOUT_MS = 30_000;
 const MARK_BYTES = 1024;
 const NEWLINE = 10;
@@ -187,8 +187,8 @@ export class FollowedLog {
   }
 
   /**
-   * Returns a rotated file with an open handle, under whichever name it now has, or undefined if it was
-   * deleted.
+   * Returns a rotated file with an open handle, under whichever name it now has. Returns undefined if the
+   * file cannot be found.
    */
   async #locate(tracked: TrackedFile): Promise<TrackedFile | undefined> {
     if (tracked.file !== undefined && (await matches(tracked.file, tracked))) return tracked;
@@ -307,7 +307,11 @@ export class LogFollower {
     }
   }
 
-  /** Resolves to true if more lines may be available immediately. @throws ConnectorFailure */
+  /**
+   * Polls all logs once. Resolves to true if more lines might be available immediately.
+   *
+   * @throws ConnectorFailure if a line cannot be sent and errors.tolerance is none
+   */
   async poll(signal?: AbortSignal): Promise<boolean> {
     const { reader, offsets, patterns, fromEnd } = this.#options;
     const errors = new Map<string, string>();

@@ -1,5 +1,5 @@
-// Parses one log line. `text` is the line itself, `json` is one JSON value, and `common` and `combined` are
-// the access log formats of web servers:
+// Parses one log line in one of four formats. `text` is the line itself, `json` is one JSON value, and
+// `common` and `combined` are the access log formats of web servers:
 //
 //     [vhost] host[, proxy]... ident user [time] "request" status size "referrer" "agent"
 //
@@ -20,7 +20,10 @@ export type LogFormat = (typeof LOG_FORMATS)[number];
 
 const TEXT: DataSchema = { type: 'string' };
 const TIME = new JavaDateFormat('dd/MMM/yyyy:HH:mm:ss Z');
-/** Servers escape quotes in the user name, so a user name cannot imitate the time field. */
+/**
+ * Matches the `[time]` field of an access log. Servers escape quotes in the user name, so a user name cannot
+ * imitate this field.
+ */
 const TIME_FIELD = / \[(\d\d?\/\w{3}\/\d{4}:\d\d:\d\d:\d\d [+-]\d{4})\] (?=")/;
 const STATUS_AND_SIZE = /^ (\d{3}|-) (\d{1,15}|-)(?= |$)/;
 
@@ -126,7 +129,10 @@ const nullIfAbsent = (text: string): string | null => (text === '-' || text === 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const ESCAPES: Readonly<Record<string, string>> = { b: '\b', n: '\n', r: '\r', t: '\t', v: '\v' };
 
-/** Decodes \" and \xEC. Escaped bytes that are not UTF-8 stay escaped, so that nothing is lost. */
+/**
+ * Decodes backslash escapes such as \" and \xEC. Escaped bytes that are not UTF-8 stay escaped, so that
+ * nothing is lost.
+ */
 function unescape(text: string): string {
   // The repetition limit keeps the regular expression's stack small. The limit is a multiple of every UTF-8
   // sequence length.

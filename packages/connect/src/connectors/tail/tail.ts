@@ -71,7 +71,7 @@ export const tail = defineSource({
   },
 });
 
-/** How many characters of a rejected line a message shows. */
+/** The maximum number of characters of a rejected line that an error or log message quotes. */
 const MAX_SHOWN_CHARS = 200;
 /**
  * Maximum number of sends in flight. One buffer can hold a million empty lines, and a pending send takes far

@@ -71,7 +71,7 @@ export class OAuthClient {
     try {
       token = (JSON.parse(text) as Record<string, unknown>)[tokenField];
     } catch {
-      // The error below also covers a body that is not a JSON object.
+      // The body is not a JSON object. Fall through to the error below.
     }
     if (typeof token === 'string' && /^[!-~]+$/.test(token)) return token;
     throw new ConnectorFailure(

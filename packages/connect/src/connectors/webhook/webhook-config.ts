@@ -207,11 +207,11 @@ export function batchSize(config: WebhookConfig): number {
   return config['batching.enabled'] ? config['batch.max.size'] : 1;
 }
 
-/** Headers that the HTTP client sets itself. It fails any request that already has one of them. */
+/** Headers that the HTTP client sets itself. The client fails any request that already has one of them. */
 const CONNECTION_HEADERS = ['content-length', 'expect', 'keep-alive', 'transfer-encoding', 'upgrade'];
 
 /**
- * Returns the headers that every request has.
+ * Returns the headers that are sent with every request.
  *
  * @throws TypeError if a header is invalid
  */
@@ -292,7 +292,7 @@ function signingSecret(doc: string): ConfigKey<Buffer> {
 }
 
 // The rest of this file translates the config of Confluent's HTTP Sink V2 connector to the config names of
-// V1. Only one API (`api1`) is supported.
+// V1. V2 can define several APIs (`api1`, `api2`, ...), but only `api1` is supported here.
 //
 // Invariant: a non-empty `apiN.*` config is translated or rejected, never ignored.
 
@@ -349,7 +349,7 @@ export function translateHttpV2(raw: RawConfig, errors: string[]): RawConfig {
     errors.push('"api1.test.api" is not supported: no test record is sent. Set it to false.');
   const translated = Object.entries(rest).flatMap(([name, value]) => {
     if (!/^api\d+\./.test(name)) return [[name, value] as const];
-    // Web forms send every config, and leave the unused ones empty.
+    // Configuration UIs submit every key, and leave the unused ones empty.
     if (value === '') return [];
     const v1Name = V1_NAMES.get(name);
     if (v1Name === undefined) errors.push(`"${name}" is not supported. Remove it.`);

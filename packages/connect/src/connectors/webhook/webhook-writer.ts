@@ -90,7 +90,10 @@ export class WebhookRequests {
     };
   }
 
-  /** Groups consecutive messages, so that requests keep the order of the records. */
+  /**
+   * Groups messages into batches of one request each. Only consecutive messages are grouped, which preserves
+   * the order of the records.
+   */
   toBatches(messages: readonly Message[]): readonly (readonly Message[])[] {
     const batches: Message[][] = [];
     for (const message of messages) {
@@ -148,12 +151,13 @@ function lookUp(name: string, { topic, key, keySchema, value, valueSchema }: Sin
 }
 
 /**
- * The maximum length of one placeholder's value. Common servers apply this limit to the entire request line.
+ * The maximum length of one placeholder's value. Common servers reject a request line that is longer than
+ * this.
  */
 const MAX_URL_PART_LENGTH = 8000;
 
 function urlPart(name: string, text: string | undefined): string {
-  // URL parsers resolve dot segments even if they are percent-encoded.
+  // Reject "." and "..", because URL parsers resolve dot segments even if they are percent-encoded.
   if (text === undefined || ['', '.', '..'].includes(text) || !text.isWellFormed())
     throw new RecordError(`The record has no valid value for \${${name}} in the URL.`);
   const encoded = encodeURIComponent(text);
@@ -351,7 +355,7 @@ export class WebhookWriter implements SinkWriter {
   }
 }
 
-/** Longer response bodies are truncated. */
+/** The size at which a response body is truncated. */
 const MAX_RESPONSE_BYTES = 65_536;
 
 function isTransient(status: number): boolean {

@@ -20,8 +20,8 @@ import {
 import { WebhookRequests, WebhookWriter } from './webhook-writer.ts';
 
 /**
- * The lower bound for the batch size of write(), which matters when requests have few records. Offsets are
- * committed between calls of write().
+ * The lower bound for the number of records that one write() call is allowed to take, even if each request
+ * holds fewer. Offsets are committed between write() calls.
  */
 const MIN_RECORDS_PER_WRITE = 100;
 

@@ -24,7 +24,9 @@ const fieldsByName = memoizeBySchema(
   ({ fields = [] }) => new Map(fields.map((field) => [field.field, field])),
 );
 
-/** Returns the schema of a field of `source`, or of a value if `source` is a map. */
+/**
+ * Returns the schema of the field `name` of `source`. If `source` is a map, returns the schema of its values.
+ */
 export function fieldSource(source: DataSchema | undefined, name: string): DataSchema | undefined {
   if (source === undefined) return undefined;
   return source.type === 'json' ? JSON_VALUE : (source.values ?? fieldsByName(source).get(name));

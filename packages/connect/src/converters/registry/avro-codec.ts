@@ -3,7 +3,8 @@
 //
 // Invariants:
 // - Before the decoder reads a block of items, it charges them to the ValueBudget (the limit on values
-//   decoded from one record). The input size alone is no limit, because an item can be encoded in zero bytes.
+//   decoded from one record). The input size does not bound the item count, because an item can be encoded in
+//   zero bytes.
 // - The encoder rejects a value that the schema cannot hold exactly.
 
 import { conformInteger, mapItems } from '../../data/conform.ts';
@@ -55,7 +56,9 @@ import type { SchemaFormat } from './registry-converter.ts';
 // - All 64 bits of a long are kept.
 // - Malformed input causes a DataError.
 
-/** A varint of this many bytes has 49 bits, so it can be accumulated in a `number`. */
+/**
+ * The longest varint that can be accumulated in a `number` without loss, in bytes. Seven bytes hold 49 bits.
+ */
 const SAFE_VARINT_BYTES = 7;
 const MAX_VARINT_BYTES = 10;
 
@@ -194,7 +197,7 @@ const UUID = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i;
 
 export interface AvroOptions {
   /**
-   * Whether a named union branch uses the type's full name as its field name, instead of the short name.
+   * Whether the struct field for a named union branch gets the type's full name instead of its short name.
    * Default: false.
    */
   readonly qualifiedUnionFields?: boolean;

@@ -6,7 +6,7 @@
 //     enum                          string
 //     array of MapEntry records     map
 //
-// The parser rejects a schema only if it makes decoding impossible. Registries hold schemas with invalid
+// The parser rejects a schema only if data cannot be decoded with it. Registries hold schemas with invalid
 // names, defaults and logical types, because older versions of Avro's Java library did not check them.
 
 import { conform, getDefault, hasDefault } from '../../data/conform.ts';
@@ -119,7 +119,9 @@ export class AvroSchemaParser {
   readonly #named = new Map<string, AvroType>();
   readonly #qualifiedUnionFields: boolean;
 
-  /** @param qualifiedUnionFields whether a named union branch uses the type's full name as its field name */
+  /**
+   * @param qualifiedUnionFields whether the struct field for a named union branch gets the type's full name
+   */
   constructor(qualifiedUnionFields: boolean) {
     this.#qualifiedUnionFields = qualifiedUnionFields;
   }
@@ -208,7 +210,10 @@ function fullName({ name, namespace: declared }: Attributes, enclosing: string):
   return name.includes('.') || namespace === '' ? name.replace(/^\./, '') : `${namespace}.${name}`;
 }
 
-/** An array of key-value records has the same binary encoding as a map with such keys. */
+/**
+ * Returns a map type for an array of MapEntry records, and an array type otherwise. Such an array has the
+ * same binary encoding as a map.
+ */
 function arrayOrMap(attributes: Attributes, items: AvroType): AvroType {
   if (
     items.kind === 'record' &&
@@ -387,7 +392,10 @@ const TYPES: Readonly<Partial<Record<SchemaType, string>>> = {
   int64: 'long',
 };
 const DEFAULT_NAME = 'io.confluent.connect.avro.ConnectDefault';
-/** Avro requires a precision. This is Confluent's choice for decimals that declare none. */
+/**
+ * The precision of a decimal that declares none. Avro requires a precision, and Confluent's converter uses
+ * this one.
+ */
 const DEFAULT_PRECISION = 64;
 const NAME = /^[A-Za-z_]\w*$/;
 const RESERVED_NAME = /^(?:null|boolean|int|long|float|double|bytes|string|record|enum|array|map|fixed)$/;
@@ -414,7 +422,7 @@ class AvroSchemaBuilder {
   buildType(schema: DataSchema): unknown {
     const type = this.#buildRequiredType(schema);
     if (schema.optional !== true) return type;
-    // Before Avro 1.12, a default must match the first branch.
+    // Before Avro 1.12, a default must match the first branch of its union.
     return defaultJson(schema) === undefined ? ['null', type] : [type, 'null'];
   }
 

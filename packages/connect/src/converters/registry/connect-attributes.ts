@@ -1,5 +1,5 @@
-// The `connect.*` attributes in which Confluent's converters store a Connect schema's name, version and
-// parameters in a registered schema. They also carry Debezium's logical types.
+// Reads and writes the `connect.*` attributes of a registered schema. Confluent's converters use them to
+// store a Connect schema's name, version and parameters. The attributes also carry Debezium's logical types.
 
 import { type DataSchema, isPlainObject } from '../../data/schema.ts';
 

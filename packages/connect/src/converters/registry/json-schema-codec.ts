@@ -46,7 +46,7 @@ const MAP_PAIRS = 'moldau.map';
  */
 const MAX_WIDENINGS = 1000;
 
-/** JSON Schema's `type` and Confluent's `connect.type`, by schema type. */
+/** The scalar types, as [DataSchema type, JSON Schema `type`, Confluent's `connect.type`]. */
 const SCALARS: readonly (readonly [SchemaType, string, string | undefined])[] = [
   ['boolean', 'boolean', undefined],
   ['string', 'string', undefined],
@@ -279,7 +279,7 @@ export interface JsonSchemaOptions {
   readonly plainDecimals?: boolean;
   /** Whether null is written as the schema's default. Default: false. */
   readonly replaceNull?: boolean;
-  /** Whether read values are validated. Default: false. */
+  /** Whether values are validated when they are read. Default: false. */
   readonly validateOnRead?: boolean;
 }
 

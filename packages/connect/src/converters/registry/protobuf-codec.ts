@@ -5,8 +5,8 @@
 //     2, 1, 0    a count and indexes, as zigzag varints: the first message inside the second message
 //     0          the first message of the file
 //
-// protobufjs parses the schema and reads and writes the wire types. Its generated decoders are not used: they
-// allocate without a limit, and they confuse fields named like JavaScript properties with those properties.
+// protobufjs parses the schema and reads and writes the wire types. Its generated decoders are not used. They
+// allocate without a limit, and they mishandle fields that have the name of a built-in JavaScript property.
 //
 // Invariants:
 // - Every decoded field, even an absent one, is charged to the ValueBudget (the limit on values decoded from
@@ -50,7 +50,10 @@ const END_GROUP = 4;
 const NO_BYTES = new Uint8Array(0);
 
 export interface ProtobufOptions {
-  /** Whether the fields of a oneof are fields of the message itself. Default: true. */
+  /**
+   * Whether the fields of a oneof become direct fields of the message, instead of a nested struct. Default:
+   * true.
+   */
   readonly flattenUnions?: boolean;
   /** Whether null is written as the default of the value's own schema. Default: false. */
   readonly replaceNull?: boolean;
@@ -110,7 +113,10 @@ export function protobufFormat({
   };
 }
 
-/** Runs a function that uses protobufjs's reader, which throws plain errors for malformed input. */
+/**
+ * Runs a function that uses protobufjs's reader, and converts the plain errors that the reader throws for
+ * malformed input to DataError.
+ */
 function wireRead<T>(read: () => T): T {
   try {
     return read();
@@ -166,7 +172,7 @@ class Decoder {
   /**
    * Decodes a message.
    *
-   * @param parts the occurrences of the message, which Protobuf merges
+   * @param parts the encoded occurrences of the message. Protobuf merges repeated occurrences into one value.
    */
   message({ type, known }: ProtoMessage, parts: readonly Uint8Array[], depth: number): unknown {
     checkDepth(depth + 1);
@@ -208,7 +214,10 @@ class Decoder {
     return struct;
   }
 
-  /** Returns the occurrences of each field by number: decoded scalars, and the bytes of messages. */
+  /**
+   * Returns the occurrences of each field, keyed by field number. An occurrence is a decoded scalar or the
+   * bytes of a nested message.
+   */
   #scan(fields: ReadonlyMap<number, WireField>, parts: readonly Uint8Array[]): Map<number, unknown[]> {
     const found = new Map<number, unknown[]>();
     for (const part of parts)
@@ -232,7 +241,7 @@ class Decoder {
     const wireType = tag & 7;
     const expected = key === undefined ? getWireType(value, source?.delimited) : LENGTH_DELIMITED;
     if (wireType === expected) {
-      // Views of bytes cost about as much memory as four other values.
+      // A Uint8Array view costs about as much memory as four other values.
       this.#budget.reserve(
         wireType === LENGTH_DELIMITED && source?.repeated === true && value.kind === 'message' ? 4 : 1,
       );
@@ -404,7 +413,7 @@ class Encoder {
         this.#value(2, field.value, item, partSource(source, 'values'), depth + 1);
         this.#writer.ldelim();
       }
-    // Readers must accept both packed and unpacked repeated fields.
+    // Repeated fields are written unpacked. The specification requires readers to accept both encodings.
     else if (repeated)
       mapItems(value, (item) =>
         this.#value(id, field.value, item, partSource(source, 'items'), depth + 1, delimited),

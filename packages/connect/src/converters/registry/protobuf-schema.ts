@@ -11,7 +11,10 @@ import { getLogicalType, JSON_TEXT } from '../../data/logical-type.ts';
 import { type DataSchema, DATE, type SchemaType, TIME } from '../../data/schema.ts';
 import type { RegisteredSchema } from './schema-registry.ts';
 
-/** protobufjs silently drops a field or an enum value named `__proto__`, so it is parsed under this name. */
+/**
+ * The substitute name under which a field or enum value named `__proto__` is parsed. protobufjs would
+ * silently drop it under its real name.
+ */
 const ESCAPED_PROTO = '__moldau_proto__';
 
 /**
@@ -127,7 +130,7 @@ export function parseProto({
   };
   parseInto(text);
   for (const { name } of references) load(name);
-  // Extensions of the descriptor declare options, which do not affect the data.
+  // Discard unresolved `extend` declarations. They only declare custom options, which do not affect the data.
   root.deferred.length = 0;
   root.resolveAll();
   // Parse the main file again on its own, because `root` also holds the messages of imported files in the
@@ -146,8 +149,8 @@ function parse(source: string, root: protobuf.Root): protobuf.IParserResult {
   return protobuf.parse(source.replaceAll(/\b__proto__\b/g, ESCAPED_PROTO), root, { keepCase: true });
 }
 
-// The rest of this file generates a proto3 file for a struct schema. Fields are numbered in order, so new
-// fields must be appended for a schema change to be compatible. Types that Protobuf lacks are described in
+// The rest of this file generates a proto3 file for a struct schema. Fields are numbered in order, so a
+// schema change is compatible only if it adds fields at the end. Types that Protobuf lacks are described in
 // `confluent.field_meta` options.
 
 const SCALARS: Readonly<Partial<Record<SchemaType, string>>> = {
@@ -244,7 +247,10 @@ function declaration({ type, keys, optional }: DataSchema, valueType: string): s
   return `map<${key}, ${valueType}>`;
 }
 
-/** Returns undefined for an array, a map or an ordinary struct. */
+/**
+ * Returns the Protobuf type for a scalar or a logical type. Returns undefined for an array, a map or an
+ * ordinary struct.
+ */
 function scalarType(schema: DataSchema): FieldType | undefined {
   if (schema.type === 'json') return { type: 'string', parameters: { 'connect.name': JSON_TEXT } };
   const logical = getLogicalType(schema);

@@ -241,11 +241,15 @@ export type ProtoValue = ProtoScalar | ProtoMessage;
 
 export interface ProtoField {
   readonly name: string;
+  /** The protobufjs definition of the field. */
   readonly source: protobuf.Field;
   readonly value: ProtoValue;
   /** The key type, if the field is a map. */
   readonly key: ProtoScalar | undefined;
-  /** The name of the struct that holds the field if oneofs are not flattened. */
+  /**
+   * The name of the struct that represents the field's oneof if oneofs are not flattened. Undefined if the
+   * field is not in a oneof.
+   */
   readonly union: string | undefined;
 }
 
@@ -310,7 +314,10 @@ function toProtoScalar(name: string, parameters: ReadonlyMap<string, string>): P
   };
 }
 
-/** Reads `[(confluent.field_meta) = { params: [{ key: "scale", value: "2" }] }]`, in either option syntax. */
+/**
+ * Returns the parameters in a field option such as `[(confluent.field_meta) = { params: [{ key: "scale",
+ * value: "2" }] }]`.
+ */
 function metaParameters({ parsedOptions }: protobuf.Field): ReadonlyMap<string, string> {
   const entries = (parsedOptions ?? []).flatMap((option): unknown => {
     const meta: unknown = option['(confluent.field_meta)'] ?? option['(.confluent.field_meta)'];
@@ -362,7 +369,10 @@ function fieldSchema(field: ProtoField, schema: DataSchema): DataSchema {
   return isNullable(field) ? { ...schema, optional: true } : schema;
 }
 
-/** Returns whether a field can be null, because a reader can distinguish its absence from its zero value. */
+/**
+ * Returns whether a field can be null. That is the case if a reader can distinguish the field's absence from
+ * its zero value.
+ */
 export function isNullable({ source, value }: ProtoField): boolean {
   if (source.repeated || source.map || source.required) return false;
   return value.kind === 'message' || source.partOf !== null || source.hasPresence;

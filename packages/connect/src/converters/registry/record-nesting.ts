@@ -16,7 +16,9 @@ const MAX_TYPED_DEPTH = 32;
 
 class TooManyFields extends Error {}
 
-/** The typed records that enclose the current position. Use one instance per traversal. */
+/**
+ * Tracks the typed records that enclose the current position in a traversal. Use one instance per traversal.
+ */
 export class RecordNesting {
   readonly #typedDepth: number;
   readonly #enclosingTypes: object[] = [];
@@ -26,7 +28,10 @@ export class RecordNesting {
     this.#typedDepth = typedDepth;
   }
 
-  /** Enters a record and returns true, or returns false if the record is untyped here. */
+  /**
+   * Enters a record and returns true. If the record is untyped at this position, returns false without
+   * entering it.
+   */
   enter(type: object): boolean {
     if (this.#enclosingTypes.length >= this.#typedDepth || this.#enclosingTypes.includes(type)) return false;
     this.#enclosingTypes.push(type);
@@ -44,7 +49,11 @@ export class RecordNesting {
   }
 }
 
-/** Builds a schema with as many typed levels as fit. @throws DataError if not even the root fits */
+/**
+ * Builds a schema. Halves the number of typed nesting levels until the schema fits in MAX_SCHEMA_FIELDS.
+ *
+ * @throws DataError if the top-level record alone has too many fields
+ */
 export function expandSchema(build: (nesting: RecordNesting) => DataSchema): {
   readonly schema: DataSchema;
   readonly typedDepth: number;

@@ -21,9 +21,13 @@ export interface Codec {
 }
 
 export interface SchemaFormat {
-  /** Creates the codec for a registered schema. May throw any error if the schema is invalid. */
+  /** Creates the codec for a registered schema. If the schema is invalid, it throws an error of any type. */
   createCodec(schema: Pick<RegisteredSchema, 'text' | 'references'>): Codec;
-  /** Returns the text of the schema to register for a source's data. @throws DataError */
+  /**
+   * Returns the text of the schema to register for a source connector's data.
+   *
+   * @throws DataError if the format cannot describe the schema
+   */
   schemaFor(schema: DataSchema): string;
 }
 
@@ -74,7 +78,7 @@ export class RegistryConverter implements Converter {
       );
     const id = new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
     // Schema ids are positive int32s. For a larger id, a registry returns the same error as for a wrong URL,
-    // which would fail the task.
+    // and that error would fail the task. Reject only the record instead.
     if (id >= 2 ** 31) throw new DataError(`The record has the invalid schema id ${id}.`);
     const codec = this.#readers.get(id, async () => this.#createCodec(await this.#registry.schema(id)));
     const body = bytes.subarray(HEADER_BYTES);
@@ -119,8 +123,8 @@ export class RegistryConverter implements Converter {
   }
 
   /**
-   * Creates the codec for a schema. If the schema is unusable, the codec rejects every record. That codec is
-   * cached too, so the schema is fetched only once.
+   * Creates the codec for a schema. If the schema is unusable, returns a codec that rejects every record. The
+   * caller caches that codec too, so the schema is fetched only once.
    */
   async #createCodec(schema: RegisteredSchema): Promise<Codec> {
     const format = await this.#loadFormat();

@@ -46,7 +46,7 @@ function subjectStrategy(part: string) {
 
 const TRANSPORT = { tls: 'schema.registry.ssl.', proxy: 'proxy.' };
 
-/** The configs that all three converters have. */
+/** The configs that the Avro, Protobuf and JSON Schema converters share. */
 export const REGISTRY_CONFIG_DEF = {
   'schema.registry.url': urls('the URLs of the schema registry. If one fails, the next is tried'),
   'basic.auth.credentials.source': optional(

@@ -2,8 +2,8 @@
 //
 //     failure                                        error                      effect
 //     no response, 408, 429, 5xx, malformed body     RegistryUnavailableError   retried on the next URL
-//     401, 403, or an error not from a registry      ConnectorFailure           the task fails
 //     unknown id or subject, incompatible schema     DataError                  the record is rejected
+//     401, 403, any other status (a wrong URL)       ConnectorFailure           the task fails
 //
 // Invariant: a record is never rejected because the registry is unavailable or misconfigured.
 

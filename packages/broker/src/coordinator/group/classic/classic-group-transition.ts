@@ -88,8 +88,8 @@ export class ClassicGroupTransition {
   }
 
   /**
-   * Removes members or pending member IDs. Their pending requests fail with UNKNOWN_MEMBER_ID, so that a live
-   * client rejoins.
+   * Removes members, or member IDs that were issued but not yet used. A removed member's pending requests
+   * fail with UNKNOWN_MEMBER_ID, so that the client rejoins if it is still running.
    */
   remove(memberIds: ReadonlySet<string>): void {
     for (const memberId of memberIds) {

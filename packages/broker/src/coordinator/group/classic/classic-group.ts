@@ -163,8 +163,8 @@ export class GroupMembers {
     const before = this.get(memberId);
     if (before === undefined) return this;
     const changes = new Map(this.#changes);
-    // Keep a removal marker only for members of the base. For any other member, the marker would give the
-    // member its old position in the join order if it rejoined.
+    // Keep a removal marker only for members of the base. A member that is only in the overlay is deleted
+    // from it, because a marker would give the member its old position in the join order if it rejoined.
     if (this.#base.has(memberId)) changes.set(memberId, undefined);
     else changes.delete(memberId);
     return this.#next(changes, this.size - 1, recount(this.#counts, before, undefined));
@@ -256,7 +256,8 @@ export interface ClassicGroup {
   readonly groupId: string;
   readonly state: ClassicGroupState;
   /**
-   * When the group entered this state, in milliseconds since the Unix epoch. -1 if loaded from an old record.
+   * When the group entered its current state, in milliseconds since the Unix epoch. -1 if the group was
+   * loaded from a record version without this timestamp.
    */
   readonly stateTimestampMs: number;
   readonly generationId: number;
@@ -442,7 +443,8 @@ export function computeSubscribedTopics(group: ClassicGroup): PackedNames | unde
 }
 
 /**
- * Whether the group uses the topic's offsets. A consumer group with unknown subscriptions may use any topic.
+ * Returns true if the group subscribes to the topic. A `consumer` group whose subscriptions are unknown
+ * counts as subscribed to every topic.
  */
 export const isSubscribedTo = (group: ClassicGroup, topic: string): boolean =>
   group.subscribedTopics === undefined

@@ -1,6 +1,6 @@
 // Handles JoinGroup, SyncGroup, Heartbeat and LeaveGroup. The `handle*` functions convert between wire
 // versions and internal types. The `decide*` functions run the logic for the group's type, and return the
-// records to write and the replies to send.
+// records to write and the replies to send. A "modern" group is a consumer, share or streams group.
 import { ErrorCode, type ErrorName } from '@moldau/protocol';
 import {
   type HeartbeatRequest as HeartbeatMessage,
@@ -68,7 +68,7 @@ const SYNC_NAMES_PROTOCOL_VERSION = 5;
 /** From this version on, one LeaveGroup request can remove several members. */
 const BATCHED_LEAVE_VERSION = 3;
 
-/** The network layer reuses request buffers, so bytes that the group state retains must be copied. */
+/** Copies bytes that the group state retains, because the network layer reuses request buffers. */
 const copyBytes = (bytes: Uint8Array): Uint8Array => new Uint8Array(bytes);
 
 export async function handleJoinGroup(
@@ -147,8 +147,9 @@ export function decideJoin(
 }
 
 /**
- * The fixed memory estimate per group covers a protocol type of up to this many characters. A longer one is
- * checked against the memory limit, because a group retains its protocol type even when it is empty.
+ * The longest protocol type, in characters, that the fixed memory estimate per group covers. A longer
+ * protocol type is checked against the memory limit, because a group retains its protocol type even when it
+ * has no members.
  */
 const TYPICAL_PROTOCOL_TYPE_LENGTH = 100;
 
@@ -251,7 +252,7 @@ export async function handleHeartbeat(
     );
   } catch (error) {
     const name = toKafkaError(error);
-    // Sessions start only after the coordinator has loaded, so it is safe to report success while it is
+    // Report success while the coordinator is loading. That is safe, because session timers start only after
     // loading.
     return response(name === 'COORDINATOR_LOAD_IN_PROGRESS' ? 'NONE' : name);
   }

@@ -58,8 +58,8 @@ export function newUuid(random: Random): string {
 const SKIP_ASSIGNMENT_VERSION = 9;
 
 /**
- * Replaces `oldMember`, which holds the instance ID, with the joining client. The client gets the ID
- * `memberId`.
+ * Replaces `oldMember`, which holds the instance ID, with the joining client. `memberId` is the client's new
+ * member ID.
  */
 function replaceStaticMember(
   transition: ClassicGroupTransition,
@@ -137,8 +137,8 @@ function keepGeneration(
     generationId: group.generationId,
     protocolType: group.protocolType,
     protocolName: group.protocolName,
-    // An older client would compute a needless assignment if it saw itself as leader, so it gets the old
-    // leader ID.
+    // A client without KIP-814 would compute a needless assignment if it saw itself as the leader, so it gets
+    // the previous leader ID.
     leader: (supportsSkipAssignment ? group.leaderId : previousLeaderId) ?? '',
     skipAssignment,
     members: skipAssignment ? joinedMembers(group) : [],
@@ -295,7 +295,7 @@ function rejoinAndRebalance(
 }
 
 /**
- * Makes this request the member's pending JoinGroup. If an earlier JoinGroup is still pending, it fails with
+ * Makes this request the member's pending JoinGroup. An earlier JoinGroup that is still pending fails with
  * REBALANCE_IN_PROGRESS.
  */
 function awaitJoin(

@@ -1,9 +1,8 @@
 // A compact set of names that uses about as much memory as the names did on the wire.
 //
 // A Set adds 60 bytes per entry, which is twelve times the size of a short name. That overhead matters for a
-// classic group's subscribed topics. They are also computed on timeouts and during loading, when the
-// coordinator cannot enforce its memory limit by rejecting a request.
-//
+// classic group's subscribed topics. The coordinator also computes those topics on timeouts and during
+// loading, when it cannot enforce its memory limit by rejecting a request.
 //   #text   ordersparcelspayments     sorted
 //   #ends         6      13      21
 

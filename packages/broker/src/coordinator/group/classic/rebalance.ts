@@ -159,8 +159,8 @@ export function removeAndRebalance(transition: ClassicGroupTransition, memberIds
 /**
  * Handles all deadlines up to `context.monotonicMs`.
  *
- * @param expiredSessions the member IDs, joined or pending, whose sessions have expired. A member with a
- *   pending request is removed only if it has not completed its first join phase.
+ * @param expiredSessions the member IDs, joined or pending, whose sessions have expired. A member that is
+ *   waiting for a JoinGroup or SyncGroup response is not removed, unless it is new to the group.
  */
 export function expireDeadlines(transition: ClassicGroupTransition, expiredSessions: Iterable<string>): void {
   const { members, pendingJoin, state } = transition.group;

@@ -62,8 +62,8 @@ function awaitSync(transition: ClassicGroupTransition, memberId: string): void {
 }
 
 /**
- * Applies the leader's assignments and responds to pending SyncGroup requests. Omitted members get an empty
- * assignment.
+ * Applies the leader's assignments and responds to pending SyncGroup requests. A member that the leader
+ * omitted gets an empty assignment.
  */
 function assign(transition: ClassicGroupTransition, request: SyncRequest): void {
   const assignments = new Map(request.assignments.map(({ memberId, assignment }) => [memberId, assignment]));

@@ -63,7 +63,8 @@ const compare = (left: string, right: string): number => (left < right ? -1 : le
 //                        a    b    c
 
 /**
- * With different subscriptions, one round can enable moves in the next. Two or three rounds usually suffice.
+ * The maximum number of rounds. If members have different subscriptions, one round can enable further moves
+ * in the next. Two or three rounds usually suffice.
  */
 const MAX_ROUNDS = 16;
 
@@ -118,11 +119,12 @@ function balanceTopic(topicId: string, topicSubscribers: readonly MemberLoad[], 
   const free = new Set(Array.from({ length: total }, (_, partition) => partition));
   for (const [index, memberLoad] of topicSubscribers.entries()) {
     const owned = memberLoad.byTopic.get(topicId) ?? new Set<number>();
-    // As in Kafka, a member that owns more partitions than its quota keeps the lowest-numbered ones.
+    // As in Kafka, a member that owns more partitions than its quota (see `computeQuotas`) keeps the
+    // lowest-numbered ones.
     let kept = 0;
     for (const partition of owned) {
-      // The input can list a partition under two members while it is being moved. Only the first member keeps
-      // it.
+      // The input can list a partition under two members while the partition is being moved. Only the first
+      // member keeps it.
       if (kept < (quotas[index] ?? 0) && free.delete(partition)) kept++;
       else {
         owned.delete(partition);

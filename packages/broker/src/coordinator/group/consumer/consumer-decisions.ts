@@ -51,9 +51,9 @@ export function decideConsumerHeartbeat(
 }
 
 /**
- * Returns the heartbeat interval for the response. If a session in the group will expire before the next
- * heartbeat, its member is unresponsive. The interval is then shortened, with jitter, so that the remaining
- * members receive that member's partitions right after its session expires.
+ * Returns the heartbeat interval for the response. If another member's session will expire before this
+ * member's next heartbeat, that member is unresponsive. The interval is then shortened, with jitter, so that
+ * the remaining members receive its partitions right after its session expires.
  */
 function nextHeartbeatIntervalMs(
   { consumerGroups }: GroupMetadataManager,
@@ -137,7 +137,10 @@ export function decideClassicHeartbeat(
   return toConsumerDecision(transition);
 }
 
-/** Handles LeaveGroup, from the member or from an administrator. It can remove members of either protocol. */
+/**
+ * Handles LeaveGroup, sent by a member or by an administrator. The request can remove both classic and
+ * consumer-protocol members.
+ */
 export function decideClassicLeave(
   state: GroupMetadataManager,
   context: DecisionContext,

@@ -15,7 +15,10 @@ export interface ConsumerChange {
   readonly nowMs: number;
   /** True if all deadlines up to `nowMs` have been handled. */
   readonly deadlinesHandled?: boolean;
-  /** The TopicCatalog version that the group has checked, and the group epoch at that time. */
+  /**
+   * The version of the topic metadata (`TopicCatalog.version`) that the group's subscriptions were checked
+   * against, and the group epoch at that time.
+   */
   readonly checkedMetadata?: { readonly version: object; readonly groupEpoch: number };
 }
 
@@ -70,7 +73,7 @@ export class ConsumerGroupStore {
       else applyTo(group, record);
       return false;
     }
-    // Ignore remaining tombstones of a deleted group.
+    // Ignore the remaining tombstones of a deleted group.
     if (record.value === undefined) return false;
     group = new ConsumerGroup(groupId, this.#undo, (members, bytes) => {
       this.#memberCount += members;
@@ -179,13 +182,14 @@ function applyAssignment(
   if (value !== undefined)
     group.members.set(memberId, { ...(member ?? newConsumerMember(memberId)), ...value });
   else if (member !== undefined) {
-    // The tombstone for the member's metadata record follows.
+    // The member is being removed. The tombstone of its metadata record comes later in the log and deletes
+    // it.
     group.members.set(memberId, { ...member, assigned: NO_PARTITIONS, revoking: NO_PARTITIONS });
   }
 }
 
 /**
- * Creates a temporary empty group that stands in for a group that is not stored yet, such as when its first
- * member joins.
+ * Creates a temporary empty group. It stands in for a group that is not stored yet, for example while the
+ * first member joins.
  */
 export const placeholderGroup = (groupId: string): ConsumerGroup => new ConsumerGroup(groupId, new UndoLog());

@@ -45,7 +45,7 @@ export class ConsumerGroupTransition {
   readonly timers: TimerStart[] = [];
   /** The stored group, without this transition's changes. */
   readonly before: ConsumerGroup;
-  /** In these overlays, an undefined value marks a removed entry. */
+  /** The changed members. In this overlay and the next two, an undefined value marks a removed entry. */
   readonly #members = new Map<string, ConsumerMember | undefined>();
   readonly #targets = new Map<string, TargetPartitions | undefined>();
   readonly #patterns = new Map<string, ResolvedPattern | undefined>();
@@ -142,8 +142,7 @@ export class ConsumerGroupTransition {
   }
 
   /**
-   * Updates the member and adds a current assignment record, if the assignment changed. Returns true if it
-   * changed.
+   * If the member's assignment changed, updates the member, adds a record of its assignment and returns true.
    */
   putAssignment(member: ConsumerMember): boolean {
     const before = this.member(member.memberId);
@@ -152,7 +151,7 @@ export class ConsumerGroupTransition {
     return true;
   }
 
-  /** Adds a current assignment record unconditionally. */
+  /** Updates the member and adds a record of its assignment, even if the assignment is unchanged. */
   storeAssignment(member: ConsumerMember): void {
     this.records.push(assignmentRecord(this.groupId, member));
     this.#put(this.member(member.memberId), member);

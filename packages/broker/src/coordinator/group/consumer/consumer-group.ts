@@ -76,7 +76,8 @@ export class ConsumerGroup {
   readonly #instances = new Map<string, string>();
 
   /**
-   * @param onResize called with every change in member count and memory, to maintain totals over all groups
+   * @param onResize called with the difference whenever the group's member count or memory use changes, so
+   *   that the caller can keep totals over all groups
    */
   constructor(groupId: string, undo: UndoLog, onResize?: (members: number, bytes: number) => void) {
     this.groupId = groupId;
@@ -155,8 +156,8 @@ export class ConsumerGroup {
   #release(memberId: string, partitions: OwnedPartitions): void {
     for (const [topicId, partition] of eachPartition(partitions)) {
       const owners = this.#owners.get(topicId);
-      // Another member may already own the partition, if records are replayed in a different order than the
-      // changes occurred.
+      // Another member might already own the partition, because the order of the records in the log can
+      // differ from the order of the changes.
       if (owners?.get(partition) !== memberId) continue;
       owners.delete(partition);
       if (owners.size === 0) this.#owners.delete(topicId);

@@ -52,7 +52,10 @@ export interface ConsumerHeartbeat {
   readonly serverAssignor: string | undefined;
   /** The partitions that the member reports as owned. */
   readonly reported: TargetPartitions | undefined;
-  /** The group's regular expressions that were resolved for this request. */
+  /**
+   * The topics that match the group's regular expressions, by expression. Contains only the expressions that
+   * were resolved for this request.
+   */
   readonly matched: ReadonlyMap<string, ResolvedPattern>;
 }
 
@@ -110,8 +113,9 @@ export function consumerHeartbeat(
 }
 
 /**
- * Returns true if the member is waiting for a classic member to release a partition. A shorter heartbeat
- * interval would not help, because the coordinator cannot make the classic member heartbeat sooner.
+ * Returns true if the member is waiting for a member that uses the classic protocol to release a partition. A
+ * shorter heartbeat interval would not help, because the coordinator cannot make the classic member heartbeat
+ * sooner.
  */
 function awaitsClassicMember(
   transition: ConsumerGroupTransition,
@@ -235,8 +239,8 @@ export function updateSubscription(
   const patternChanged = getPattern(before) !== getPattern(member);
   if (patternChanged) removeUnusedPattern(transition, getPattern(before));
   const matchesChanged = applyPatterns(transition, matched);
-  // As in Kafka, when a member without a regular expression adds one, its subscription changes only once the
-  // expression matches a topic.
+  // As in Kafka, if the member had no regular expression before, a new one counts as a subscription change
+  // only once it matches a topic.
   const matchesNothing = (transition.pattern(getPattern(member) ?? '')?.topics.length ?? 0) === 0;
   const isPatternRelevant = patternChanged && !(getPattern(before) === undefined && matchesNothing);
   const changed = isPatternRelevant || !sameTopics(before.subscribedTopics, member.subscribedTopics);

@@ -1,5 +1,5 @@
-// Members leave a consumer group voluntarily or on a timeout. Their partitions are released immediately and
-// reassigned on the group's next heartbeat.
+// Removes members from a consumer group when they leave or time out. Their partitions are released
+// immediately and reassigned on the next heartbeat of any remaining member.
 import type { DecisionContext } from '../../runtime/coordinator-runtime.ts';
 import type { GroupCoordinatorConfig } from '../group-coordinator-config.ts';
 import { type GroupDecision, toDecision } from '../group-decision.ts';
@@ -15,7 +15,7 @@ import { computeMetadataHash, removeUnusedPattern } from './target-assignment.ts
 
 export interface ConsumerLeave {
   readonly memberId: string;
-  /** -1, or -2 for a static member that will return. */
+  /** The leave epoch: -1, or -2 for a static member that will return. */
   readonly memberEpoch: number;
   readonly groupInstanceId: string | undefined;
 }
@@ -69,8 +69,8 @@ interface ConsumerState {
 }
 
 /**
- * Removes the members. If only classic members remain, converts the group back to a classic group.
- *
+ * Removes the members, and returns the resulting records and replies. If all remaining members use the
+ * classic protocol, converts the group back to a classic group.
  * @param response the reply to the request, or undefined if the members are removed because of a timeout
  */
 export function decideRemoval(

@@ -39,7 +39,10 @@ interface ClassicMemberMetadata {
 /** A member's current assignment and reconciliation state. Also used by streams groups. */
 export interface CurrentAssignment {
   readonly memberEpoch: number;
-  /** The epoch before `memberEpoch`. The member may still send it if a response was lost. */
+  /**
+   * The epoch before `memberEpoch`. The member still sends this epoch if the response with the new one was
+   * lost.
+   */
   readonly previousMemberEpoch: number;
   readonly state: MemberState;
   readonly assigned: OwnedPartitions;
@@ -55,7 +58,7 @@ export interface ConsumerMember extends CurrentAssignment {
   readonly clientHost: string;
   /** The subscribed topic names, sorted and without duplicates. */
   readonly subscribedTopics: readonly string[];
-  /** A regular expression. Empty or null if there is none. */
+  /** The regular expression that the member subscribes with. Empty or null if there is none. */
   readonly subscribedPattern: string | null;
   readonly rebalanceTimeoutMs: number;
   readonly serverAssignor: string | null;
@@ -121,7 +124,7 @@ export const sameAssignment = (left: CurrentAssignment, right: CurrentAssignment
 // Memory estimates for consumer group members, assignments and regular expressions.
 
 const CONSUMER_MEMBER_BYTES = 2000;
-/** An owned partition is in two maps: the member's assignment and the group's owner index. */
+/** The number of maps that hold each owned partition: the member's assignment and the group's owner index. */
 const OWNED_TABLES = 2;
 const PARTITION_BYTES = 50;
 /** Estimated size of one topic's partition map. */
@@ -154,7 +157,10 @@ export const patternBytes = (resolved: { readonly topics: readonly string[] } | 
 export interface ReconcileInput {
   readonly assignmentEpoch: number;
   readonly target: TargetPartitions;
-  /** Whether the member subscribes to the topic. The target may predate a subscription change. */
+  /**
+   * Returns true if the member subscribes to the topic. This is needed because `target` might predate a
+   * subscription change.
+   */
   readonly subscribes: (topicId: string) => boolean;
   readonly subscriptionChanged: boolean;
   /** Whether another member still owns the partition. */

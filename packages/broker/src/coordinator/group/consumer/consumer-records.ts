@@ -239,6 +239,7 @@ export const patternRecord = (
 
 /**
  * Decodes a record. Returns undefined if it belongs to another group type.
+ *
  * @throws DecodeError if the record is malformed
  */
 export function readConsumerRecord({ key: bytes, value }: CoordinatorRecord): ConsumerRecord | undefined {

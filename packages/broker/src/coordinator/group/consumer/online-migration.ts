@@ -2,13 +2,11 @@
 // and serves the members of a consumer group that still use the classic protocol.
 //
 // For such a classic member, there is no group leader, and JoinGroup does not wait for the other members.
-// Each JoinGroup immediately performs one step of reconciliation towards the member's target assignment.
-// Heartbeat signals when to rejoin for the next step.
-//
+// Each JoinGroup immediately performs one step of reconciliation towards the member's target assignment. The
+// Heartbeat response signals when the member has to rejoin for the next step.
 //   JoinGroup     reports the owned partitions in the subscription; the generation is the member epoch
 //   SyncGroup     returns the member's current assignment
 //   Heartbeat     returns REBALANCE_IN_PROGRESS while another reconciliation step is due
-//
 // A member that does not join or sync in time is removed, as on session expiry.
 import { type Codec, DecodeError, type ErrorName, Reader } from '@moldau/protocol';
 import {
@@ -53,14 +51,16 @@ import { type ConsumerMember, isReconciledTo, newConsumerMember } from './consum
 import { consumerGroupTombstones } from './consumer-records.ts';
 import { computeMetadataHash, maybeUpdateTargetAssignment } from './target-assignment.ts';
 
-// Encodes and decodes the consumer protocol that classic members embed in JoinGroup (subscriptions) and
-// SyncGroup (assignments). As in the clients, an unknown newer version is read as the highest known version.
+// Encodes and decodes the embedded consumer protocol: the subscriptions in JoinGroup and the assignments in
+// SyncGroup. As in Kafka's clients, an unknown newer version is read as the highest known version.
 
-/** Returns undefined if the bytes are malformed. */
+/** Decodes a subscription. Returns undefined if the bytes are malformed. */
 const readSubscription = (bytes: Uint8Array): ConsumerProtocolSubscription | undefined =>
   decodeEmbedded(consumerProtocolSubscription, bytes);
 
-/** Empty bytes decode to an empty assignment. Returns undefined if the bytes are malformed. */
+/**
+ * Decodes an assignment. Empty bytes are an empty assignment. Returns undefined if the bytes are malformed.
+ */
 export const readAssignment = (bytes: Uint8Array): ConsumerProtocolAssignment | undefined =>
   bytes.byteLength === 0
     ? { assignedPartitions: [], userData: null }
@@ -218,8 +218,8 @@ export function classicSync(transition: ConsumerGroupTransition, request: SyncRe
   const differs = (name: string | null, actual: string | undefined) => name !== null && name !== actual;
   if (differs(protocolType, CONSUMER_PROTOCOL_TYPE) || differs(protocolName, protocol?.name))
     return { error: 'INCONSISTENT_GROUP_PROTOCOL' };
-  // An UNREVOKED member is not asked to rejoin yet. It must first receive its assignment and revoke
-  // partitions.
+  // An UNREVOKED member (one that still has partitions to revoke) is not asked to rejoin yet. It first needs
+  // to receive its assignment and revoke those partitions.
   if (transition.epochs.assignmentEpoch > memberEpoch && state !== 'UNREVOKED') {
     scheduleJoinTimeout(transition, member);
     return { error: 'REBALANCE_IN_PROGRESS' };
@@ -247,7 +247,7 @@ export function classicHeartbeat(transition: ConsumerGroupTransition, request: C
 function needsRejoin(transition: ConsumerGroupTransition, member: ConsumerMember): boolean {
   if (member.memberEpoch < transition.epochs.assignmentEpoch || member.state === 'UNREVOKED') return true;
   if (member.state === 'STABLE') return false;
-  // The member can proceed once all of its target partitions have been released.
+  // The member should rejoin once the previous owners have released all of its target partitions.
   return [...eachPartition(transition.target(member.memberId))].every(
     ([topicId, partition]) =>
       hasPartition(member.assigned, topicId, partition) ||
@@ -372,7 +372,8 @@ function* failPendingRequests(classic: ClassicGroup): Generator<Reply> {
  * Returns the transition that creates the classic group, or undefined if the group must remain a consumer
  * group.
  *
- * @param removed the IDs of the members that are leaving. Empty if a classic member replaces a static member.
+ * @param removed the IDs of the members that are leaving. Empty if the cause of the downgrade is a classic
+ *   member that replaces a static member.
  */
 export function downgrade(
   transition: ConsumerGroupTransition,

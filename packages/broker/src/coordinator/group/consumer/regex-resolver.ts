@@ -1,13 +1,12 @@
 // Resolves the regular expressions of consumer groups to topic names, before the coordinator handles the
-// heartbeat. There may be a million topics, so matching yields to the event loop. As in Kafka, the engine is
+// heartbeat. There can be a million topics, so matching yields to the event loop. As in Kafka, the engine is
 // RE2, which runs in linear time.
-//
 // An expression is resolved when it is new, when topics are created or deleted, and every
 // `group.consumer.regex.refresh.interval.ms` to pick up ACL changes.
 //
-// Kafka responds to the heartbeat first and resolves a new expression later, which costs the member another
-// heartbeat. Moldau defers resolving only if the member also subscribes to topics by name, because clients
-// expect the named topics to be assigned first.
+// Kafka responds to the heartbeat first and resolves a new expression later, so the member needs another
+// heartbeat to get its partitions. Moldau does the same only if the member also subscribes to topics by name,
+// because clients expect the named topics to be assigned first.
 import type { Clock } from '@moldau/runtime';
 import type { ConsumerGroupHeartbeatRequest } from '@moldau/protocol/messages/consumer-group-heartbeat';
 import { compileBoundedPattern } from '../../../resources/bounded-pattern.ts';
@@ -19,17 +18,14 @@ import { getPattern } from './consumer-member.ts';
 
 /** Minimum time between refreshes caused by topic changes, which often arrive in bursts. */
 const MIN_REFRESH_INTERVAL_MS = 10_000;
-/** The number of names matched between chances to yield to the event loop. */
+/** The number of topic names to test between calls to `yieldIfNeeded`. */
 const NAMES_PER_YIELD = 100;
 /** Maximum number of cached expressions. The cache is shared by all members and groups. */
 const MAX_CACHED_PATTERNS = 100;
 
 /** The client on whose behalf expressions are resolved. */
 export interface PatternClient {
-  /**
-   * Returns true if the client has DESCRIBE on the topic. Topics that the client may not describe never
-   * match.
-   */
+  /** Returns true if the client has DESCRIBE on the topic. Without that permission, a topic never matches. */
   mayDescribe(topic: string): boolean;
   /** Yields to the event loop if the current time slice is used up. */
   yieldIfNeeded(): Promise<void> | undefined;

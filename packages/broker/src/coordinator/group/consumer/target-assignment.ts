@@ -47,8 +47,8 @@ function countPatternSubscribers(transition: ConsumerGroupTransition, pattern: s
 }
 
 /**
- * Stores resolved expressions that still have subscribers. Returns true if any set of matching topics
- * changed.
+ * Stores the matching topics of each regular expression that still has subscribers. Returns true if any set
+ * of matching topics changed.
  */
 export function applyPatterns(
   transition: ConsumerGroupTransition,
@@ -66,7 +66,7 @@ export function applyPatterns(
   return changed;
 }
 
-/** Deletes a resolved expression if it has no subscribers left. */
+/** Deletes the stored matches of a regular expression if the expression has no subscribers left. */
 export function removeUnusedPattern(transition: ConsumerGroupTransition, pattern: string | undefined): void {
   if (
     pattern !== undefined &&
@@ -106,8 +106,8 @@ export function maybeUpdateTargetAssignment(transition: ConsumerGroupTransition)
 }
 
 /**
- * Returns the assignor that the most members request, or the first configured assignor if no member requests
- * one.
+ * Returns the assignor requested by the largest number of members, or the first configured assignor if no
+ * member requests one.
  */
 export function preferredAssignor(group: {
   members(): Iterable<{ readonly serverAssignor: string | null }>;

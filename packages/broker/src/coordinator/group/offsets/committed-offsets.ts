@@ -11,8 +11,8 @@ export interface OffsetAndMetadata {
   /** Expiry time requested by a client older than 2.1. -1 means that the broker's retention applies. */
   readonly expireTimestampMs: number;
   /**
-   * The topic ID (base64url) at commit time, which distinguishes a recreated topic. Undefined in older
-   * records.
+   * The topic ID (base64url) at commit time. It distinguishes the topic from a later one with the same name.
+   * Undefined in older records.
    */
   readonly topicId: string | undefined;
   /** The offset of the commit record in the coordinator's log. */

@@ -77,7 +77,7 @@ export function commitOffsets(
   };
 }
 
-/** Builds the records of a commit and the result for each partition. */
+/** Builds the log records for a commit. Also returns the result for each partition. */
 function buildOffsetRecords(
   state: GroupMetadataManager,
   context: DecisionContext,
@@ -103,7 +103,8 @@ function buildOffsetRecords(
         ? committed
         : state.pendingOffsets.get(producer.producerId, groupId, topic, index);
     const extraBytes = offsetBytes(offset) - offsetBytes(replaced);
-    // An existing offset can be updated even at the memory limit, but by only one transaction at a time.
+    // Even at the memory limit, allow an update that is no larger than the committed offset, unless a
+    // transaction already has a pending offset for the partition.
     const isUpdate = (): boolean =>
       offsetBytes(offset) <= offsetBytes(committed) && !state.pendingOffsets.has(groupId, topic, index);
     if (extraBytes > 0 && extraBytes > availableBytes && !isUpdate()) return 'POLICY_VIOLATION';
@@ -156,9 +157,9 @@ const toOffsetAndMetadata = (
   topicId: partition.topicId,
 });
 
-// TxnOffsetCommit validates the member like OffsetCommit (KIP-447), so a member that lost its partitions
-// cannot commit for them. It ignores a rebalance in progress. Versions 0 to 2 carry no member ID and may
-// always commit.
+// TxnOffsetCommit validates the member as OffsetCommit does (KIP-447), so a member that lost its partitions
+// cannot commit for them. Unlike OffsetCommit, it is accepted during a rebalance. Versions 0 to 2 carry no
+// member ID, so they skip the member check.
 
 export type TxnCommitRequest = Pick<
   CommitRequest,

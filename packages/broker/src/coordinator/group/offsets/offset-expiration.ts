@@ -3,10 +3,9 @@
 //
 //   classic, Empty                    when the group became empty
 //   classic, never had members        the commit time
-//   classic, Stable, of consumers     the commit time, for unsubscribed topics only
+//   classic, Stable, type "consumer"  the commit time, for unsubscribed topics only
 //   consumer or streams group         the commit time, for unsubscribed topics only
 //   any other                         offsets do not expire
-//
 // An offset does not expire while a transaction has a pending offset for its partition. An offset with an
 // explicit expiry (clients before 2.1) expires at that time. An empty group is deleted with its last offset,
 // unless it has pending offsets.

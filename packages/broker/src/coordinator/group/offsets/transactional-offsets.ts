@@ -1,10 +1,9 @@
-// Offsets committed in open transactions. They are not visible until the transaction commits.
-//
+// Tracks the offsets committed in open transactions, and the verification of those commits. The offsets are
+// not visible until the transaction commits.
 //   TxnOffsetCommit --> pending --commit marker--> committed, unless a later commit exists in the log
 //                        |   |
 //                        |   +----abort marker---> discarded
 //                        +--deleted with its group or topic, or by OffsetDelete
-//
 // Invariants:
 // - A producer has an entry from its first commit until its marker, even if all of its offsets are deleted in
 //   between.
@@ -31,8 +30,8 @@ export class TransactionalOffsets {
   /** The open transactions, by producer ID. */
   readonly #open: UndoMap<number, OpenTransaction>;
   /**
-   * The producers with pending offsets, by group ID. Each value is the group ID again, so that all producers
-   * share one copy of a potentially long string.
+   * Group ID -> ID of a producer with pending offsets -> the group ID again. Storing the group ID lets all
+   * producers share one copy of a potentially long string.
    */
   readonly #producers: UndoMap<string, UndoMap<number, string>>;
 
@@ -84,7 +83,8 @@ export class TransactionalOffsets {
   ): void {
     let open = this.#open.get(producerId);
     if (open?.producerEpoch !== producerEpoch) {
-      // A transaction of an older epoch should have ended by now. If it has not, the next marker ends both.
+      // Any transaction with an older epoch has normally ended by now. If one is still open, the next marker
+      // ends it together with the new transaction.
       open = { producerEpoch, offsets: open?.offsets ?? this.#newOffsets() };
       this.#open.set(producerId, open);
     }

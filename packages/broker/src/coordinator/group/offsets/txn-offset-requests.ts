@@ -1,10 +1,9 @@
 // Handles TxnOffsetCommit, and WriteTxnMarkers for `__consumer_offsets`.
 //
-//   TxnOffsetCommit --> transaction already open in this partition? --yes-----------+--> decide, append
+//   TxnOffsetCommit --> transaction already open in this partition? --yes-----------+--> validate, append
 //                         no --> transaction coordinator: verify or add (KIP-890) --+
 //                                       ^                                           |
 //                                       +---- a marker was appended meanwhile ------+
-//
 // Invariant: offsets are appended only if the transaction coordinator has this partition in the transaction.
 // Otherwise no marker would ever end the transaction.
 import { ErrorCode, errorName, type ErrorName, uuidToString } from '@moldau/protocol';
@@ -120,7 +119,8 @@ async function commit(
 }
 
 /**
- * Commits if `mayCommit` still holds. Resolves with undefined if the transaction has ended in the meantime.
+ * Commits if `mayCommit` returns true for the latest state. Otherwise the transaction has ended in the
+ * meantime, and the result is undefined.
  */
 const commitIf = (
   shards: GroupShards,

@@ -83,7 +83,8 @@ export function decideShareHeartbeat(
   );
   if (isGroupError(update)) return respondWith(context, update);
   const { member, assigned, uninitialized } = update;
-  // Persist the partitions before initializing them, so that deleting the group also deletes their state.
+  // Record the new partitions in the group before initializing their state, so that deleting the group also
+  // deletes that state.
   const hasNewPartitions = withoutTopics(uninitialized, update.group.initializing).size > 0;
   const after = hasNewPartitions
     ? { ...update.group, initializing: withTopics(update.group.initializing, uninitialized) }
@@ -181,7 +182,7 @@ export function expireShareMembers(
 }
 
 /**
- * Marks the given topics of an empty group as being deleted. If `topicIds` is undefined, it marks all of the
+ * Marks the given topics of an empty group as being deleted. If `topicIds` is undefined, marks all of the
  * group's topics. Responds with the affected partitions or an error.
  */
 export function decideDeleteStateStart(

@@ -1,8 +1,8 @@
 // Handles ShareGroupHeartbeat, ShareGroupDescribe and the admin requests for share group offsets.
 //
-// If a heartbeat finds uninitialized partitions, the handler initializes them at the share coordinator,
-// records that, and repeats the heartbeat before it responds. A joining member therefore gets its assignment
-// in the first response.
+// If a heartbeat finds uninitialized partitions, the handler initializes them at the share coordinator and
+// marks them as initialized in the group. It then repeats the heartbeat before it responds, so a joining
+// member gets its assignment in the first response.
 import {
   type AlterShareGroupOffsetsRequest,
   type AlterShareGroupOffsetsResponse,
@@ -259,8 +259,8 @@ async function describeGroupOffsets(
   let group: ShareGroup | undefined;
   try {
     group = await shards.decide(groupId, (state, context) => {
-      // Treat an unknown group as a share group without offsets. If the request names topics, treat a group
-      // of another type that way too.
+      // Treat an unknown group as a share group without offsets. A group of another type is an error only if
+      // the request asks for all topics.
       const fallbackGroup =
         requested === null && isOtherGroupType(state, groupId) ? undefined : newShareGroup(groupId);
       return respondWith(context, state.shareGroups.get(groupId) ?? fallbackGroup);
@@ -303,9 +303,9 @@ async function describePartition(
     persister.readSummary(id),
     persister.getEndOffset(id.topicId, id.partition),
   ]);
-  // Kafka stores no start offset before the first acknowledgement, and reports -1. We store the start offset
-  // at the first fetch, so that a restart skips no records. Before the first acknowledgement we also report
-  // -1, unless there is lag that an operator should see.
+  // Kafka stores no start offset before the first acknowledgement, and reports -1. Moldau stores the start
+  // offset at the first fetch, so that a restart skips no records. To match Kafka, it still reports -1 before
+  // the first acknowledgement, unless there is lag that an operator should see.
   const isUnused = deliveryCompleteCount < 0 && end !== undefined && end <= startOffset;
   const isLagKnown = end !== undefined && startOffset >= 0 && !isUnused;
   return newDescribeShareGroupOffsetsResponsePartition({

@@ -1,10 +1,9 @@
-// The immutable state of a share group (KIP-932): its members and their assignments. Several members can
-// consume the same partition. The partition leader decides which member gets which records.
-//
+// The immutable state of a share group (KIP-932), with its record formats, config and in-memory store.
+// Several members can consume the same partition. The partition leader decides which member gets which
+// records.
 //   members, subscriptions or topics change, or partitions are initialized   -> group epoch + 1
 //   the coordinator computes a new assignment                 -> assignment epoch = group epoch
 //   a member's next heartbeat (there is no revocation step)   -> member epoch = assignment epoch
-//
 // Invariant: a partition is assigned only after the share coordinator has initialized its state.
 import {
   newShareGroupCurrentMemberAssignmentValue,
@@ -129,7 +128,7 @@ export function withoutTopics(topics: ShareTopics, removed: ShareTopics): ShareT
 //   14     group, member   ShareGroupCurrentMemberAssignmentValue     current assignment
 //   15     group           ShareGroupStatePartitionMetadataValue      initialized partitions
 
-/** The only state that share group members have. */
+/** The value of the `state` field in current assignment records. A share group member is always stable. */
 const STABLE = 0;
 
 export const SHARE_GROUP_SERDE = new ModernGroupSerde<ShareMember, ShareGroup>({

@@ -110,8 +110,8 @@ export interface ShareGroupUpdate {
 }
 
 /**
- * The topic metadata version at which each group was last found up to date. It lets an unchanged heartbeat
- * skip the scan of the other members, of which there may be a thousand.
+ * The topic metadata version at which each group was last found up to date. With this cache, a heartbeat that
+ * changes nothing does not have to scan all members of the group.
  */
 const UP_TO_DATE_GROUPS = new WeakMap<ShareGroup, object>();
 
@@ -278,8 +278,8 @@ function isAllAssigned(group: ShareGroup, topics: TopicCatalog): boolean {
 }
 
 /**
- * Computes a new assignment if the group epoch has advanced. Respects the assignment interval unless a
- * partition is unassigned.
+ * Computes a new assignment if the group epoch has advanced. The assignment is postponed until the assignment
+ * interval has elapsed, unless a partition is unassigned.
  */
 function maybeReassign(
   group: ShareGroup,

@@ -8,12 +8,13 @@ import { status, type Status, type Topology } from './streams-group.ts';
 
 // Computes the partition counts of a topology's internal topics:
 //
-// - A repartition topic has the configured count, or else that of the writing subtopology's largest input.
+// - A repartition topic has its configured count. If none is configured, it has as many partitions as the
+//   largest input topic of the subtopology that writes to it.
 // - Co-partitioned (joined) topics must have equal counts. Repartition topics are adjusted to match.
 // - A changelog topic has one partition per task of its subtopology.
 //
-// An invalid topology produces an error. Conflicting partition counts produce a status, which suspends
-// assignment.
+// An invalid topology produces an error. Conflicting partition counts produce a `Status` for the heartbeat
+// response instead, and no tasks are assigned until the conflict is resolved.
 
 /** Returns a topic's partition count, or undefined if the topic does not exist. */
 type PartitionCountLookup = (topic: string) => number | undefined;
@@ -187,14 +188,15 @@ export interface ConfiguredTopology {
   readonly subtopologies: ReadonlyMap<string, Subtopology> | undefined;
   /** Partition counts of the source topics and internal topics. */
   readonly partitions: ReadonlyMap<string, number>;
+  /** The internal topics that do not exist yet. */
   readonly missing: readonly InternalTopic[];
   /** The reason why tasks cannot be assigned yet, or undefined if they can. */
   readonly notReadyStatus: Status | undefined;
 }
 
 /**
- * Maximum number of tasks per group. Assignment blocks the event loop, and the result must fit in the group's
- * records.
+ * Maximum number of tasks per group. The limit exists because computing an assignment blocks the event loop,
+ * and the result must fit in the group's records.
  */
 const MAX_TASKS = 20_000;
 

@@ -74,8 +74,7 @@ function hostedPartitions(
     if (role !== taskRole) return [];
     const sorted = [...tasks.keys()].toSorted((a, b) => a - b);
     return (topicsRead.get(subtopologyId) ?? []).map((topic) => {
-      // Task N reads partition N. A topic with fewer partitions than tasks has no partition for the last
-      // tasks.
+      // Task N reads partition N. Omit the tasks for which this topic has no partition.
       const count = partitions.get(topic) ?? 0;
       const end = sorted.findIndex((task) => task >= count);
       return { topic, partitions: sorted.slice(0, end < 0 ? undefined : end) };
@@ -199,7 +198,7 @@ export function decideStreamsHeartbeat(
     missing: topology.missing,
   };
   const decision = toStreamsDecision(context, before, group, timers);
-  // Replace the empty classic group. Its committed offsets are retained.
+  // If an empty classic group has the same ID, the streams group replaces it and keeps its committed offsets.
   const records =
     state.classicGroup(groupId) === undefined
       ? decision.records
@@ -286,7 +285,8 @@ export function expireStreamsTimers(
     const assigned = isGroupError(configured)
       ? after
       : maybeReassign(after, configured, createStreamsContext(state, context, groupId, false));
-    // If the assignment exceeds the memory limit, the next heartbeat retries it and gets the error.
+    // Discard an assignment that exceeds the memory limit. The next heartbeat computes it again and returns
+    // the error to the member.
     if (state.hasMemoryFor(state.streamsGroups.growthTo(assigned))) after = assigned;
   }
   return { ...toStreamsDecision(context, before, after, [], true), replies: [] };

@@ -1,5 +1,5 @@
-// The store for the streams groups of one `__consumer_offsets` partition, with their config and memory
-// estimates.
+// The in-memory store for the streams groups of one `__consumer_offsets` partition, with their record
+// formats, config and memory estimates.
 import {
   newStreamsGroupCurrentMemberAssignmentValue,
   streamsGroupCurrentMemberAssignmentKey,
@@ -298,7 +298,10 @@ export const newStreamsGroupStore = (undo: UndoLog): StreamsGroupStore =>
 
 /** Ratio of heap size to serialized size. A string can double in size and also has object overhead. */
 const EXPANSION = 4;
-/** Estimated heap size of an object and its arrays. Its serialized form may be as small as three bytes. */
+/**
+ * Estimated heap size of an object and its arrays. It is counted separately, because the serialized object
+ * can be as small as three bytes.
+ */
 const OBJECT_BYTES = 200;
 const SIZE_CACHE = new WeakMap<Topology | ReportedOffsets, number>();
 

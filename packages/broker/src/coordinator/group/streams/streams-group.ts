@@ -3,14 +3,12 @@
 //
 //   membership, member metadata or topic metadata changes   -> group epoch + 1
 //   the coordinator computes a new target assignment        -> assignment epoch = group epoch
-//   a member has revoked what its target excludes           -> member epoch = assignment epoch
-//
+//   a member has revoked the tasks outside its target       -> member epoch = assignment epoch
 //   Empty         no members
 //   NotReady      topics of the topology are missing or have the wrong partition count
 //   Assigning     the target assignment is older than the group epoch
 //   Reconciling   some member has not reached its target
 //   Stable        all members have reached their targets
-//
 // Invariants:
 // - A task is active in at most one process.
 // - No process has the same task in two roles.
@@ -106,7 +104,7 @@ export interface StreamsMember extends CurrentAssignment {
   readonly clientTags: readonly { readonly key: string; readonly value: string }[];
 }
 
-/** The local state that a member last reported. */
+/** The changelog offsets that a member last reported for its local state stores. */
 export interface ReportedOffsets {
   readonly taskOffsets: readonly TaskOffset[];
   readonly taskEndOffsets: readonly TaskOffset[];
@@ -121,11 +119,14 @@ export interface StoredDescription {
 
 export interface StreamsGroup extends ModernGroup<StreamsMember> {
   readonly topology: Topology | undefined;
-  /** The epoch of the topology whose topics were last found valid, or -1 if they are invalid. */
+  /** The topology epoch, if the topology's topics were valid when last checked. Otherwise -1. */
   readonly validatedTopologyEpoch: number;
   /** The number of standby replicas used for the target assignment. A change triggers a new assignment. */
   readonly standbyReplicas: number | undefined;
-  /** `streams.rack.aware.assignment.tags` as of the group epoch, joined by commas. */
+  /**
+   * The value of `streams.rack.aware.assignment.tags` at the last group epoch bump, as a comma-separated
+   * list.
+   */
   readonly rackAwareTags: string;
   /** The task offsets that each member last reported, by member ID. Not persisted. */
   readonly reportedOffsets: ReadonlyMap<string, ReportedOffsets>;

@@ -47,16 +47,19 @@ import { assignTasks } from './task-assignor.ts';
 // its tasks back without a rebalance.
 //
 //   heartbeat with epoch -2            the member stays in the group and keeps its tasks
-//   join with the same instance id     a new member id replaces it and inherits its tasks and its target
+//   join with the same instance ID     the new member replaces the old one and inherits its tasks and target
 //
-// Invariants: an instance id belongs to at most one member. Error messages are Kafka's.
+// Invariant: an instance ID belongs to at most one member. The error messages match Kafka's.
 
 function findInstance({ members }: StreamsGroup, instanceId: string): StreamsMember | undefined {
   for (const member of members.values()) if (member.instanceId === instanceId) return member;
   return undefined;
 }
 
-/** Returns the member that owns the instance id, provided that it is `memberId`. */
+/**
+ * Returns the member that owns the instance ID. Returns an error if the ID is unknown or its owner is not
+ * `memberId`.
+ */
 export function validateStaticMember(
   group: StreamsGroup,
   memberId: string,
@@ -173,9 +176,9 @@ function reconcileTasks(
 }
 
 /**
- * Returns a predicate for whether the member must wait for a task. It must wait for an active task that is
- * active elsewhere, and for any task that its process holds in any role. A task assigned to the member itself
- * does not block a change of its role.
+ * Returns a predicate that checks whether `self` must wait for a task to be released. A member waits for an
+ * active task that is active on another member, and for any task that its process holds in any role. A task
+ * that is assigned to the member itself can change roles without waiting.
  */
 function takenTasks(
   { members }: StreamsGroup,
@@ -198,7 +201,10 @@ function takenTasks(
   return (key, partition) => hasPartition(taken, key, partition);
 }
 
-/** A heartbeat of a member that is joining or staying in the group. An undefined field is unchanged. */
+/**
+ * A heartbeat from a member that is joining or staying in the group. A field that is undefined has not
+ * changed since the previous heartbeat.
+ */
 export interface StreamsHeartbeat {
   readonly memberId: string;
   /** The epoch that the member sent, or 0 if it is joining. */

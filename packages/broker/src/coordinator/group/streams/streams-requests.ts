@@ -1,4 +1,5 @@
-// Handles StreamsGroupHeartbeat and StreamsGroupDescribe. Converts between wire and internal types.
+// Handles StreamsGroupHeartbeat, StreamsGroupDescribe and StreamsGroupTopologyDescriptionUpdate. Converts
+// between wire and internal types.
 import { ErrorCode } from '@moldau/protocol';
 import {
   type DescribedGroup,
@@ -53,8 +54,8 @@ import { decideDescriptionUpdate, describedTopologyFields } from './topology-des
 // Kafka's.
 
 /**
- * Maximum number of subtopologies and topics per topology. Kafka is limited only by the record size, which
- * allows about 50,000, but validating that many would block the event loop.
+ * Maximum combined number of subtopologies and topics in a topology. Kafka's only limit is the record size,
+ * which allows about 50,000. Validating that many would block the event loop.
  */
 const MAX_TOPICS = 10_000;
 
@@ -83,7 +84,10 @@ export function validateStreamsHeartbeat(message: StreamsGroupHeartbeatRequest):
   return topology === null ? undefined : invalid('Topology can only be provided when (re-)joining.');
 }
 
-/** Kafka 4.4 defines source topic patterns in the request but rejects them. */
+/**
+ * Rejects regular expressions for source topics. Kafka 4.4 also rejects them, although its request format has
+ * the field.
+ */
 function rejectUnsupported(message: StreamsGroupHeartbeatRequest): GroupError | undefined {
   return message.topology?.subtopologies.some(({ sourceTopicRegex }) => sourceTopicRegex.length > 0) === true
     ? invalid('Regular expressions for source topics are not supported yet.')

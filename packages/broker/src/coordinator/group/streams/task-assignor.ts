@@ -1,10 +1,9 @@
 // The `sticky` task assignor of Kafka 4.4, which is the only assignor for streams groups.
 //
 // - An active task goes to its previous owner, or else to a previous standby, if that member is below its
-//   quota. Otherwise it goes to the least loaded member.
-// - A stateful task gets `streams.num.standby.replicas` standbys. Members that already have its state are
-//   preferred in the same way.
-//
+//   quota (an even share of the tasks). Otherwise it goes to the least loaded member.
+// - A stateful task gets `streams.num.standby.replicas` standbys. Members that already have the task's state
+//   are preferred if they are below their quota.
 // Invariants: every active task has exactly one member, and no process has the same task twice.
 import assert from 'node:assert/strict';
 import { PriorityQueue } from '@moldau/primitives';
@@ -13,8 +12,8 @@ import type { Subtopology } from './configured-topology.ts';
 import { readTaskKey, taskKey, type TaskOffset, type TaskRole } from './streams-group.ts';
 
 // Tracks the load of members and processes during task assignment. Load is balanced first across processes,
-// because a process's members share disk and memory, and then across members. There may be thousands of each,
-// so min-heaps find the least loaded one.
+// because a process's members share disk and memory, and then across members. A group can have thousands of
+// both, so min-heaps are used to find the least loaded process and member.
 
 /**
  * A task and its assignment state. The state is stored here and not in separate maps, because there may be
@@ -119,7 +118,9 @@ export interface AssignableMember {
   readonly processId: string;
   /** The member's previous target assignment. */
   readonly current: TargetPartitions;
-  /** State that the member has on disk, including that of tasks which it no longer runs. */
+  /**
+   * The offsets of the state stores on the member's disk, including those of tasks that it no longer runs.
+   */
   readonly taskOffsets?: readonly TaskOffset[];
 }
 
@@ -215,9 +216,9 @@ function recordPreviousOwners(
 }
 
 /**
- * Adds the members that report local state for a task to that task's standby candidates. Current standbys
- * come before the added members. Within each of these two sets, the member with the highest offset comes
- * first.
+ * Adds the members that report local state for a task to `previousOwners.standby` of that task. The previous
+ * standbys come before the added members. Within each of these two sets, the member with the highest offset
+ * comes first.
  */
 function rankByLocalState(
   members: readonly AssignableMember[],
@@ -238,7 +239,10 @@ function rankByLocalState(
   }
 }
 
-/** Returns a previous owner in `role` that can take a standby of the task, if any. */
+/**
+ * Returns a member that previously held the task in `role` and can take a standby replica of it, if there is
+ * one.
+ */
 function findStandbyCandidate(task: Task, role: AssignedRole, { perMember }: TaskQuota): Worker | undefined {
   const holder = minLoaded(
     task.previousOwners[role].filter(({ process }) => !task.processes.includes(process)),

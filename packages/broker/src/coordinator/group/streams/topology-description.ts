@@ -29,7 +29,8 @@ const REQUEST_BACKOFF_MS = 30_000;
 const NODE_BYTES = 300;
 const STRING_BYTES = 32;
 /**
- * Limit on the nodes and names of one description. It bounds the time that an upload blocks the event loop.
+ * Maximum combined number of nodes and names (of topics, stores and successors) in one description. It bounds
+ * the time for which an upload blocks the event loop.
  */
 const MAX_ELEMENTS = 100_000;
 
@@ -98,7 +99,9 @@ const allNodes = ({ subtopologies, globalStores }: TopologyDescription): Topolog
   ...globalStores.flatMap(({ source, processor }) => [source, processor]),
 ];
 
-/** Every topic that a description names, including the sources of global stores and the sinks. */
+/**
+ * Returns every topic that a description names, including sink topics and the source topics of global stores.
+ */
 export const describedTopics = (description: TopologyDescription): string[] =>
   allNodes(description).flatMap(({ sourceTopics, sinkTopic }) =>
     sinkTopic === null ? sourceTopics : [...sourceTopics, sinkTopic],
@@ -154,7 +157,7 @@ function toStoredDescription(uploaded: TopologyDescription): StoredDescription |
   return { value, bytes };
 }
 
-/** Like Kafka, drops duplicate names and the fields that do not apply to the node's type. */
+/** Drops duplicate names and the fields that do not apply to the node's type, as Kafka does. */
 const normalizeNode = (node: TopologyDescriptionNode): TopologyDescriptionNode => ({
   name: node.name,
   nodeType: node.nodeType,

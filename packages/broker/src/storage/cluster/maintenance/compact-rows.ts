@@ -2,15 +2,13 @@
 // each of which covers consecutive batches. A span is the metadata of one row, and a row with level 2 is
 // already compacted (clean).
 //
-// Compaction builds a key map from the dirty rows. It then rewrites all rows up to the last mapped one,
-// without the superseded records. The local engine does the same with segments.
-//
+// Compaction builds a key map from as many dirty rows as fit in the map. It then rewrites the log from its
+// start through the last of those rows, and drops the superseded records. The local engine does the same with
+// segments.
 //   | clean ... | dirty, fits the key map | dirty, next run | uncleanable |
 //   ^------------- rewritten -------------^
-//
 // Rows are uncleanable if they hold open transactions or recent records, or are not covered by a producer
 // snapshot.
-//
 // Invariants:
 // - Only offsets below a saved producer snapshot are compacted, so a new leader never has to replay them.
 // - Memory use is the key map plus one new row (`mergedMaxBytes`). A failed replacement leaves the log
@@ -126,21 +124,24 @@ export interface CompactableRows extends OwnedPartition {
   readonly firstOffset: number;
   readonly openedMs: number;
   /**
-   * The end of the range that may be compacted. Later offsets may belong to an open transaction, or are not
-   * covered by a producer snapshot.
+   * The end of the range that can be compacted. Later offsets either belong to an open transaction or come
+   * after one, or are not yet covered by a producer snapshot.
    */
   readonly compactableEnd: number;
   readonly aborted: AbortedTransactions;
   lastOfProducer(producerId: number): ProducerLastRecord | undefined;
   /**
-   * Called after the rows in [from, to) were replaced. `markers` lists the surviving abort markers, and
-   * `bytes` is the change in size.
+   * Called after the rows in [from, to) were replaced. `markers` lists the offsets of the surviving abort
+   * markers, and `bytes` is the change in size.
    */
   onCompacted(from: number, to: number, markers: readonly number[], bytes: number): void;
 }
 
 const MAX_SPANS = 100_000;
-/** To fit the keys of a single row, the key map may grow to this multiple of its configured size. */
+/**
+ * If the keys of a single row do not fit in the key map, the map is allowed to grow to this multiple of its
+ * configured size.
+ */
 const MAX_GROWTH = 8;
 /**
  * The maximum number of attempts per compaction. The background merge of small rows can replace rows while
@@ -194,8 +195,8 @@ export async function findCleanableRows(
 class CompactionAbortedError extends Error {}
 
 /**
- * Compacts the log's cleanable rows.
- * @throws LogError, DatabaseError or ObjectStoreError. The log is then unchanged or partially compacted.
+ * Compacts the log's cleanable rows. After an error, the log is either unchanged or partially compacted.
+ * @throws LogError, DatabaseError or ObjectStoreError
  */
 export async function compactRows(
   deps: CompactionDeps,
@@ -210,8 +211,8 @@ export async function compactRows(
   try {
     rowsUnchanged = await compaction.run(cleanable);
   } catch (error) {
-    // Retention may have deleted rows during the compaction. Real corruption will be reported by the next
-    // run.
+    // Ignore read errors if retention deleted rows during the compaction. If the data is really corrupt, the
+    // next run reports it.
     const startAdvanced = error instanceof LogError && log.firstOffset > startOffset;
     if (!(error instanceof CompactionAbortedError) && !log.closed && !startAdvanced) throw error;
   }
@@ -255,7 +256,7 @@ class RowCompaction {
     };
   }
 
-  /** Returns false if the rows were replaced concurrently. */
+  /** Runs the compaction. Returns false if a background merge replaced the rows in the meantime. */
   async run({ spans, firstDirty, endOffset }: CleanableRows): Promise<boolean> {
     if (firstDirty >= endOffset) return true;
     const { keys, upTo } = await this.#buildKeyMap(spans, firstDirty, endOffset);
@@ -264,8 +265,9 @@ class RowCompaction {
       mappedTo: upTo,
       endOffset: upTo,
       nowMs: this.#nowMs,
-      // After a forward clock jump, deletion uses a clock that lags the wall clock by `expiryLagMs`. A delete
-      // horizon is a wall-clock timestamp, so add the lag to count from the real time.
+      // After a forward clock jump, deletion uses a clock that lags the wall clock by `expiryLagMs`. A
+      // tombstone's delete horizon is stored as a wall-clock timestamp. Add the lag, so that the tombstone is
+      // still retained for the full period.
       deleteRetentionMs:
         Math.max(0, this.#log.config.deleteRetentionMs) + (this.#deps.clock.expiryLagMs?.() ?? 0),
       lastOfProducer: (producerId: number) => this.#log.lastOfProducer(producerId),
@@ -277,8 +279,9 @@ class RowCompaction {
   }
 
   /**
-   * Builds the key map from as many complete rows as fit. Only complete rows are used, because a row is
-   * marked clean or dirty as a whole. A tombstone must not be removed before the records that it deletes.
+   * Builds the key map from as many complete rows as fit. A partly mapped row cannot be used, because a row
+   * is marked clean or dirty as a whole. Its tombstones could then be removed before the records that they
+   * delete.
    * @throws LogError `NO_SPACE`
    */
   async #buildKeyMap(
@@ -371,7 +374,7 @@ class RowCompaction {
     for (let attempt = 1; !this.#log.closed; attempt++) {
       try {
         if ((await maintenance.replace(replacement)) === 'done') return true;
-        // An earlier attempt may have succeeded without its response arriving.
+        // An earlier attempt might have succeeded even though its response was lost.
         const [found] = await sequencer.spans(this.#log.logId, row.baseOffset, 1);
         return attempt > 1 && found?.level === 2 && found.nextOffset === row.nextOffset;
       } catch (error) {

@@ -16,11 +16,14 @@ import type { GcLimits, Maintenance } from './maintenance.ts';
 
 export interface DeletionPolicy {
   /**
-   * Returns how long an unreferenced object is kept for the sake of database backups, in ms. Called before
-   * each run.
+   * Returns how long to keep an unreferenced object, in ms, so that database backups that reference it stay
+   * usable. Called before each run.
    */
   graceMs(): number;
-  /** Proves that the database owns the bucket. Returns the ids of the objects that may be deleted. */
+  /**
+   * Verifies that this database, and not a copy of it, owns the bucket. Returns the IDs of the objects that
+   * are safe to delete.
+   */
   authorize(candidates: readonly string[]): Promise<readonly string[]>;
 }
 
@@ -32,7 +35,8 @@ export interface GarbageCollectorOptions {
   readonly random: Random;
   /**
    * Moves the commits that dead brokers left in the journal (the table that receives all commits first) into
-   * per-partition rows. New leaders normally do this, but commits for deleted topics have no leader.
+   * per-partition rows. New leaders normally do this, but the partitions of a deleted topic get no new
+   * leader.
    */
   readonly materializer: { materializeAbandoned(): Promise<void> };
   readonly maintenance: Maintenance;
@@ -64,7 +68,10 @@ export class GarbageCollector {
     await this.#running;
   }
 
-  /** @throws DatabaseError, ObjectStoreError, OwnershipError (rejects); the next run continues the work */
+  /**
+   * Runs one garbage collection. After a failure, the next run continues the work.
+   * @throws DatabaseError, ObjectStoreError, OwnershipError
+   */
   async run(): Promise<void> {
     const { materializer, maintenance, deletion, config } = this.#options;
     await materializer.materializeAbandoned();
@@ -79,17 +86,17 @@ export class GarbageCollector {
 
   async #deleteObjects(deletion: DeletionPolicy): Promise<void> {
     const { clock, maintenance, objects, config } = this.#options;
-    // Reads that are in flight need their own, shorter grace period even if backups need none.
+    // In-flight reads need a short grace period, even if the grace period for backups is zero.
     const limits = { ...config, graceMs: Math.max(config.graceMs, deletion.graceMs()) };
     while (!this.#stopped) {
-      // A forward jump of PostgreSQL's clock must not shorten the grace period, so also pass this process's
-      // expiry time, which ignores such jumps. Extending the period by the size of the jump is not enough,
-      // because the query can see a jump before this process does.
+      // A forward jump of PostgreSQL's clock must not shorten the grace period. We therefore also pass this
+      // process's own time (`expiryNow`), which ignores such jumps. Extending the period by the size of the
+      // jump would not be enough, because the query can see a jump before this process does.
       const candidates = await maintenance.listDeletable(limits, expiryNow(clock));
       const authorized = candidates.length === 0 ? [] : await deletion.authorize(candidates);
       if (authorized.length === 0) return;
-      // Check the candidates again. If authorization made this database the owner of the bucket, their grace
-      // period may have restarted.
+      // Check the candidates again. If this database became the owner of the bucket during authorization,
+      // their grace period might have restarted.
       const stillDue = new Set(await maintenance.listDeletable(limits, expiryNow(clock)));
       const deletable = authorized.filter((id) => stillDue.has(id));
       if (deletable.length === 0) return;
@@ -100,7 +107,7 @@ export class GarbageCollector {
 
   #schedule(): void {
     const { clock, random, logger, config } = this.#options;
-    // Jitter spreads out brokers that started together.
+    // Add jitter, so that brokers that started together do not all collect garbage at the same time.
     const delayMs = config.gcIntervalMs / 2 + random.integer(config.gcIntervalMs);
     this.#timer = clock.setTimer(delayMs, () => {
       this.#running = this.run()

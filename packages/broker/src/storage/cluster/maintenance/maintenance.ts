@@ -18,7 +18,7 @@
 import { type Database, DatabaseError, type Statement } from '../../postgres/database.ts';
 import type { OwnedPartition, RowLevel, RowLocation, Span } from '../sequencer/sequencer.ts';
 
-/** The number of already merged rows that `listUnmerged` returns before the first unmerged row. */
+/** The number of already merged rows that `listUnmerged` includes before the first unmerged row. */
 export const MERGED_LOOKBACK = 16;
 /** The maximum number of rows per partition that `listUnmerged` returns. */
 export const MAX_UNMERGED = 1000;
@@ -29,7 +29,7 @@ export interface RowQuery {
   readonly fromOffset: number;
 }
 
-/** All methods may reject with DatabaseError. */
+/** The database operations for background maintenance. Every method can reject with a DatabaseError. */
 export interface Maintenance {
   /**
    * Returns the unmerged rows of the partitions and a few preceding merged rows, sorted by log ID and offset.
@@ -55,10 +55,14 @@ export interface Maintenance {
   /** Deletes up to `maxRows` rows of deleted topics. Returns false if there were none. */
   purge(maxRows: number): Promise<boolean>;
   /**
-   * Returns the log IDs of deleted partitions that have no rows left. An in-flight merge may still add a row.
+   * Returns the log IDs of deleted partitions that have no rows left. An in-flight merge can still add a row
+   * to such a partition.
    */
   listPurged(): Promise<readonly number[]>;
-  /** Drops deleted partitions that have stayed empty. */
+  /**
+   * Drops deleted partitions from the `partitions` table, along with their snapshots and aborted
+   * transactions. Pass only partitions that have stayed empty since the previous garbage collection.
+   */
   dropPartitions(partitions: readonly number[]): Promise<void>;
 }
 
@@ -90,7 +94,7 @@ export interface ReplacingRow extends OwnedPartition, Span, RowLocation {
 /**
  * The result of `Maintenance.replace`:
  * - `done`: the rows were replaced, except in partitions whose leader has changed.
- * - `lost`: the object has no valid intent or the rows have changed. Nothing was replaced.
+ * - `lost`: the object's reservation is no longer valid, or the rows have changed. Nothing was replaced.
  */
 export type ReplaceOutcome = 'done' | 'lost';
 
@@ -99,16 +103,18 @@ export interface GcLimits {
   readonly intentMs: number;
   /** The minimum age before an unreferenced object is marked, and before a marked object is deleted. */
   readonly graceMs: number;
-  /** A deleted object is deleted again after this time, in case an upload was still in flight. */
+  /**
+   * The delay after which a deleted object is deleted a second time, in case a late upload has recreated it.
+   */
   readonly redeleteMs: number;
 }
 
-// The PostgreSQL implementation of storage maintenance. Conditions are checked on locked rows, and a
-// statement fails atomically if the rows differ from what the caller expects.
+// The PostgreSQL implementation of storage maintenance. Each statement locks rows before it checks them, and
+// fails atomically if they differ from what the caller expects.
 
 const MAX_OBJECTS = 1000;
 
-/** $1 log IDs, $2 start offsets. */
+/** $1: log IDs. $2: start offsets. */
 const UNMERGED: Statement = {
   name: 'log_unmerged',
   text: `
@@ -125,7 +131,7 @@ const UNMERGED: Statement = {
     order by b.partition_id, b.base_offset`,
 };
 
-/** $1 log IDs, $2 base offsets. */
+/** $1: log IDs. $2: base offsets. */
 const INLINE_BYTES: Statement = {
   name: 'log_inline_bytes',
   text: `
@@ -192,7 +198,7 @@ const MERGE: Statement = { name: 'log_merge', text: buildReplaceSql('key share',
 
 /**
  * Compaction changes the batches and the aborted transactions that consumers need, so it takes a stronger
- * lock that holds off leader changes. $16: the offsets of the surviving abort markers.
+ * lock that blocks leader changes. $16: the offsets of the surviving abort markers.
  */
 const COMPACT: Statement = {
   name: 'log_compact',
@@ -259,7 +265,7 @@ const MARK_REMOVED: Statement = {
     update objects set state = 'removed', since = now() where id = any ($1::uuid[]) and state = 'doomed'`,
 };
 
-/** $1 maximum number of rows to delete. */
+/** $1: the maximum number of rows to delete. */
 const PURGE: Statement = {
   name: 'log_purge',
   text: `
@@ -277,7 +283,7 @@ const LIST_PURGED: Statement = {
   text: `select id from partitions p where deleted and not exists (select from batches where partition_id = p.id)`,
 };
 
-/** $1 log IDs. */
+/** $1: log IDs. */
 const DROP_PARTITIONS: Statement = {
   name: 'log_forget',
   text: `

@@ -26,10 +26,9 @@ import { RowPartsBuilder } from '../row-parts.ts';
 import { fetchVerifiedRow } from '../stored-batches.ts';
 import { type Maintenance, MAX_UNMERGED, type ReplacingRow, type UnmergedRow } from './maintenance.ts';
 
-// Selecting the rows to merge: a merge takes the small rows from recent commits. It also takes each preceding
-// merged row that is no larger than the total selected so far. Data is therefore rewritten only when its row
-// at least doubles in size, and a partition has only a few rows below the maximum size.
-//
+// How rows are selected: a merge takes the small rows from recent commits. Working backwards, it then adds
+// each preceding merged row that is no larger than the total selected so far. Data is therefore rewritten
+// only when its row at least doubles in size, and a partition has only a few rows below the maximum size.
 //   [32 MB][32 MB][ 9 MB ][2 MB][30 KB][1][1][1][1][1]...     1 = a row from one commit
 //                               ^------ merged into one ----^
 
@@ -75,8 +74,9 @@ function fittingFrom(rows: Rows, from: number, { mergedMaxBytes }: MergeLimits):
 }
 
 /**
- * Chooses from consecutive rows whose number will never reach `mergeMinRows`. Large rows are left as they
- * are, but the inline rows between them must be moved out of PostgreSQL.
+ * Chooses the rows to merge from a sequence that will never grow to `mergeMinRows` rows. Large rows are not
+ * merged. The small rows before the first large row are merged if they hold too many inline bytes, or if the
+ * partition is idle.
  */
 function chooseFromShortRun(
   rows: Rows,
@@ -188,6 +188,7 @@ function coalesceRanges(rows: readonly UnmergedRow[]): Range[] {
   return ranges;
 }
 
+/** The log of one partition, as the merger sees it. */
 export interface MergeMember {
   readonly logId: number;
   readonly leaderEpoch: number;
@@ -196,13 +197,19 @@ export interface MergeMember {
   readonly inactive: boolean;
   /** An estimate of the rows committed since the last merge. */
   unmergedRows: number;
-  /** The number of bytes committed since the partition was last merged for being idle. */
+  /**
+   * The number of bytes committed since the partition's last idle merge, which is a merge triggered by
+   * inactivity.
+   */
   bytesSinceIdleMerge: number;
 }
 
 export interface MergerDeps {
   readonly clock: Clock;
-  /** Moves recent commits from the journal table into per-partition rows. Called before each merge pass. */
+  /**
+   * Moves recent commits from the journal (the table that receives all commits first) into per-partition
+   * rows. Called before each merge pass.
+   */
   readonly materializer: { materializeInBackground(): Promise<void>; stop(): void };
   readonly maintenance: Maintenance;
   readonly objects: ObjectStore;
@@ -237,7 +244,7 @@ export class Merger {
   /** For each partition, the offset before which rows are no longer considered for merging. */
   readonly #skipBefore = new WeakMap<MergeMember, number>();
   #stopped = false;
-  /** The number of rows eliminated, for tests and metrics. */
+  /** The number of rows that merges have eliminated. Used by tests and metrics. */
   mergedRows = 0;
 
   constructor(deps: MergerDeps) {
@@ -269,13 +276,13 @@ export class Merger {
   }
 
   /**
-   * Merges until no partition qualifies.
-   * @throws DatabaseError, ObjectStoreError or LogError. No data is lost.
+   * Merges rows until no partition has enough rows to merge. A failure loses no data.
+   * @throws DatabaseError, ObjectStoreError or LogError
    */
   async run(): Promise<void> {
     const { materializer, config } = this.#deps;
     await materializer.materializeInBackground();
-    // Sort by log ID, which is the order within objects.
+    // Sort by log ID, because that is the order of the partitions within an object.
     const all = [...this.#deps.members()].sort((a, b) => a.logId - b.logId);
     const idle = all.filter((member) => this.#hasBecomeIdle(member));
     await this.#mergeAll(idle, true);
@@ -296,7 +303,8 @@ export class Merger {
       const attempted = new Map<MergeMember, number>();
       for (let round = 0; round < MAX_ROUNDS && members.length > 0 && !this.#stopped; round++) {
         const { runs, revisit } = await this.#plan(members, areIdle);
-        // Getting the same rows again means that the merge had no effect. The leader may have changed.
+        // If the same rows are selected again, the previous merge had no effect, for example because the
+        // leader changed.
         const stuck = new Set(
           runs.filter((run) => attempted.get(run.member) === runEndOffset(run)).map(({ member }) => member),
         );
@@ -310,7 +318,7 @@ export class Merger {
   }
 
   /**
-   * Selects the rows to merge in each partition. `revisit` lists the partitions that may have more rows to
+   * Selects the rows to merge in each partition. `revisit` lists the partitions that might have more rows to
    * merge.
    */
   async #plan(
@@ -352,7 +360,7 @@ export class Merger {
         return;
       }
       const { member, rows } = runs[0]!;
-      // Retention may have just deleted the rows.
+      // This is not corruption if retention has just deleted the rows.
       if (rows[0]!.nextOffset <= member.firstOffset) return;
       this.#skipBefore.set(member, rows.at(-1)!.nextOffset);
       this.#deps.logger?.warn(

@@ -1,9 +1,7 @@
 // Ensures that only one database owns a bucket prefix, so that a copy of the database cannot delete the
 // owner's objects. Every broker process runs one BucketOwnership. See docs/internals/bucket-ownership.md for
 // the protocol and its safety argument.
-//
 // The owner regularly advances a counter, the generation, in both the database and the bucket:
-//
 //   1. prepare   database: store a random token for generation g + 1
 //   2. create    bucket:   write generation g + 1 with that token, unless it exists
 //   3. confirm   database: if the bucket's head has that token, move to g + 1
@@ -12,10 +10,11 @@
 // - Head: the highest generation in the bucket. A token "wins" if the head contains it. Any broker can finish
 //   an advance that another broker began.
 // - Server instance: one run of a PostgreSQL server. A restart, a failover or a copy is a new instance.
-// - Probation: the time for which a new instance watches the head, to check that no other database advances
-//   it.
+// - Probation: the time for which a broker on a new instance watches the head, to check that no other
+//   database advances it.
+// - Session: a broker process's registration in the database.
 // - Vouch: a broker confirms that an instance has all data that this broker acknowledged.
-// - Block: store in the database that brokers must not use it.
+// - Block: mark the database so that brokers refuse to use it.
 // - Takeover: `moldau cluster takeover`, with which an operator makes a database the owner.
 //
 // Invariants:
@@ -24,7 +23,7 @@
 // - A server instance that did not write the head advances only after the head has been unchanged for
 //   PROBATION_INTERVALS, or if the head records that no broker was running.
 // - The bucket is read before the database, so a race cannot make the database appear older than the head.
-// - The reason for stopping is stored in the database before the process exits.
+// - If the process must stop using the database, it stores the reason in the database before it exits.
 import { sleep } from '@moldau/primitives';
 import type { Clock, Random, Timer } from '@moldau/runtime';
 import type { StorageLogger } from '../../partition-log.ts';
@@ -46,12 +45,16 @@ const POLLS_PER_INTERVAL = 6;
  * failed advances.
  */
 const PROBATION_INTERVALS = 3;
-/** Attempts to win a generation against the other brokers of the same database. */
+/**
+ * The maximum number of attempts to win a generation. An attempt can lose to another broker of the same
+ * database.
+ */
 const ADVANCE_ATTEMPTS = 20;
 const BLOCK_ATTEMPTS = 5;
 /**
- * Limits the size of generations. With more partitions than this, only some generations list the log end
- * offsets, so that the average stays at about this many partitions per generation.
+ * A generation's object can list the log end offsets of all partitions. To limit its size, a cluster with
+ * more partitions than this lists them only in some generations. The average then stays at about this many
+ * offsets per generation.
  */
 const ENDS_PER_GENERATION = 5000;
 const MAX_ENDS_GAP = 32;
@@ -112,8 +115,8 @@ interface Probation {
   /** The broker sessions that existed when the probation began and have not yet vouched for this instance. */
   readonly unconfirmed: Set<string>;
   /**
-   * The head's generation, and the monotonic time since which it has been unchanged. Undefined after a failed
-   * request.
+   * The head's generation, and the monotonic time since which it has been unchanged. Reset to undefined when
+   * a request fails.
    */
   watched: { readonly generation: number; readonly sinceMs: number } | undefined;
 }
@@ -145,20 +148,20 @@ export class BucketOwnership {
   }
 
   /**
-   * Resolves when the database may use the bucket. After a restart or failover of PostgreSQL, this waits for
-   * the probation to end.
+   * Resolves once the database is confirmed as the owner of the bucket. After a restart or failover of
+   * PostgreSQL, this waits for the probation to end.
    *
-   * @throws OwnershipError, DatabaseError, ObjectStoreError (rejects)
+   * @throws OwnershipError, DatabaseError, ObjectStoreError
    */
   async admit(): Promise<void> {
     await this.#awaitProbation();
   }
 
   /**
-   * Checks that the database is a copy, and then blocks it, so that no broker that writes to the bucket can
-   * start on it.
+   * Checks that the database is a copy, and then blocks it. Only read-only brokers can start on it
+   * afterwards.
    *
-   * @throws OwnershipError `owner` or `takeover`, DatabaseError, ObjectStoreError (rejects)
+   * @throws OwnershipError `owner` or `takeover`, DatabaseError, ObjectStoreError
    */
   async admitReadOnly(): Promise<void> {
     const { tables } = this.#options;
@@ -173,8 +176,7 @@ export class BucketOwnership {
 
   /**
    * Writes a generation and keeps advancing until `close()`. Call this after the broker has a session and
-   * before it serves clients, so that any copy without that session is recognizably stale.
-   *
+   * before it serves clients. Any copy of the database that predates the session is then detectably stale.
    * @throws OwnershipError, DatabaseError or ObjectStoreError
    */
   async start(broker: RunningBroker): Promise<void> {
@@ -187,10 +189,10 @@ export class BucketOwnership {
   }
 
   /**
-   * Returns the candidates that may be deleted now. During probation, the result is empty.
+   * Returns the candidates that are safe to delete now. During probation, the result is empty.
    *
-   * @param candidates ids of objects whose grace period has ended
-   * @throws OwnershipError, DatabaseError, ObjectStoreError (rejects)
+   * @param candidates IDs of objects whose grace period has ended
+   * @throws OwnershipError, DatabaseError, ObjectStoreError
    */
   async authorizeDeletion(candidates: readonly string[]): Promise<readonly string[]> {
     if (this.#stopped) return [];
@@ -205,7 +207,7 @@ export class BucketOwnership {
     for (let attempt = 1; ; attempt++) {
       try {
         const state = await tables.read();
-        // After a takeover, the operator has already accepted the loss that this broker noticed.
+        // Do not block again after a takeover, because the operator has already accepted this loss.
         if (state.takeover === this.#takeover) await tables.block(state, 'lost', acknowledged);
         return;
       } catch (error) {
@@ -231,8 +233,7 @@ export class BucketOwnership {
     if (!wasRunning) return;
     let closeTimer: Timer | undefined;
     await Promise.race([
-      // A failure is harmless. If the next startup is on another server instance, it just has to wait for the
-      // probation.
+      // A failure is harmless. At worst, the next startup has to wait for the probation.
       this.#winGeneration([], true).catch(() => undefined),
       new Promise<void>((resolve) => (closeTimer = this.#options.clock.setTimer(CLOSE_TIMEOUT_MS, resolve))),
     ]);
@@ -339,7 +340,8 @@ export class BucketOwnership {
         const headGeneration = head?.generation ?? 0;
         const state = await this.#readState();
         if (headGeneration < expected) throw this.#error('bucket-behind');
-        // Another broker may have advanced between the two reads.
+        // Read again if the bucket seems to be behind, because another broker might have advanced between the
+        // two reads.
         if (headGeneration < state.generation) expected = state.generation;
         else if (head === undefined) return { state, head, mayAdvance: true };
         else if (!isWrittenBy(head, state)) throw await this.#block(state, 'behind');
@@ -350,7 +352,7 @@ export class BucketOwnership {
         else return { state, head, mayAdvance: await this.#hasPassedProbation(state, head) };
       }
     } catch (error) {
-      // Restart the probation. The outage may have stopped a live owner too, so an unchanged head proves
+      // Restart the probation. The outage might have stopped a live owner too, so an unchanged head proves
       // nothing.
       if (this.#probation !== undefined) this.#probation.watched = undefined;
       throw error;
@@ -373,7 +375,7 @@ export class BucketOwnership {
       if (expected.some((end) => end.endOffset > (stored.get(partitionKey(end))?.endOffset ?? Infinity)))
         throw await this.#block(state, 'lost');
     }
-    // A new server may be stale, so make the next poll inspect the bucket immediately.
+    // A new server instance might be stale, so make the next poll inspect the bucket immediately.
     if (this.#verifiedInstance !== undefined)
       this.#seen = { generation: state.generation, sinceMs: -Infinity };
     if (this.#broker !== undefined) await tables.vouch(state, this.#broker.session());
@@ -382,9 +384,10 @@ export class BucketOwnership {
   }
 
   /**
-   * Returns true if this server instance may advance. A physical copy is indistinguishable from the original
-   * database after a restart or failover. The only evidence is whether the original still advances, so a new
-   * server instance watches the bucket first.
+   * Returns true if this server instance is allowed to advance. A physical copy of the database looks the
+   * same as the original does after a restart or failover. The only difference is that, for a copy, the
+   * original can still be advancing the head. A broker on a new server instance therefore watches the bucket
+   * first.
    */
   async #hasPassedProbation(state: OwnershipState, head: Generation): Promise<boolean> {
     const { tables, clock, logger } = this.#options;
@@ -407,8 +410,8 @@ export class BucketOwnership {
     if (probation.watched?.generation !== head.generation)
       probation.watched = { generation: head.generation, sinceMs: clock.monotonic() };
     if (clock.monotonic() - probation.watched.sinceMs < waitMs) return false;
-    // An asynchronous standby may lack commits made after the last generation. Only the brokers know what
-    // they acknowledged since then, so all of them must have vouched.
+    // An asynchronous standby might lack commits made after the last generation. Only the brokers know what
+    // they acknowledged since then, so every broker has to vouch for the new instance.
     const mayHaveLost = timeline !== head.server.timeline && !head.server.synchronous;
     if (mayHaveLost && probation.unconfirmed.size > 0 && !this.#disabled.survivorCheck)
       throw await this.#block(state, 'unproven');
@@ -426,8 +429,8 @@ export class BucketOwnership {
 
   #onFailure(error: unknown): void {
     if (this.#stopped) return;
-    // 'bucket-behind' (the bucket lacks generations) is not fatal. It only suspends deletions, and the
-    // bucket's records are still served.
+    // 'bucket-behind' (the bucket lacks generations) is not fatal. Deletions are suspended, but the broker
+    // keeps serving records.
     if (error instanceof OwnershipError && error.code !== 'bucket-behind') {
       this.#stopped = true;
       this.#broker?.onFatal(error);

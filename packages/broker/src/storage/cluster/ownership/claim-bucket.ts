@@ -2,14 +2,17 @@
 // backup) the owner of a bucket. `assessTakeover` finds the acknowledged offsets that the database lacks, and
 // `claimBucket` fences the old owner. recovery/takeover.ts makes the matching metadata changes.
 //
-// Ownership is decided by generations: numbered objects in the bucket, of which the owner regularly writes
-// the next one. The highest generation is called the head (see generations.ts).
+// Ownership is decided by generations, which are numbered objects in the bucket. The owner regularly writes
+// the next generation. The highest generation is called the head (see generations.ts).
 import { ObjectStoreError, type Random } from '@moldau/runtime';
 import { newToken } from './bucket-ownership.ts';
 import { isWrittenBy, type Generation, type Generations } from './generations.ts';
 import { highestEnds, type LogEnd, type OwnershipState, type OwnershipTables } from './ownership-tables.ts';
 
-/** A live owner writes a generation only every few seconds, so it cannot win this many races in a row. */
+/**
+ * The maximum number of attempts to write the next generation. A live owner writes one only every few
+ * seconds, so it is very unlikely to win this many races in a row.
+ */
 const CLAIM_ATTEMPTS = 20;
 
 /** Offsets that were acknowledged and are not in the database. */
@@ -19,14 +22,14 @@ export interface LostRange {
   readonly partition: number;
   /** The database's log end offset. Undefined if the database does not have the partition. */
   readonly fromOffset: number | undefined;
-  /** The highest known log end offset of the old cluster. The actual end offset may have been higher. */
+  /** The highest known log end offset of the old cluster. The actual end offset might have been higher. */
   readonly toOffset: number;
 }
 
 export interface TakeoverAssessment {
   readonly state: OwnershipState;
   readonly head: Generation | undefined;
-  /** True if brokers can use the database as it is. */
+  /** True if the database already owns the bucket, so that brokers can use it without a takeover. */
   readonly isOwner: boolean;
   /** True only if the old cluster was shut down and the database has all data up to that shutdown. */
   readonly isLossless: boolean;
@@ -45,7 +48,8 @@ export async function assessTakeover(
 ): Promise<TakeoverAssessment> {
   let head = await generations.head();
   const state = await tables.read();
-  // The brokers of this database may have advanced between the two reads.
+  // Read the head again, because this database's brokers might have written a generation between the two
+  // reads.
   if ((head?.generation ?? 0) < state.generation) head = await generations.head();
   const known = highestEnds(await generations.lastEnds(), await tables.acknowledgedEnds());
   const stored = highestEnds(await tables.logEnds(true));
@@ -69,11 +73,11 @@ export async function assessTakeover(
 }
 
 /**
- * Writes a generation above the head, which fences every other database. The caller must first block the
- * database, so that no broker starts on it, and must pass the result to `finishTakeover`. If the process
- * crashes between these steps, the takeover can simply be repeated.
+ * Writes a generation above the head, which fences every other database. The caller must first mark the
+ * database as blocked, so that no broker starts on it. Afterwards, the caller must pass the result to
+ * `finishTakeover`. If the process crashes between these steps, the takeover can be repeated.
  *
- * @throws DatabaseError, ObjectStoreError (rejects)
+ * @throws DatabaseError, ObjectStoreError
  */
 export async function claimBucket(
   tables: OwnershipTables,

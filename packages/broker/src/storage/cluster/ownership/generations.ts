@@ -1,11 +1,9 @@
-// Stores in the bucket which database owns it. The owner regularly writes the next of a sequence of numbered
-// objects, called generations. Each generation holds a random token that the owning database also stores.
-//
+// Records, in the bucket itself, which database owns the bucket. The record is a sequence of numbered
+// objects, called generations, and the owner regularly appends a new one. Each generation holds a random
+// token that the owning database also stores.
 //   owner/<store id>/<generation, 16 digits>      gzip-compressed JSON of a Generation
-//
 // Each object is created with If-None-Match, so only one writer wins each generation. A corrupt or swapped
 // response is detected by gzip's checksum and by the IDs inside the object.
-//
 // Invariants:
 //   - Only the head (the highest generation) decides ownership. A successful create() proves nothing, because
 //     a stale writer can recreate a generation that was pruned.
@@ -34,16 +32,16 @@ export interface Generation {
   /** How often the owner advances the generation while a broker runs, in ms. */
   readonly intervalMs: number;
   /**
-   * True if no broker was registered in the database. A broker writes a later generation before it serves
-   * clients.
+   * True if no broker was registered in the database when this generation was written. A broker that starts
+   * later writes a new generation before it serves clients.
    */
   readonly idle: boolean;
   /** When the token was stored, in ms since the Unix epoch, by PostgreSQL's clock. */
   readonly preparedAtMs?: number | undefined;
   /**
    * The previous generation's `preparedAtMs`. Set only in the first generation after PostgreSQL restarted,
-   * failed over or was copied. Objects that were marked for deletion since that time may have been marked by
-   * a copy, while the original database still owned the bucket.
+   * failed over or was copied. Deletion marks set since that time cannot be trusted, because a copy might
+   * have set them while the original database still owned the bucket.
    */
   readonly unownedSinceMs?: number | undefined;
   /**
@@ -64,7 +62,9 @@ export function isWrittenBy(head: Generation, state: OwnershipState): boolean {
   return head.generation === state.generation + 1 && head.token === state.nextToken;
 }
 
-/** All methods reject with an ObjectStoreError. */
+/**
+ * Reads and writes the generations of one cluster. Every method rejects with an ObjectStoreError on failure.
+ */
 export class Generations {
   readonly #objects: ObjectStore;
   readonly #storeId: string;
@@ -111,7 +111,7 @@ export class Generations {
     return [];
   }
 
-  /** Deletes the oldest generations that the last listing found. */
+  /** Deletes all but the newest `KEPT_GENERATIONS` of the generations that the last listing found. */
   async prune(): Promise<void> {
     if (this.#listed.length < KEPT_GENERATIONS + PRUNE_BATCH) return;
     await this.#objects.remove(this.#listed.slice(0, -KEPT_GENERATIONS));

@@ -4,7 +4,7 @@ import type { BlockReason } from './ownership-tables.ts';
 /**
  * Why a database cannot be used with a bucket. A takeover (`moldau cluster takeover`) makes a database the
  * bucket's owner.
- * - Any BlockReason: brokers must not use the database until a takeover.
+ * - Any BlockReason: brokers must not use the database until an operator runs a takeover. See `CAUSES`.
  * - `bucket-behind`: the bucket lacks an ownership object (under `owner/`) that the database has written.
  * - `superseded`: the database went through a takeover while this broker was running.
  * - `owner`: read-only mode was requested on the database that owns the prefix.

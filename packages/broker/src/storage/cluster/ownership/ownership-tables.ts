@@ -1,10 +1,10 @@
 // The database interface of the bucket ownership protocol (bucket-ownership.ts). Implemented by
 // PostgresOwnership and SimulatedDatabase.
 //
-// The owner regularly advances a counter, the generation, by storing the same random token in the database
-// and in the bucket. A takeover (`moldau cluster takeover`) makes another database the owner. Brokers must
-// not start on a database that is "blocked".
-//
+// The database that owns the bucket regularly advances a counter, the generation, by storing the same random
+// token in the database and in the bucket. A takeover (`moldau cluster takeover`) makes another database the
+// owner. A "blocked" database is marked so that brokers refuse to start on it. A session is a broker
+// process's registration in the database.
 // Invariants: every method is atomic. A method that writes resolves only once the write is durable.
 
 /** Distinguishes a database from its copies. */
@@ -26,14 +26,14 @@ export interface ServerIdentity {
 }
 
 /**
- * Why brokers must not start on a database.
+ * Why a database is blocked.
  *
  * - `behind`: the bucket has a generation that the database did not write.
  * - `copy`: the database is a logical copy of the owner.
  * - `lost`: a broker found that the database lacks acknowledged data.
- * - `unproven`: an asynchronous standby was promoted, and a broker that could have detected data loss has
- *   died.
- * - `read-only`: the database was used for a recovery drill.
+ * - `unproven`: an asynchronous standby was promoted, and not every broker survived to confirm that the
+ *   standby has all acknowledged data.
+ * - `read-only`: the database is a copy that was used in read-only mode.
  * - `takeover`: a takeover began and did not finish.
  */
 export type BlockReason = 'behind' | 'copy' | 'lost' | 'unproven' | 'read-only' | 'takeover';
@@ -61,7 +61,10 @@ export interface LogEnd {
 }
 
 export interface PreparedAdvance {
-  /** The token for the next generation: the caller's, or that of an advance that began earlier. */
+  /**
+   * The token for the next generation. This is the caller's token, unless an earlier advance had already
+   * stored one.
+   */
   readonly token: string;
   /** The IDs of the candidate objects that this database has marked for deletion. */
   readonly deletable: readonly string[];
@@ -71,7 +74,9 @@ export interface PreparedAdvance {
   readonly preparedAtMs: number;
 }
 
-/** All methods reject with a DatabaseError. */
+/**
+ * The database operations of the ownership protocol. Every method rejects with a DatabaseError on failure.
+ */
 export interface OwnershipTables {
   read(): Promise<OwnershipState>;
   /**
@@ -94,9 +99,9 @@ export interface OwnershipTables {
    */
   confirmGeneration(generation: number, token: string, unownedSinceMs?: number): Promise<void>;
   /**
-   * Blocks the database and records the end offsets that the caller has `acknowledged`. If the database is
-   * already blocked, the earlier reason is kept. Does nothing if the server instance or the last takeover
-   * differs from `seen`.
+   * Blocks the database, and records `acknowledged`, the end offsets that the caller has acknowledged to
+   * producers. If the database is already blocked, the earlier reason is kept. Does nothing if the server
+   * instance or the last takeover differs from `seen`.
    */
   block(seen: OwnershipState, reason: BlockReason, acknowledged: readonly LogEnd[]): Promise<void>;
   /** The highest offsets that `block` has recorded since the last takeover. */
@@ -109,8 +114,8 @@ export interface OwnershipTables {
    */
   logEnds(exact: boolean): Promise<readonly LogEnd[]>;
   /**
-   * Records that the broker with this session ID has verified the server instance of `seen`: the instance has
-   * all data that the broker acknowledged.
+   * Records that the broker with this session ID has checked the server instance in `seen`, and found all
+   * data that the broker acknowledged.
    */
   vouch(seen: OwnershipState, session: string): Promise<void>;
   /** Returns, for each broker session ID, whether that broker has called `vouch` for this server instance. */

@@ -19,7 +19,7 @@ import type {
  * Unix epoch seconds keeps the text independent of the session's time zone.
  */
 const INSTANCE = `extract(epoch from pg_postmaster_start_time())::text`;
-/** The timeout for queries over all partitions, which may take longer than the default timeout. */
+/** The timeout for queries over all partitions, which can take longer than the default timeout. */
 const SCAN_TIMEOUT_MS = 60_000;
 
 /**
@@ -112,8 +112,8 @@ const SESSIONS: Statement = {
 };
 
 /**
- * Also restarts the grace period of objects that are marked for deletion, because backups of the old cluster
- * may still reference objects that this database marked long ago.
+ * $1 generation, $2 token. Also restarts the grace period of objects that are marked for deletion, because
+ * backups of the old cluster might still reference objects that this database marked long ago.
  */
 const FINISH_TAKEOVER: Statement = {
   name: '',

@@ -1,11 +1,9 @@
-// The Sequencer of one process, which commits its batches to PostgreSQL. In PostgreSQL, each process is a
-// "writer" with one fencing token. Each partition also has a claim, which is a counter that invalidates
+// Commits the batches of one broker process to PostgreSQL. In PostgreSQL, each process is a "writer" with one
+// fencing token. Each partition also has a claim, which is a counter. Incrementing the claim invalidates
 // earlier commit attempts for that partition.
-//
 // The sequencer caches the leader epoch, claim and end offset of the partitions that the process leads, and
 // checks commits against that cache. PostgreSQL checks only the writer's fencing token, so committing 1,000
 // partitions costs little more than committing 10.
-//
 //   commit -> matches the cache? -- no --> rejected
 //                 | yes
 //                 v
@@ -13,10 +11,8 @@
 //                 | no, or no response
 //                 v
 //             all commits are rejected until `claim` refreshes the cache
-//
 // The journal is a table with one entry per commit. Its entries are materialized, that is, moved into
 // per-partition rows of `batches`. This happens periodically, and before a read that needs the entries.
-//
 // Invariants:
 // - Any change to a partition that this process leads advances the process's fencing token in the same
 //   transaction. The cache is therefore valid as long as commits succeed.
@@ -50,16 +46,16 @@ import type {
 // FollowedJournal serves follower fetching (KIP-392). It reads another writer's commits directly from the
 // journal, before they are materialized. Materializing them many times a second would double the write load
 // of that writer's partitions.
-//
 //   materialized rows ...... next offset | [token 7: offsets 10 to 12] [token 9: offset 13] ...
 //                                          journal rows, which this class tracks
 //
-// The class keeps the location of each journal row, and its prefetched bytes until the row is first read.
+// The class keeps the location of each journal row. It also keeps a row's prefetched bytes until the row is
+// first read.
 //
 // Invariants:
-// - Each poll reads the rows and the journal from the same database snapshot, so there is no gap between
-//   them.
-// - An end offset is reported only once it is as durable as an acknowledged write.
+// - Each poll reads the materialized rows and the journal from the same database snapshot, so there is no gap
+//   between them.
+// - An end offset is reported only once the data before it is as durable as an acknowledged write.
 
 /** The number of bytes to prefetch per poll, across all partitions. The rest is fetched on demand. */
 const PREFETCH_BYTES = 4 * 1024 * 1024;
@@ -140,7 +136,7 @@ export class FollowedJournal {
       length += row.length;
       return isWanted;
     });
-    // From now on, the read cache holds the bytes. Remove them from the rows before the await, so that no
+    // The caller's read cache takes over the bytes. Remove them from the rows before the await, so that no
     // other reader gets the same buffers.
     const known = selected.map((row) => {
       const { bytes } = row;
@@ -148,8 +144,8 @@ export class FollowedJournal {
       return bytes;
     });
     const unread = selected.filter((_, i) => known[i] === undefined);
-    // For rows whose bytes are in object storage, only check that the journal entry still exists. If it is
-    // gone, the object may have been replaced.
+    // For rows whose bytes are in object storage, only check that the journal entry still exists. If the
+    // entry is gone, a merge might have replaced the object.
     const ranges = await this.#readJournalBytes(
       unread.map((row) => (row.object === undefined ? row : { ...row, length: 0 })),
     );
@@ -249,7 +245,8 @@ export class FencedSequencer implements Sequencer {
         ? [group.heads, group.rows]
         : [group.heads.filter((head) => !isRejected(head)), group.rows.filter((row) => !isRejected(row))];
     const write = { rows, objects, bytes: Buffer.concat(group.inline) };
-    // The outcome is unknown until the response arrives.
+    // The current token is unknown until the response arrives, because the commit increments it only if it
+    // succeeds.
     this.#fencingToken = undefined;
     try {
       const { done, lostObjects } = await this.#tables.commit(this.#writer, fencingToken, write);

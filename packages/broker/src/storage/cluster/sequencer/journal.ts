@@ -1,13 +1,10 @@
-// The format of the journal, a PostgreSQL table that receives one record per commit. The record lists the
-// commit's rows, each of which covers consecutive batches of one partition. It also holds the inline bytes,
-// which are the batches that were not uploaded to object storage. Materialization later moves the rows into
-// the per-partition table `batches`.
-//
+// The format of the journal, a PostgreSQL table that receives one entry per commit. The entry lists the
+// commit's rows, each of which covers consecutive batches of one partition. The entry also holds the inline
+// bytes, which are the batches that were not uploaded to object storage. Materialization later moves the rows
+// into the table `batches`, which is indexed by partition.
 // Each row is encoded in 36 bytes, big-endian:
-//
 //   log ID u32 | base offset f64 | offset count u32 | max timestamp f64 |
 //   object u32 | position u32 | length u32
-//
 // `object` is a 1-based index into the commit's objects. 0 means that the bytes are inline.
 import { RowPartsBuilder } from '../row-parts.ts';
 import type { CommitHead, CommitRow, StoredRow } from './sequencer.ts';
@@ -98,21 +95,20 @@ export function toStoredRow(row: CommitRow, bytes: Uint8Array | undefined): Stor
 }
 
 // The code below plans a materialization, which combines many commits into a few rows.
-//
 //   commit 7   [p1: ab][p2: x][p3: in object o]         p1   [ab cd]
 //   commit 8   [p1: cd]       [p3: in object q]  --->   p2   [x y]
 //   commit 9           [p2: y]                          p3   [in o][in q]
 //
-// Consecutive inline rows of a partition are combined into one "run". Rows in objects are unchanged. The
-// bytes of a run are stored inline in its new row, unless the large runs are uploaded together as one new
-// object.
+// Consecutive inline rows of a partition are combined into one "run", which becomes one new row. Rows in
+// objects are unchanged. A run's bytes normally stay inline. Alternatively, the caller uploads all large runs
+// together as one new object.
 
-/** The size limit of an inline row, which is always read in full. */
+/** The size limit of an inline row. Inline rows are kept small because they are always read in full. */
 const INLINE_ROW_BYTES = 256 * 1024;
 
 /**
- * The change to one partition. `baseOffset` is the partition's expected end offset, and `nextOffset` is its
- * new end offset.
+ * The effect of a materialization on one partition. `baseOffset` is the partition's expected end offset
+ * beforehand, and `nextOffset` is its new end offset.
  */
 interface MaterializedHead extends Pick<CommitHead, 'logId' | 'baseOffset' | 'nextOffset' | 'length'> {
   /** The total number of offsets in the rows. Equals `nextOffset - baseOffset` if there are no gaps. */
@@ -184,7 +180,7 @@ export function selectLargeRuns(runs: readonly JournalRun[], inlineMaxBytes: num
 
 /**
  * Builds the materialization that replaces `entries` with one row per run.
- * @param uploaded the ID of a new object, and the runs (`bulk`) whose bytes it holds, in order
+ * @param uploaded the ID of a new object, and the runs whose bytes it holds, in order
  */
 export function planMaterialization(
   entries: readonly JournalPosition[],

@@ -4,12 +4,12 @@
 //
 // A small or urgent materialization is done inline, which means that one SQL statement stores the bytes in
 // the rows. A large background materialization first uploads the bytes to object storage, and falls back to
-// inline if the upload fails. With an upload, PostgreSQL writes the bytes only once, to the journal. It also
-// never has to return them when rows are merged later.
+// inline if the upload fails. The upload reduces the load on PostgreSQL, which then writes the bytes only
+// once (to the journal) and does not have to read them back for a later merge of rows.
 //
 // Invariants:
-// - No reader waits for that upload. A reader that needs the rows materializes them inline, and the uploaded
-//   object is left to the garbage collector.
+// - No reader waits for an upload. A reader that needs the rows materializes them inline, and the garbage
+//   collector removes the unused object.
 // - Entries are dropped from memory only after they have left the journal.
 import { Mutex } from '@moldau/primitives';
 import { ObjectStoreError } from '@moldau/runtime';
@@ -27,14 +27,14 @@ import {
 import type { SequencerTables } from './sequencer-tables.ts';
 
 /**
- * The bytes that each row adds to the pending total, on top of its inline bytes. A row in object storage
- * counts for more, because it cannot be combined with other rows.
+ * A fixed size that each row adds to the total of unmaterialized bytes, on top of its inline bytes. A row in
+ * object storage counts for more, because it cannot be combined with other rows.
  */
 const INLINE_ROW_OVERHEAD = 100;
 const OBJECT_ROW_OVERHEAD = 1000;
 /**
- * Commits wait once the pending entries reach this multiple of `materializeBytes`. New commits can therefore
- * continue while a materialization is running.
+ * Commits wait once the unmaterialized entries reach this multiple of `materializeBytes`. The margin lets
+ * commits continue while a materialization is running.
  */
 const FULL_FACTOR = 3;
 /**
@@ -70,7 +70,10 @@ export class JournalMaterializer {
   #abandonUpload: (() => void) | undefined;
   /** The position of each writer's last journal entry, as of the previous call of `materializeAbandoned`. */
   #seenEnds: readonly JournalPosition[] = [];
-  /** Set if the database contradicts this process's commits. The process must stop. */
+  /**
+   * The fatal error, if the database's contents contradict this process's commits. The process must then
+   * stop.
+   */
   failure: LogError | undefined;
 
   constructor(tables: SequencerTables, options: MaterializerOptions) {
@@ -108,8 +111,8 @@ export class JournalMaterializer {
   }
 
   /**
-   * Like `materializeOwn`, but uploads an object if there is enough data. If a background materialization is
-   * already in progress, returns its promise.
+   * Materializes this process's commits so far, and uploads their bytes to object storage if there is enough
+   * data. If a background materialization is already in progress, returns its promise.
    */
   materializeInBackground(): Promise<void> {
     this.#backgroundRun ??= this.#materializeViaObject().finally(() => {
@@ -127,8 +130,8 @@ export class JournalMaterializer {
   }
 
   /**
-   * Materializes the entries of dead writers, which are the entries that were already in the journal at the
-   * previous call. A live writer materializes its own entries sooner and more cheaply.
+   * Materializes the entries of dead writers. An entry counts as abandoned if it was already in the journal
+   * at the previous call, because a live writer would have materialized it by now.
    */
   async materializeAbandoned(): Promise<void> {
     for (const last of this.#seenEnds) await this.materializeUpTo(last);

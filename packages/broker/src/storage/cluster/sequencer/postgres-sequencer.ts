@@ -5,7 +5,7 @@
 // Invariants:
 // - Rows are locked in the order documented with the journal schema, so statements of different processes
 //   cannot deadlock.
-// - Conditions are checked on locked rows. For other rows, a statement sees only the snapshot from when it
+// - Conditions are checked on locked rows, because a statement sees unlocked rows only as they were when it
 //   started.
 // - A statement whose result determines a partition's state also writes to that partition, because PostgreSQL
 //   responds to a write only once the standby has it. A plain read could return data that is later lost in a

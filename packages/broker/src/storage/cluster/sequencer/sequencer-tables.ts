@@ -1,12 +1,11 @@
-// The storage interface under FencedSequencer, implemented by PostgreSQL and by an in-memory simulation.
-//
+// The database operations that FencedSequencer uses. They are implemented by PostgreSQL and by an in-memory
+// simulation.
 // - A writer is one run of a broker process. Its fencing token (the `turn` column) advances with each commit.
 //   The token also advances when one of the writer's partitions moves to another writer, changes leader epoch
 //   or is deleted.
 // - A claim is a per-partition counter. Renewing it invalidates earlier commit attempts for that partition.
 // - The journal is the table that receives each commit as one entry. Materializing an entry moves it into
 //   per-partition rows of the table `batches`. Until then, queries for rows do not see the commit.
-//
 // Invariants:
 // - A commit has no effect unless it presents the writer's current fencing token.
 // - A partition has one writer at a time.
@@ -53,7 +52,10 @@ export interface SequencerTables extends Omit<Sequencer, 'open' | 'claim' | 'com
    * given fencing tokens.
    */
   follow(logIds: readonly number[], fencingTokens: ReadonlyMap<string, number>): Promise<FollowResult>;
-  /** Returns the bytes of each range, or undefined if any of them has been materialized. */
+  /**
+   * Returns the bytes of each range, or undefined if any of the ranges has been materialized and is no longer
+   * in the journal.
+   */
   readJournalBytes(ranges: readonly JournalRange[]): Promise<readonly Uint8Array[] | undefined>;
   /** Resolves once everything read so far would survive a PostgreSQL failover. */
   awaitReplication(): Promise<void>;
@@ -71,7 +73,8 @@ export interface FollowResult {
  * - `done`: success. Rows of deleted partitions were skipped.
  * - `changed`: another process has materialized some of the entries, or the new object was marked for
  *   deletion.
- * - `broken`: the new rows do not start at a partition's end offset, which indicates an illegal write.
+ * - `broken`: the new rows do not start at a partition's end offset, which means that the database is
+ *   inconsistent.
  */
 export type MaterializeOutcome = 'done' | 'changed' | 'broken';
 

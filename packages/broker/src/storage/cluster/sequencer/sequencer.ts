@@ -48,7 +48,10 @@ export interface Sequencer {
   isLeader(partition: OwnedPartition): Promise<boolean>;
   /** Renews the claims and returns them by log ID. Partitions that another process now leads are omitted. */
   claim(requested: readonly OwnedPartition[]): Promise<ReadonlyMap<number, Claim>>;
-  /** Registers an intent for each object ID. IDs that are already registered are unchanged. */
+  /**
+   * Reserves each object ID, by recording it in the state 'intent'. IDs that are already recorded are
+   * unchanged.
+   */
   reserve(objects: readonly string[]): Promise<void>;
   /**
    * Commits batches of many partitions.
@@ -100,8 +103,10 @@ export interface Span extends Extent {
 }
 
 /**
- * How a row was produced. 0: by a commit. 1: by merging smaller rows. 2: by compaction, so offsets may be
- * missing anywhere in the row.
+ * How a row was produced:
+ * - 0: by a commit.
+ * - 1: by merging smaller rows.
+ * - 2: by compaction, so the row can have offset gaps anywhere.
  */
 export type RowLevel = 0 | 1 | 2;
 
@@ -137,6 +142,7 @@ export interface OffsetRange {
   readonly nextOffset: number;
 }
 
+/** The stored state of a partition, as a broker that is not its leader sees it. */
 export interface FollowedPartition extends OffsetRange {
   readonly logId: number;
   readonly sizeInBytes: number;
@@ -162,7 +168,7 @@ export interface SnapshotToSave extends Snapshot {
 export interface CommitGroup {
   /** A summary of the commit for each partition, sorted by log ID. */
   readonly heads: readonly CommitHead[];
-  /** The new rows. Those of each partition cover the offset range of its element in `heads`, without gaps. */
+  /** The new rows. For each partition, they cover the offset range given in `heads`, without gaps. */
   readonly rows: readonly CommitRow[];
   /** The bytes of the inline rows. */
   readonly inline: readonly Uint8Array[];
@@ -190,7 +196,7 @@ export interface RowLocation {
 }
 
 export interface CommitOutcome {
-  /** Objects that have no valid intent. If there are any, nothing was committed. */
+  /** The IDs of objects whose reservation is no longer valid. If there are any, nothing was committed. */
   readonly lostObjects: readonly string[];
   /**
    * Log IDs of the partitions that were rejected because their epoch, claim or offset did not match. All

@@ -1,14 +1,13 @@
 // The SQL statements of the PostgreSQL sequencer. Parameters are arrays, so one prepared statement serves any
 // number of partitions.
-//
 // A writer is one run of a broker process, and the `turn` column holds its fencing token. Each commit becomes
 // one row of the `journal` table. Materialization later moves it into per-partition rows of `batches`.
 // "Inline" bytes are batches that are stored in PostgreSQL instead of in object storage.
 //
-// Invariant: no statement joins the journal with a list, or two long lists with each other. The journal can
-// grow from zero to thousands of rows in a moment, and with stale statistics the planner would choose a
-// quadratic nested loop. The statements use `(x in (select ...)) is true` instead, which always uses a hash
-// table.
+// Invariant: no statement joins the journal with an array parameter, or two long arrays with each other. The
+// journal can grow from zero to thousands of rows in a moment, and with stale statistics the planner would
+// choose a quadratic nested loop. The statements use `(x in (select ...)) is true` instead, which always uses
+// a hash table.
 import type { Statement } from '../../postgres/database.ts';
 import { FENCED_TOKEN } from '../../postgres/schema.ts';
 
@@ -25,8 +24,9 @@ const REQUESTED_PARTITIONS = `
       where not p.deleted`;
 
 /**
- * $1 writer, $2 to $4 as in REQUESTED_PARTITIONS. A partition that is concurrently assigned to another writer
- * is left to that writer, and OPEN does not return it.
+ * Assigns the partitions to a writer, and fences their previous writers. $1 writer, $2 to $4 as in
+ * REQUESTED_PARTITIONS. A partition that is concurrently assigned to another writer is left to that writer,
+ * and OPEN does not return it.
  */
 export const ASSIGN: Statement = {
   name: 'log_take',
@@ -50,7 +50,10 @@ export const ASSIGN: Statement = {
     select exists (select from found where writer is not null) as owned`,
 };
 
-/** $1 writer, $2 to $4 as in REQUESTED_PARTITIONS. */
+/**
+ * Increments the claim (a per-partition fencing counter) of the writer's requested partitions, and returns
+ * their state. $1 writer, $2 to $4 as in REQUESTED_PARTITIONS.
+ */
 export const OPEN: Statement = {
   name: 'log_open',
   text: `
@@ -118,7 +121,9 @@ export const IS_LEADER: Statement = {
   text: `select exists (select from partitions where id = $1::int and leader_epoch = $2::int and not deleted) as led`,
 };
 
-/** $1 writer. An in-flight commit locks the writer's row, so this statement waits for it. */
+/**
+ * $1 writer. An in-flight commit locks the writer's row, so this statement waits for that commit to finish.
+ */
 export const ADVANCE_FENCING_TOKEN: Statement = {
   name: 'log_end_turn',
   limitMs: COMMIT_TIMEOUT_MS,
@@ -354,8 +359,8 @@ export const FIND_MAX_TIMESTAMP: Statement = {
 
 /**
  * $1 log ID, $2 leader epoch, $3 new start offset. Deletes any rows below the start offset, even if the start
- * offset is unchanged. Aborted transactions are deleted only by the following call, because a fetch that has
- * just read their records still needs them.
+ * offset is unchanged. The aborted transactions of those rows are kept until the next call, because a fetch
+ * that has just read the rows still needs them.
  */
 export const MOVE_START: Statement = {
   name: 'log_move_start',

@@ -1,14 +1,14 @@
 // Compacts one log of the local engine. Builds a key map (key to latest offset) from the dirty segments, then
 // rewrites all segments up to the last mapped offset without the superseded records. If the keys do not fit
-// in the map, it makes further passes.
+// in the map, compaction makes further passes.
 //
 //   log      | clean ...... | dirty, fits the map | dirty, does not fit | uncleanable |
 //   pass 1     rewritten      mapped, rewritten
 //   pass 2     rewritten ...................        mapped, rewritten
 //
 // Each rewritten segment is swapped in for the segments that it replaces. Before the first swap, a checkpoint
-// records that these segments are complete and may have offset gaps. Recovery from the write-ahead log then
-// no longer depends on them.
+// records that these segments are complete and that offset gaps in them are valid. Recovery from the
+// write-ahead log then no longer depends on these segments.
 //
 // Invariants:
 // - Memory use is limited to the key map, a few I/O buffers and one batch.
@@ -31,7 +31,8 @@ import { Segment } from '../segment/segment.ts';
 import { writeAborted } from '../segment/transaction-index.ts';
 import { swapIn, type SwapOutcome } from './swap.ts';
 
-// Determines the cleanable range of a log and whether compaction is due, using Kafka's rules.
+// `findCleanableRange` determines the cleanable range of a log and whether compaction is due, using Kafka's
+// rules.
 //
 //   log start            first dirty                 first uncleanable              end
 //       |------ clean -------|------- cleanable ----------|------ uncleanable ------|
@@ -190,8 +191,8 @@ class CleanedSegmentWriter {
   }
 
   /**
-   * Runs a write and classifies its error. A full disk only aborts the compaction. Any other error fails the
-   * engine.
+   * Runs a write and classifies its error. A full disk only aborts the compaction. Any other error stops the
+   * storage engine, unless the log has been closed or removed.
    */
   async #runWrite(work: () => Promise<void>): Promise<void> {
     try {
@@ -204,12 +205,12 @@ class CleanedSegmentWriter {
   }
 }
 
-// `mayJoin` decides whether compaction appends a source segment to the current output segment. Merging avoids
-// many small files.
+// `canMerge` decides whether compaction appends a source segment to the current output segment. Merging
+// avoids many small files.
 //
 // A source segment is appended only if it would fit even uncompacted, because its compacted size is known
-// only after reading it. Kafka also counts the earlier segments of the group at their uncompacted size, so it
-// merges them one compaction later.
+// only after reading it. The segments that are already in the output count with their compacted size. Kafka
+// counts them with their uncompacted size, so Kafka merges the same segments one compaction later.
 //
 // Invariants: a merged segment respects the segment and index size limits, and its relative offsets fit in 31
 // bits.
@@ -255,6 +256,7 @@ function indexBytes(size: number, limits: SegmentLimits): number {
 class CompactionAbortedError extends Error {}
 
 /**
+ * Compacts the cleanable range of the log.
  * @throws LogError `CORRUPT`, `IO` or `NO_SPACE` (the log is unchanged or partially compacted), or `FAILED`
  *   (the engine has stopped)
  */
@@ -363,8 +365,8 @@ class LogCompaction {
   }
 
   /**
-   * Waits for a checkpoint that covers all sealed segments and allows gaps below `endOffset`. Returns the end
-   * offset of those segments.
+   * Waits for a checkpoint that covers all sealed segments and allows gaps below `endOffset`. Returns the
+   * offset at which the checkpointed sealed segments end.
    */
   async #checkpointSealedSegments(endOffset: number): Promise<number> {
     const log = this.#log;
@@ -407,7 +409,8 @@ class LogCompaction {
   }
 
   /**
-   * Rewrites all segments that start below `rules.mappedTo`. Returns false if some were deleted concurrently.
+   * Rewrites all segments that start below `rules.mappedTo`. Returns false if retention deleted some of them
+   * in the meantime.
    */
   async #rewrite(rules: FilterRules): Promise<boolean> {
     const log = this.#log;

@@ -4,8 +4,8 @@
 //   00000000000000000000.swap                              JSON with base, end, bytes and files
 //   00000000000000000000.log, ...1000.log, ...2000.log     the old segments, with base offsets in [base, end)
 //
-// If there is no swap file, recovery keeps the old segments and deletes the `.cleaned` files. Otherwise it
-// finishes the swap.
+// If there is no swap file, recovery keeps the old segments and deletes the `.cleaned` files. If there is a
+// swap file, recovery finishes the swap.
 //
 // Invariants:
 // - The swap file is durable before any old file is touched.
@@ -25,7 +25,10 @@ export interface SwapRecord {
   readonly end: number;
   /** The size of the new `.log` file. */
   readonly bytes: number;
-  /** The files that the new segment requires. Its offset and time indexes are optional. */
+  /**
+   * The suffixes of the files that the new segment requires. The offset and time indexes are not listed,
+   * because they are optional.
+   */
   readonly files: readonly SegmentFile[];
 }
 

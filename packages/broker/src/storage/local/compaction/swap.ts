@@ -9,8 +9,9 @@
 //
 // Invariants:
 // - The caller holds the log's I/O mutex.
-// - A durable checkpoint covers the replaced segments and allows gaps in them.
-// - Once the swap file may be on disk, any error fails the engine. Only recovery can determine the outcome.
+// - A durable checkpoint covers the replaced segments and allows offset gaps in them.
+// - From the moment the swap file might be on disk, any error stops the storage engine. Only recovery can
+//   then determine the outcome.
 import { DiskError, replaceFileAtomically } from '@moldau/runtime';
 
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
@@ -21,7 +22,7 @@ import { DELETED_SUFFIX } from '../partition/partition-files.ts';
 import { scheduleDeletion } from '../partition/retention.ts';
 import { encodeSwapRecord, swapRecordPath } from './swap-record.ts';
 
-/** 'begun' means that the swap file may be on disk. */
+/** The progress of a swap. 'begun' means that the swap file might already be on disk. */
 export type SwapOutcome = 'not begun' | 'begun' | 'done';
 
 /**
@@ -113,7 +114,7 @@ async function moveFiles(log: LogState, replaced: readonly Segment[], cleaned: S
   }
 }
 
-/** Fails the engine, even if the cause is only a full disk. */
+/** Stops the storage engine, even if the cause is only a full disk. */
 function failEngine(log: LogState, error: unknown): LogError {
   const message = `replacing segments of ${log.directory} failed: ${(error as Error).message}`;
   return log.context.writeFailed(new Error(message, { cause: error }));

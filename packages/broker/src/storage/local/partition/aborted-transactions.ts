@@ -1,17 +1,17 @@
-// The aborted transactions of one partition. Each is stored in the `.txnindex` file of the segment that holds
-// its marker. The newest are also kept in memory.
+// The aborted transactions of one partition. Each has an entry in the `.txnindex` file of the segment that
+// holds its abort marker. The newest entries are also kept in memory.
 //
 //   markers:  ... files only ... | ... files and memory ... | ... memory only ...
 //                            recentFrom                   stored
 //
 // Opening a log replays the batches after the latest producer snapshot. Entries are made durable before that
 // snapshot is, so the replay rebuilds any missing entries. On first use, the files are reconciled with the
-// replay: entries at or after its start offset are truncated, because the replay has recreated the valid
-// ones.
+// replay. This truncates the entries at or after the offset where the replay started, because the replay has
+// recreated all valid entries in that range.
 //
 // Invariants:
 // - Every abort marker that is visible to consumers has an entry.
-// - Memory holds the unsynced entries, plus at most RECENT_ENTRIES older ones.
+// - Memory holds the unsynced entries, plus at most `RECENT_ENTRIES` older entries.
 import type { Mutex } from '@moldau/primitives';
 import {
   batchBaseOffset,
@@ -92,8 +92,8 @@ export class AbortedTransactions {
   /** The value of `#newest` at the last checkpoint. */
   readonly #expected: AbortedMark | undefined;
   /**
-   * The offset of the checkpoint's producer snapshot. Index entries below it are durable. If a newer snapshot
-   * exists, the entries below that snapshot were also synced.
+   * The offset of the checkpoint's producer snapshot. Index entries below this offset are durable. If a newer
+   * snapshot exists, the entries below the offset of that snapshot are durable too.
    */
   readonly #checkpointedOffset: number;
   #replayedFrom = 0;
@@ -278,7 +278,7 @@ export class AbortedTransactions {
 
   /**
    * Reconciles one segment's index and returns its new entry count.
-   * @param expected its entry count at the last checkpoint
+   * @param expected the entry count of the index at the last checkpoint
    */
   async #reconcileSegment(segment: Segment, expected: number): Promise<number> {
     const from = this.#replayedFrom;

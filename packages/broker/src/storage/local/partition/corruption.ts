@@ -21,8 +21,8 @@ export function isCorruption(error: unknown): error is LogError | DiskError {
 }
 
 /**
- * Runs `work` and takes the log offline if it finds corruption. For an offline log, saves the unflushed
- * batches to a `.kept` file instead. Other errors propagate.
+ * Runs `work`, and takes the log offline if `work` finds corruption. Other errors propagate. If the log is or
+ * goes offline, saves the unflushed batches to a `.kept` file and returns undefined.
  */
 export async function runUnlessOffline<T>(log: LogState, work: () => Promise<T>): Promise<T | undefined> {
   if (log.offlineError === undefined) {

@@ -38,7 +38,7 @@ import { dropSegments, findRetentionStart, hasSegmentBelowStart } from './retent
 
 const MAX_RELATIVE_OFFSET = 0x7fffffff;
 
-/** Once a log has this many segments, SMALL_SEGMENT_BYTES applies. */
+/** The number of segments from which a log no longer rolls segments smaller than `SMALL_SEGMENT_BYTES`. */
 export const MANY_SEGMENTS = 1000;
 /** The minimum segment size in a log with many segments. */
 const SMALL_SEGMENT_BYTES = 64 * 1024;
@@ -69,21 +69,27 @@ function shouldRoll(log: LogState, arriving: readonly AppendedBatch[]): boolean 
   );
 }
 
-/** A compacted log also rolls after `max.compaction.lag.ms`, so that its records become cleanable in time. */
+/**
+ * Returns the age at which a segment is rolled. A compacted log also rolls after `max.compaction.lag.ms`, so
+ * that its records become cleanable in time.
+ */
 function maxSegmentAgeMs(config: LogConfig): number {
   return config.compacts && config.maxCompactionLagMs > 0
     ? Math.min(config.segmentMs, config.maxCompactionLagMs)
     : config.segmentMs;
 }
 
-/** If the first record has no timestamp, the age is the time since the log was opened. */
+/**
+ * Returns the age of the active segment at `timestamp`. If its first record has no timestamp, the age is the
+ * time since the log was opened.
+ */
 function segmentAgeMs(log: LogState, firstTimestamp: number, timestamp: number): number {
   return firstTimestamp >= 0 ? timestamp - firstTimestamp : log.context.clock.now() - log.openedMs;
 }
 
 /**
- * Returns the jitter in milliseconds that spreads out the rolls of segments that started together. It is
- * deterministic for each segment.
+ * Returns the roll jitter in milliseconds, which keeps segments that started together from rolling together.
+ * It is deterministic for each segment.
  */
 function jitter(segment: Segment, config: LogConfig): number {
   const range = Math.min(config.segmentJitterMs, maxSegmentAgeMs(config));
@@ -253,7 +259,8 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
         `Cannot delete records of ${directory} before offset ${offset}: the log end offset is ${durableEndOffset}.`,
       );
     await this.#moveStart(offset);
-    // If the deletion fails, the store has already been notified, and the next retention check retries it.
+    // The error can be ignored here. The log store has already been notified, and the next retention check
+    // retries the deletion.
     this.#dropBelowStart().catch(() => {});
   }
 
@@ -280,7 +287,8 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
   async #dropBelowStart(): Promise<number> {
     const { state } = this;
     if (!(await hasSegmentBelowStart(state))) return 0;
-    // The start offset may advance again, but the checkpoint covers only this value.
+    // Capture the start offset now. It can advance during the wait, but the checkpoint is only certain to
+    // include this value.
     const start = state.startOffset;
     try {
       await state.context.awaitCheckpoint(this);
@@ -331,7 +339,10 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
       if (!segment.finished && segment.written.indexEntries > 0) await segment.indexes.write(true);
   }
 
-  /** Checks that the active segment exists and is complete. Startup skips this check. */
+  /**
+   * Checks that the active segment exists and is complete. This runs in the background, so that it does not
+   * delay startup.
+   */
   async checkFiles(): Promise<void> {
     await this.#withIoLock(async () => this.state.segments.active?.check());
   }

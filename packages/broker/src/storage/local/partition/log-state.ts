@@ -28,7 +28,8 @@ import { AbortedTransactions } from './aborted-transactions.ts';
 import { offsetName, parseOffsetName, partitionDirectoryName } from './partition-files.ts';
 import { SegmentList } from './segment-list.ts';
 
-// Tracks the compaction progress of one log, as stored in its checkpoint, and serializes its compactions.
+// CompactionProgress tracks how far a log has been compacted, as stored in its checkpoint. It also runs the
+// log's compactions one at a time.
 //
 // Invariants:
 // - `cleanedTo` and `gapsBelow` never decrease. During a compaction, `gapsBelow >= cleanedTo`.
@@ -69,8 +70,8 @@ export class CompactionProgress {
   }
 }
 
-// The log start offset: its durable value, a pending value for the next commit, and the callers that wait for
-// the pending value to become durable.
+// LogStartOffset holds the durable log start offset, a pending value for the next commit, and the callers
+// that wait for the pending value to become durable.
 //
 // Invariants: the offset never decreases, and advances only to a value that is durable.
 
@@ -128,8 +129,8 @@ export class LogStartOffset {
   }
 }
 
-// The producer snapshots of one partition. A snapshot is taken at each segment roll and checkpoint. It is
-// stored as `<offset>.snapshot` once all batches below its offset are in segments.
+// SnapshotFiles manages the producer snapshots of one partition. A snapshot is taken at each segment roll and
+// checkpoint. It is stored as `<offset>.snapshot` once all batches below its offset are in segments.
 //
 // Invariants:
 // - Files are written atomically and describe only durable batches.
@@ -199,7 +200,8 @@ export class SnapshotFiles {
   }
 
   /**
-   * Deletes all snapshots above the log end offset, and all but the newest `KEPT_SNAPSHOTS` of the others.
+   * Deletes all snapshots above `endOffset`. Of the remaining snapshots, keeps only the newest
+   * `KEPT_SNAPSHOTS`.
    */
   async prune(endOffset: number): Promise<void> {
     let kept = 0;
@@ -236,7 +238,7 @@ export class LogState {
   checkpoint: PartitionCheckpoint;
   /**
    * The sequence number of the first write-ahead log (WAL) frame whose data is not yet durable in the
-   * segments, or 0 if there is none.
+   * segments, or 0 if there is none. A frame holds one group commit.
    */
   dirtyFrom = 0;
   /**
@@ -371,7 +373,10 @@ export class LogState {
     this.markDirty();
   }
 
-  /** Takes the partition offline because its files are missing or corrupt. Returns the error for callers. */
+  /**
+   * Takes the partition offline because its files are missing or corrupt. Returns the error with which reads
+   * and appends now fail.
+   */
   takeOffline(cause: Error): LogError {
     if (this.offlineError !== undefined) return this.offlineError;
     const offlineError = this.#markOffline(cause);

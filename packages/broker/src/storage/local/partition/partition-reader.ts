@@ -1,5 +1,6 @@
-// Reads one partition: synchronously from memory, or asynchronously from segments. A read that finds
-// corruption takes the partition offline.
+// Reads one partition, by offset or by timestamp. Batches in the tail (the newest batches, held in memory)
+// and in the read cache are returned synchronously. Other batches are read from segments in chunks (runs of
+// consecutive batches). A read by offset that finds corruption takes the partition offline.
 import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records';
 import { recordsMaxTimestamp } from '../../batches.ts';
 import { EMPTY_SLICE, sliceChunk } from '../../chunk.ts';
@@ -51,7 +52,7 @@ async function readOrTakeOffline(log: LogState, offset: number, limits: ReadLimi
       if (!isCorruption(error) || log.closed) throw readError(log, error);
       const offlineError = log.takeOffline(error);
       // Record the offline state in a checkpoint, because startup does not read old segments and would miss
-      // the corruption. If the checkpoint fails, the store is notified.
+      // the corruption. A checkpoint error can be ignored here, because the log store handles it.
       log.markDirty();
       log.context.awaitCheckpoint(log.member).catch(() => {});
       throw offlineError;
@@ -73,8 +74,8 @@ async function readSegments(log: LogState, offset: number, limits: ReadLimits): 
 }
 
 /**
- * Returns undefined if the read must be retried, because compaction replaced a segment or batches were
- * evicted from the tail.
+ * Reads from the segments that are already loaded. Returns undefined if the read must be retried, because
+ * compaction replaced a segment or batches were evicted from the tail.
  */
 async function readKnownSegments(
   log: LogState,
@@ -131,8 +132,8 @@ function throwOnGap(log: LogState, offset: number, next: Segment): void {
 // decodes the batch to find the record.
 
 /**
- * Returns the first batch, at or after both the log start offset and `fromOffset`, that has a record whose
- * timestamp is at least `timestamp`.
+ * Returns the first batch that has a record whose timestamp is at least `timestamp`. Ignores batches that end
+ * before the log start offset or `fromOffset`.
  */
 export async function findByTimestamp(
   log: LogState,
@@ -158,7 +159,10 @@ export async function findByTimestamp(
   return batch === undefined ? undefined : { bytes: batch.bytes, baseOffset: batch.baseOffset };
 }
 
-/** Returns the first batch with the largest timestamp, at or after the log start and `fromOffset`. */
+/**
+ * Returns the first batch with the largest timestamp. Ignores batches that end before the log start offset or
+ * `fromOffset`.
+ */
 export async function findMaxTimestamp(log: LogState, fromOffset: number): Promise<FoundBatch | undefined> {
   const start = (): number => Math.max(log.startOffset, fromOffset);
   const tail = unflushedBatches(log);

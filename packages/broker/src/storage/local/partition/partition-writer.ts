@@ -1,8 +1,8 @@
 // Writes one partition's batches to its segments.
 //
 // - A flush writes batches that are already durable in the write-ahead log (WAL), in large, unsynced writes.
-// - A direct write stores and syncs a large commit in the segment instead of the WAL. It takes effect only
-//   when the whole group commit succeeds.
+// - A direct write bypasses the WAL: it writes a large commit to the segment and syncs it. It takes effect
+//   only when the whole group commit succeeds.
 //
 // Invariants:
 // - A file is created only for durable batches, so discarded batches never leave a file.
@@ -24,7 +24,7 @@ const FLUSH_BATCHES = 1024;
  * The maximum number of batches in a direct write, including earlier batches that have not been flushed yet.
  */
 const DIRECT_BATCHES = 4096;
-/** The size of one flush write. It may be exceeded by one batch. */
+/** The target size of one write during a flush. The last batch of a write can take it over this size. */
 const FLUSH_BYTES = 8 * 1024 * 1024;
 
 export class PartitionWriter {
@@ -71,7 +71,9 @@ export class PartitionWriter {
     }
   }
 
-  /** Truncates the segments before `segment` and completes their indexes. */
+  /**
+   * Finishes the segments before `segment`: truncates their uncommitted bytes and completes their indexes.
+   */
   async finishBefore(segment: Segment): Promise<void> {
     for (const earlier of this.#log.segments.unfinishedBefore(segment)) {
       if (!earlier.created) continue;
@@ -163,8 +165,8 @@ export class PartitionWriter {
 }
 
 /**
- * Builds a checkpoint entry for the part of the log that is in segments. It never refers to a segment below
- * the start offset, because that segment is about to be deleted.
+ * Builds a checkpoint entry for the part of the log that is in segments. The entry never refers to a segment
+ * below the start offset, because that segment is about to be deleted.
  */
 function buildCheckpointEntry(log: LogState): Omit<PartitionCheckpoint, 'snapshot' | 'aborted'> {
   const { id, startOffset, writtenEndOffset: endOffset, segments } = log;
@@ -202,7 +204,10 @@ function buildCheckpointEntry(log: LogState): Omit<PartitionCheckpoint, 'snapsho
  */
 const SYNC_CONCURRENCY = 3;
 
-/** @throws DiskError. No data is lost, and the call can be retried. */
+/**
+ * Makes the partition's segments durable and updates `log.checkpoint`.
+ * @throws DiskError. No data is lost, and the call can be retried.
+ */
 export async function syncPartition(log: LogState, writer: PartitionWriter): Promise<void> {
   if (log.removed) return;
   log.dirtyAfter = 0;
@@ -212,7 +217,7 @@ export async function syncPartition(log: LogState, writer: PartitionWriter): Pro
     const damage = (log.offlineError.cause as Error).message;
     log.checkpoint = { ...log.checkpoint, endOffset: log.writtenEndOffset, damage };
   }
-  // Update this last, so that no checkpoint treats the partition as covered too early.
+  // Update `dirtyFrom` last. Otherwise a checkpoint could free WAL data that this partition still needs.
   log.dirtyFrom = log.dirtyAfter;
 }
 

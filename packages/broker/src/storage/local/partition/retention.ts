@@ -17,8 +17,8 @@ export async function findRetentionStart(log: LogState, nowMs: number): Promise<
 }
 
 /**
- * Returns the start offset that `retention.bytes` allows. The oldest segments are deleted as long as the rest
- * of the log still has at least that size.
+ * Returns the start offset that `retention.bytes` allows. The oldest segments are deletable as long as the
+ * rest of the log still has at least `retention.bytes`.
  */
 async function startBySize(log: LogState): Promise<number> {
   const { retentionBytes } = log.config;
@@ -32,8 +32,8 @@ async function startBySize(log: LogState): Promise<number> {
 
 /**
  * Returns the start offset that `retention.ms` allows. A segment expires once its largest timestamp is older
- * than that. As in Kafka, a timestamp in the future prevents the deletion of its segment. A segment without
- * timestamps uses the time when the log was opened.
+ * than `retention.ms`. As in Kafka, a timestamp in the future prevents the deletion of its segment. For a
+ * segment without timestamps, the age counts from the time when the log was opened.
  */
 async function startByTime(log: LogState, nowMs: number): Promise<number> {
   const { retentionMs } = log.config;
@@ -46,7 +46,8 @@ async function startByTime(log: LogState, nowMs: number): Promise<number> {
 }
 
 /**
- * Returns the end offset of the oldest deletable segments. Rolls the active segment if it is deletable too.
+ * Returns the offset at which the oldest run of deletable segments ends. Rolls the active segment if it is
+ * deletable too.
  */
 async function endOfDeletablePrefix(
   log: LogState,
@@ -75,8 +76,8 @@ export async function hasSegmentBelowStart(log: LogState): Promise<boolean> {
 }
 
 /**
- * Removes the segments below `start`, which a checkpoint must already record. The caller must hold the I/O
- * mutex and have flushed the log.
+ * Removes the segments below the offset `start` and returns their number. A checkpoint must already record
+ * that start offset. The caller must hold the I/O mutex and must have flushed the log.
  */
 export async function dropSegments(log: LogState, start: number): Promise<number> {
   const { context } = log;

@@ -11,7 +11,10 @@ import { Segment } from '../segment/segment.ts';
 import { SegmentProgress } from '../segment/segment-progress.ts';
 import type { Tail } from '../../tail.ts';
 
-/** A directory can hold tens of thousands of files, so they are processed concurrently. */
+/**
+ * The number of directory entries that are processed concurrently. A directory can hold tens of thousands of
+ * files.
+ */
 const SCAN_CONCURRENCY = 16;
 
 export class SegmentList {
@@ -22,7 +25,10 @@ export class SegmentList {
   #mayHaveOlderSegments: boolean;
   #loading: Promise<void> | undefined;
 
-  /** The end offset at the last checkpoint. Unknown segment files at or after it are leftovers. */
+  /**
+   * The end offset at the last checkpoint. Segment files that start at or after it and are not in this list
+   * are left over from a crash.
+   */
   readonly #checkpointEnd: number;
   /** Segments that start below this offset may have offset gaps. */
   readonly #gapsBelow: number;
@@ -45,6 +51,7 @@ export class SegmentList {
     }
   }
 
+  /** The segments that have been loaded so far, oldest first. */
   get known(): readonly Segment[] {
     return this.#segments;
   }
@@ -142,8 +149,8 @@ export class SegmentList {
     await forEachConcurrent(await disk.list(this.directory), SCAN_CONCURRENCY, async (entry) => {
       const parsed = parseOffsetName(entry.name);
       if (parsed === undefined) return;
-      // Check whether the segment is known for each file and as late as possible, because a new segment may
-      // start during the scan.
+      // Look the segment up again for each file, as late as possible, because a new segment can start during
+      // the scan.
       const known = this.find(parsed.offset)?.baseOffset === parsed.offset;
       if (parsed.suffix.endsWith('.deleted')) {
         await disk.remove(`${this.directory}/${entry.name}`);

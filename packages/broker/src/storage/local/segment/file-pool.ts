@@ -1,5 +1,5 @@
-// A pool of file descriptors. Files open on demand, and idle files are closed when the pool is full. Any
-// number of segments therefore needs only a limited number of descriptors.
+// A pool of file descriptors, which lets the broker use any number of segments with a limited number of
+// descriptors. Files are opened on demand, and idle files are closed when the pool is full.
 //
 // Invariants:
 // - At most `max` files are open. A waiter gets a slot as soon as any file is idle.
@@ -107,7 +107,7 @@ export class PooledFile {
   readonly #pool: FilePool;
   #handle: Promise<DiskFile> | undefined;
   #users = 0;
-  /** Counts writes, to detect those that a sync did not cover. */
+  /** The number of writes so far. Used to detect writes that started after a sync began. */
   #writes = 0;
   /** The eviction in progress, if any. */
   #evicting: Promise<void> | undefined;

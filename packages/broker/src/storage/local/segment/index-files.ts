@@ -1,5 +1,7 @@
-// The sparse offset index of a segment, in Kafka's `.index` format. It has one entry for every few kilobytes
-// of the log.
+// The offset index and the time index of a segment.
+//
+// OffsetIndex is the sparse offset index, in Kafka's `.index` format. It has one entry for every few
+// kilobytes of the log.
 //
 //   int32  last offset of the batch, relative to the segment's base offset
 //   int32  position of the batch in the .log file
@@ -36,7 +38,10 @@ export class OffsetIndex {
     this.#count += 1;
   }
 
-  /** Returns the last entry at or before `relativeOffset`. Scanning from its position finds the batch. */
+  /**
+   * Returns the last entry at or before `relativeOffset`. A forward scan from the entry's position finds the
+   * batch that contains that offset.
+   */
   lookup(relativeOffset: number): IndexEntry | undefined {
     let low = 0;
     let high = this.#count;
@@ -86,7 +91,7 @@ export class OffsetIndex {
   }
 }
 
-// The sparse time index of a segment, in Kafka's `.timeindex` format.
+// TimeIndex is the sparse time index, in Kafka's `.timeindex` format.
 //
 //   int64  the largest timestamp so far
 //   int32  last offset of the batch with that timestamp, relative to the segment's base offset
@@ -133,8 +138,8 @@ export class TimeIndex {
   }
 
   /**
-   * Returns the relative offset at which to start a search. All batches up to that offset are older than
-   * `timestamp`.
+   * Returns the relative offset at which to start a search for `timestamp`, or 0 to start at the beginning of
+   * the segment. All batches before that offset are older than `timestamp`.
    */
   lookup(timestamp: number): number {
     let low = 0;

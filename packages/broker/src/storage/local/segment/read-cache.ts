@@ -3,8 +3,8 @@
 //
 // Invariants:
 // - A chunk holds complete, verified batches of one segment.
-// - Cached chunks total at most `readCacheBytes`, apart from the chunk just read. Read-ahead uses at most
-//   half as much.
+// - Cached chunks total at most `readCacheBytes`, apart from the chunk just read. Prefetched chunks use at
+//   most half of `readCacheBytes`.
 import { batchBaseOffset, batchLastOffset, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records';
 import { hasValidCrc, plausibleBatchSize } from '../../batches.ts';
 import { BufferPool, type PoolAllocation } from '../../buffer-pool.ts';
@@ -23,8 +23,9 @@ export interface SegmentChunk extends BatchChunk {
 type ReadConfig = Pick<LocalLogConfig, 'readAheadBytes' | 'verifyReads'>;
 
 /**
- * Reads the segment, starting at position `from`, until it has a chunk that starts with the batch containing
- * `offset`, or with the first batch after a compaction gap. Returns undefined if the segment ends first.
+ * Reads one chunk, scanning the segment from position `from`. The chunk starts with the batch that contains
+ * `offset`, or with the next batch if compaction has removed that offset. Returns undefined if the segment
+ * has no such batch.
  *
  * Only verified batches are returned. The CRC does not cover the base offset, so the base offset is checked
  * against the previous batch or the index.

@@ -50,7 +50,7 @@ export class SegmentIndexes {
   #storedOffsets = 0;
   #storedTimes = 0;
 
-  /** @param isNew true if the segment has no files to load yet */
+  /** @param isNewSegment true if the segment has no files to load yet */
   constructor(segment: IndexedSegment, disk: Disk, isNew: boolean) {
     this.#segment = segment;
     this.#disk = disk;
@@ -70,8 +70,8 @@ export class SegmentIndexes {
 
   /** Returns where to start scanning for the batch that contains `offset`. */
   async locate(offset: number): Promise<ScanPosition> {
-    // The start of the file needs no index. A sequential read of small segments therefore opens no index
-    // files.
+    // Reading from the start of the file needs no index. A sequential read of small segments therefore opens
+    // no index files.
     if (offset <= this.#segment.baseOffset) return this.#toScanPosition(undefined);
     await this.load();
     return this.#toScanPosition(this.#offsets?.lookup(offset - this.#segment.baseOffset));
@@ -91,8 +91,8 @@ export class SegmentIndexes {
   }
 
   /**
-   * Writes the new entries to the files if there are enough of them, or unconditionally if `finished` is
-   * true.
+   * Writes the new entries to the files once there are `INDEX_WRITE_ENTRIES` of them, or unconditionally if
+   * `finished` is true.
    */
   async write(finished: boolean): Promise<void> {
     const offsetIndex = this.#offsets;

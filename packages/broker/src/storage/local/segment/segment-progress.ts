@@ -1,6 +1,9 @@
-// Running totals of a segment, updated per batch. A segment has two instances. One tracks appended batches
-// and decides when to roll. The other tracks written batches and decides where index entries go. Both see the
-// same batches, so they converge.
+// Running totals of a segment, updated per batch. Each segment has two SegmentProgress objects:
+//
+// - `planned` counts the appended batches and determines when the segment rolls.
+// - `written` counts the batches that are in the file and determines where index entries go.
+//
+// They are equal once all appended batches have been written.
 import type { AppendedBatch } from '../../partition-log.ts';
 
 export interface SegmentProgressState {

@@ -11,8 +11,8 @@ export interface ScannedSegment {
   readonly log: PooledFile;
   readonly written: { readonly size: number };
   /**
-   * Returns true if a batch may start at `offset`, given that `expected` is the offset after the previous
-   * batch.
+   * Returns true if `offset` is a valid base offset for a batch, given that `expected` is the offset after
+   * the previous batch.
    */
   follows(expected: number | undefined, offset: number): boolean;
 }

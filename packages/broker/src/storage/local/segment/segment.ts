@@ -42,13 +42,13 @@ export class Segment {
   /** True once the segment accepts no more batches and its index files are complete. */
   finished = false;
   /**
-   * If true, bytes beyond `written.size` are not truncated yet. Set during recovery, because write-ahead log
-   * entries that are still to be replayed may refer to those bytes.
+   * If true, bytes beyond `written.size` must not be truncated yet. Set during recovery, because write-ahead
+   * log entries that are still to be replayed can refer to those bytes.
    */
   trimLater = false;
   /** True once the file's directory entry is durable. */
   entryDurable: boolean;
-  /** True if the segment may have offset gaps. */
+  /** True if the segment might have been compacted, in which case offset gaps are valid. */
   compacted = false;
   /** True once retention or compaction has removed the segment from the log. */
   deleted = false;
@@ -243,7 +243,10 @@ export class Segment {
     await this.moveTo(suffix);
   }
 
-  /** Renames the files. The `.log` file is renamed last, because it defines the segment. */
+  /**
+   * Renames the files. The `.log` file is renamed last, because the directory scan finds segments by their
+   * `.log` file.
+   */
   async moveTo(suffix: string): Promise<void> {
     for (const kind of ['.index', '.timeindex'] as const) {
       const path = this.path(kind);
@@ -264,8 +267,8 @@ export class Segment {
   }
 
   /**
-   * Returns true if a batch may start at `offset`, given that `expected` is the offset after the previous
-   * batch. Only compacted segments may have gaps.
+   * Returns true if `offset` is a valid base offset for a batch, given that `expected` is the offset after
+   * the previous batch. Gaps are valid only in compacted segments.
    */
   follows(expected: number | undefined, offset: number): boolean {
     return expected === undefined || offset === expected || (this.compacted && offset > expected);

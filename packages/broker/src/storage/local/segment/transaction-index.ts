@@ -70,7 +70,7 @@ export interface IndexScanResult {
   readonly valid: boolean;
 }
 
-/** Visits the entries with markers at or after `fromOffset`, until `visit` returns false. */
+/** Visits the entries whose markers are at or after `fromOffset`, until `visit` returns false. */
 export async function walkAborted(
   segment: Segment,
   fromOffset: number,

@@ -1,11 +1,15 @@
-// Group commit for the local engine. The pending batches of all partitions are committed with one durable
-// write of one frame to the write-ahead log (WAL). Batches appended during the write join the next commit. A
-// large commit for few partitions uses direct writes instead: the batches go straight to their segments, and
-// the frame records only their location.
+// Group commit for the local engine. The pending batches of all partitions are committed with one write to
+// the write-ahead log (WAL). The data of that write is called a frame. Batches appended during the write join
+// the next commit. A large commit for few partitions uses direct writes instead: the batches go straight to
+// their segments, and the frame records only their location.
+//
+// With `durability: 'fsync'`, each write is synced to disk. With `durability: 'os'`, a batch counts as
+// durable once the operating system has it.
 //
 // Invariants:
-// - Only one group is in flight at a time, so each frame proves that all earlier frames were durable.
-// - No observer is notified before the write has completed.
+// - Only one commit is in flight at a time. In `fsync` mode, each frame therefore proves that all earlier
+//   frames were durable.
+// - No partition is notified before the write has completed.
 // - A failure discards the non-durable batches of every partition.
 import type { Clock, Timer } from '@moldau/runtime';
 
@@ -35,13 +39,14 @@ export interface CommitMember extends WalPartition {
    */
   committed(upTo: number, start: number | undefined, sequence: number): void;
   /**
-   * Returns where a direct write would put the batches at or after tail index `from`. Returns undefined if
-   * these batches and the earlier unflushed ones cannot go to one segment.
+   * Returns where a direct write would put the batches at or after tail index `from`. Returns undefined if a
+   * direct write is not possible, for example because these batches, together with earlier batches that are
+   * not yet in a segment, would span more than one segment.
    */
   directTarget(from: number): DirectTarget | undefined;
   /**
-   * Durably writes all unflushed batches below `upTo` to the segment. They take effect when the result's
-   * `commit` is called.
+   * Durably writes all batches below tail index `upTo` that are not yet in the segment. They take effect when
+   * the result's `commit` is called.
    */
   writeDirect(upTo: number, target: DirectTarget): Promise<DirectWrite>;
 }
@@ -52,13 +57,16 @@ export interface DirectTarget {
   readonly position: number;
 }
 
-/** A direct write that is durable but not yet committed. Either method releases the partition's I/O mutex. */
+/**
+ * A direct write that is durable but not yet committed. It holds the partition's I/O mutex until `commit` or
+ * `abandon` is called.
+ */
 export interface DirectWrite {
   commit(): void;
   abandon(): void;
 }
 
-/** One partition's part of a group. */
+/** The part of a group commit that belongs to one partition. */
 interface GroupEntry {
   readonly member: CommitMember;
   readonly from: number;
@@ -70,7 +78,7 @@ interface GroupEntry {
 
 export interface GroupCommitState {
   readonly nextSequence: number;
-  /** All frames up to this one are known to be durable. */
+  /** The sequence number of the last frame that is known to be durable. */
   readonly durableSequence: number;
 }
 
@@ -102,7 +110,9 @@ export class GroupCommit {
     this.#durableSequence = state.durableSequence;
   }
 
-  /** The sequence number of the next frame. All earlier frames are durable. */
+  /**
+   * The sequence number of the next frame. All earlier frames are written, and are durable in `fsync` mode.
+   */
   get nextSequence(): number {
     return this.#nextSequence;
   }
@@ -129,7 +139,7 @@ export class GroupCommit {
 
   /** The number of successful commits. */
   count = 0;
-  /** Bytes written directly since the last checkpoint, which resets this counter. */
+  /** The number of bytes written directly to segments. Each checkpoint resets this counter. */
   directBytes = 0;
 
   /** True if no frame has been written since startup. */
@@ -216,8 +226,8 @@ export class GroupCommit {
   }
 
   /**
-   * Chooses direct writes if the group has many bytes for few partitions and each partition has a target
-   * segment.
+   * Chooses direct writes if the commit has many bytes for few partitions and each partition has a target
+   * segment. Returns true in that case.
    */
   #planDirectWrites(entries: readonly GroupEntry[], bytes: number): boolean {
     const { directMaxPartitions, directMinBytes } = this.#config;

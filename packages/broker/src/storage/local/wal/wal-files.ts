@@ -19,7 +19,7 @@ export interface WalFile {
   readonly file: DiskFile;
   readonly capacity: number;
   epoch: number;
-  /** The position of the next frame. */
+  /** The file position at which the next frame is written. */
   end: number;
   lastSequence: number;
 }
@@ -125,7 +125,7 @@ export class WalFiles {
     return file;
   }
 
-  /** Call after each write. Prepares the next file once the current one is half full. */
+  /** Call after each write. Prepares the next file once the current file is half full. */
   recordWrite(file: WalFile, bytes: number, sequence: number): void {
     file.end += bytes;
     file.lastSequence = sequence;
@@ -197,8 +197,8 @@ export class WalFiles {
   }
 
   /**
-   * Creates the WAL directory when the first commit or checkpoint needs it. This also makes the directory
-   * entries left by the previous process durable, most importantly that of the checkpoint file.
+   * Creates the WAL directory when the first commit or checkpoint needs it. This also syncs the directory
+   * entries that the previous process left behind, most importantly the entry of the checkpoint file.
    */
   ensureDirectory(): Promise<void> {
     this.#directoryCreated ??= makeDurableDirectory(this.#disk, this.#directory).catch((error: unknown) => {

@@ -1,6 +1,6 @@
 // The frame format of the write-ahead log (WAL). A frame holds one group commit, for all of its partitions.
-// Frames identify a partition by a short WAL number. A partition's definition maps that number to its topic
-// and partition index.
+// Frames identify a partition by a short WAL number. The first mention of a partition in a file includes a
+// definition, which maps that number to the topic and partition index.
 //
 //    0  uint32   magic "MWF1"
 //    4  uint32   CRC-32C of the header from byte 8 to its end
@@ -25,9 +25,9 @@
 //         kind 3:  uint64 segment base offset, uint64 position, then as kind 1, but with no bytes in the body
 //   then  the body, then zeros up to the next multiple of 4,096
 //
-// The header's CRC covers the sections. Each batch's own CRC, which must match its entry in the section,
-// covers the batch from the attributes to the end. The 21 bytes before the attributes are compared with the
-// entry field by field. Every byte is therefore protected without a second checksum pass.
+// The header's CRC covers the sections. Each batch's own CRC covers the batch from its attributes field to
+// its end, and must match the CRC in the batch's section entry. The 21 bytes before the attributes field are
+// compared with that entry field by field. Every byte is therefore protected without a second checksum pass.
 //
 // All numbers are big-endian. Frames start at multiples of 4,096, so writing a frame never touches another
 // frame's disk sector, and a scan can resynchronize after a corrupt frame.
@@ -95,7 +95,7 @@ export function alignUp(bytes: number): number {
   return Math.ceil(bytes / WAL_ALIGNMENT) * WAL_ALIGNMENT;
 }
 
-/** Returns an upper bound on the header size of a section with this many batches. */
+/** Returns an upper bound on the header size of a section with the given number of batches. */
 export function sectionBytesBound(id: PartitionId, batches: number): number {
   return (
     SECTION_FIXED_BYTES + DEFINITION_FIXED_BYTES + id.topic.length * 3 + 20 + batches * BATCH_ENTRY_BYTES

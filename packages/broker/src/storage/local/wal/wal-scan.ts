@@ -1,9 +1,9 @@
-// Scans the write-ahead log (WAL) at startup. Passes every frame (one group commit) that the checkpoint does
-// not cover to `onFrame`, in order.
+// Scans the write-ahead log (WAL) at startup. The WAL is a sequence of frames, one per group commit. Each
+// frame that the checkpoint does not cover is passed to `onFrame`, in order.
 //
-// Each frame records which earlier frames were durable when it was written. If a frame is invalid and no
-// later frame confirms it as durable, it is a torn write and is ignored. Otherwise it is corruption, and
-// recovery fails.
+// Each frame records which earlier frames were durable when it was written. An invalid frame that no later
+// frame confirms as durable is a torn write and is ignored. An invalid frame that is confirmed as durable
+// means corruption, and recovery fails.
 //
 // Invariants:
 // - A frame is passed on only after all of its bytes are verified.
@@ -49,8 +49,8 @@ export function matchesFrameEntry(bytes: Uint8Array, at: number, entry: FrameBat
 const COPY_BYTES = 1024 * 1024;
 
 /**
- * Copies a corrupt file to `quarantine/<directory>-<name>` in the store's directory, before any repair. An
- * existing copy is kept.
+ * Copies a corrupt file to `quarantine/<directory>-<name>` in the store's directory, so that a later repair
+ * cannot destroy the evidence. An existing copy is kept.
  *
  * Returns the path of the copy. If copying fails, returns the original path with a note, so that the
  * corruption is still reported.
@@ -100,7 +100,10 @@ export interface WalScanOptions {
   readonly walDirectory: string;
   /** The sequence number of the first frame that is still needed. */
   readonly fromSequence: number;
-  /** Files with an older epoch are obsolete. */
+  /**
+   * The oldest file epoch that is still in use. A WAL file gets a new epoch each time it is reused, so files
+   * with an older epoch are obsolete.
+   */
   readonly fromEpoch: number;
   /**
    * Verifies a direct write (batches that bypassed the WAL) against its segment. Returns a description of the
@@ -207,7 +210,7 @@ async function readHeader(
 }
 
 class WalScan {
-  /** The next expected sequence number. */
+  /** The sequence number of the frame that the scan expects next. */
   expected: number;
   readonly #options: WalScanOptions;
   readonly #files: readonly ScannedFile[];

@@ -38,8 +38,9 @@ export interface Assignor {
    */
   readonly cooperative: boolean;
   /**
-   * Set if a group leader from another client library may use this assignor to assign partitions of topics
-   * that a member did not subscribe to. The member then ignores those partitions instead of rejoining.
+   * Set if, with this assignor, a group leader from another client library might assign a member partitions
+   * of topics that the member did not subscribe to. The member then ignores those partitions instead of
+   * rejoining.
    */
   readonly ignoresSubscriptions?: boolean;
   /** Returns the user data for the member's subscription. */
@@ -67,8 +68,8 @@ export function byInstanceThenMember(a: MemberSubscription, b: MemberSubscriptio
 export const compareStrings = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
 
 /**
- * Whether rack-aware assignment can help: members and replicas share a rack, and not every partition is on
- * every rack.
+ * Whether rack-aware assignment can help. It can if members and replicas share a rack, and not every
+ * partition has a replica in every rack.
  */
 export function useRackAwareAssignment(
   memberRacks: ReadonlySet<string>,

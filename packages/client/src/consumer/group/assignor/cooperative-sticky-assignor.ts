@@ -18,14 +18,14 @@ import {
   useRackAwareAssignment,
 } from './assignor.ts';
 
-// Reproduces the iteration order of Java's HashMap. Java's sticky assignor uses it to break ties between
-// members, so matching its result requires the same order.
-//
-//   bucket = (h ^ h >>> 16) mod capacity,   h = String.hashCode();   capacity starts at 16, load factor 0.75
-//
-// Keys within a bucket keep insertion order. Java's tree buckets (8 or more collisions) are not modelled.
-
-/** Returns distinct `keys` in HashMap iteration order. */
+/**
+ * Returns distinct `keys` in the iteration order of Java's HashMap. Java's sticky assignor breaks ties
+ * between members in this order, and our result must match.
+ *
+ *   bucket = (h ^ h >>> 16) mod capacity,   h = String.hashCode();   capacity starts at 16, load factor 0.75
+ *
+ * Keys within a bucket keep insertion order. Java's tree buckets (8 or more collisions) are not modelled.
+ */
 function javaHashOrder(keys: readonly string[]): string[] {
   let capacity = 16;
   while (keys.length > capacity * 0.75) capacity *= 2;
@@ -46,8 +46,8 @@ function javaHash(text: string): number {
 
 const spread = (hash: number): number => hash ^ (hash >>> 16);
 
-// Rack information for the sticky assignor. Racks are ignored if no member has one or every partition is on
-// every rack.
+// Rack information for the sticky assignor. Racks are ignored if no member has a rack, or if every partition
+// has a replica in every rack.
 
 class MemberRacks {
   /** Whether the assignment is rack-aware. */
@@ -102,10 +102,10 @@ class MemberRacks {
   }
 }
 
-// Determines each partition's previous owner from the members' subscriptions.
+// Each partition's previous owner, according to the members' subscriptions.
 //
 // If two members claim a partition, the higher generation wins. With equal generations the partition is
-// contested, and both must revoke it before it is assigned.
+// contested, and both members must revoke it before it is assigned.
 
 interface PreviousOwners {
   /**
@@ -141,13 +141,13 @@ function previousOwners(topics: GroupTopics, members: readonly MemberSubscriptio
 // Sticky assignment for members with different subscriptions.
 //
 //   1. Members keep the partitions of topics that they still subscribe to, unless the rack does not match.
-//   2. Remaining partitions, most constrained first, go to the least loaded subscriber, preferably
-//      rack-local.
-//   3. A partition moves while its owner has at least two more than another subscriber. Previously unowned
-//      partitions are tried first.
+//   2. Each remaining partition goes to the least loaded subscriber, preferably a rack-local one. Partitions
+//      with the fewest subscribers are assigned first.
+//   3. A partition moves if its owner has at least two more partitions than another subscriber. Previously
+//      unowned partitions are tried first. This repeats until nothing moves.
 //
 // Step 3 terminates because each move lowers the sum of squared loads. The result is balanced by the Java
-// assignor's definition, but may differ from Java's result.
+// assignor's definition, but can differ from Java's result.
 
 function assignMixed(
   topics: GroupTopics,
@@ -273,7 +273,8 @@ class MixedSticky {
 interface StickyAssignment {
   readonly assignment: GroupAssignment;
   /**
-   * Partitions that another member may still own. The caller leaves them unassigned until the next rebalance.
+   * Partitions that another member might still own. The caller leaves them unassigned until the next
+   * rebalance.
    */
   readonly moving: PartitionSet;
 }
@@ -297,11 +298,11 @@ class UniformSticky {
   readonly #retained = new PartitionSet();
   readonly #minQuota: number;
   readonly #maxQuota: number;
-  /** How many more members may reach `#maxQuota`. Always 0 if the quotas are equal. */
+  /** How many more members are allowed to reach `#maxQuota`. Always 0 if `#minQuota` equals `#maxQuota`. */
   #extrasLeft: number;
   /** Members with fewer than `#minQuota` partitions. */
   #belowMinQuota: string[] = [];
-  /** Members with exactly `#minQuota` partitions that may get one more. */
+  /** Members that have exactly `#minQuota` partitions and can get one more. */
   #atMinQuota: string[] = [];
 
   constructor(topics: GroupTopics, members: readonly MemberSubscription[], previous: PreviousOwners) {
@@ -355,7 +356,7 @@ class UniformSticky {
   }
 
   /**
-   * Records that one more member has reached `#maxQuota`. Once no more members may reach it, those at
+   * Records that one more member has reached `#maxQuota`. Once the extra partitions are used up, members at
    * `#minQuota` get no further partitions.
    */
   #takeExtra(): void {
@@ -515,8 +516,8 @@ function encodeGeneration(generation: number): Uint8Array {
 }
 
 /**
- * Reads the generation from the user data, or returns -1 if there is none. The user data may come from
- * another client library and contain anything.
+ * Reads the generation from the user data, or returns -1 if there is none. User data from another client
+ * library can contain anything.
  */
 function decodeGeneration(userData: Uint8Array | null): number {
   if (userData === null || userData.length < 4) return -1;

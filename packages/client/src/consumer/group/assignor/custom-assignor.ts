@@ -1,11 +1,10 @@
 // Adapts an application's assignor (Java: `partition.assignment.strategy`) to the internal interface.
-//
 // Invariant: a result that assigns a partition twice, or to a member that does not subscribe to its topic, is
 // rejected with a descriptive error.
 //
-// This validation runs only when this client is the group leader. A leader from another client library may
-// skip it. The adapter therefore sets `ignoresSubscriptions`, which makes a member drop assigned partitions
-// of topics that it did not subscribe to.
+// This validation runs only when this client is the group leader. A leader from another client library might
+// not validate. The adapter therefore sets `ignoresSubscriptions`, so that a member drops any assigned
+// partition whose topic it did not subscribe to.
 
 import { clientError, type KafkaError } from '../../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../../record.ts';
@@ -32,11 +31,10 @@ export interface CustomAssignor {
   /** Data that this member sends to the group leader, such as a weight or a zone. */
   readonly userData?: Uint8Array;
   /**
-   * Computes the assignment. Called on the group leader in every rebalance. It may be asynchronous but must
+   * Computes the assignment. Called on the group leader in every rebalance. It can be asynchronous but must
    * finish within the rebalance timeout. Unassigned partitions are not consumed.
    *
-   * If it throws, the leader's consumer fails and another member becomes the leader.
-   *
+   * If this method throws, the leader's consumer fails and another member becomes the leader.
    * @param topics the partition count of each subscribed topic that exists
    * @returns the partitions by member id
    */

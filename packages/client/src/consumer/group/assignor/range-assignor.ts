@@ -125,8 +125,8 @@ function groupCopartitioned(states: readonly TopicAssignmentState[]): TopicAssig
 }
 
 /**
- * Assigns partition i of all these topics to one subscriber that is rack-local to all of them and has quota
- * left.
+ * For each partition number, assigns that partition of all these topics to the same subscriber. The
+ * subscriber must be rack-local to all of these partitions and have quota left.
  */
 function assignCopartitioned(states: readonly TopicAssignmentState[]): void {
   const first = states[0]!;

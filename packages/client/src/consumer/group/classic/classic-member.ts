@@ -1,27 +1,25 @@
 // The state machine of a classic-protocol group member. It receives inputs and the current time, and returns
 // effects (actions for the caller to perform). It performs no I/O itself.
-//
 //               ┌──────────── error: retry with backoff ────────────┐
 //               v                                                   │
 //   idle ──> joining ──response──> (leader: finding topics) ──> syncing ──response──> stable
 //               ^                                                                       │
 //               └── revoked ── revoking <── rebalance, or changed subscription or topics┘
-//
 // An eager member revokes all its partitions before it joins. Before joining, a cooperative member revokes
 // only the partitions of topics that it no longer subscribes to. After SyncGroup, it revokes the partitions
 // that are missing from its new assignment, and rejoins. JoinRetry decides when JoinGroup and SyncGroup are
 // resent.
 //
 // Heartbeats are sent in every state while the member has a generation, even while a JoinGroup is pending.
-// All partitions are lost `sessionTimeout` after the last acknowledged heartbeat was sent, because the
-// coordinator may have removed the member.
+// The session expires `sessionTimeout` after the last acknowledged heartbeat was sent. The member then loses
+// all its partitions, because the coordinator might have removed it.
 //
-// JoinGroup and SyncGroup responses do not prove that the session is alive. They may have been delayed, and a
-// SyncGroup to a stable group does not extend the session. So the first heartbeat is sent with the SyncGroup,
-// and the assignment is applied only after both responses.
+// JoinGroup and SyncGroup responses do not prove that the session is alive. They might have been delayed, and
+// a SyncGroup to a stable group does not extend the session. The first heartbeat is therefore sent together
+// with the SyncGroup, and the assignment is applied only after both responses have arrived.
 //
 // Invariants:
-// - An owned partition is reported in the next JoinGroup, revoked before it, or lost.
+// - Every owned partition is either reported in the next JoinGroup, revoked before that JoinGroup, or lost.
 // - A JoinGroup or SyncGroup response applies only to the attempt that sent the request. A heartbeat response
 //   applies only to the member id and generation of its request.
 // - `failed` and `left` are final.
@@ -48,8 +46,6 @@ import {
 import { ClassicSession } from './classic-session.ts';
 import { GroupLeader } from './group-leader.ts';
 import { classifyJoinError, JoinRetry } from './join-retry.ts';
-
-// The inputs and effects of the ClassicMember state machine.
 
 /**
  * An input to the state machine. `attempt` is copied from the effect that caused the request, and `sentAt` is
@@ -111,7 +107,7 @@ export type ClassicEffect =
       readonly type: 'find topics';
       readonly attempt: number;
       readonly topics: readonly string[];
-      /** Runs a custom assignor, which may be asynchronous, on the topics that were found. */
+      /** Runs a custom assignor on the topics that were found. The assignor can be asynchronous. */
       readonly assignAsync: (topics: GroupTopics) => Promise<GroupAssignment | undefined>;
     }
   /** As the leader, watch `topics` for partition changes. An empty list stops watching. */
@@ -223,8 +219,8 @@ export class ClassicMember {
   }
 
   /**
-   * Monotonic time at which owned partitions are lost. If the coordinator has not received this member's
-   * JoinGroup by then, it removes the member, even if heartbeats arrive.
+   * Monotonic time at which the member loses its partitions if it is still joining. If the coordinator has
+   * not received the member's JoinGroup by then, it removes the member, even if heartbeats arrive.
    */
   get #ownershipDeadline(): number {
     const isJoining = this.#phase === 'joining' || this.#phase === 'waiting' || this.#phase === 'syncing';
@@ -319,7 +315,8 @@ export class ClassicMember {
     if (this.#now >= this.#joinRetry.due) {
       if (this.#phase === 'syncing' && this.#joinRetry.overdue) this.#rejoin('the group is rebalancing');
       else if (this.#phase === 'syncing') this.#sendSync();
-      // The group has moved past this member's generation, so the next leader would reassign its partitions.
+      // The JoinGroup response is overdue, so the group has moved on to a newer generation. The next leader
+      // would reassign the member's partitions, so drop them.
       else if (this.#joinRetry.overdue) this.#resetAndRejoin('the JoinGroup response was lost');
       else this.#join();
     }
@@ -392,7 +389,7 @@ export class ClassicMember {
       this.#fail(groupError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, this.#options.groupId, { fatal: true }));
       return;
     }
-    // The member missed a generation. Its old partitions may now belong to other members.
+    // The member missed a generation. Its old partitions might now belong to other members.
     if (response.generationId !== this.#generation + 1) this.#effects.push(...this.ownership.loseAll());
     this.#memberId = response.memberId;
     this.#generation = response.generationId;
@@ -493,8 +490,8 @@ export class ClassicMember {
       if (this.#phase === 'finding topics') this.#sendLeave();
       this.#fail(error);
     }
-    // The SyncGroup may have arrived, and resending it is harmless. A JoinGroup would trigger another
-    // rebalance.
+    // The SyncGroup might have arrived, and resending it is harmless. Sending a JoinGroup instead would
+    // trigger another rebalance.
     else if (this.#phase === 'syncing') this.#joinRetry.scheduleRetry(this.#now, error.message);
     else this.#joinLater(error.message);
   }
@@ -523,7 +520,7 @@ export class ClassicMember {
         break;
       }
       case ErrorCode.ILLEGAL_GENERATION:
-        // The group may have just advanced its generation, with the JoinGroup response still in transit.
+        // The group might have just advanced its generation, with the JoinGroup response still in transit.
         if (this.#phase === 'joining') this.#joinRetry.markOverdue(this.#now);
         else this.#resetAndRejoin('the generation is stale');
         break;
@@ -558,7 +555,7 @@ export class ClassicMember {
 
   #sendLeave(): void {
     // A static member does not leave. It keeps its assignment until the session expires, so that it can
-    // return.
+    // rejoin without a rebalance.
     if (this.#memberId !== '' && this.#options.groupInstanceId === undefined) {
       this.#effects.push({ type: 'leave', memberId: this.#memberId, reason: 'the consumer is being closed' });
     }

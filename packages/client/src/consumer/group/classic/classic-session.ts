@@ -76,8 +76,8 @@ export class ClassicSession {
   }
 
   /**
-   * Called when a heartbeat of an earlier generation completes. It may have delayed this generation's first
-   * heartbeat.
+   * Called when a heartbeat of an earlier generation completes. That heartbeat might have delayed this
+   * generation's first heartbeat, which then becomes due immediately.
    */
   staleHeartbeatCompleted(now: number): void {
     this.#inFlight = false;

@@ -25,7 +25,9 @@ import { isRetriableGroupError } from '../group-requests.ts';
 const INITIAL_RESEND_MS = 4_000;
 const MAX_RESEND_MS = 30_000;
 
-/** Grace period for a response that the coordinator must already have sent. */
+/**
+ * How long to keep waiting for a response once a heartbeat has shown that the coordinator already sent it.
+ */
 const IN_TRANSIT_GRACE_MS = 1_000;
 
 export class JoinRetry {
@@ -51,7 +53,7 @@ export class JoinRetry {
     return this.#attempt;
   }
 
-  /** The number of consecutive failures and the last reason. */
+  /** The number of consecutive failures and the reason for the last failure. */
   get failures(): { readonly count: number; readonly reason: string } {
     return { count: this.#failures, reason: this.#reason };
   }
@@ -62,8 +64,8 @@ export class JoinRetry {
   }
 
   /**
-   * Whether a heartbeat has shown that the coordinator already responded, although the response has not
-   * arrived.
+   * Whether a heartbeat has shown that the coordinator already sent the JoinGroup or SyncGroup response,
+   * although that response has not arrived.
    */
   get overdue(): boolean {
     return this.#overdue;
@@ -79,7 +81,9 @@ export class JoinRetry {
   }
 
   /**
-   * Starts an attempt and returns its number. `mayBlock` says whether the coordinator may delay the response.
+   * Starts an attempt and returns its number.
+   *
+   * @param mayBlock whether the coordinator can delay the response while it waits for other members
    */
   send(now: number, mayBlock: boolean): number {
     // The previous attempt timed out, so wait longer.
@@ -151,7 +155,7 @@ export function classifyJoinError(code: number): JoinErrorAction {
       return { resets: 'generation', rejoins: 'later', reason: 'the generation is stale' };
     case ErrorCode.REBALANCE_IN_PROGRESS:
       return { resets: 'nothing', rejoins: 'immediately', reason: 'the group started another rebalance' };
-    // During a rolling upgrade, the coordinator may support this version on a later attempt.
+    // During a rolling upgrade, the coordinator might support this request version on a later attempt.
     case ErrorCode.UNSUPPORTED_VERSION:
       return { resets: 'nothing', rejoins: 'later' };
     default:

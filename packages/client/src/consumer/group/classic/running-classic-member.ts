@@ -32,7 +32,8 @@ const STATIC_JOIN_VERSION = 5;
 const STATIC_SYNC_VERSION = 3;
 
 /**
- * From this JoinGroup version, a member without an id gets one immediately and must rejoin with it (KIP-394).
+ * From this JoinGroup version on, the coordinator responds to a new member immediately with a member id. The
+ * member must then rejoin with that id (KIP-394).
  */
 const MEMBER_ID_REQUIRED_VERSION = 4;
 /** Timeout of the JoinGroup that only obtains a member id. The coordinator responds to it immediately. */
@@ -133,7 +134,10 @@ export class RunningClassicMember implements Member {
     }
   }
 
-  /** Sends JoinGroup or SyncGroup. Any previous one is aborted and its connection closed. */
+  /**
+   * Sends JoinGroup or SyncGroup. If an earlier JoinGroup or SyncGroup is still in flight, aborts it and
+   * closes its connection.
+   */
   #sendJoinOrSync(effect: Extract<ClassicEffect, { type: 'join' | 'sync' }>): void {
     const sentAt = this.#cluster.clock.monotonic();
     const { attempt } = effect;
@@ -236,8 +240,9 @@ export class RunningClassicMember implements Member {
   }
 
   /**
-   * Passes the cached metadata of the watched topics to the state machine. It must not request a missing
-   * topic, because the response would trigger `onImage`, which calls this method again.
+   * Passes the cached metadata of the watched topics to the state machine. This method must not request
+   * metadata for a missing topic, because the response would trigger `onImage`, which calls this method
+   * again.
    */
   #checkWatchedTopics(): void {
     const { attempt, topics: names } = this.#watched;

@@ -25,7 +25,10 @@ import { partitionsByTopic } from '../partition-set.ts';
  * rack. Older clients ignore the fields they do not know.
  */
 const SUBSCRIPTION_VERSION = 3;
-/** The version that the Java client writes. Versions 1 to 3 have the same layout. */
+/**
+ * The assignment version that this client writes, as the Java client does. Versions 1 to 3 have the same
+ * layout.
+ */
 const ASSIGNMENT_VERSION = 3;
 
 export function encodeSubscription(

@@ -8,8 +8,8 @@
 //                └── backoff after an error                     v
 //                                    revoke removed partitions ──> assign new partitions ──> report
 //
-// The coordinator reassigns a partition only after a heartbeat reports it as no longer owned. Heartbeats
-// carry only changed fields, or all fields after a failed heartbeat.
+// The coordinator reassigns a partition only after a heartbeat reports it as no longer owned. A heartbeat
+// normally carries only the fields that changed. After a failure, the next heartbeat carries all fields.
 //
 // Partitions belong to a topic id. If a topic is recreated, its old partitions are lost and the coordinator
 // assigns the new ones.
@@ -48,7 +48,7 @@ export type ConsumerMemberInput =
     }
   | { readonly type: 'failed'; readonly attempt: number; readonly error: KafkaError }
   | { readonly type: 'revoked'; readonly revocation: number }
-  /** New metadata may resolve topic ids to names. */
+  /** The cluster metadata changed, so unknown topic ids might now resolve to names. */
   | { readonly type: 'metadata' }
   /** A commit by this member was rejected with a membership error. */
   | {
@@ -304,7 +304,8 @@ export class ConsumerProtocolMember {
         break;
       case ErrorCode.UNRELEASED_INSTANCE_ID:
       case ErrorCode.TOPIC_AUTHORIZATION_FAILED:
-        // These errors end when the other member with this instance id expires, or when the ACL is granted.
+        // Both errors can clear later: when the other member with this instance id expires, or when an ACL
+        // grants access to the topics.
         this.#stallError = error;
         this.#retryHeartbeat(error);
         break;
@@ -370,7 +371,10 @@ export class ConsumerProtocolMember {
     this.#reportOwned();
   }
 
-  /** Drops the partitions of recreated topics without a commit, which would apply to the new topic. */
+  /**
+   * Drops the partitions of recreated topics. Nothing is committed, because the old offsets would be applied
+   * to the new topic.
+   */
   #loseRecreated(): void {
     const recreated = this.ownership.owned
       .sorted()

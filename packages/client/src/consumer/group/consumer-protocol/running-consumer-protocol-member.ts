@@ -38,8 +38,8 @@ export class RunningConsumerProtocolMember implements Member {
   #leaving: Promise<void> = Promise.resolve();
 
   /**
-   * @param onUnsupported called if the brokers do not allow this protocol for the group. The member has then
-   *   stopped.
+   * @param onUnsupported called if the brokers do not allow this protocol for the group. The member is
+   *   already stopped when this is called.
    */
   constructor(
     cluster: Cluster,
@@ -142,7 +142,7 @@ export class RunningConsumerProtocolMember implements Member {
     this.#cluster.topics(topics, { allowMissing: true }).then(
       () => this.#runner.dispatch({ type: 'metadata' }),
       () => {
-        // The lookup is repeated when an assignment has an unknown topic id.
+        // Ignore the failure. The metadata is requested again when an assignment has an unknown topic id.
       },
     );
   }
