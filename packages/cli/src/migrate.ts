@@ -28,13 +28,16 @@ export function addMigrate(program: Command): void {
   localCommand(program, 'migrate')
     .description(
       'Copy everything from a data directory to a cluster, or the reverse: topics and their ids, records and their offsets, committed offsets, configs, ACLs, quotas and users. ' +
-        'No broker may be running on either side. If interrupted, run the command again to resume.',
+        'Stop all brokers on both sides first. If the command is interrupted, run it again to resume.',
     )
     .requiredOption(
       '--from <location>',
       "source: a data directory or a cluster's PostgreSQL URL (postgres://user@host/database)",
     )
-    .requiredOption('--to <location>', 'destination, in the same form; no broker may have started on it yet')
+    .requiredOption(
+      '--to <location>',
+      'destination, in the same form; it must never have been used by a broker',
+    )
     .addOption(
       new Option('--bucket <url>', "the cluster's bucket, s3://name or s3://name/prefix").env(
         'MOLDAU_BUCKET',

@@ -86,7 +86,7 @@ function planConverter(
     return () => undefined;
   }
   const found = CONVERTERS.find(
-    (item) => item.name === name || item.classes.some((className) => isClass(name, className)),
+    (item) => item.name === name || item.classes.some((className) => matchesClassName(name, className)),
   );
   if (found === undefined) {
     const names = CONVERTERS.map((item) => item.name);
@@ -102,13 +102,13 @@ function planConverter(
 }
 
 /** Whether `name` is the qualified or the simple name of a Java class. Kafka Connect accepts both. */
-function isClass(name: string, className: string): boolean {
+function matchesClassName(name: string, className: string): boolean {
   return className === name || className.endsWith(`.${name}`);
 }
 
 function checkHeaderConverter(raw: RawConfig, options: ValidationOptions, errors: string[]): void {
   const name = toConfigString(raw['header.converter'] ?? '') ?? '';
-  if (name !== '' && !HEADER_CONVERTERS.some((className) => isClass(name, className)))
+  if (name !== '' && !HEADER_CONVERTERS.some((className) => matchesClassName(name, className)))
     errors.push(
       `${options.connector}: "header.converter" is "${name}", which is not supported. Headers are passed on as bytes; remove it or use SimpleHeaderConverter, StringConverter or ByteArrayConverter.`,
     );

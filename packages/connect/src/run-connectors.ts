@@ -44,11 +44,11 @@ export interface RunOptions {
  * @throws ConfigError with every validation error
  */
 export async function checkConnectors(options: Omit<RunOptions, 'kafka'>): Promise<void> {
-  for (const { name, warnings } of await plan(options))
+  for (const { name, warnings } of await validateAndPlan(options))
     logConfigWarnings(warnings, createConnectorLogger(name, options.log));
 }
 
-function plan(options: Omit<RunOptions, 'kafka'>): ReturnType<typeof planConnectors> {
+function validateAndPlan(options: Omit<RunOptions, 'kafka'>): ReturnType<typeof planConnectors> {
   const { directory = process.cwd(), environment = process.env, plugins = [] } = options;
   const pluginPaths = Object.values(options.connectors).flatMap(
     (config) => pluginPath(config['connector.class'], directory) ?? [],
@@ -67,7 +67,7 @@ function plan(options: Omit<RunOptions, 'kafka'>): ReturnType<typeof planConnect
  * @throws the error that a connector throws when it is opened
  */
 export async function runConnectors(options: RunOptions): Promise<RunningConnectors> {
-  const planned = await plan(options);
+  const planned = await validateAndPlan(options);
   const ownsClient = !('cluster' in options.kafka);
   const kafka = 'cluster' in options.kafka ? options.kafka : connect(options.kafka);
   const running = new RunningConnectors(kafka, ownsClient, options.log ?? (() => {}));

@@ -411,8 +411,12 @@ export class Reader {
 
   #checkArrayLength(length: number, elementSize: number, field: string): number {
     if (length * elementSize > this.end - this.position) {
-      const need = `${length} elements of at least ${elementSize} bytes`;
-      throw new DecodeError(field, `${need}, but ${this.end - this.position} bytes left`, this.position);
+      const requirementText = `${length} elements of at least ${elementSize} bytes`;
+      throw new DecodeError(
+        field,
+        `${requirementText}, but ${this.end - this.position} bytes left`,
+        this.position,
+      );
     }
     this.#chargeElements(length, field);
     return length;
@@ -425,9 +429,9 @@ export class Reader {
     }
   }
 
-  #truncatedError(field: string, need: number): DecodeError {
+  #truncatedError(field: string, neededBytes: number): DecodeError {
     const left = this.end - this.position;
-    return new DecodeError(field, `${left} bytes left, ${need} needed`, this.position);
+    return new DecodeError(field, `${left} bytes left, ${neededBytes} needed`, this.position);
   }
 
   #unexpectedNullError(field: string, lengthSize: number): DecodeError {

@@ -242,32 +242,32 @@ function* splitIntoChunks(
    * The path to the arrays being filled: `open[0]` is the current chunk, `open[1]` is its last element, and
    * so on.
    */
-  let open: Struct[] = [withoutChildren(request, 0)];
+  let openPath: Struct[] = [withoutChildren(request, 0)];
   let count = 0;
   yield* walk(elements, 0);
-  yield open[0] as Struct;
+  yield openPath[0] as Struct;
 
   function* walk(siblings: Elements, depth: number): Generator<Struct, void> {
     for (const element of siblings.values()) {
       if (count >= size) {
-        yield open[0] as Struct;
+        yield openPath[0] as Struct;
         count = 0;
-        open = open.slice(0, depth + 1).map(withoutChildren);
-        for (const [level, continued] of open.slice(1).entries()) arrayAt(level).push(continued);
+        openPath = openPath.slice(0, depth + 1).map(withoutChildren);
+        for (const [level, continued] of openPath.slice(1).entries()) arrayAt(level).push(continued);
       }
       count += elementWeight(element, innerField);
       if (element instanceof Duplicate) arrayAt(depth).push(element.element, element.element);
       else if (!(element instanceof Parent)) arrayAt(depth).push(element);
       else {
-        open[depth + 1] = withoutChildren(element.element, depth + 1);
-        arrayAt(depth).push(open[depth + 1]);
+        openPath[depth + 1] = withoutChildren(element.element, depth + 1);
+        arrayAt(depth).push(openPath[depth + 1]);
         yield* walk(element.children, depth + 1);
       }
     }
   }
 
   function arrayAt(depth: number): unknown[] {
-    return (open[depth] as Struct)[(levels[depth] as ChunkLevel).requestField] as unknown[];
+    return (openPath[depth] as Struct)[(levels[depth] as ChunkLevel).requestField] as unknown[];
   }
 
   function withoutChildren(element: Struct, depth: number): Struct {

@@ -132,7 +132,7 @@ export interface RequestContext {
    * The dispatcher calls this for every request that has a response. A handler calls it earlier if the
    * handler's response depends on the throttle time.
    */
-  throttleForWork(): number;
+  applyRequestQuota(): number;
   /**
    * Reserves memory for a large response before it is built, and releases this request's previous
    * reservation. Returns the number of bytes granted. A slow client may be granted less than

@@ -79,8 +79,10 @@ const LIMITS: readonly Limit[] = [
     100_000,
     (configs) => configs.get('metrics')?.length ?? 0,
   ),
-  subscriptionLimit('units of pattern cost in all subscriptions', 5_000, (configs) =>
-    getList(configs, 'match').reduce((sum, pattern) => sum + patternCost(pattern), 0),
+  subscriptionLimit(
+    `characters of match patterns in all subscriptions (a pattern that contains { or \\p counts as at least ${EXPENSIVE_PATTERN_COST})`,
+    5_000,
+    (configs) => getList(configs, 'match').reduce((sum, pattern) => sum + patternCost(pattern), 0),
   ),
 ];
 

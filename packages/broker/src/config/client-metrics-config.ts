@@ -50,7 +50,7 @@ export function validateClientMetricsConfig(configs: ConfigOverrides): Outcome |
  * Parses a stored subscription. A subscription can be invalid if it was stored without
  * `validateClientMetricsConfig`. An invalid subscription requests no metrics.
  */
-function clientMetricsSubscription(configs: ConfigOverrides): ClientMetricsSubscription {
+function parseSubscription(configs: ConfigOverrides): ClientMetricsSubscription {
   if (validateClientMetricsConfig(configs) !== undefined) {
     return { metrics: [], intervalMs: MAX_INTERVAL_MS, match: new Map() };
   }
@@ -89,7 +89,7 @@ export class ClientMetricsSubscriptions {
     if (clientMetricsConfigs !== this.#configs) {
       this.#configs = clientMetricsConfigs;
       this.#current = [...clientMetricsConfigs.values()].map((configs) => {
-        const subscription = this.#cache.get(configs) ?? clientMetricsSubscription(configs);
+        const subscription = this.#cache.get(configs) ?? parseSubscription(configs);
         this.#cache.set(configs, subscription);
         return subscription;
       });

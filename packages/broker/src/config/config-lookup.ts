@@ -79,7 +79,7 @@ export class ConfigValues {
   }
 
   isSet({ name }: ConfigKey<unknown>): boolean {
-    return this.#configured(name) !== undefined;
+    return this.#getConfigured(name) !== undefined;
   }
 
   /** Returns true if the config is set with this view's listener prefix. */
@@ -88,7 +88,7 @@ export class ConfigValues {
   }
 
   readonly lookup: ConfigLookup = (definition) =>
-    this.#configured(definition.name) ?? parseIfValid(definition, definition.default)?.value;
+    this.#getConfigured(definition.name) ?? parseIfValid(definition, definition.default)?.value;
 
   get<T>(key: ConfigKey<T>): T {
     return key.read(this.lookup);
@@ -111,7 +111,7 @@ export class ConfigValues {
     if (!condition) this.#errors.push({ name, message });
   }
 
-  #configured(name: string): ConfigValue | undefined {
+  #getConfigured(name: string): ConfigValue | undefined {
     for (const prefix of this.#prefixes) {
       const value = this.#values.get(prefix + name);
       if (value !== undefined) return value;

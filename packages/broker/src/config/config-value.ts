@@ -17,7 +17,6 @@ import type { ConfigDefinition, ConfigType, ConfigValue } from './config-definit
 //     non-empty string, non-empty list, non-null string
 //     [partitionId]:[brokerId],[partitionId]:[brokerId],...   throttled replicas, or *
 //     [latest, earliest, by_duration:PnDTnHnMn.nS]            the offset reset policy of a share group
-// The messages are Kafka's, because tools and tests match on them.
 
 /**
  * Checks a value. Returns undefined if it is valid. Otherwise `error` is the text that follows "Invalid value

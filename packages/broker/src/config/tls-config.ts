@@ -33,8 +33,8 @@ export function parseTlsConfig(listener: string, usesSasl: boolean, brokerValues
   values.require(
     TLS_CONFIGS.keys.location,
     keys.location !== undefined || (keys.key !== undefined && keys.chain !== undefined),
-    `The listener ${listener} uses TLS but has no certificate. Set ssl.keystore.type=PEM, and set ` +
-      'ssl.keystore.location to a file with its key and certificates.',
+    `The listener ${listener} uses TLS but has no certificate. Set ssl.keystore.location to a PEM, ` +
+      'PKCS12 or JKS file with its key and certificates.',
   );
   values.require(
     TLS_CONFIGS.protocols,

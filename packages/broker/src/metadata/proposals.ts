@@ -41,7 +41,7 @@ export const DEFAULT_MAX_BYTES = 64 << 20;
  */
 export const SECURITY_RESERVE_BYTES = 1 << 20;
 
-const restrictsClients = ({ kind }: MetadataChange): boolean =>
+const isSecurityChange = ({ kind }: MetadataChange): boolean =>
   kind === 'acls-changed' || kind === 'scram-credentials-changed' || kind === 'client-quotas-changed';
 
 /** Creates the error for a proposal that exceeds the size limit. */
@@ -123,7 +123,7 @@ export function evaluateProposals(
     }
     const encodedChanges = decided.map((change) => JSON.stringify(change));
     const bytes = encodedChanges.reduce((sum, text) => sum + text.length, 0);
-    const reserve = decided.every(restrictsClients) ? SECURITY_RESERVE_BYTES : 0;
+    const reserve = decided.every(isSecurityChange) ? SECURITY_RESERVE_BYTES : 0;
     if (bytes > remainingBytes + reserve && decided.some(growsMetadata)) {
       overLimit.push(proposal);
       continue;

@@ -111,7 +111,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   /** When the current partial request began, adjusted to exclude time during which reading was paused. */
   #partialSinceMs: number | undefined;
   /** The timer that unmutes the connection. Set only while the connection is muted for exceeding a quota. */
-  #muted: Timer | undefined;
+  #unmuteTimer: Timer | undefined;
   #mutedUntilMs = 0;
   /**
    * True once the client has sent a Produce request. Storage backpressure applies only to connections that
@@ -241,18 +241,18 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
     if (sentBytes > this.#sentBytes && this.#connection.unsentBytes > 0)
       this.lastActiveMs = this.#context.broker.clock.monotonic();
     this.#sentBytes = sentBytes;
-    const waitsForBroker = (this.#pipeline.depth > 0 && !isBackedUp) || this.#muted !== undefined;
+    const waitsForBroker = (this.#pipeline.depth > 0 && !isBackedUp) || this.#unmuteTimer !== undefined;
     return !waitsForBroker && this.lastActiveMs < oldestMs;
   }
 
   mute(ms: number): void {
     const { clock } = this.#context.broker;
     const untilMs = clock.monotonic() + ms;
-    if (this.#closed || (this.#muted !== undefined && untilMs <= this.#mutedUntilMs)) return;
-    this.#muted?.cancel();
+    if (this.#closed || (this.#unmuteTimer !== undefined && untilMs <= this.#mutedUntilMs)) return;
+    this.#unmuteTimer?.cancel();
     this.#mutedUntilMs = untilMs;
-    this.#muted = clock.setTimer(ms, () => {
-      this.#muted = undefined;
+    this.#unmuteTimer = clock.setTimer(ms, () => {
+      this.#unmuteTimer = undefined;
       // Time spent muted does not count as idle time.
       this.lastActiveMs = clock.monotonic();
       this.updateFlowControl();
@@ -367,7 +367,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
         { event: 'connection.error', remote: this.remote, err: error },
         'connection failed',
       );
-    this.#muted?.cancel();
+    this.#unmuteTimer?.cancel();
     this.#lingerTimer?.cancel();
     this.#credentialTimer?.cancel();
     this.#requests.close();
@@ -439,7 +439,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
   updateFlowControl(): void {
     if (this.#closed) return;
     const responsesBackedUp = this.#responses.isBackedUp;
-    const isMuted = this.#muted !== undefined;
+    const isMuted = this.#unmuteTimer !== undefined;
     this.#pipeline.setPaused(responsesBackedUp || isMuted);
     const storageBackedUp = this.#hasProduced && this.#context.broker.logs.pressure;
     const shouldPause =
@@ -447,7 +447,7 @@ export class ClientSession implements ConnectionHandler, RequestChannel {
       isMuted ||
       storageBackedUp ||
       this.#pipeline.depth > MAX_QUEUED_REQUESTS ||
-      this.#requests.mustWait(this.#frames.partialFrameSize);
+      this.#requests.reserveOrWait(this.#frames.partialFrameSize);
     if (shouldPause === (this.#pausedAtMs !== undefined)) return;
     const nowMs = this.#context.broker.clock.monotonic();
     if (shouldPause) {

@@ -65,17 +65,17 @@ test('a listener can have its own limit, and the inter-broker listener is exempt
 
 test('connections above the creation rate are delayed in order', () => {
   const limits = createLimits('max.connection.creation.rate=2');
-  const waits = [0, 0, 0, 0, 0].map((nowMs) => limits.delayMs('PLAINTEXT', nowMs));
+  const waits = [0, 0, 0, 0, 0].map((nowMs) => limits.recordCreation('PLAINTEXT', nowMs));
   assert.deepEqual(waits, [0, 0, 500, 1000, 1500]);
-  assert.equal(limits.delayMs('PLAINTEXT', 10_000), 0);
-  assert.equal(createLimits().delayMs('PLAINTEXT', 0), 0);
+  assert.equal(limits.recordCreation('PLAINTEXT', 10_000), 0);
+  assert.equal(createLimits().recordCreation('PLAINTEXT', 0), 0);
   const perListener = createLimits(
     ...LISTENERS,
     'max.connection.creation.rate=1',
     'listener.name.brokers.max.connection.creation.rate=2',
   );
   const [clients, brokers] = ['CLIENTS', 'BROKERS'].map((listener) =>
-    [0, 0, 0].map((nowMs) => perListener.delayMs(listener, nowMs)),
+    [0, 0, 0].map((nowMs) => perListener.recordCreation(listener, nowMs)),
   );
   assert.deepEqual(
     [clients, brokers],

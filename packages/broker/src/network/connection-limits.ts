@@ -73,12 +73,12 @@ export class ConnectionLimits {
    * Counts a new connection against the creation rate limits. Returns how long the connection must wait
    * before it is served, in ms.
    */
-  delayMs(listener: string, nowMs: number): number {
+  recordCreation(listener: string, nowMs: number): number {
     const brokerLimit = this.#isInterBrokerListener(listener)
       ? UNLIMITED_RATE
       : this.#config().maxConnectionCreationRate;
     const listenerLimit = this.#listenerConfig(listener)?.connectionCreationRate ?? UNLIMITED_RATE;
-    return Math.max(this.#waitMs('', brokerLimit, nowMs), this.#waitMs(listener, listenerLimit, nowMs));
+    return Math.max(this.#takeToken('', brokerLimit, nowMs), this.#takeToken(listener, listenerLimit, nowMs));
   }
 
   opened({ address, listener }: ConnectionOrigin): void {
@@ -116,7 +116,7 @@ export class ConnectionLimits {
     return listeners.length > 1 && peerListener.name === listener;
   }
 
-  #waitMs(key: string, perSecond: number, nowMs: number): number {
+  #takeToken(key: string, perSecond: number, nowMs: number): number {
     if (perSecond === UNLIMITED_RATE) return 0;
     const rate = Math.max(perSecond, MIN_RATE);
     const permits = this.#permits.get(key) ?? new TokenBucket(rate, nowMs);

@@ -79,7 +79,7 @@ export class RequestMemory {
    * after every read and every finished request.
    * @param partialSize the size of the partly received frame, or 0
    */
-  mustWait(partialSize: number): boolean {
+  reserveOrWait(partialSize: number): boolean {
     if (this.#isWaiting) return true;
     if (partialSize > 0)
       return this.#partialBytes === 0 && !this.#reserve(this.#reservationFor(partialSize), partialSize);

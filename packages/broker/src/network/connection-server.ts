@@ -149,7 +149,7 @@ export class ConnectionServer {
       },
     });
     this.#sessions.add(session);
-    const waitMs = this.#limits.delayMs(listenerContext.name, clock.monotonic());
+    const waitMs = this.#limits.recordCreation(listenerContext.name, clock.monotonic());
     if (waitMs > 0) session.mute(waitMs);
     return session;
   }

@@ -224,7 +224,7 @@ export class RunningRequest implements RequestContext {
     this.throttleMs = Math.max(this.throttleMs, ms);
   }
 
-  throttleForWork(): number {
+  applyRequestQuota(): number {
     if (this.#quotas === undefined || this.#quotaChecked) return 0;
     this.#quotaChecked = true;
     this.#accumulate();
@@ -558,7 +558,7 @@ function encodeResponse(
   response: unknown,
 ): EncodedResponse {
   running?.startWork();
-  running?.throttleForWork();
+  running?.applyRequestQuota();
   if (running !== undefined && running.throttleMs > 0)
     (response as { throttleTimeMs?: number }).throttleTimeMs = running.throttleMs;
   const writer = createResponseWriter(api, version, correlationId, MAX_SYNC_ELEMENTS);

@@ -39,7 +39,7 @@ class Fixture {
     request.pauseWork();
     this.nowMs += waitMs;
     request.startWork();
-    request.throttleForWork();
+    request.applyRequestQuota();
     this.nowMs += encodeMs;
     request.finishWork();
     return request.throttleMs;
@@ -59,14 +59,14 @@ test('response encoding time counts towards the next request', () => {
   assert.equal(fixture.run(0, 0, 0), 1000);
 });
 
-test('throttleForWork applies once, and the longest throttle time wins', () => {
+test('applyRequestQuota applies once, and the longest throttle time wins', () => {
   const fixture = new Fixture();
   const request = fixture.request();
   request.startWork();
   fixture.nowMs += 105;
   request.throttle(200);
-  assert.ok(request.throttleForWork() > 400);
-  assert.equal(request.throttleForWork(), 0);
+  assert.ok(request.applyRequestQuota() > 400);
+  assert.equal(request.applyRequestQuota(), 0);
   request.throttle(300);
   assert.ok(request.throttleMs > 400);
 });
@@ -86,6 +86,6 @@ test('nothing is measured without quotas', () => {
   const request = fixture.request(false);
   request.startWork();
   fixture.nowMs += 5000;
-  assert.equal(request.throttleForWork(), 0);
+  assert.equal(request.applyRequestQuota(), 0);
   assert.equal(request.throttleMs, 0);
 });

@@ -46,39 +46,39 @@ export class AuditLog {
    * Logs a successful action, with one line per resource.
    * @param action for example `topic.create`
    */
-  record(actor: Actor, action: string, what: readonly string[]): void {
-    for (const name of what.slice(0, MAX_ENTRIES_PER_REQUEST))
+  record(actor: Actor, action: string, resources: readonly string[]): void {
+    for (const name of resources.slice(0, MAX_ENTRIES_PER_REQUEST))
       this.#write(actor, action, { what: truncate(name) });
-    if (what.length > MAX_ENTRIES_PER_REQUEST)
-      this.#write(actor, action, { more: what.length - MAX_ENTRIES_PER_REQUEST });
+    if (resources.length > MAX_ENTRIES_PER_REQUEST)
+      this.#write(actor, action, { more: resources.length - MAX_ENTRIES_PER_REQUEST });
   }
 
   /** Logs that an ACL check denied `operation` on `resource`. Rate-limited. */
-  denied(actor: Actor, operation: string, what: string): void {
-    this.#writeRateLimited(actor, 'denied', { operation }, what);
+  denied(actor: Actor, operation: string, resource: string): void {
+    this.#writeRateLimited(actor, 'denied', { operation }, resource);
   }
 
   /**
    * Logs a successful action that clients can perform very often, with one line per resource. Rate-limited.
    */
-  recordRateLimited(actor: Actor, action: string, what: readonly string[]): void {
-    for (const name of what.slice(0, MAX_ENTRIES_PER_REQUEST))
+  recordRateLimited(actor: Actor, action: string, resources: readonly string[]): void {
+    for (const name of resources.slice(0, MAX_ENTRIES_PER_REQUEST))
       this.#writeRateLimited(actor, action, {}, name);
   }
 
   /** Logs a failed authentication attempt. Rate-limited. */
-  authenticationFailed(actor: Actor, what: string): void {
-    this.#writeRateLimited(actor, 'authentication.failed', {}, what);
+  authenticationFailed(actor: Actor, resource: string): void {
+    this.#writeRateLimited(actor, 'authentication.failed', {}, resource);
   }
 
   #writeRateLimited(
     actor: Actor,
     action: string,
     fields: { readonly operation?: string },
-    what: string,
+    resource: string,
   ): void {
     const nowMs = this.#clock.monotonic();
-    const key = [actor.principal, actor.clientHost, action, fields.operation, what].join('\0');
+    const key = [actor.principal, actor.clientHost, action, fields.operation, resource].join('\0');
     const previous = this.#tracked.get(key);
     if (previous !== undefined && nowMs - previous.sinceMs < PERIOD_MS) {
       previous.times += 1;
@@ -92,7 +92,7 @@ export class AuditLog {
     this.#pool.set(key, [actor.principal, actor.clientHost]);
     this.#write(actor, action, {
       ...fields,
-      what: truncate(what),
+      what: truncate(resource),
       ...(previous === undefined || previous.times === 0 ? {} : { times: previous.times + 1 }),
       ...(this.#untracked === 0 ? {} : { others: this.#untracked }),
     });

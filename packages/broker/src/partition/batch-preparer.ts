@@ -132,14 +132,14 @@ export class BatchPreparer {
     if (codec === 0 && recompression === undefined) {
       if (batch.length > this.#maxSyncScanBytes) return undefined;
       validator.push(batch, RECORD_BATCH_OVERHEAD, batch.length);
-      return validator.finish() ?? withMaxTimestamp(batch, validator);
+      return validator.finish() ?? correctMaxTimestamp(batch, validator);
     }
     const payload = decompressSmall(codec, recordBytes(batch), this.#decompression.maxInlineBytes);
     if (payload === undefined) return undefined;
     validator.push(payload, 0, payload.length);
     const error = validator.finish();
     if (error !== undefined) return error;
-    if (recompression === undefined) return withMaxTimestamp(batch, validator);
+    if (recompression === undefined) return correctMaxTimestamp(batch, validator);
     return rebuildBatch(
       batch,
       recompression.codec,
@@ -157,7 +157,7 @@ export class BatchPreparer {
     const codec = batchCodecId(batch, 0);
     if (codec === 0 && recompression === undefined) {
       await this.#scan(validator, batch, RECORD_BATCH_OVERHEAD, owner);
-      return validator.finish() ?? withMaxTimestamp(batch, validator);
+      return validator.finish() ?? correctMaxTimestamp(batch, validator);
     }
     const { semaphore } = this.#decompression;
     await semaphore.acquire(owner);
@@ -165,7 +165,7 @@ export class BatchPreparer {
       if (recompression === undefined) {
         for await (const chunk of decompressChunks(codec, recordBytes(batch)))
           await this.#scan(validator, chunk, 0, owner);
-        return validator.finish() ?? withMaxTimestamp(batch, validator);
+        return validator.finish() ?? correctMaxTimestamp(batch, validator);
       }
       const payload = await decompressAsync(codec, recordBytes(batch));
       await this.#scan(validator, payload, 0, owner);
@@ -200,7 +200,7 @@ function recordBytes(batch: Uint8Array): Uint8Array {
  * Corrects the header's max timestamp in place if it differs from the records' largest timestamp. Timestamp
  * searches rely on this header field.
  */
-function withMaxTimestamp(batch: Uint8Array, { maxTimestamp }: BatchRecordValidator): Uint8Array {
+function correctMaxTimestamp(batch: Uint8Array, { maxTimestamp }: BatchRecordValidator): Uint8Array {
   if (batchMaxTimestamp(batch, 0) !== maxTimestamp)
     setBatchMaxTimestamp(batch, 0, 'CreateTime', maxTimestamp);
   return batch;

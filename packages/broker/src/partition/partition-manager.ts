@@ -353,9 +353,9 @@ export class PartitionManager {
       moved.map(({ index, leaderEpoch }) => this.#reopen(local, index, leaderEpoch, config)),
     );
     // Apply config changes that arrived while the logs were being opened.
-    const { metadata, config: configs } = this.#options;
+    const { metadata, config: brokerConfig } = this.#options;
     if (metadata.image !== image)
-      this.#configure(metadata.image, name, createTopicConfigLookup(metadata.image, configs));
+      this.#configure(metadata.image, name, createTopicConfigLookup(metadata.image, brokerConfig));
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
 

@@ -216,10 +216,10 @@ export class TransactionVerifications {
     this.#set(producerId, undefined);
   }
 
-  #set(producerId: number, existing: ProducerVerification | undefined): void {
+  #set(producerId: number, verification: ProducerVerification | undefined): void {
     const before = this.#byProducer.size;
-    if (existing === undefined) this.#byProducer.delete(producerId);
-    else this.#byProducer.set(producerId, existing);
+    if (verification === undefined) this.#byProducer.delete(producerId);
+    else this.#byProducer.set(producerId, verification);
     this.#limit.onResize(before, this.#byProducer.size);
   }
 

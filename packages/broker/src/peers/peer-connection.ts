@@ -34,8 +34,8 @@ import { type InProcessConnections, PeerError, type PeerErrorCode } from './peer
 // Sends one request of the SASL exchange between broker processes (see security/sasl/peer-authentication.ts).
 
 type SendRequest = <Request, Response>(
-  request: Codec<Request>,
-  response: Codec<Response>,
+  requestCodec: Codec<Request>,
+  responseCodec: Codec<Response>,
   message: Request,
 ) => Promise<Response>;
 
@@ -90,7 +90,7 @@ export interface PeerConnectionOptions {
    * The credentials for authenticating to another process. Undefined if the remote broker runs in this
    * process.
    */
-  readonly members: Membership | undefined;
+  readonly membership: Membership | undefined;
   readonly requestTimeoutMs: number;
   readonly reconnectBackoffMs: number;
   readonly reconnectBackoffMaxMs: number;
@@ -242,12 +242,12 @@ export class PeerConnection {
   }
 
   async #authenticate(connection: Connection): Promise<void> {
-    const { members, random } = this.#options;
-    if (members !== undefined) {
+    const { membership, random } = this.#options;
+    if (membership !== undefined) {
       this.#authenticating = connection;
       const binding = connection.tlsPeer?.channelBinding() ?? Buffer.alloc(0);
       try {
-        await authenticateToPeer((...args) => this.request(...args, connection), members, random, binding);
+        await authenticateToPeer((...args) => this.request(...args, connection), membership, random, binding);
       } catch (error) {
         if (this.#authenticating !== connection) return;
         this.#onConnectFailure(error as Error);

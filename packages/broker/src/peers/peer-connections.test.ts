@@ -51,7 +51,7 @@ function start(seed: number): Fixture {
     findAddress: (id) => (id === 2 && fixture.isMember ? ADDRESS : undefined),
     handleLocally: async (apiKey, request) => ({ apiKey, own: request }),
     inProcessConnections: new InProcessConnections(),
-    members: () => undefined,
+    getMembership: () => undefined,
     requestTimeoutMs: 1_000,
   });
   const fixture: Fixture = {

@@ -20,7 +20,7 @@ export interface PeerConnectionsOptions {
   /**
    * Returns the credentials for authenticating to a broker, or undefined if that broker runs in this process.
    */
-  members(brokerId: number): Membership | undefined;
+  getMembership(brokerId: number): Membership | undefined;
   /** Handles a request from this broker to itself, at the highest API version. */
   handleLocally(apiKey: number, request: unknown): Promise<unknown>;
   /** How long to wait for a response, in milliseconds. Default: 30 seconds. */
@@ -82,7 +82,7 @@ export class PeerConnections implements Peers {
         random,
         clientId: `broker-${localId}`,
         address: () => this.#options.findAddress(brokerId),
-        members: this.#options.members(brokerId),
+        membership: this.#options.getMembership(brokerId),
         requestTimeoutMs: this.#options.requestTimeoutMs ?? REQUEST_TIMEOUT_MS,
         reconnectBackoffMs: this.#options.reconnectBackoffMs ?? RECONNECT_BACKOFF_MS,
         reconnectBackoffMaxMs: this.#options.reconnectBackoffMaxMs ?? RECONNECT_BACKOFF_MAX_MS,

@@ -70,7 +70,7 @@ const createLocalContext = (broker: BrokerContext, apiVersion: number): RequestC
   },
   memory: undefined,
   throttle: () => {},
-  throttleForWork: () => 0,
+  applyRequestQuota: () => 0,
   reserveResponseBytes: (requested) => requested,
   onClosed: () => () => {},
   onSent: (callback) => callback(),
@@ -99,14 +99,14 @@ export class Broker {
       random,
       inProcessConnections: network.inProcessConnections,
       findAddress: (id) => localAddresses.get(id) ?? findPeerAddress(metadata.image, id, config),
-      members: (id) => (localAddresses.has(id) ? undefined : shared.membership),
+      getMembership: (id) => (localAddresses.has(id) ? undefined : shared.membership),
       handleLocally: (apiKey, request) => handleLocalRequest(this.context, apis, apiKey, request),
     });
-    this.#unsubscribe = metadata.subscribe((now, before) => {
-      if (now.brokers !== before.brokers) this.#peers.onBrokersChanged();
+    this.#unsubscribe = metadata.subscribe((current, previous) => {
+      if (current.brokers !== previous.brokers) this.#peers.onBrokersChanged();
       if (
-        now.scramCredentials !== before.scramCredentials ||
-        now.delegationTokens !== before.delegationTokens
+        current.scramCredentials !== previous.scramCredentials ||
+        current.delegationTokens !== previous.delegationTokens
       )
         this.#server.checkCredentials();
     });

@@ -26,7 +26,7 @@ export class CooperativeScheduler {
    */
   #sliceStartMs: number | undefined;
   readonly #waiting = new FairQueue<() => void>();
-  #deferred = false;
+  #isNextSliceScheduled = false;
 
   constructor(clock: Clock, sliceMs = SLICE_MS) {
     this.#clock = clock;
@@ -44,7 +44,7 @@ export class CooperativeScheduler {
   startSlice(): void {
     if (this.#sliceStartMs !== undefined) return;
     this.#sliceStartMs = this.#clock.monotonic();
-    this.#scheduleNext();
+    this.#scheduleNextSlice();
   }
 
   /**
@@ -69,11 +69,11 @@ export class CooperativeScheduler {
     }
   }
 
-  #scheduleNext(): void {
-    if (this.#deferred) return;
-    this.#deferred = true;
+  #scheduleNextSlice(): void {
+    if (this.#isNextSliceScheduled) return;
+    this.#isNextSliceScheduled = true;
     this.#clock.defer(() => {
-      this.#deferred = false;
+      this.#isNextSliceScheduled = false;
       this.#sliceStartMs = undefined;
       const next = this.#waiting.next();
       if (next === undefined) return;

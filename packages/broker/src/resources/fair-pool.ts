@@ -110,19 +110,21 @@ export class FairPool<Item> {
   /**
    * Returns the item to evict in favour of the requester, which is the holder at `path`. Returns undefined if
    * the requester already has its fair share. Use this for pools that can reject a request.
-   * @param exceeds returns true if another holder's weight is large enough, compared with the requester's, to
-   *   justify an eviction. The default leaves a margin, so that two holders never evict each other in turn.
+   * @param justifiesEviction returns true if another holder's weight is large enough, compared with the
+   *   requester's, to justify an eviction. The default leaves a margin, so that two holders never evict each
+   *   other in turn.
    */
   victimFor(
     path: HolderPath,
-    exceeds = (otherWeight: number, requesterWeight: number) => otherWeight > requesterWeight + 1,
+    justifiesEviction = (otherWeight: number, requesterWeight: number) => otherWeight > requesterWeight + 1,
   ): Item | undefined {
     let node: Holder<Item> | undefined = this.#root;
     for (const key of path) {
       if (node === undefined) break;
       const largest = node.largestChild;
       node = node.children.get(key);
-      if (largest !== undefined && exceeds(largest.weight, node?.weight ?? 0)) return largest.victim;
+      if (largest !== undefined && justifiesEviction(largest.weight, node?.weight ?? 0))
+        return largest.victim;
     }
     return undefined;
   }

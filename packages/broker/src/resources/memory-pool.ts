@@ -134,8 +134,9 @@ export class MemoryPool {
     const nowMs = this.#clock.monotonic();
     const stalled: MemoryReservation[] = [];
     for (const reservation of this.#reservations)
-      if (reservation.stalledMs(nowMs) >= STALLED_MS) stalled.push(reservation);
-    const cost = (reservation: MemoryReservation): number => reservation.bytes * reservation.stalledMs(nowMs);
+      if (reservation.updateStallTime(nowMs) >= STALLED_MS) stalled.push(reservation);
+    const cost = (reservation: MemoryReservation): number =>
+      reservation.bytes * reservation.updateStallTime(nowMs);
     stalled.sort((a, b) => cost(b) - cost(a));
     for (const reservation of stalled) {
       if (!this.#isExhausted) return;
@@ -192,7 +193,7 @@ export class MemoryReservation {
    * Returns how long the client has made no progress. Each call also samples the client's progress, so the
    * result is only as precise as the interval between stall checks.
    */
-  stalledMs(nowMs: number): number {
+  updateStallTime(nowMs: number): number {
     const transferredBytes = this.owner.transferredBytes();
     if (
       transferredBytes === undefined ||

@@ -226,10 +226,10 @@ function splitIntoRuns({
   const [singleType = AcknowledgeType.GAP] = acknowledgeTypes;
   if (acknowledgeTypes.length <= 1) return [{ firstOffset, lastOffset, type: singleType }];
   const runs: { firstOffset: number; lastOffset: number; type: number }[] = [];
-  for (const [at, type] of acknowledgeTypes.entries()) {
+  for (const [index, type] of acknowledgeTypes.entries()) {
     const last = runs.at(-1);
     if (last?.type === type) last.lastOffset++;
-    else runs.push({ firstOffset: firstOffset + at, lastOffset: firstOffset + at, type });
+    else runs.push({ firstOffset: firstOffset + index, lastOffset: firstOffset + index, type });
   }
   return runs;
 }
@@ -334,7 +334,9 @@ export class InFlightRecords {
         lastOffset >= this.endOffset &&
         this.inFlight < limits.maxRecordLocks
       )
-        this.#extendTo(strict ? Math.min(lastOffset, this.#lastWithin(firstOffset, remaining)) : lastOffset);
+        this.#extendTo(
+          strict ? Math.min(lastOffset, this.#lastOffsetToTrack(firstOffset, remaining)) : lastOffset,
+        );
       for (const span of this.#spans.within(firstOffset, lastOffset).filter(isAvailable)) {
         const maxDeliverySize = throttledSize(span, limits.deliveryCountLimit);
         if (maxDeliverySize !== undefined && acquired.length === 0) {
@@ -485,7 +487,7 @@ export class InFlightRecords {
    * Returns the offset up to which new records must be tracked, so that `recordCount` records are available
    * at or after `offset`.
    */
-  #lastWithin(offset: number, recordCount: number): number {
+  #lastOffsetToTrack(offset: number, recordCount: number): number {
     const tracked = this.#spans.within(offset, Infinity).filter(isAvailable);
     return this.endOffset + recordCount - 1 - tracked.reduce((sum, span) => sum + rangeLength(span), 0);
   }

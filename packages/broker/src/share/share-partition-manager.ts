@@ -127,7 +127,7 @@ export class SharePartitionManager {
       { ...state, startOffset },
     );
     if (needsStartOffset) {
-      const error = await opened.storeStart();
+      const error = await opened.storeStartOffset();
       if (error !== ErrorCode.NONE) {
         opened.close();
         return toMemberError(error);

@@ -184,7 +184,7 @@ export class SharePartition implements PartitionWaiter {
    * Persists the initial start offset. Otherwise a restart would compute a new start offset, and skip the
    * records produced between the two offsets.
    */
-  async storeStart(): Promise<ErrorCode> {
+  async storeStartOffset(): Promise<ErrorCode> {
     return this.#store({ stored: [], archived: [] }, true);
   }
 

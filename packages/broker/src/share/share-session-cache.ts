@@ -74,7 +74,7 @@ export class ShareSessionCache {
   readonly #onEnd: (session: ShareSession) => void;
   readonly #sessionPool = new FairPool<ShareSession>();
   /** Tracks each client's use of `maxPartitions`. A session's weight is its number of partitions. */
-  readonly #partitions = new FairPool<ShareSession>();
+  readonly #partitionPool = new FairPool<ShareSession>();
 
   /** @param onEnd called when a member closes its session or disconnects, or when a session is evicted */
   constructor(limits: ShareSessionLimits, onEnd: (session: ShareSession) => void) {
@@ -124,7 +124,7 @@ export class ShareSessionCache {
     const key = partitionKey(partition);
     // An ended session no longer counts towards the limit.
     if (session.ended || session.partitions.has(key)) return true;
-    if (this.#partitions.weight >= this.#limits.maxPartitions && !this.#evictFor(session)) return false;
+    if (this.#partitionPool.weight >= this.#limits.maxPartitions && !this.#evictFor(session)) return false;
     session.partitions.set(key, partition);
     this.#countPartitions(session);
     return true;
@@ -148,7 +148,7 @@ export class ShareSessionCache {
    */
   #evictFor(session: ShareSession): boolean {
     const exceeds = (other: number, current: number): boolean => other > 2 * (current + 1);
-    return this.#evict(this.#partitions.victimFor([...session.holder, session], exceeds));
+    return this.#evict(this.#partitionPool.victimFor([...session.holder, session], exceeds));
   }
 
   #evict(victim: ShareSession | undefined): boolean {
@@ -157,7 +157,7 @@ export class ShareSessionCache {
   }
 
   #countPartitions(session: ShareSession): void {
-    this.#partitions.set(session, [...session.holder, session], session.partitions.size);
+    this.#partitionPool.set(session, [...session.holder, session], session.partitions.size);
   }
 
   #remove(session: ShareSession): void {
@@ -168,6 +168,6 @@ export class ShareSessionCache {
     members?.delete(memberId);
     if (members?.size === 0) this.#sessions.delete(groupId);
     this.#sessionPool.delete(session);
-    this.#partitions.delete(session);
+    this.#partitionPool.delete(session);
   }
 }

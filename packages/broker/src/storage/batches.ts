@@ -29,18 +29,22 @@ import type { AppendedBatch } from './partition-log.ts';
  * Returns the size of the batch at `position`, or undefined if its header is invalid or its base offset is
  * below `minOffset`.
  */
-export function plausibleBatchSize(bytes: Uint8Array, at: number, minOffset: number): number | undefined {
-  if (at + RECORD_BATCH_OVERHEAD > bytes.length) {
+export function plausibleBatchSize(
+  bytes: Uint8Array,
+  position: number,
+  minOffset: number,
+): number | undefined {
+  if (position + RECORD_BATCH_OVERHEAD > bytes.length) {
     return undefined;
   }
-  const size = batchSizeInBytes(bytes, at);
-  const base = batchBaseOffset(bytes, at);
+  const size = batchSizeInBytes(bytes, position);
+  const base = batchBaseOffset(bytes, position);
   if (
     size < RECORD_BATCH_OVERHEAD ||
     size > LOG_OVERHEAD + 0x7fffffff ||
-    batchMagic(bytes, at) !== BATCH_MAGIC ||
+    batchMagic(bytes, position) !== BATCH_MAGIC ||
     base < minOffset ||
-    batchLastOffset(bytes, at) < base
+    batchLastOffset(bytes, position) < base
   ) {
     return undefined;
   }
@@ -48,16 +52,16 @@ export function plausibleBatchSize(bytes: Uint8Array, at: number, minOffset: num
 }
 
 /** Verifies the CRC of the batch at `position`. `bytes` must contain the entire batch. */
-export function hasValidCrc(bytes: Uint8Array, at: number): boolean {
-  return batchCrc(bytes, at) === batchComputedCrc(bytes, at);
+export function hasValidCrc(bytes: Uint8Array, position: number): boolean {
+  return batchCrc(bytes, position) === batchComputedCrc(bytes, position);
 }
 
 /**
  * Returns the largest record timestamp in the batch at `position`. Returns -1 if compaction has emptied the
  * batch, even though the header keeps the old timestamp.
  */
-export function recordsMaxTimestamp(bytes: Uint8Array, at: number): number {
-  return batchRecordCount(bytes, at) === 0 ? -1 : batchMaxTimestamp(bytes, at);
+export function recordsMaxTimestamp(bytes: Uint8Array, position: number): number {
+  return batchRecordCount(bytes, position) === 0 ? -1 : batchMaxTimestamp(bytes, position);
 }
 
 // Filler batches are empty batches that cover offset ranges which were lost or compacted away, so that the
@@ -93,8 +97,8 @@ export function* emptyBatches(from: number, to: number, leaderEpoch: number): Ge
  * Returns true for a filler batch, which has no records and no producer ID. Returns false for the empty
  * batches that compaction keeps to preserve producer state.
  */
-export function isEmptyBatch(bytes: Uint8Array, at: number): boolean {
-  return batchRecordCount(bytes, at) === 0 && batchProducerId(bytes, at) === NO_PRODUCER_ID;
+export function isEmptyBatch(bytes: Uint8Array, position: number): boolean {
+  return batchRecordCount(bytes, position) === 0 && batchProducerId(bytes, position) === NO_PRODUCER_ID;
 }
 
 // A transaction marker, as stored in a control batch.
@@ -110,15 +114,15 @@ export interface LoggedMarker {
  * Returns the marker in the control batch at `position`. Returns undefined if compaction has removed the
  * marker record, or if the batch holds another type of control record.
  */
-export function readMarker(bytes: Uint8Array, at: number): LoggedMarker | undefined {
+export function readMarker(bytes: Uint8Array, position: number): LoggedMarker | undefined {
   try {
-    const cursor = openBatch(bytes, at);
+    const cursor = openBatch(bytes, position);
     if (!cursor.next()) return undefined;
     const marker = readEndTransactionMarker(cursor.key, cursor.value);
     if (marker === undefined) return undefined;
     return {
-      producerId: batchProducerId(bytes, at),
-      producerEpoch: batchProducerEpoch(bytes, at),
+      producerId: batchProducerId(bytes, position),
+      producerEpoch: batchProducerEpoch(bytes, position),
       coordinatorEpoch: marker.coordinatorEpoch,
       committed: marker.type === 'commit',
     };

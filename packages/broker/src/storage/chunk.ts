@@ -149,7 +149,10 @@ const EVICT_OLDEST_EVERY = 32;
 export class ReadAhead<Source, Chunk extends BatchChunk> {
   readonly #maxChunks: number;
   /** The prefetched chunk of each source, oldest first. */
-  readonly #chunks = new Map<Source, { readonly at: number; readonly chunk: Promise<Chunk | undefined> }>();
+  readonly #chunks = new Map<
+    Source,
+    { readonly position: number; readonly chunk: Promise<Chunk | undefined> }
+  >();
   #skipped = 0;
 
   constructor(config: { readonly readCacheBytes: number; readonly readAheadBytes: number }) {
@@ -160,19 +163,20 @@ export class ReadAhead<Source, Chunk extends BatchChunk> {
    * Prefetches the chunk that starts at `position`, if a slot is available. Errors are ignored, because the
    * actual read will report them.
    */
-  prefetch(source: Source, at: number, read: () => Promise<Chunk | undefined>): void {
-    if (this.#chunks.get(source)?.at === at) return;
+  prefetch(source: Source, position: number, read: () => Promise<Chunk | undefined>): void {
+    if (this.#chunks.get(source)?.position === position) return;
     this.drop(source);
-    if (this.#makeSlotAvailable()) this.#chunks.set(source, { at, chunk: read().catch(() => undefined) });
+    if (this.#makeSlotAvailable())
+      this.#chunks.set(source, { position, chunk: read().catch(() => undefined) });
   }
 
   /**
    * Removes and returns the prefetched chunk that starts at `position`, if any. The caller takes over its
    * buffer reference.
    */
-  take(source: Source, at: number): Promise<Chunk | undefined> | undefined {
+  take(source: Source, position: number): Promise<Chunk | undefined> | undefined {
     const prefetched = this.#chunks.get(source);
-    if (prefetched?.at !== at) return undefined;
+    if (prefetched?.position !== position) return undefined;
     this.#chunks.delete(source);
     return prefetched.chunk;
   }

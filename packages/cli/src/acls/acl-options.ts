@@ -55,9 +55,9 @@ export interface AclResource {
  * @throws CommandFailure if more than one resource is specified
  */
 export function parseAclResource(options: AclResourceOptions): AclResource | undefined {
-  const named: AclResource[] = [];
+  const resources: AclResource[] = [];
   const add = (resourceType: AclResourceType, resourceName: string | undefined): void => {
-    if (resourceName !== undefined) named.push({ resourceType, resourceName });
+    if (resourceName !== undefined) resources.push({ resourceType, resourceName });
   };
   add('topic', options.topic);
   add('group', options.group);
@@ -65,12 +65,12 @@ export function parseAclResource(options: AclResourceOptions): AclResource | und
   add('cluster', options.cluster === true ? CLUSTER_NAME : undefined);
   add('delegation-token', options.delegationToken);
   add('user', options.resourceUser);
-  if (named.length > 1)
+  if (resources.length > 1)
     throw usageFailure(
       'An ACL has one resource. Pass only one of --topic, --group, --transactional-id, --cluster, ' +
         '--delegation-token and --resource-user.',
     );
-  return named[0];
+  return resources[0];
 }
 
 /**
@@ -82,14 +82,14 @@ export function parseOperations(options: AclOptions): readonly AclOperation[] {
 }
 
 /** Creates a table in which each row reads as a sentence, such as "alice may read topic orders". */
-export function createAclTable(acls: readonly Required<Acl>[], empty: string): TableView {
+export function createAclTable(acls: readonly Required<Acl>[], emptyText: string): TableView {
   return {
     columns: [{ head: 'principal', shrinkTo: 12 }, 'may', { head: 'resource', shrinkTo: 20 }, 'from'],
     rows: acls.map((acl) => {
       const { principal, may, resource, from } = toSentenceParts(acl);
       return [principal, may, resource, from];
     }),
-    empty,
+    empty: emptyText,
   };
 }
 

@@ -20,7 +20,7 @@ export function addClusterRepair(parent: Command): void {
     .description(
       'Read a whole partition and show the offsets whose object is missing or corrupt. With ' +
         '--accept-data-loss, permanently skip those offsets so that the partition is served again. ' +
-        'Brokers may keep running. Exits with 1 while offsets are unreadable.',
+        'It is safe to run while brokers are running. Exits with 1 if offsets remain unreadable.',
     )
     .argument('<topic>', 'the topic')
     .argument('<partition>', 'the partition number', integerInRange(0))

@@ -36,7 +36,7 @@ export function addConfigsSet(parent: Command): void {
           await context.output.show({
             data: { ...resource, set, append, subtract },
             tables: [
-              `${formatResource(resource)} ${options.dryRun === true ? 'could be changed' : 'changed'}`,
+              `${formatResource(resource)} ${options.dryRun === true ? 'would be changed (dry run)' : 'changed'}`,
             ],
           });
         },

@@ -25,7 +25,7 @@ export function addConfigsUnset(parent: Command): void {
           await context.output.show({
             data: { ...resource, remove },
             tables: [
-              `${formatResource(resource)} ${options.dryRun === true ? 'could be changed' : 'changed'}`,
+              `${formatResource(resource)} ${options.dryRun === true ? 'would be changed (dry run)' : 'changed'}`,
             ],
           });
         },

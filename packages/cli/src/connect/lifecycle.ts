@@ -11,7 +11,7 @@ interface LifecycleAction {
   readonly description: string;
   readonly method: 'PUT' | 'POST' | 'DELETE';
   readonly path: string;
-  readonly done: string;
+  readonly pastTense: string;
 }
 
 const ACTIONS = {
@@ -19,36 +19,36 @@ const ACTIONS = {
     description: 'Pause connectors. Their work is not reassigned.',
     method: 'PUT',
     path: '/pause',
-    done: 'paused',
+    pastTense: 'paused',
   },
   resume: {
     description: 'Resume paused or stopped connectors.',
     method: 'PUT',
     path: '/resume',
-    done: 'resumed',
+    pastTense: 'resumed',
   },
   stop: {
     description: 'Stop connectors and shut down their tasks, so that their offsets can be changed.',
     method: 'PUT',
     path: '/stop',
-    done: 'stopped',
+    pastTense: 'stopped',
   },
   restart: {
     description: 'Restart connectors and all their tasks.',
     method: 'POST',
     path: '/restart?includeTasks=true',
-    done: 'restarted',
+    pastTense: 'restarted',
   },
   delete: {
     description: 'Delete connectors. Data that they have written is kept.',
     method: 'DELETE',
     path: '',
-    done: 'deleted',
+    pastTense: 'deleted',
   },
 } as const satisfies Readonly<Record<string, LifecycleAction>>;
 
 export function addConnectLifecycle(parent: Command, name: keyof typeof ACTIONS): void {
-  const { description, method, path, done }: LifecycleAction = ACTIONS[name];
+  const { description, method, path, pastTense }: LifecycleAction = ACTIONS[name];
   const command = workerCommand(parent, `${name} <connectors...>`).description(description);
   (name === 'delete' ? addYesOption(command) : command).action(
     commandAction<WorkerOptions>(async (context, options, names: readonly string[]) => {
@@ -66,8 +66,8 @@ export function addConnectLifecycle(parent: Command, name: keyof typeof ACTIONS)
       }
       if (changed.length > 0)
         await context.output.show({
-          data: { [done]: changed },
-          tables: [changed.map((connector) => `${connector} ${done}`).join('\n')],
+          data: { [pastTense]: changed },
+          tables: [changed.map((connector) => `${connector} ${pastTense}`).join('\n')],
         });
       return changed.length === names.length ? EXIT.ok : changed.length > 0 ? EXIT.partial : EXIT.failed;
     }),

@@ -254,7 +254,7 @@ export async function checkReads(context: CommandContext, topics: readonly Topic
     const error =
       start.value === undefined || end.value === undefined
         ? toErrorName(start.error ?? end.error)
-        : await readEnds(context, target, start.value.offset, end.value.offset, call);
+        : await fetchOldestAndNewest(context, target, start.value.offset, end.value.offset, call);
     if (error === undefined) read += 1;
     else if (error === DENIED) denied += 1;
     else failures.push(`${target.topic.name}-${target.partition} (${error})`);
@@ -276,7 +276,7 @@ export async function checkReads(context: CommandContext, topics: readonly Topic
  * Fetches the partition's oldest and newest batch. Returns the name of the error, or undefined if both are
  * readable.
  */
-async function readEnds(
+async function fetchOldestAndNewest(
   context: CommandContext,
   { topic, partition, leader }: ReadTarget,
   startOffset: number,

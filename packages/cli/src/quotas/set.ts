@@ -39,7 +39,9 @@ export function addQuotasSet(parent: Command): void {
         ).quotas.alter({ entity, set, remove }, { ...context.call, validateOnly: options.dryRun === true });
         await context.output.show({
           data: { entity, set, remove },
-          tables: [`${formatEntity(entity)} ${options.dryRun === true ? 'could be changed' : 'changed'}`],
+          tables: [
+            `${formatEntity(entity)} ${options.dryRun === true ? 'would be changed (dry run)' : 'changed'}`,
+          ],
         });
       }),
     );

@@ -11,7 +11,7 @@
 // For a repeated header, a condition matches if any value matches. With != and !~, every value must differ.
 
 import { usageFailure } from '../command/command-failure.ts';
-import { approximate, fieldAt, tryParseJsonValue } from './json-line.ts';
+import { unwrapRawNumber, fieldAt, tryParseJsonValue } from './json-line.ts';
 import { tryDecodeUtf8, type RecordBytes } from './record-bytes.ts';
 
 export type Filter = (record: RecordBytes) => boolean;
@@ -60,7 +60,7 @@ function createFieldGetter(subject: string): (record: RecordBytes) => Field {
     const path = subject.slice('json.'.length).trim();
     return (record) => {
       const value = fieldAt(tryParseJsonValue(record.value), path);
-      const number = approximate(value);
+      const number = unwrapRawNumber(value);
       // A number beyond the safe integer range is compared as text, because different large numbers, such as
       // consecutive ids, can round to the same double.
       if (typeof number === 'number' && Math.abs(number) <= Number.MAX_SAFE_INTEGER) return number;

@@ -47,7 +47,7 @@ function parseExactJson(text: string): unknown {
 }
 
 /** Converts a raw number from `parseExactJson` to the nearest double. Returns other values unchanged. */
-export function approximate(value: unknown): unknown {
+export function unwrapRawNumber(value: unknown): unknown {
   return isRawJSON(value) ? Number(value.rawJSON) : value;
 }
 
@@ -129,7 +129,7 @@ export function parseJsonLine(line: string): RecordInput {
   } catch (error) {
     throw new LineError(`invalid JSON: ${(error as Error).message}`);
   }
-  if (typeof approximate(json) !== 'object' || json === null || Array.isArray(json)) {
+  if (typeof unwrapRawNumber(json) !== 'object' || json === null || Array.isArray(json)) {
     throw new LineError('expected a JSON object such as {"key":"a","value":"b"}');
   }
   const fields = json as Record<string, unknown>;
@@ -145,8 +145,8 @@ export function parseJsonLine(line: string): RecordInput {
     throw new LineError('"topic" must be a string');
   return {
     topic: fields.topic,
-    partition: parseNonNegativeInteger(approximate(fields.partition), 'partition'),
-    timestamp: parseTimestamp(approximate(fields.timestamp)),
+    partition: parseNonNegativeInteger(unwrapRawNumber(fields.partition), 'partition'),
+    timestamp: parseTimestamp(unwrapRawNumber(fields.timestamp)),
     key: parseBytes(fields.key, 'key'),
     value: parseBytes(fields.value, 'value'),
     headers: parseHeaders(fields.headers),
@@ -188,7 +188,7 @@ function decodeBase64(text: string, name: string): Uint8Array {
 
 function parseHeaders(value: unknown): readonly HeaderBytes[] {
   if (value === undefined || value === null) return [];
-  if (typeof approximate(value) !== 'object')
+  if (typeof unwrapRawNumber(value) !== 'object')
     throw new LineError('"headers" is neither an object nor a list of [name, value]');
   if (!Array.isArray(value)) {
     return Object.entries(value as Record<string, unknown>).map(

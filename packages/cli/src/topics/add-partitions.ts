@@ -26,7 +26,7 @@ export function addTopicsAddPartitions(parent: Command): void {
           { topic, total: options.total },
           { ...context.call, validateOnly: options.dryRun === true },
         );
-        const verb = options.dryRun === true ? 'could have' : 'has';
+        const verb = options.dryRun === true ? 'would have' : 'has';
         await context.output.show({
           data: { topic, before: partitions.length, partitions: options.total },
           tables: [`${topic} ${verb} ${options.total} partitions (before: ${partitions.length})`],

@@ -43,7 +43,7 @@ export function addTopicsAlter(parent: Command): void {
         const { done, exitCode } = collectResults(context, results, ({ name }) => `topic ${name}`);
         const changed = done.map(({ item }) => item.name);
         if (changed.length > 0) {
-          const verb = options.dryRun === true ? 'could be changed' : 'changed';
+          const verb = options.dryRun === true ? 'would be changed (dry run)' : 'changed';
           await context.output.show({
             data: { topics: changed, set: options.config ?? {}, unset: options.unset ?? [] },
             tables: [changed.map((name) => `${name} ${verb}`).join('\n')],

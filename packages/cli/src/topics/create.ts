@@ -60,7 +60,7 @@ export function addTopicsCreate(parent: Command): void {
           : collectResults(context, results, (name) => `topic ${name}`);
         const created = outcome.done.map(({ value }) => value);
         if (created.length > 0) {
-          const verb = options.dryRun === true ? 'could be created' : 'created';
+          const verb = options.dryRun === true ? 'would be created' : 'created';
           await context.output.show({
             data: created,
             tables: [

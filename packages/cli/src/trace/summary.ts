@@ -68,8 +68,7 @@ function formatScalarFields(message: Record<string, unknown>): readonly string[]
 }
 
 function isInformative(name: string, value: unknown): boolean {
-  if (name === 'errorCode' || name === 'throttleTimeMs' ? value === 0 || name === 'errorCode' : false)
-    return false;
+  if (name === 'errorCode' || (name === 'throttleTimeMs' && value === 0)) return false;
   if (value === null || value === '' || value === false || value === -1 || value === OPERATIONS_OMITTED)
     return false;
   if (Array.isArray(value)) return value.length > 0 && typeof value[0] !== 'object';
@@ -90,10 +89,10 @@ function formatBytes(name: string, value: Uint8Array): string {
 /** Formats the topics and partitions of a message: `orders-0 (120 B) orders-1 and 7 more`. */
 function formatPartitions(message: Record<string, unknown>, names: TopicNames): string {
   const labels: string[] = [];
-  let more = 0;
+  let omittedCount = 0;
   const add = (label: string): void => {
     if (labels.length < MAX_NAMES) labels.push(label);
-    else more++;
+    else omittedCount++;
   };
   for (const value of Object.values(message)) {
     if (!Array.isArray(value)) continue;
@@ -111,7 +110,7 @@ function formatPartitions(message: Record<string, unknown>, names: TopicNames): 
           add(`${name ?? ''}-${findPartition(partition)}${formatPartitionDetail(partition)}`);
     }
   }
-  return `${labels.join(' ')}${more > 0 ? ` and ${more} more` : ''}`;
+  return `${labels.join(' ')}${omittedCount > 0 ? ` and ${omittedCount} more` : ''}`;
 }
 
 function findName(item: Record<string, unknown>, names: TopicNames): string | undefined {

@@ -385,7 +385,7 @@ export class BrokerPool {
   #refineError(broker: KnownBroker, error: KafkaError): KafkaError {
     // If Kafka has responded at this address before, the port is correct and a non-Kafka response is
     // transient. For example, a load balancer might respond while the broker restarts.
-    if (error.code === 'PROTOCOL_ERROR' && this.#wasKafka(broker))
+    if (error.code === 'PROTOCOL_ERROR' && this.#hasKafkaResponded(broker))
       return withDetails(error, { retriable: true });
     const { id, host, port } = broker.info;
     if (broker.reached || id < 0 || error.code === 'CLOSED') return error;
@@ -402,7 +402,7 @@ export class BrokerPool {
    * Whether a Kafka broker has responded at this address before. For a bootstrap address, reaching any broker
    * counts.
    */
-  #wasKafka({ reached, info }: KnownBroker): boolean {
+  #hasKafkaResponded({ reached, info }: KnownBroker): boolean {
     return reached || (info.id < 0 && this.#everReached);
   }
 

@@ -81,7 +81,7 @@ function toBrokerMap(response: MetadataResponse): Map<number, BrokerInfo> {
  * @throws KafkaError PROTOCOL_ERROR if a partition index is out of range
  */
 export function mergeTopic(previous: TopicInfo | undefined, topic: MetadataResponseTopic): TopicInfo {
-  const cached = previous !== undefined && sameTopic(previous.id, topic.topicId) ? previous : undefined;
+  const cached = previous !== undefined && topicIdsMatch(previous.id, topic.topicId) ? previous : undefined;
   let count = 0;
   for (const { partitionIndex } of topic.partitions) {
     if (partitionIndex < 0 || partitionIndex >= topic.partitions.length + MAX_OMITTED_PARTITIONS)
@@ -147,7 +147,7 @@ export function sameEndpoint(first: BrokerInfo | undefined, other: BrokerInfo): 
 }
 
 /** Compares the ids of two topics that have the same name. A zero id (before Kafka 2.8) matches any id. */
-function sameTopic(first: Uint8Array, other: Uint8Array): boolean {
+function topicIdsMatch(first: Uint8Array, other: Uint8Array): boolean {
   return isZeroUuid(first) || isZeroUuid(other) || uuidEquals(first, other);
 }
 

@@ -62,9 +62,9 @@ function toBrokerStatus({ info, main, links }: KnownBroker): BrokerStatus {
 
 // The health check sends one small Metadata request to any broker.
 
-const API = { request: metadataRequest, response: metadataResponse };
+const metadataApi = { request: metadataRequest, response: metadataResponse };
 /** The first Metadata version that can request no topics and disable auto-creation. */
-const MIN_VERSION = 4;
+const METADATA_MIN_VERSION = 4;
 
 export interface ClusterHealth {
   /** Whether a broker responded in time. */
@@ -89,7 +89,10 @@ export async function checkHealth(
   const start = cluster.clock.monotonic();
   const message = newMetadataRequest({ topics: [], allowAutoTopicCreation: false });
   try {
-    const response = await cluster.request('any', API, message, { ...options, minVersion: MIN_VERSION });
+    const response = await cluster.request('any', metadataApi, message, {
+      ...options,
+      minVersion: METADATA_MIN_VERSION,
+    });
     const latency = cluster.clock.monotonic() - start;
     return { healthy: true, latency, brokers: response.message.brokers.length, error: undefined };
   } catch (error) {

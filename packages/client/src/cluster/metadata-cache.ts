@@ -31,9 +31,9 @@ import { mergeMetadata, mergeTopic, updateLeader } from './cluster-image.ts';
 import type { BrokerInfo, Cluster, ClusterImage, TopicInfo } from './cluster.ts';
 import { cancellableSleep, unreachableError, waitFor, type WaitOptions } from './wait.ts';
 
-const API = { request: metadataRequest, response: metadataResponse };
+const metadataApi = { request: metadataRequest, response: metadataResponse };
 /** The first Metadata version that can disable topic auto-creation. */
-const MIN_VERSION = 4;
+const METADATA_MIN_VERSION = 4;
 
 export interface MetadataCacheOptions {
   readonly cluster: Pick<Cluster, 'request' | 'clock' | 'random' | 'retryBackoff' | 'requestTimeout'>;
@@ -150,9 +150,9 @@ export class MetadataCache {
   /** Fetches all topics of the cluster without caching them. */
   async fetchAll(options: { signal?: AbortSignal | undefined; timeout?: number }): Promise<MetadataResponse> {
     const message = newMetadataRequest({ topics: null, allowAutoTopicCreation: false });
-    const response = await this.#options.cluster.request('any', API, message, {
+    const response = await this.#options.cluster.request('any', metadataApi, message, {
       ...options,
-      minVersion: MIN_VERSION,
+      minVersion: METADATA_MIN_VERSION,
     });
     const failure = response.message.errorCode;
     if (failure !== 0) throw brokerError(failure);
@@ -276,7 +276,9 @@ export class MetadataCache {
       topics: names.map((name) => newMetadataRequestTopic({ name })),
       allowAutoTopicCreation: autoCreate,
     });
-    const { message: response } = await cluster.request('any', API, message, { minVersion: MIN_VERSION });
+    const { message: response } = await cluster.request('any', metadataApi, message, {
+      minVersion: METADATA_MIN_VERSION,
+    });
     if (response.errorCode === ErrorCode.REBOOTSTRAP_REQUIRED) {
       this.#options.rebootstrap();
       throw brokerError(response.errorCode, { retriable: true });
@@ -358,7 +360,7 @@ export class TopicLookup {
   readonly #metadata: MetadataCache;
   /** Returns the connection error if no broker is reachable. */
   readonly #unreachable: () => KafkaError | undefined;
-  #names: { readonly image: ClusterImage; readonly byId: ReadonlyMap<string, string> } | undefined;
+  #nameIndex: { readonly image: ClusterImage; readonly byId: ReadonlyMap<string, string> } | undefined;
 
   constructor(
     cluster: Pick<Cluster, 'clock' | 'random' | 'requestTimeout' | 'retryBackoff' | 'closed'>,
@@ -415,11 +417,11 @@ export class TopicLookup {
 
   findName(id: Uint8Array): string | undefined {
     const { image } = this.#metadata;
-    if (this.#names?.image !== image) {
+    if (this.#nameIndex?.image !== image) {
       const byId = new Map([...image.topics.values()].map((topic) => [toMapKey(topic.id), topic.name]));
-      this.#names = { image, byId };
+      this.#nameIndex = { image, byId };
     }
-    return this.#names.byId.get(toMapKey(id));
+    return this.#nameIndex.byId.get(toMapKey(id));
   }
 
   /**

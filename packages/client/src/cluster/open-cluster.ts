@@ -272,9 +272,9 @@ class ConnectedCluster implements OpenCluster {
     const { clientId, requestTimeout, connectTimeout, maxResponseBytes, maxInFlight, connectionIdle } =
       this.#config;
     const { clusterId } = this.image;
-    const verifiesBroker = this.#config.clusterCheck && clusterId !== null && broker >= 0;
+    const shouldVerifyBroker = this.#config.clusterCheck && clusterId !== null && broker >= 0;
     return openConnection({
-      expectedBroker: verifiesBroker ? { clusterId, nodeId: broker } : undefined,
+      expectedBroker: shouldVerifyBroker ? { clusterId, nodeId: broker } : undefined,
       network: this.#network,
       clock: this.clock,
       clientId,

@@ -29,7 +29,7 @@ const FIRST_VERSIONS: Readonly<Record<CoordinatorType, number>> = { group: 0, tr
 /** The first FindCoordinator version that accepts multiple keys. */
 const FIRST_BATCHED_VERSION = 4;
 
-const API = { request: findCoordinatorRequest, response: findCoordinatorResponse };
+const findCoordinatorApi = { request: findCoordinatorRequest, response: findCoordinatorResponse };
 
 interface Lookup {
   readonly type: CoordinatorType;
@@ -104,7 +104,7 @@ export class CoordinatorCache {
     try {
       const { message, version } = await this.#options.cluster.request(
         'any',
-        API,
+        findCoordinatorApi,
         (negotiated: number) => buildFindCoordinatorRequest(type, lookups, negotiated),
         { minVersion },
       );

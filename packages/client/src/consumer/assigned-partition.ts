@@ -74,7 +74,7 @@ export type PositionPhase =
   | {
       readonly phase: 'resetting';
       readonly to: StartPoint | undefined;
-      readonly lost?: number;
+      readonly outOfRangeOffset?: number;
       readonly end?: number;
     }
   /** The leader is being checked for log truncation (KIP-320). */
@@ -145,7 +145,7 @@ export class AssignedPartition {
   readonly #beforeSeek: (partition: AssignedPartition) => void;
   #owned: OwnedPosition;
   /** Marks the records before `nextOffset` as processed. */
-  #done = -1;
+  #processed = -1;
   #delivered = -1;
   #committed = -1;
   /**
@@ -184,23 +184,23 @@ export class AssignedPartition {
 
   /** The first unprocessed offset, or -1 if unknown. */
   get processedOffset(): number {
-    return this.#done;
+    return this.#processed;
   }
 
   /** Whether some delivered records are not yet processed. */
   get hasUnprocessed(): boolean {
-    return this.#delivered > this.#done;
+    return this.#delivered > this.#processed;
   }
 
   /** The offset to commit, or undefined if there is nothing new. */
   get toCommit(): { readonly offset: number; readonly leaderEpoch: number } | undefined {
-    if (this.closed || this.#done < 0 || this.#done === this.#committed) return undefined;
-    return { offset: this.#done, leaderEpoch: this.processedEpoch };
+    if (this.closed || this.#processed < 0 || this.#processed === this.#committed) return undefined;
+    return { offset: this.#processed, leaderEpoch: this.processedEpoch };
   }
 
   /** Leader epoch of the last processed record, or -1 if unknown. */
   get processedEpoch(): number {
-    return this.#epochs.findLast(({ from }) => from < this.#done)?.epoch ?? this.offsetEpochAtStart;
+    return this.#epochs.findLast(({ from }) => from < this.#processed)?.epoch ?? this.offsetEpochAtStart;
   }
 
   /** Leader epoch of the last record before the start position, or -1 if unknown. */
@@ -221,7 +221,7 @@ export class AssignedPartition {
     this.offsetEpoch = offsetEpoch;
     this.offsetEpochAtStart = offsetEpoch;
     this.buffer.reset(offset);
-    this.#done = offset;
+    this.#processed = offset;
     this.#delivered = offset;
     this.#epochs = [];
     if (committed) this.#committed = offset;
@@ -239,8 +239,12 @@ export class AssignedPartition {
     this.#beforeSeek(this);
     const { position } = this;
     if (position > offset) {
-      const reprocess = this.hasUnprocessed && this.#done < offset;
-      this.startAt(reprocess ? this.#done : offset, reprocess ? this.processedEpoch : offsetEpoch, false);
+      const reprocess = this.hasUnprocessed && this.#processed < offset;
+      this.startAt(
+        reprocess ? this.#processed : offset,
+        reprocess ? this.processedEpoch : offsetEpoch,
+        false,
+      );
       return;
     }
     this.positionVersion++;
@@ -250,7 +254,7 @@ export class AssignedPartition {
     this.buffer.discardUnread();
     // Release the processed batches now, because no later call does. Otherwise they would count against the
     // buffer limit and block fetching forever.
-    this.buffer.done(this.#done);
+    this.buffer.done(this.#processed);
     this.clearError();
     this.retryAt = 0;
     this.preferredReplica = -1;
@@ -260,21 +264,24 @@ export class AssignedPartition {
    * Starts an offset reset.
    * @param outOfRangeOffset the position that was out of range, if that is the cause of the reset
    */
-  resetTo(to: StartPoint | undefined, lost?: number): void {
+  resetTo(to: StartPoint | undefined, outOfRangeOffset?: number): void {
     this.#invalidatePosition();
     this.fetchOffset = -1;
     this.buffer.reset(-1);
     // As in the Java client, nothing is committed until the new position is known.
-    this.#done = -1;
+    this.#processed = -1;
     this.#delivered = -1;
-    this.state = lost === undefined ? { phase: 'resetting', to } : { phase: 'resetting', to, lost };
+    this.state =
+      outOfRangeOffset === undefined
+        ? { phase: 'resetting', to }
+        : { phase: 'resetting', to, outOfRangeOffset };
     this.retryAt = 0;
   }
 
   /** Discards all progress because the topic was deleted and recreated. */
   onTopicRecreated(): void {
     this.#invalidatePosition();
-    this.#done = -1;
+    this.#processed = -1;
     this.#delivered = -1;
     this.#committed = -1;
     this.#epochs = [];
@@ -329,7 +336,7 @@ export class AssignedPartition {
   /** Puts polled records back into the buffer. Use it for records that did not reach the application. */
   putBack(read: ReadRecords): void {
     this.buffer.putBack(read);
-    this.#delivered = Math.max(this.#done, this.buffer.position);
+    this.#delivered = Math.max(this.#processed, this.buffer.position);
   }
 
   /** Skips the record that caused a DESERIALIZATION_FAILED error. The record counts as delivered. */
@@ -342,13 +349,13 @@ export class AssignedPartition {
   }
 
   done(nextOffset: number): void {
-    if (this.closed || nextOffset <= this.#done) return;
+    if (this.closed || nextOffset <= this.#processed) return;
     // Once all delivered records are processed, the transaction markers that follow them count as processed
     // too.
     const offset =
       nextOffset >= this.#delivered ? Math.max(this.#delivered, this.buffer.position) : nextOffset;
     this.#delivered = Math.max(this.#delivered, offset);
-    this.#done = offset;
+    this.#processed = offset;
     this.buffer.done(offset);
     while (this.#epochs.length > 1 && this.#epochs[1]!.from < offset) this.#epochs.shift();
   }
@@ -362,7 +369,7 @@ export class AssignedPartition {
    */
   markCommittedExternally(nextOffset: number): void {
     this.done(nextOffset);
-    if (this.#done >= nextOffset) this.#committed = nextOffset;
+    if (this.#processed >= nextOffset) this.#committed = nextOffset;
   }
 
   close(reason: KafkaError): void {

@@ -64,7 +64,7 @@ export class Committer {
     this.#timer = undefined;
   }
 
-  get automatic(): boolean {
+  get autoCommitActive(): boolean {
     const { interval, offsets } = this.#options;
     return interval !== undefined && offsets !== undefined && this.#suspended === 0;
   }

@@ -253,7 +253,7 @@ export class ConsumerCore {
    * @throws KafkaError if the commit fails or times out
    */
   async finalCommit(timeout = this.cluster.closeTimeout): Promise<void> {
-    if (!this.committer.automatic || this.cluster.closed.aborted) return;
+    if (!this.committer.autoCommitActive || this.cluster.closed.aborted) return;
     let failure: unknown;
     const timeoutController = new AbortController();
     const committed = this.committer
@@ -309,7 +309,7 @@ export class ConsumerCore {
       interrupt: (partition) => this.interrupt(partition),
       waitForProcessing: (partitions, deadline) => this.source.waitForRevocation(partitions, deadline),
       commit: async (partitions, signal) => {
-        if (this.committer.automatic) await this.committer.commitProcessed(partitions, signal);
+        if (this.committer.autoCommitActive) await this.committer.commitProcessed(partitions, signal);
       },
       onError: (error) => {
         // A failed commit is not fatal. The next owner of the partition reads the uncommitted records again.

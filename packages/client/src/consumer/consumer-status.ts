@@ -31,13 +31,13 @@ export interface StatusInputs {
   readonly unreachable: KafkaError | undefined;
   readonly membership: MembershipState | undefined;
   /** Describes a stuck `run()` handler. */
-  readonly handler: string | undefined;
+  readonly stuckHandler: string | undefined;
   /** Describes a stuck rebalance listener. */
-  readonly listener: string | undefined;
+  readonly stuckListener: string | undefined;
   /** The error of the last auto-commit, if it failed. */
-  readonly commits: KafkaError | undefined;
+  readonly commitError: KafkaError | undefined;
   /** The error of the last topic lookup, if it failed. */
-  readonly topics: KafkaError | undefined;
+  readonly topicLookupError: KafkaError | undefined;
   readonly partitions: Iterable<AssignedPartition>;
   /** Monotonic time, in ms. */
   readonly now: number;
@@ -70,17 +70,21 @@ export function consumerStatus(inputs: StatusInputs): ConsumerStatus {
   if (membership?.state === 'stalled') return membership;
   if (membership?.state === 'joining' || membership?.state === 'rebalancing')
     return { state: membership.state };
-  if (inputs.handler !== undefined) return { state: 'stalled', reason: inputs.handler };
-  if (inputs.listener !== undefined) return { state: 'stalled', reason: inputs.listener };
-  if (inputs.commits !== undefined) {
+  if (inputs.stuckHandler !== undefined) return { state: 'stalled', reason: inputs.stuckHandler };
+  if (inputs.stuckListener !== undefined) return { state: 'stalled', reason: inputs.stuckListener };
+  if (inputs.commitError !== undefined) {
     return {
       state: 'stalled',
-      reason: `commits are failing: ${inputs.commits.message}`,
-      error: inputs.commits,
+      reason: `commits are failing: ${inputs.commitError.message}`,
+      error: inputs.commitError,
     };
   }
-  if (inputs.topics !== undefined) {
-    return { state: 'stalled', reason: `topics: ${inputs.topics.message}`, error: inputs.topics };
+  if (inputs.topicLookupError !== undefined) {
+    return {
+      state: 'stalled',
+      reason: `topics: ${inputs.topicLookupError.message}`,
+      error: inputs.topicLookupError,
+    };
   }
   for (const partition of inputs.partitions) {
     const { topic, partition: number, failures, lastError } = partition;

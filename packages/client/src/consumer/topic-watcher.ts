@@ -17,7 +17,7 @@ const MISSING_TOPIC_POLL_MS = 5_000;
 /** Delay of the first poll after a topic is deleted. It doubles with each poll. */
 const DELETED_TOPIC_POLL_MS = 250;
 /** Maximum number of remembered topics that are no longer in the subscription. */
-const MAX_DELETED_TOPICS = 1_000;
+const MAX_UNSUBSCRIBED_TOPICS = 1_000;
 
 export interface TopicWatcherOptions {
   readonly cluster: Cluster;
@@ -85,8 +85,8 @@ export class TopicWatcher {
     try {
       // Cached metadata may be minutes old and miss new partitions or a recreated topic.
       if (this.#pollCount++ > 0) await cluster.refreshMetadata();
-      const withPatterns = subscription.patterns.length > 0;
-      const existing = withPatterns ? await cluster.allTopics({ signal }) : [];
+      const hasPatterns = subscription.patterns.length > 0;
+      const existing = hasPatterns ? await cluster.allTopics({ signal }) : [];
       const topics = subscription.resolve(existing);
       // Requesting the topics also keeps them from being evicted from the cache.
       let missing: string | undefined;
@@ -149,10 +149,10 @@ export class TopicWatcher {
 
   /** Limits the size of `#ids`, because a pattern can match an unlimited number of topics over time. */
   #evict(except: readonly string[]): void {
-    if (this.#ids.size <= except.length + MAX_DELETED_TOPICS) return;
+    if (this.#ids.size <= except.length + MAX_UNSUBSCRIBED_TOPICS) return;
     const retained = new Set(except);
     for (const name of this.#ids.keys()) {
-      if (this.#ids.size <= except.length + MAX_DELETED_TOPICS) return;
+      if (this.#ids.size <= except.length + MAX_UNSUBSCRIBED_TOPICS) return;
       if (retained.has(name)) continue;
       this.#ids.delete(name);
       this.#deleted.delete(name);

@@ -78,7 +78,7 @@ export class PartitionQueue {
   #retryAt = 0;
   #producer: IdAndEpoch | undefined;
   /** The producer id with which the broker last acknowledged a batch of this partition. */
-  #knownId = NO_PRODUCER_ID;
+  #acknowledgedProducerId = NO_PRODUCER_ID;
   #nextSequence = 0;
   /** The ordinal of the next batch that gets a sequence. */
   #nextOrdinal = 0;
@@ -135,7 +135,7 @@ export class PartitionQueue {
     if (first !== undefined && (restarting || this.#unresolvedAt !== NONE)) return NOTHING;
     if (
       first !== undefined &&
-      (this.#producer!.producerId !== this.#knownId ||
+      (this.#producer!.producerId !== this.#acknowledgedProducerId ||
         this.#nextOrdinal - first.ordinal >= MAX_SEQUENCED_BATCHES)
     )
       return NOTHING;
@@ -197,7 +197,7 @@ export class PartitionQueue {
     this.failures = 0;
     this.#probeAfter = NONE;
     this.#lastAcknowledged = Math.max(this.#lastAcknowledged, batch.ordinal);
-    this.#knownId = batch.producer!.producerId;
+    this.#acknowledgedProducerId = batch.producer!.producerId;
     if (this.#unresolvedAt === NONE) return 'continues';
     if (batch.ordinal < this.#unresolvedAt) return this.unacked.length === 0 ? 'broken' : 'continues';
     this.#unresolvedAt = NONE;
@@ -224,7 +224,7 @@ export class PartitionQueue {
 
   /** Records that the broker may have lost its state for this producer. */
   resetBrokerState(): void {
-    this.#knownId = NO_PRODUCER_ID;
+    this.#acknowledgedProducerId = NO_PRODUCER_ID;
     this.#lastAcknowledged = NONE;
   }
 

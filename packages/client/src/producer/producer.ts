@@ -127,7 +127,9 @@ function topicError(topic: string, error: unknown): KafkaError {
     errorCode: 3,
     topic,
     cause: error,
-    hint: 'Create it first. Either auto.create.topics.enable is off, or the brokers may not auto-create this topic.',
+    hint:
+      'Create it first. Either auto.create.topics.enable is off, or the brokers are not allowed to ' +
+      'auto-create this topic.',
   });
 }
 

@@ -103,12 +103,12 @@ export function json(schema?: StandardSchema, options: JsonOptions = {}): Serde<
   if (!isStandardSchema(schema)) {
     throw new TypeError('json() accepts only a Standard Schema v1 validator (an object with `~standard`)');
   }
-  const checkSends = options.check !== 'read';
+  const validatesOnSend = options.check !== 'read';
   return {
     name: `json (${schema['~standard'].vendor})`,
     serialize: (value) => {
       const text = stringify(value);
-      if (checkSends) validateValue(schema, parseText(text));
+      if (validatesOnSend) validateValue(schema, parseText(text));
       return Buffer.from(text, 'utf8');
     },
     deserialize: (bytes) => validateValue(schema, parse(bytes)),

@@ -211,7 +211,7 @@ class ShareGroupConsumer {
   readonly #subscription: Subscription;
   readonly #held = new HeldRecords();
   readonly #membership: ShareMembership;
-  readonly #topics: AssignmentResolver;
+  readonly #resolver: AssignmentResolver;
   readonly #fetcher: ShareFetcher;
   readonly #tracer: RecordTracer;
   #waiters: (() => void)[] = [];
@@ -224,10 +224,10 @@ class ShareGroupConsumer {
     this.#subscription = new Subscription(options.topics);
     this.#tracer = new RecordTracer({ clientId: cluster.clientId, group: config.group });
     this.#membership = new ShareMembership(cluster, config.group, this.#subscription.names, config.rack, {
-      assigned: (partitions) => this.#topics.assigned(partitions),
+      assigned: (partitions) => this.#resolver.assigned(partitions),
       failed: (error) => this.#fail(error),
     });
-    this.#topics = new AssignmentResolver(cluster, this.#subscription.names, {
+    this.#resolver = new AssignmentResolver(cluster, this.#subscription.names, {
       onResolved: (partitions) => this.#assigned(partitions),
       failed: (error) => this.#fail(error),
     });
@@ -250,7 +250,7 @@ class ShareGroupConsumer {
     const error =
       this.#cluster.unreachable ??
       this.#membership.stallError ??
-      this.#topics.lastError ??
+      this.#resolver.lastError ??
       this.#fetcher.stallError;
     return error === undefined ? this.#state : { state: 'stalled', reason: error.message, error };
   }
@@ -287,7 +287,7 @@ class ShareGroupConsumer {
     const started = this.#state.state !== 'idle';
     if (this.#state.state !== 'failed') this.#state = { state: 'closed' };
     this.#wakeAll();
-    this.#topics.close();
+    this.#resolver.close();
     this.#tracer.endAll();
     // Remove the listeners, because both signals can outlive this consumer.
     this.#signal?.removeEventListener('abort', this.#end);

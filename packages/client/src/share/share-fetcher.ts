@@ -116,10 +116,10 @@ export class ShareFetcher {
   /** The backoff of each failing partition, keyed by `sharePartitionKey`. */
   readonly #partitionBackoff: BackoffTracker<string>;
   #timers = new Set<Timer>();
-  #rechecking = false;
+  #lockCheckScheduled = false;
   /** Monotonic time at which acknowledgements are sent even without a fetch. */
   #flushAt = Infinity;
-  #idle: (() => void)[] = [];
+  #idleWaiters: (() => void)[] = [];
   #collectors = new Set<AcknowledgeResult[]>();
   #closed = false;
   readonly #unsubscribe: () => void;
@@ -177,7 +177,7 @@ export class ShareFetcher {
           this.#received(broker, requested, await broker.fetch(requested, capacity));
         });
       } else if (broker.hasPending) this.#flushSoon();
-      else if (requested.length > 0 && this.#held.undelivered === 0) this.#recheckSoon();
+      else if (requested.length > 0 && this.#held.undelivered === 0) this.#scheduleLockCheck();
     }
     if (![...this.#brokers.values()].some(({ hasPending }) => hasPending)) this.#flushAt = Infinity;
   }
@@ -210,7 +210,7 @@ export class ShareFetcher {
       ) {
         this.#flushAt = 0;
         this.sendRequests();
-        await new Promise<void>((resolve) => this.#idle.push(resolve));
+        await new Promise<void>((resolve) => this.#idleWaiters.push(resolve));
       }
     } finally {
       this.#collectors.delete(results);
@@ -386,10 +386,10 @@ export class ShareFetcher {
   }
 
   /** Schedules a single check for expired locks. */
-  #recheckSoon(): void {
-    if (this.#rechecking) return;
-    this.#rechecking = true;
-    this.#wakeAfter(LOCK_CHECK_MS, () => (this.#rechecking = false));
+  #scheduleLockCheck(): void {
+    if (this.#lockCheckScheduled) return;
+    this.#lockCheckScheduled = true;
+    this.#wakeAfter(LOCK_CHECK_MS, () => (this.#lockCheckScheduled = false));
   }
 
   #wakeAfter(delay: number, callback: () => void = () => {}): void {
@@ -406,7 +406,7 @@ export class ShareFetcher {
     const { clock } = this.#cluster;
     let timer: Timer | undefined;
     await new Promise<void>((resolve) => {
-      this.#idle.push(resolve);
+      this.#idleWaiters.push(resolve);
       timer = clock.setTimer(Math.max(0, deadline - clock.monotonic()), resolve);
     });
     // Cancel the timer, which would otherwise keep the process alive.
@@ -414,8 +414,8 @@ export class ShareFetcher {
   }
 
   #wakeIdle(): void {
-    const idle = this.#idle;
-    this.#idle = [];
-    for (const wake of idle) wake();
+    const idleWaiters = this.#idleWaiters;
+    this.#idleWaiters = [];
+    for (const wake of idleWaiters) wake();
   }
 }

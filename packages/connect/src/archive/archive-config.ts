@@ -198,8 +198,10 @@ function isSchemalessJson(raw: RawConfig): boolean {
   // A config for Kafka Connect often relies on the worker's converter, which is unknown here.
   if (raw['value.converter'] === undefined && raw['file.conventions'] !== undefined) return false;
   const converter = toConfigString(raw['value.converter'] ?? 'json') ?? '';
-  const envelope = raw['value.converter.schemas.enable'] ?? converter !== 'json';
-  return /(?:^json|\.JsonConverter)$/.test(converter) && toConfigString(envelope)?.toLowerCase() !== 'true';
+  const schemasEnabled = raw['value.converter.schemas.enable'] ?? converter !== 'json';
+  return (
+    /(?:^json|\.JsonConverter)$/.test(converter) && toConfigString(schemasEnabled)?.toLowerCase() !== 'true'
+  );
 }
 
 function hasColumns(format: ArchiveConfig['format.class']): boolean {
@@ -245,8 +247,8 @@ function validateArchiveConfig(config: ArchiveConfig, raw: RawConfig): readonly 
 
 function archiveWarnings(config: ArchiveConfig): readonly string[] {
   const { 'partitioner.class': partitioner, 'format.class': format } = config;
-  const byTime = partitioner === 'time' || partitioner === 'hourly' || partitioner === 'daily';
-  const readsField = byTime && (config['timestamp.extractor'] ?? 'RecordField') === 'RecordField';
+  const isTimePartitioner = partitioner === 'time' || partitioner === 'hourly' || partitioner === 'daily';
+  const readsField = isTimePartitioner && (config['timestamp.extractor'] ?? 'RecordField') === 'RecordField';
   const conditions = [
     ['partition.field.name', partitioner === 'field', 'the field partitioner'],
     ['path.format', partitioner === 'time', 'the time partitioner (TimeBasedPartitioner)'],

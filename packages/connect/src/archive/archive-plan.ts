@@ -65,7 +65,7 @@ export function formatBySchema(
     formats.set(key, format);
     return format;
   });
-  const project = ({ topic, value }: SinkRecord, schema: DataSchema): DataSchema => {
+  const chooseSchemaVersion = ({ topic, value }: SinkRecord, schema: DataSchema): DataSchema => {
     if (compatibility === 'NONE' || schema.version === undefined) return schema;
     const key = `${topic}\n${schema.name}`;
     const current = preferred.get(key);
@@ -78,7 +78,7 @@ export function formatBySchema(
   return (record) => {
     if (record.value === null)
       throw new DataError('The value is null, so it has no columns. See "behavior.on.null.values".');
-    if (record.valueSchema !== undefined) return formatFor(project(record, record.valueSchema));
+    if (record.valueSchema !== undefined) return formatFor(chooseSchemaVersion(record, record.valueSchema));
     throw new DataError(
       'The value has no schema. Set "columns", or use a "value.converter" that provides a schema.',
     );
@@ -217,9 +217,9 @@ function createPartitioner(config: ArchiveConfig, zone: TimeZone, extract: Times
 function createFileName(config: ArchiveConfig): ArchivePlan['fileName'] {
   const pad = (offset: number): string =>
     String(offset).padStart(config['filename.offset.zero.pad.width'], '0');
-  const withLast = config['file.conventions'] !== 'confluent-s3';
+  const includesLastOffset = config['file.conventions'] !== 'confluent-s3';
   return ({ topic, partition }, first, last) =>
-    [topic, partition, pad(first), ...(withLast ? [pad(last)] : [])].join(config['file.delim']);
+    [topic, partition, pad(first), ...(includesLastOffset ? [pad(last)] : [])].join(config['file.delim']);
 }
 
 function createRotation(config: ArchiveConfig, zone: TimeZone, extract: TimestampExtractor): Rotation {

@@ -387,7 +387,7 @@ export class ArchiveWriter implements PartitionWriter {
   }
 
   put(records: readonly SinkRecord[], next: number, reject: RejectRecord): Promise<void> {
-    return this.#stage(async () => {
+    return this.#runOrInvalidate(async () => {
       const { rotation, memoryLimit, nulls } = this.#options;
       const limit = memoryLimit();
       for (const record of records) {
@@ -415,7 +415,7 @@ export class ArchiveWriter implements PartitionWriter {
   }
 
   async flush(force: boolean): Promise<number> {
-    await this.#stage(async () => {
+    await this.#runOrInvalidate(async () => {
       if (this.#records > 0 && (force || this.#isDue())) await this.#seal(this.#next);
     });
     for (let sealed; (sealed = this.#sealed[0]) !== undefined; this.#sealed.shift()) {
@@ -436,7 +436,7 @@ export class ArchiveWriter implements PartitionWriter {
   }
 
   /** Runs work that changes the staged files. If the work fails, the writer becomes unusable. */
-  async #stage(work: () => Promise<void>): Promise<void> {
+  async #runOrInvalidate(work: () => Promise<void>): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure.error;
     try {
       await work();
@@ -505,7 +505,7 @@ export class ArchiveWriter implements PartitionWriter {
   }
 
   #seal(next: number): Promise<void> {
-    return this.#stage(async () => {
+    return this.#runOrInvalidate(async () => {
       for (const file of this.#files) await file.end();
       this.#sealed.push({ id: this.#options.newId(), next, files: this.#files, drafts: [] });
       this.#files = [];

@@ -45,7 +45,8 @@ const BLOCK_BYTES = 65_536;
 const SYNC_BYTES = 16;
 const MAGIC = Buffer.from('Obj\u0001', 'latin1');
 /** Names that an Avro record type must not have. */
-const RESERVED = 'null boolean int long float double bytes string record enum array map fixed error union';
+const RESERVED_NAMES =
+  'null boolean int long float double bytes string record enum array map fixed error union';
 
 /**
  * Returns the Avro file format for a table.
@@ -55,7 +56,7 @@ const RESERVED = 'null boolean int long float double bytes string record enum ar
 export function avro({ schema, row }: Table, { codec, randomBytes }: AvroOptions): FileFormat {
   const type = storageType(schema, LIMITS);
   const metadata = {
-    'avro.schema': JSON.stringify(avroSchema(type, new Names(RESERVED))),
+    'avro.schema': JSON.stringify(avroSchema(type, new UniqueNames(RESERVED_NAMES))),
     'avro.codec': codec,
   };
   const header = new ByteWriter();
@@ -68,7 +69,7 @@ export function avro({ schema, row }: Table, { codec, randomBytes }: AvroOptions
 }
 
 /** Makes names unique by appending a number. */
-class Names {
+class UniqueNames {
   readonly #uses = new Map<string, number>();
 
   constructor(reserved = '') {
@@ -110,13 +111,13 @@ function nullBranch(type: StorageType): 0 | 1 {
   return type.schema.default === undefined || avroDefault(type) === undefined ? 0 : 1;
 }
 
-function avroSchema(type: StorageType, names: Names): unknown {
+function avroSchema(type: StorageType, names: UniqueNames): unknown {
   const required = requiredSchema(type, names);
   if (type.schema.optional !== true) return required;
   return nullBranch(type) === 0 ? ['null', required] : [required, 'null'];
 }
 
-function requiredSchema(type: StorageType, names: Names): unknown {
+function requiredSchema(type: StorageType, names: UniqueNames): unknown {
   switch (type.kind) {
     case 'struct':
       return recordSchema(type.schema, type.fields, names);
@@ -151,11 +152,11 @@ function requiredSchema(type: StorageType, names: Names): unknown {
 function recordSchema(
   { name = 'io.confluent.connect.avro.ConnectDefault', doc }: DataSchema,
   fields: readonly (readonly [string, StorageType])[],
-  names: Names,
+  names: UniqueNames,
 ): unknown {
   const parts = name.split('.').map(identifier);
   const simple = names.unique(parts.pop()!);
-  const fieldNames = new Names();
+  const fieldNames = new UniqueNames();
   // Valid names are reserved first, so that only invalid ones change.
   for (const [field] of fields) if (identifier(field) === field) fieldNames.unique(field);
   return {

@@ -75,7 +75,7 @@ function createCollector(options: CollectorOptions): Server {
 
   const admit = (request: IncomingMessage): 429 | 503 | undefined => {
     const address = clientAddress(request, options.addressHeader);
-    if (!limiter.allows(address) || (countByAddress.get(address) ?? 0) >= maxPerAddress) return 429;
+    if (!limiter.tryAcquire(address) || (countByAddress.get(address) ?? 0) >= maxPerAddress) return 429;
     if (active.size >= options.maxRequests) {
       const slow = active.keys().find(({ complete }) => !complete);
       if (slow === undefined) return 503;
@@ -97,13 +97,13 @@ function createCollector(options: CollectorOptions): Server {
     const status = route(request, options.path) ?? admit(request);
     if (status !== undefined) return respond(request, response, status);
     void collect(request, options)
-      .catch((error: unknown) => FAULT_STATUS[classifyRecordError(error) ?? 'internal'])
+      .catch((error: unknown) => STATUS_BY_ERROR_KIND[classifyRecordError(error) ?? 'internal'])
       .then((result) => respond(request, response, result))
       .finally(() => release(request));
   });
 }
 
-const FAULT_STATUS = { invalid: 400, 'too-large': 413, internal: 503 } as const;
+const STATUS_BY_ERROR_KIND = { invalid: 400, 'too-large': 413, internal: 503 } as const;
 
 /** Returns the status for a request that is not a POST to `path`. Returns undefined for a POST to `path`. */
 function route({ method, url = '' }: IncomingMessage, path: string): number | undefined {
@@ -163,7 +163,7 @@ class RateLimiter {
     this.#clock = clock;
   }
 
-  allows(address: string): boolean {
+  tryAcquire(address: string): boolean {
     const second = Math.floor(this.#clock.monotonic() / 1000);
     if (second !== this.#second) {
       this.#counts = new Map();

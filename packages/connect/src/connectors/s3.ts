@@ -142,7 +142,7 @@ export const s3 = defineSink({
       max: 9,
     }),
     // Overrides the default in ARCHIVE_CONFIG_DEF, because an object must fit in memory for its upload.
-    'flush.bytes': integer('object size at which the objects are published, in bytes', {
+    'flush.bytes': integer('object size, in bytes, at which staged files are uploaded and published', {
       default: 33_554_432,
       min: 1,
     }),

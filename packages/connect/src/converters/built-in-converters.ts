@@ -31,15 +31,15 @@ interface Charset {
  * Returns a charset that encodes each of the first `size` Unicode code points as one byte of the same value.
  */
 function singleByte(name: string, size: number): Charset {
-  const checked = (text: string): string => {
+  const requireEncodable = (text: string): string => {
     for (let index = 0; index < text.length; index++)
       if (text.charCodeAt(index) >= size)
         throw new DataError(`The text ${describeValue(text)} is not ${name}.`);
     return text;
   };
   return {
-    decode: (bytes) => checked(Buffer.from(bytes).toString('latin1')),
-    encode: (text) => Buffer.from(checked(text), 'latin1'),
+    decode: (bytes) => requireEncodable(Buffer.from(bytes).toString('latin1')),
+    encode: (text) => Buffer.from(requireEncodable(text), 'latin1'),
   };
 }
 
@@ -84,7 +84,7 @@ const bytesConverter = defineConverter({
   }),
 });
 
-interface FixedSize {
+interface FixedSizeType {
   readonly name: string;
   readonly type: DataSchema['type'];
   readonly size: number;
@@ -92,7 +92,7 @@ interface FixedSize {
   readonly write: (view: DataView, value: unknown) => void;
 }
 
-const FIXED_SIZE: readonly FixedSize[] = [
+const FIXED_SIZE_TYPES: readonly FixedSizeType[] = [
   {
     name: 'short',
     type: 'int16',
@@ -140,7 +140,7 @@ const FIXED_SIZE: readonly FixedSize[] = [
   },
 ];
 
-function fixedSizeConverter({ name, type, size, read, write }: FixedSize): ConverterDefinition {
+function fixedSizeConverter({ name, type, size, read, write }: FixedSizeType): ConverterDefinition {
   const schema: DataSchema = { type, optional: true };
   return defineConverter({
     name,
@@ -166,7 +166,7 @@ function fixedSizeConverter({ name, type, size, read, write }: FixedSize): Conve
 const PLAIN_CONVERTERS: readonly ConverterDefinition[] = [
   stringConverter,
   bytesConverter,
-  ...FIXED_SIZE.map(fixedSizeConverter),
+  ...FIXED_SIZE_TYPES.map(fixedSizeConverter),
 ];
 
 export const CONVERTERS: readonly ConverterDefinition[] = [

@@ -62,7 +62,7 @@ export class ConnectorChanges {
       );
     if (existing !== undefined && !replace) throw new RestError(409, `Connector ${name} already exists`);
     const targets = target === undefined ? [] : [targetRecord(name, target)];
-    await this.#worker.writeConfigs(...targets, configRecord(name, asText(config)));
+    await this.#worker.writeConfigs(...targets, configRecord(name, stringifyValues(config)));
     return existing === undefined;
   }
 
@@ -140,7 +140,7 @@ function withStoredSecrets(raw: RawConfig, stored: ConnectorConfig = {}): RawCon
 }
 
 /** Converts the values of a validated config to strings. */
-function asText(config: RawConfig): ConnectorConfig {
+function stringifyValues(config: RawConfig): ConnectorConfig {
   return Object.fromEntries(
     Object.entries(config).map(([name, value]) => [name, toConfigString(value) ?? '']),
   );

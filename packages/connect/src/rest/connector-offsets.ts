@@ -73,7 +73,7 @@ export class ConnectorOffsets {
       });
       await this.#resetDestinationOffsets(connector, sinkPositions);
     }
-    return this.#success(connector, 'altered');
+    return this.#successResponse(connector, 'altered');
   }
 
   /**
@@ -97,7 +97,7 @@ export class ConnectorOffsets {
       });
       await this.#resetDestinationOffsets(connector);
     }
-    return this.#success(connector, 'reset');
+    return this.#successResponse(connector, 'reset');
   }
 
   /**
@@ -110,17 +110,17 @@ export class ConnectorOffsets {
     partitions?: readonly SinkPosition[],
   ): Promise<void> {
     const { name, config } = connector;
-    const sink = this.#sink(connector);
-    if (sink?.resetOffsets === undefined) return;
+    const sinkDefinition = this.#sinkDefinition(connector);
+    if (sinkDefinition?.resetOffsets === undefined) return;
     const { config: parsedConfig } = await this.#worker.plan(name, config);
     const { clock, random } = this.#worker.options.kafka.cluster;
-    await sink.resetOffsets(
+    await sinkDefinition.resetOffsets(
       { name, config: parsedConfig, clock, random, logger: createConnectorLogger(name) },
       partitions,
     );
   }
 
-  #sink({ config }: StoredConnector): SinkDefinition | undefined {
+  #sinkDefinition({ config }: StoredConnector): SinkDefinition | undefined {
     const found = findRegisteredConnector(config['connector.class'], this.#worker.options.plugins);
     return typeof found === 'string' || found.kind === 'source' ? undefined : found;
   }
@@ -156,10 +156,10 @@ export class ConnectorOffsets {
     }
   }
 
-  #success(connector: StoredConnector, pastTense: string): object {
-    const sink = this.#sink(connector);
+  #successResponse(connector: StoredConnector, pastTense: string): object {
+    const sinkDefinition = this.#sinkDefinition(connector);
     const message =
-      sink?.storesOffsets === true && sink.resetOffsets === undefined
+      sinkDefinition?.storesOffsets === true && sinkDefinition.resetOffsets === undefined
         ? `The Connect framework-managed offsets for this connector have been ${pastTense} successfully. However, if this connector manages offsets externally, they will need to be manually ${pastTense} in the system that the connector uses.`
         : `The offsets for this connector have been ${pastTense} successfully`;
     return { message };

@@ -108,7 +108,7 @@ export class RestServer {
   readonly #worker: ConnectWorker;
   readonly #routes: readonly Route[];
   readonly #options: RestServerOptions;
-  readonly #changes = new Mutex();
+  readonly #changeMutex = new Mutex();
 
   constructor(worker: ConnectWorker, routes: readonly Route[], options: RestServerOptions) {
     this.#options = options;
@@ -137,7 +137,7 @@ export class RestServer {
       return this.#forward(route.method, url, text);
     const respond = (): RestResponse | Promise<RestResponse> =>
       route.handle({ path, query: url.searchParams, body: text === '' ? undefined : parseBody(text) });
-    return route.leader === true ? this.#changes.run(respond) : respond();
+    return route.leader === true ? this.#changeMutex.run(respond) : respond();
   }
 
   #find(method: string, pathname: string): RouteMatch {

@@ -81,11 +81,11 @@ export async function convertRecords(
     let stage: RejectedRecord['stage'] = 'KEY_CONVERTER';
     try {
       // Most converters are synchronous, so await only if one returns a promise.
-      const readKey = read(keyConverter, record.key, record.topic);
-      const key = readKey instanceof Promise ? await readKey : readKey;
+      const maybeKey = read(keyConverter, record.key, record.topic);
+      const key = maybeKey instanceof Promise ? await maybeKey : maybeKey;
       stage = 'VALUE_CONVERTER';
-      const readValue = read(valueConverter, record.value, record.topic);
-      const value = readValue instanceof Promise ? await readValue : readValue;
+      const maybeValue = read(valueConverter, record.value, record.topic);
+      const value = maybeValue instanceof Promise ? await maybeValue : maybeValue;
       stage = 'TRANSFORMATION';
       const output =
         transform === undefined

@@ -36,14 +36,14 @@ export interface DeadLettersOptions {
 type Header = readonly [string, Uint8Array | string | null];
 
 /** The changes that are made to a dead letter after the dead-letter topic has rejected an earlier attempt. */
-interface Reduction {
+interface Alterations {
   /** Limit for each of key, value, original headers, error message and stack trace, in bytes. */
   readonly maxBytes: number;
   readonly dropTimestamp: boolean;
   readonly addKey: boolean;
 }
 
-const UNCHANGED: Reduction = { maxBytes: Infinity, dropTimestamp: false, addKey: false };
+const UNCHANGED: Alterations = { maxBytes: Infinity, dropTimestamp: false, addKey: false };
 const TOO_LARGE: ReadonlySet<string> = new Set([
   'RECORD_TOO_LARGE',
   'MESSAGE_TOO_LARGE',
@@ -153,21 +153,21 @@ export class DeadLetters {
   }
 
   async #send(topic: string, rejected: RejectedRecord): Promise<void> {
-    for (let reduction = UNCHANGED; ;) {
+    for (let alterations = UNCHANGED; ;) {
       try {
-        await this.#producer.send(topic, this.#buildDeadLetter(rejected, reduction));
+        await this.#producer.send(topic, this.#buildDeadLetter(rejected, alterations));
         return;
       } catch (error) {
-        const next = nextReduction(reduction, rejected.record, error);
+        const next = nextAlterations(alterations, rejected.record, error);
         if (next === undefined) throw sendFailure(topic, rejected, error);
-        reduction = next;
+        alterations = next;
       }
     }
   }
 
   #buildDeadLetter(
     { record, reason, stage }: RejectedRecord,
-    { maxBytes, dropTimestamp, addKey }: Reduction,
+    { maxBytes, dropTimestamp, addKey }: Alterations,
   ) {
     const { name, task, config } = this.#options;
     const changes: string[] = [];
@@ -214,7 +214,7 @@ export class DeadLetters {
  * Returns the changes to make to the dead letter for the next attempt. Returns undefined if no further change
  * can fix the error.
  */
-function nextReduction(current: Reduction, record: RawRecord, error: unknown): Reduction | undefined {
+function nextAlterations(current: Alterations, record: RawRecord, error: unknown): Alterations | undefined {
   if (!(error instanceof KafkaError)) return undefined;
   const { code } = error;
   if (code === 'INVALID_TIMESTAMP' || code === 'INVALID_ARGUMENT')

@@ -26,13 +26,13 @@ const INITIAL_BACKOFF_MS = 100;
 
 /** The retry state of one operation. The retry timeout starts when the Backoff is created. */
 export class Backoff {
-  readonly #policy: RetryOptions;
+  readonly #options: RetryOptions;
   readonly #start: number;
   #failures = 0;
 
-  constructor(policy: RetryOptions) {
-    this.#policy = policy;
-    this.#start = policy.clock.monotonic();
+  constructor(options: RetryOptions) {
+    this.#options = options;
+    this.#start = options.clock.monotonic();
   }
 
   /**
@@ -41,14 +41,14 @@ export class Backoff {
    * @throws ConnectorFailure when errors.retry.timeout has expired, or after `maxRetries` retries
    */
   async wait(error: unknown, signal: AbortSignal): Promise<void> {
-    const { clock, random, timeoutMs, maxBackoffMs, onFailure } = this.#policy;
-    const { maxRetries = Infinity, initialBackoffMs = INITIAL_BACKOFF_MS } = this.#policy;
+    const { clock, random, timeoutMs, maxBackoffMs, onFailure } = this.#options;
+    const { maxRetries = Infinity, initialBackoffMs = INITIAL_BACKOFF_MS } = this.#options;
     if (this.#failures >= maxRetries)
       throw new ConnectorFailure(
         `${asSentence(errorMessage(error))} The configured limit of ${maxRetries} retries was reached.`,
         { cause: error },
       );
-    const max = Math.max(this.#policy.initialBackoffMs ?? 0, maxBackoffMs);
+    const max = Math.max(this.#options.initialBackoffMs ?? 0, maxBackoffMs);
     const ms = backoff({ initial: initialBackoffMs, max }, ++this.#failures, random);
     if (timeoutMs >= 0 && clock.monotonic() - this.#start + ms > timeoutMs)
       throw new ConnectorFailure(

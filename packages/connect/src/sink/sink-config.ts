@@ -83,7 +83,7 @@ export function validateSinkConfig(config: SinkConfig): readonly string[] {
   const errors: string[] = [];
   if ((topics === undefined) === (pattern === undefined))
     errors.push('Set exactly one of "topics" and "topics.regex".');
-  if (pattern !== undefined && !isPattern(pattern))
+  if (pattern !== undefined && !isValidRegex(pattern))
     errors.push('"topics.regex" is not a valid regular expression.');
   if (deadLetterTopic !== undefined && config['errors.tolerance'] === 'none')
     errors.push(
@@ -91,7 +91,7 @@ export function validateSinkConfig(config: SinkConfig): readonly string[] {
         'rejected record fails the connector.',
     );
   const matches = (name: string): boolean =>
-    pattern !== undefined && isPattern(pattern) && new RegExp(`^(?:${pattern})$`, 'u').test(name);
+    pattern !== undefined && isValidRegex(pattern) && new RegExp(`^(?:${pattern})$`, 'u').test(name);
   if (
     deadLetterTopic !== undefined &&
     (topics?.includes(deadLetterTopic) === true || matches(deadLetterTopic))
@@ -103,7 +103,7 @@ export function validateSinkConfig(config: SinkConfig): readonly string[] {
   return errors;
 }
 
-function isPattern(pattern: string): boolean {
+function isValidRegex(pattern: string): boolean {
   try {
     return new RegExp(pattern, 'u') instanceof RegExp;
   } catch {

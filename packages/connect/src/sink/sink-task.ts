@@ -222,7 +222,7 @@ export class SinkTask {
     } catch (error) {
       return this.#onError(pipeline, error);
     }
-    this.#checkProgress(pipeline);
+    this.#clearRewindIfAdvanced(pipeline);
     this.#records += records.length;
     this.#topics.add(partition.topic);
     // done() frees the fetch buffer and does not commit. release() resumes the partition.
@@ -246,7 +246,7 @@ export class SinkTask {
     const name = partitionKey(partition);
     source.hold(partition);
     await pipeline.discard();
-    this.#checkProgress(pipeline);
+    this.#clearRewindIfAdvanced(pipeline);
     const previous = this.#rewinds.get(name);
     const onFailure = (cause: unknown): void => {
       this.#warnRetry(cause);
@@ -264,12 +264,12 @@ export class SinkTask {
     if (!this.#abortController.signal.aborted) source.rewind(partition, pipeline.durable);
   }
 
-  #checkProgress({ partition, durable }: PartitionPipeline): void {
+  #clearRewindIfAdvanced({ partition, durable }: PartitionPipeline): void {
     if (this.#rewinds.size === 0) return;
     const rewind = this.#rewinds.get(partitionKey(partition));
     if (rewind === undefined || durable <= rewind.offset) return;
     this.#rewinds.delete(partitionKey(partition));
-    if (rewind.error !== undefined) this.#recovered();
+    if (rewind.error !== undefined) this.#logIfRecovered();
   }
 
   #getOrCreatePipeline(partition: OwnedPartition, startOffset: number): PartitionPipeline {
@@ -320,7 +320,7 @@ export class SinkTask {
         this.#errors.set(partition, errorMessage(error));
       },
       onRecovery: () => {
-        if (this.#errors.delete(partition)) this.#recovered();
+        if (this.#errors.delete(partition)) this.#logIfRecovered();
       },
     };
   }
@@ -333,7 +333,7 @@ export class SinkTask {
       );
   }
 
-  #recovered(): void {
+  #logIfRecovered(): void {
     if (this.lastError === undefined)
       this.#options.logger.info({ event: 'sink.recovered' }, 'the destination has recovered');
   }
@@ -349,7 +349,7 @@ export class SinkTask {
     return true;
   }
 
-  #checkConsumer(): void {
+  #updateStallReason(): void {
     const { status } = this.#consumer;
     const reason = status.state === 'stalled' ? status.reason : undefined;
     if (reason !== undefined && this.#shouldWarn(this.#stallReason === undefined))
@@ -362,10 +362,10 @@ export class SinkTask {
 
   #scheduleTick(): void {
     this.#timer = this.#options.kafka.cluster.clock.setTimer(TICK_MS, () => {
-      this.#checkConsumer();
+      this.#updateStallReason();
       for (const pipeline of this.#pipelines.values())
         pipeline.tick().then(
-          () => this.#checkProgress(pipeline),
+          () => this.#clearRewindIfAdvanced(pipeline),
           (error: unknown) => this.#onError(pipeline, error),
         );
       const now = this.#options.kafka.cluster.clock.monotonic();

@@ -62,9 +62,9 @@ const CONFIG_DEF = {
   'add.fields': list("the event's metadata to add as fields, such as op,table,source.ts_ms:changed", {
     default: [],
   }),
-  'add.fields.prefix': string('the prefix of those fields', { default: '__' }),
+  'add.fields.prefix': string('the name prefix for add.fields', { default: '__' }),
   'add.headers': list("the event's metadata to add as headers", { default: [] }),
-  'add.headers.prefix': string('the prefix of those headers', { default: '__' }),
+  'add.headers.prefix': string('the name prefix for add.headers', { default: '__' }),
   'route.by.field': optional(nonEmptyString('the field of the row that holds the new topic')),
   ...NULL_TO_DEFAULT,
 };

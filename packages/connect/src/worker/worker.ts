@@ -73,7 +73,7 @@ export class ConnectWorker {
   readonly #fail: (error: Error) => void;
   readonly #producer: Producer;
   readonly #tasks: WorkerTasks;
-  readonly #writing = new Set<string>();
+  readonly #keysBeingWritten = new Set<string>();
   #topics!: {
     readonly configs: CompactedTopic;
     readonly offsets: CompactedTopic;
@@ -286,8 +286,8 @@ export class ConnectWorker {
    */
   async #write(topic: CompactedTopic, record: TopicEntry): Promise<void> {
     const name = `${topic.topic} ${record[0]}`;
-    if (this.#writing.has(name)) return;
-    this.#writing.add(name);
+    if (this.#keysBeingWritten.has(name)) return;
+    this.#keysBeingWritten.add(name);
     try {
       await topic.write(record);
       this.#scheduleReconcile();
@@ -298,7 +298,7 @@ export class ConnectWorker {
           'write to an internal topic failed, will retry',
         );
     } finally {
-      this.#writing.delete(name);
+      this.#keysBeingWritten.delete(name);
     }
   }
 

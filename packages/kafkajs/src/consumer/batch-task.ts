@@ -77,7 +77,7 @@ export class BatchTask {
       if (!this.#host.running || this.stale || this.revoking) return;
       const call = (): Promise<void> =>
         handler({ topic, partition, message: toKafkaMessage(record), heartbeat, pause });
-      await (processChannel.hasSubscribers ? this.#traced(record, call) : call());
+      await (processChannel.hasSubscribers ? this.#callWithTracing(record, call) : call());
       this.#resolve(record.offset, 1);
       if (this.#host.isPaused(topic, partition)) return;
     }
@@ -106,7 +106,7 @@ export class BatchTask {
    * Publishes a span for each message to the diagnostics channel that @moldau/otel subscribes to, as the
    * client's `run` does.
    */
-  #traced(record: FetchedBytes['records'][number], call: () => Promise<void>): Promise<void> {
+  #callWithTracing(record: FetchedBytes['records'][number], call: () => Promise<void>): Promise<void> {
     const { clientId, groupId: group } = this.#host;
     const { topic, partition, offset, key, value, headers } = record;
     const context = { clientId, group, topic, partition, offset, key, tombstone: value === null, headers };

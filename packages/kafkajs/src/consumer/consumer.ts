@@ -382,7 +382,7 @@ class KafkaJSConsumer {
       paused: this.#paused,
       pause: (selections) => this.pause(selections),
       resume: (selections) => this.resume(selections),
-      onCrash: (error) => void this.#crashed(error),
+      onCrash: (error) => void this.#handleCrash(error),
     });
     const running: ActiveRun = {
       consumer,
@@ -519,7 +519,7 @@ class KafkaJSConsumer {
     this.#logger.info('Stopped', { ...this.#group });
   }
 
-  async #crashed(error: Error): Promise<void> {
+  async #handleCrash(error: Error): Promise<void> {
     const { name, message, stack } = error;
     this.#logger.error(`Crash: ${name}: ${message}`, { ...this.#group, stack });
     try {
@@ -540,7 +540,7 @@ class KafkaJSConsumer {
       await this.connect();
       await this.#start();
     } catch (error) {
-      await this.#crashed(asFinalError(error, 0, this.#connection.retry.initialRetryTime) as Error);
+      await this.#handleCrash(asFinalError(error, 0, this.#connection.retry.initialRetryTime) as Error);
     }
   }
 

@@ -24,11 +24,11 @@ const partitionKey = ({ topic, partition }: TopicPartition): string => `${topic}
 export class OffsetTracker {
   readonly #entries = new Map<string, Entry>();
   #resolvedSinceCommit = 0;
-  #lastCommit: number;
+  #lastCommitAt: number;
 
   /** @param now the current time in ms */
   constructor(now: number) {
-    this.#lastCommit = now;
+    this.#lastCommitAt = now;
   }
 
   /**
@@ -65,7 +65,7 @@ export class OffsetTracker {
       const entry = this.#entries.get(partitionKey(topicPartition));
       if (entry !== undefined) entry.committed = topicPartition.offset;
     }
-    this.#lastCommit = now;
+    this.#lastCommitAt = now;
     this.#resolvedSinceCommit = 0;
   }
 
@@ -74,7 +74,7 @@ export class OffsetTracker {
    * resolved. A null limit is ignored.
    */
   isCommitDue(interval: number | null, threshold: number | null, now: number): boolean {
-    if (interval !== null && now - this.#lastCommit >= interval) return true;
+    if (interval !== null && now - this.#lastCommitAt >= interval) return true;
     return threshold !== null && this.#resolvedSinceCommit >= threshold;
   }
 

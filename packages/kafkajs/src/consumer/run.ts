@@ -182,7 +182,7 @@ const MAX_BATCH_RECORDS = 5_000;
 const FINAL_COMMIT_TIMEOUT_MS = 5_000;
 
 /** Programming errors, which a retry cannot fix. */
-const UNRECOVERABLE = ['RangeError', 'ReferenceError', 'SyntaxError', 'TypeError'];
+const UNRECOVERABLE_ERROR_NAMES = ['RangeError', 'ReferenceError', 'SyntaxError', 'TypeError'];
 
 export class ConsumerRun implements BatchTaskHost {
   readonly #consumer: BytesConsumer;
@@ -198,7 +198,7 @@ export class ConsumerRun implements BatchTaskHost {
    * run is stopping.
    */
   readonly #stopped = new AbortController();
-  readonly #startCommits = new Set<Promise<void>>();
+  readonly #startOffsetCommits = new Set<Promise<void>>();
   readonly #scheduler: BatchScheduler;
   /** Consecutive failures per partition. */
   readonly #failures = new Map<string, number>();
@@ -263,8 +263,8 @@ export class ConsumerRun implements BatchTaskHost {
         if (!signal.aborted)
           this.#deps.logger.warn(`Failed to commit the group's start offsets: ${error.message}`);
       })
-      .finally(() => this.#startCommits.delete(startCommit));
-    this.#startCommits.add(startCommit);
+      .finally(() => this.#startOffsetCommits.delete(startCommit));
+    this.#startOffsetCommits.add(startCommit);
   }
 
   /** Waits for running batches, then commits. */
@@ -277,7 +277,7 @@ export class ConsumerRun implements BatchTaskHost {
       await waitAtMost(
         this.#deps.clock,
         FINAL_COMMIT_TIMEOUT_MS,
-        Promise.all([this.#committer.commit(), ...this.#startCommits]),
+        Promise.all([this.#committer.commit(), ...this.#startOffsetCommits]),
       );
     this.#stopped.abort();
   }
@@ -433,7 +433,7 @@ export class ConsumerRun implements BatchTaskHost {
     const failures = (this.#failures.get(key) ?? 0) + 1;
     this.#failures.set(key, failures);
     const retryTime = retryBackoffMs(retry, failures, Math.random);
-    if ((error as { retriable?: boolean }).retriable === false || UNRECOVERABLE.includes(name))
+    if ((error as { retriable?: boolean }).retriable === false || UNRECOVERABLE_ERROR_NAMES.includes(name))
       this.#crash(new KafkaJSNonRetriableError(error as Error, { cause: (error as Error).cause ?? error }));
     else if (failures > retry.retries)
       this.#crash(

@@ -101,11 +101,11 @@ async function begin(producer: TransactionalProducer): Promise<OpenTransaction> 
 
 function openTransaction(first: OpenTransaction, codec: CodecName, hooks: TransactionHooks): Transaction {
   let active = true;
-  let used = false;
+  let codecFixed = false;
   let current = Promise.resolve(first);
   /** Returns the client transaction for an operation. The first operation determines the compression. */
   const acquire = (requested: CodecName): Promise<OpenTransaction> => {
-    if (!used && requested !== codec) {
+    if (!codecFixed && requested !== codec) {
       current = current.then(async ({ completed, end }) => {
         end.resolve();
         await completed;
@@ -113,7 +113,7 @@ function openTransaction(first: OpenTransaction, codec: CodecName, hooks: Transa
       });
       current.catch(() => {});
     }
-    used = true;
+    codecFixed = true;
     return current;
   };
   const assertActive = (): void => {
@@ -278,11 +278,11 @@ class KafkaJSProducer {
     const codec = toCodecName(batch.compression);
     const { client } = this.#connection;
     const producer = this.#producer(acks, codec);
-    const pendingSend = await this.#withFinalError(() =>
+    const recordMetadata = await this.#withFinalError(() =>
       sendMessages(client, producer as BatchSender, topics, this.#sendOptions),
     );
     // With acks=0 the broker reports no offsets.
-    return acks === 0 ? [] : pendingSend;
+    return acks === 0 ? [] : recordMetadata;
   }
 
   async transaction(): Promise<Transaction> {

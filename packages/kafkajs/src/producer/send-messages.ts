@@ -84,7 +84,7 @@ export async function sendMessages(
   topics: readonly TopicMessages[],
   options: SendOptions,
 ): Promise<RecordMetadata[]> {
-  const sent = topics
+  const topicSends = topics
     .filter(({ messages }) => messages.length > 0)
     .map(async (entry) => {
       const info = await fetchTopicInfo(client, entry.topic, options);
@@ -93,7 +93,7 @@ export async function sendMessages(
       const ranges = (result as { readonly partitions?: readonly SentRange[] } | undefined)?.partitions ?? [];
       return ranges.map((range) => toRecordMetadata(entry.topic, range));
     });
-  const settled = await Promise.allSettled(sent);
+  const settled = await Promise.allSettled(topicSends);
   const failed = settled.find(({ status }) => status === 'rejected');
   if (failed !== undefined) throw (failed as PromiseRejectedResult).reason;
   return settled.flatMap((entry) => (entry.status === 'fulfilled' ? entry.value : []));

@@ -196,11 +196,11 @@ function maxLz4ContentSize(bytes: Uint8Array, header: Lz4FrameHeader): number {
   let at = header.size;
   for (;;) {
     if (bytes.length - at < 4) throw corrupt('lz4', 'missing end mark');
-    const word = uint32(bytes, at);
+    const blockHeader = uint32(bytes, at);
     at += 4;
-    if (word === 0) break;
-    const stored = word >= STORED_FLAG;
-    const size = stored ? word - STORED_FLAG : word;
+    if (blockHeader === 0) break;
+    const stored = blockHeader >= STORED_FLAG;
+    const size = stored ? blockHeader - STORED_FLAG : blockHeader;
     if (size > header.maxBlockSize || size + checksumSize > bytes.length - at) {
       throw corrupt('lz4', `invalid block size ${size} at position ${at}`);
     }
@@ -224,10 +224,10 @@ export function decodeLz4Frame(bytes: Uint8Array, maxSize: number): Uint8Array {
   const output = capacity <= scratch.length ? scratch : new Uint8Array(capacity);
   let out = 0;
   let at = header.size;
-  for (let word = uint32(bytes, at); word !== 0; word = uint32(bytes, at)) {
-    const stored = word >= STORED_FLAG;
+  for (let blockHeader = uint32(bytes, at); blockHeader !== 0; blockHeader = uint32(bytes, at)) {
+    const stored = blockHeader >= STORED_FLAG;
     const start = at + 4;
-    const end = start + (stored ? word - STORED_FLAG : word);
+    const end = start + (stored ? blockHeader - STORED_FLAG : blockHeader);
     if (blockChecksums && xxh32(bytes, start, end) !== uint32(bytes, end)) {
       throw corrupt('lz4', `checksum mismatch in the block at position ${start}`);
     }
@@ -283,24 +283,24 @@ export function* decodeLz4Chunks(bytes: Uint8Array, maxSize: number): Generator<
   const pause = { at: 0 };
   let total = 0;
   /** The number of bytes from earlier blocks at the start of `output`. */
-  let history = 0;
+  let historySize = 0;
   let at = header.size;
-  for (let word = uint32(bytes, at); word !== 0; word = uint32(bytes, at)) {
+  for (let blockHeader = uint32(bytes, at); blockHeader !== 0; blockHeader = uint32(bytes, at)) {
     const start = at + 4;
-    const end = start + (word >= STORED_FLAG ? word - STORED_FLAG : word);
+    const end = start + (blockHeader >= STORED_FLAG ? blockHeader - STORED_FLAG : blockHeader);
     if (blockChecksums && xxh32(bytes, start, end) !== uint32(bytes, end))
       throw corrupt('lz4', `checksum mismatch in the block at position ${start}`);
-    let out = history;
+    let out = historySize;
     for (pause.at = start; pause.at < end;) {
       const from = out;
-      if (word >= STORED_FLAG) {
+      if (blockHeader >= STORED_FLAG) {
         const size = Math.min(CHUNK_SIZE, end - pause.at);
         output.set(bytes.subarray(pause.at, pause.at + size), out);
         out += size;
         pause.at += size;
       } else {
-        const limit = Math.min(output.length, history + maxBlockSize);
-        const historyStart = independent ? history : 0;
+        const limit = Math.min(output.length, historySize + maxBlockSize);
+        const historyStart = independent ? historySize : 0;
         const result = decodeLz4Block(
           bytes,
           pause.at,
@@ -322,7 +322,7 @@ export function* decodeLz4Chunks(bytes: Uint8Array, maxSize: number): Generator<
     }
     const kept = Math.min(WINDOW_SIZE, out);
     output.copyWithin(0, out - kept, out);
-    history = kept;
+    historySize = kept;
     at = end + (blockChecksums ? 4 : 0);
   }
   if (contentSize !== undefined && contentSize !== total)

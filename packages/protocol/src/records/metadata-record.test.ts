@@ -29,7 +29,7 @@ test('round-trips topic and partition records in the KRaft frame format', () => 
 test('names record types that it does not decode', () => {
   assert.deepEqual(readMetadataRecord(Uint8Array.of(1, 20, 0)), {
     name: 'NoOpRecord',
-    kind: 20,
+    typeId: 20,
     version: 0,
     message: undefined,
   });

@@ -37,7 +37,7 @@ interface Messages {
 type KnownRecord = {
   [Name in keyof Messages]: {
     readonly name: Name;
-    readonly kind: number;
+    readonly typeId: number;
     readonly version: number;
     readonly message: Messages[Name];
   };
@@ -48,7 +48,7 @@ interface OtherRecord {
   /** Kafka's name for the record type. For an unknown type ID, this is a placeholder such as `kind 99`. */
   readonly name: string & {};
   /** The numeric ID of the record type. */
-  readonly kind: number;
+  readonly typeId: number;
   readonly version: number;
   readonly message: undefined;
 }
@@ -108,14 +108,14 @@ export function readMetadataRecord(value: Uint8Array | null): MetadataRecord {
   if (frameVersion !== FRAME_VERSION) {
     throw new RecordError(`unsupported metadata record frame version ${frameVersion}`);
   }
-  const kind = reader.uvarint('kind');
+  const typeId = reader.uvarint('kind');
   const version = reader.uvarint('version');
-  const name = RECORD_TYPE_NAMES.get(kind) ?? `kind ${kind}`;
-  if (!isDecodable(name)) return { name, kind, version, message: undefined };
+  const name = RECORD_TYPE_NAMES.get(typeId) ?? `kind ${typeId}`;
+  if (!isDecodable(name)) return { name, typeId, version, message: undefined };
   const message = CODECS[name].decode(reader, version);
   reader.expectEnd();
   // The cast is safe because the codec was selected by `name`.
-  return { name, kind, version, message } as KnownRecord;
+  return { name, typeId, version, message } as KnownRecord;
 }
 
 /**
@@ -129,9 +129,9 @@ export function writeMetadataRecord<Name extends keyof Messages>(
   version: number = CODECS[name].highestVersion,
 ): Uint8Array {
   const writer = new Writer();
-  const kind = [...RECORD_TYPE_NAMES].find(([, known]) => known === name)?.[0];
-  if (kind === undefined) throw new RangeError(`unknown metadata record type ${name}`);
-  for (const part of [FRAME_VERSION, kind, version]) writer.uvarint(part);
+  const typeId = [...RECORD_TYPE_NAMES].find(([, known]) => known === name)?.[0];
+  if (typeId === undefined) throw new RangeError(`unknown metadata record type ${name}`);
+  for (const part of [FRAME_VERSION, typeId, version]) writer.uvarint(part);
   CODECS[name].encode(writer, message, version);
   return writer.toBytes();
 }

@@ -92,13 +92,13 @@ export class RecordValidator {
   readonly #count: number;
   readonly #baseTimestamp: number;
   readonly #rules: RecordRules;
-  readonly #oldest: number;
-  readonly #newest: number;
+  readonly #minAllowedTimestamp: number;
+  readonly #maxAllowedTimestamp: number;
   readonly #maxRecordBytes: number;
   #maxTimestamp = NO_TIMESTAMP;
   /** The number of records validated so far. */
   #recordsRead = 0;
-  #batchHeaders = 0;
+  #batchHeaderCount = 0;
 
   // The slow path state, for a record that spans chunks.
   #state = SIZE;
@@ -121,8 +121,8 @@ export class RecordValidator {
     this.#baseTimestamp = batchBaseTimestamp(batch, at);
     this.#rules = rules;
     this.#maxRecordBytes = rules.maxRecordBytes ?? 2 ** 31 - 1;
-    this.#oldest = Math.max(rules.minAllowedTimestamp, Number.MIN_SAFE_INTEGER);
-    this.#newest = Math.min(rules.maxAllowedTimestamp, Number.MAX_SAFE_INTEGER);
+    this.#minAllowedTimestamp = Math.max(rules.minAllowedTimestamp, Number.MIN_SAFE_INTEGER);
+    this.#maxAllowedTimestamp = Math.min(rules.maxAllowedTimestamp, Number.MAX_SAFE_INTEGER);
   }
 
   /** The highest timestamp seen so far, in ms, or -1 if no record has one. */
@@ -166,8 +166,8 @@ export class RecordValidator {
   #fastPath(bytes: Uint8Array, at: number, end: number): number {
     const count = this.#count;
     // Compare timestamps as deltas from the base timestamp.
-    const minAllowedDelta = this.#oldest - this.#baseTimestamp;
-    const maxAllowedDelta = this.#newest - this.#baseTimestamp;
+    const minAllowedDelta = this.#minAllowedTimestamp - this.#baseTimestamp;
+    const maxAllowedDelta = this.#maxAllowedTimestamp - this.#baseTimestamp;
     const { requiresKey } = this.#rules;
     // The size limit is zigzag-encoded, because it is compared with the undecoded record size.
     const maxSize = Math.min(this.#maxRecordBytes, 0x7ff_ffff) * 2;
@@ -311,8 +311,8 @@ export class RecordValidator {
           throw this.#error(`it has ${value} headers in ${this.#recordBytesLeft} bytes`);
         if (value > MAX_RECORD_HEADERS)
           throw this.#error(`it has ${value} headers, and the limit is ${MAX_RECORD_HEADERS}`);
-        if (value >= MANY_HEADERS) this.#batchHeaders += value;
-        if (this.#batchHeaders > MAX_BATCH_HEADERS)
+        if (value >= MANY_HEADERS) this.#batchHeaderCount += value;
+        if (this.#batchHeaderCount > MAX_BATCH_HEADERS)
           throw this.#error(`the batch has more than ${MAX_BATCH_HEADERS} headers; send smaller batches`);
         this.#headersLeft = value;
         this.#state = value === 0 ? RECORD_END : HEADER_KEY;
@@ -347,8 +347,8 @@ export class RecordValidator {
     this.#state = SIZE;
     if (this.#rules.requiresKey && !this.#hasKey) this.#rules.onViolation(index, 'no-key', timestamp);
     else if (timestamp === NO_TIMESTAMP) return;
-    else if (timestamp < this.#oldest) this.#rules.onViolation(index, 'too-old', timestamp);
-    else if (timestamp > this.#newest) this.#rules.onViolation(index, 'too-new', timestamp);
+    else if (timestamp < this.#minAllowedTimestamp) this.#rules.onViolation(index, 'too-old', timestamp);
+    else if (timestamp > this.#maxAllowedTimestamp) this.#rules.onViolation(index, 'too-new', timestamp);
   }
 
   #error(detail: string): RecordError {

@@ -166,14 +166,14 @@ export class BatchBuilder {
   build(): Uint8Array {
     const codec = this.#finish();
     if (codec === 'none') return this.#withHeader(codec, this.#bytes, this.#end);
-    return this.#compressed(codec, compress(codec, this.#records(), this.#options.level));
+    return this.#compressedBatch(codec, compress(codec, this.#records(), this.#options.level));
   }
 
   /** Like `build`, but compresses off the event loop. */
   async buildAsync(): Promise<Uint8Array> {
     const codec = this.#finish();
     if (codec === 'none') return this.#withHeader(codec, this.#bytes, this.#end);
-    return this.#compressed(codec, await compressAsync(codec, this.#records(), this.#options.level));
+    return this.#compressedBatch(codec, await compressAsync(codec, this.#records(), this.#options.level));
   }
 
   #finish(): CodecName {
@@ -187,7 +187,7 @@ export class BatchBuilder {
     return this.#bytes.subarray(RECORD_BATCH_OVERHEAD, this.#end);
   }
 
-  #compressed(codec: CodecName, records: Uint8Array): Uint8Array {
+  #compressedBatch(codec: CodecName, records: Uint8Array): Uint8Array {
     const bytes = new Uint8Array(RECORD_BATCH_OVERHEAD + records.length);
     bytes.set(records, RECORD_BATCH_OVERHEAD);
     return this.#withHeader(codec, bytes, bytes.length);

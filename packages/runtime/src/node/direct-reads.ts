@@ -69,7 +69,7 @@ export class DirectReads {
 class ReadingConnection implements ConnectionHandler {
   readonly #connection: Connection;
   #response: ResponseParser | undefined;
-  #done: (bytes: Uint8Array | undefined) => void = () => {};
+  #resolveRequest: (bytes: Uint8Array | undefined) => void = () => {};
   isClosed = false;
 
   constructor(connection: Connection) {
@@ -86,7 +86,7 @@ class ReadingConnection implements ConnectionHandler {
       const onAbort = (): void => this.end();
       signal.addEventListener('abort', onAbort, { once: true });
       this.#response = new ResponseParser(into);
-      this.#done = (bytes) => {
+      this.#resolveRequest = (bytes) => {
         signal.removeEventListener('abort', onAbort);
         this.#response = undefined;
         resolve(bytes);
@@ -99,7 +99,7 @@ class ReadingConnection implements ConnectionHandler {
   end(): void {
     this.isClosed = true;
     this.#connection.destroy();
-    this.#done(undefined);
+    this.#resolveRequest(undefined);
   }
 
   readBuffer(): Uint8Array | undefined {
@@ -110,7 +110,7 @@ class ReadingConnection implements ConnectionHandler {
     const response = this.#response;
     const state = response?.parse(bytes);
     if (state === 'more') return;
-    if (state === 'complete') this.#done(response?.body);
+    if (state === 'complete') this.#resolveRequest(response?.body);
     if (state !== 'complete' || response?.closesConnection === true) this.end();
   }
 
@@ -125,7 +125,7 @@ class ResponseParser {
   readonly #into: Uint8Array;
   #head = '';
   /** The length of the body. Undefined until the headers are complete. */
-  #length: number | undefined;
+  #bodyLength: number | undefined;
   /** The number of body bytes received so far. */
   #received = 0;
 
@@ -135,11 +135,11 @@ class ResponseParser {
 
   /** The part of the destination that the body has not filled yet. */
   get readBuffer(): Uint8Array | undefined {
-    return this.#length === undefined ? undefined : this.#into.subarray(this.#received, this.#length);
+    return this.#bodyLength === undefined ? undefined : this.#into.subarray(this.#received, this.#bodyLength);
   }
 
   get body(): Uint8Array {
-    return this.#into.subarray(0, this.#length);
+    return this.#into.subarray(0, this.#bodyLength);
   }
 
   /** Whether the server closes the connection after this response. */
@@ -149,7 +149,7 @@ class ResponseParser {
 
   parse(bytes: Uint8Array): 'more' | 'complete' | 'unsupported' {
     let body = bytes;
-    if (this.#length === undefined) {
+    if (this.#bodyLength === undefined) {
       const previousHeadLength = this.#head.length;
       const text = Buffer.from(bytes.buffer, bytes.byteOffset, Math.min(bytes.length, MAX_HEAD_BYTES));
       this.#head += text.toString('latin1');
@@ -157,13 +157,14 @@ class ResponseParser {
       if (end === -1) return this.#head.length < MAX_HEAD_BYTES ? 'more' : 'unsupported';
       this.#head = this.#head.slice(0, end + 2);
       if (!PARTIAL_CONTENT.test(this.#head)) return 'unsupported';
-      this.#length = Number(CONTENT_LENGTH.exec(this.#head)?.[1] ?? Infinity);
+      this.#bodyLength = Number(CONTENT_LENGTH.exec(this.#head)?.[1] ?? Infinity);
       body = bytes.subarray(end + 4 - previousHeadLength);
     }
-    if (this.#length > this.#into.length || this.#received + body.length > this.#length) return 'unsupported';
+    if (this.#bodyLength > this.#into.length || this.#received + body.length > this.#bodyLength)
+      return 'unsupported';
     // Bytes that were read directly into the destination need no copy.
     if (body.buffer !== this.#into.buffer) this.#into.set(body, this.#received);
     this.#received += body.length;
-    return this.#received < this.#length ? 'more' : 'complete';
+    return this.#received < this.#bodyLength ? 'more' : 'complete';
   }
 }

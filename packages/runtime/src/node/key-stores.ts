@@ -191,7 +191,7 @@ export function toCertificateError(store: StoreConfig, error: unknown): Certific
     return new CertificateError(`${storeLabel(store)} cannot be used: ${message}`);
   return new CertificateError(
     `${storeLabel(store)} is a legacy PKCS12 file (RC2 encryption), which OpenSSL 3 does not load. Convert it with ` +
-      `"openssl pkcs12 -legacy -in ${store.location} -out keystore.pem", then set ssl.keystore.type=PEM, ` +
+      `"openssl pkcs12 -legacy -in ${store.location} -out keystore.pem", then set ` +
       'ssl.keystore.location=keystore.pem and ssl.key.password to the new pass phrase.',
   );
 }

@@ -30,7 +30,7 @@ export class ChunkedWriter {
   #queue: QueuedWrite[] = [];
   #queuedBytes = 0;
   /** Whether a chunk is in flight. */
-  #busy = false;
+  #chunkInFlight = false;
   #ending = false;
 
   constructor(socket: net.Socket) {
@@ -52,21 +52,21 @@ export class ChunkedWriter {
       this.#queuedBytes += bytes.length;
       this.#queue.push({ bytes, onSent: index === last ? onSent : undefined });
     }
-    if (!this.#busy) this.#writeNextChunk();
+    if (!this.#chunkInFlight) this.#writeNextChunk();
     return !this.#socket.writableNeedDrain;
   }
 
   /** Closes the connection after all queued bytes are sent. */
   end(): void {
     this.#ending = true;
-    if (!this.#busy) this.#socket.destroySoon();
+    if (!this.#chunkInFlight) this.#socket.destroySoon();
   }
 
   #writeNextChunk(): void {
     const socket = this.#socket;
     const chunk = this.#takeChunk();
     const last = chunk.pop();
-    this.#busy = last !== undefined;
+    this.#chunkInFlight = last !== undefined;
     if (last === undefined) {
       if (this.#ending) socket.destroySoon();
       return;

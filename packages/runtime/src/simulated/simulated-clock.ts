@@ -28,7 +28,7 @@ export interface SimulatedClockOptions {
 }
 
 export class SimulatedClock implements Clock {
-  readonly #timers = new MinHeap<SimulatedTimer>((left, right) => left.before(right));
+  readonly #timers = new MinHeap<SimulatedTimer>((left, right) => left.firesBefore(right));
   #deferred: (() => void)[] = [];
   /** Microseconds since the start. */
   #elapsedMicros = 0;
@@ -193,7 +193,7 @@ class SimulatedTimer implements Timer {
     callback?.();
   }
 
-  before(other: SimulatedTimer): boolean {
+  firesBefore(other: SimulatedTimer): boolean {
     return this.due < other.due || (this.due === other.due && this.sequence < other.sequence);
   }
 }

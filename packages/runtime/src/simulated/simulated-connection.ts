@@ -110,7 +110,7 @@ export class SimulatedPipe {
 
   /** Discards unsent bytes. If `graceful` is set, sends an end-of-stream marker. */
   abort(graceful: boolean): void {
-    this.#drop();
+    this.#dropUnsent();
     if (graceful) {
       this.end();
     }
@@ -119,10 +119,10 @@ export class SimulatedPipe {
   /** Closes the pipe. Nothing more is delivered. */
   close(): void {
     this.#closed = true;
-    this.#drop();
+    this.#dropUnsent();
   }
 
-  #drop(): void {
+  #dropUnsent(): void {
     this.#queue = [];
     this.#unsentBytes = 0;
     this.#notifySent();
@@ -169,7 +169,7 @@ export class SimulatedPipe {
       // Use the maximum size half of the time, so that large transfers also get large chunks.
       const length = this.#random.integer(2) === 0 ? maxLength : 1 + this.#random.integer(maxLength);
       this.#usedWindowBytes += length;
-      this.#transmit(this.#take(length));
+      this.#transmit(this.#takeUnsent(length));
     }
     if (this.#unsentBytes > 0) {
       return;
@@ -193,7 +193,7 @@ export class SimulatedPipe {
     });
   }
 
-  #take(length: number): Uint8Array {
+  #takeUnsent(length: number): Uint8Array {
     const chunk = new Uint8Array(length);
     let at = 0;
     while (at < length) {
@@ -239,7 +239,7 @@ export class SimulatedConnection implements Connection {
   #ending = false;
   #isClosed = false;
   #error: Error | undefined;
-  #wantsDrain = false;
+  #needsDrain = false;
 
   constructor(wire: SimulatedWire, local: Address, remote: Address) {
     this.#wire = wire;
@@ -296,7 +296,7 @@ export class SimulatedConnection implements Connection {
     }
     this.#outgoing.write(buffers, onSent);
     const canWriteMore = this.unsentBytes < HIGH_WATER_BYTES;
-    this.#wantsDrain ||= !canWriteMore;
+    this.#needsDrain ||= !canWriteMore;
     return canWriteMore;
   }
 
@@ -368,8 +368,8 @@ export class SimulatedConnection implements Connection {
   }
 
   #allSent(): void {
-    if (this.#wantsDrain) {
-      this.#wantsDrain = false;
+    if (this.#needsDrain) {
+      this.#needsDrain = false;
       this.#wire.soon(() => {
         if (!this.#isClosed && !this.#ending) {
           this.#handler?.drain();

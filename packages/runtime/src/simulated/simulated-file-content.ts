@@ -125,7 +125,7 @@ type SectorChoice = (sector: number) => number;
 interface Survival {
   readonly sectors: SectorChoice;
   /** The index of the pending change whose size survives, or -1 for the durable size. */
-  readonly size: number;
+  readonly sizeIndex: number;
 }
 
 export class SimulatedFileContent {
@@ -175,7 +175,7 @@ export class SimulatedFileContent {
   /** Completes a sync that covers all changes up to `sequence`. */
   sync(sequence: number): void {
     const covered = this.#takePending(sequence);
-    this.#durable = this.#apply(covered, { sectors: () => Infinity, size: covered.length - 1 });
+    this.#durable = this.#apply(covered, { sectors: () => Infinity, sizeIndex: covered.length - 1 });
     if (this.#pending.length === 0) {
       this.#durableSequenceBySector.clear();
     }
@@ -287,11 +287,11 @@ export class SimulatedFileContent {
   /** Applies the surviving parts of `changes` to the durable content. */
   #apply(changes: readonly Change[], survival: Survival): SparseBytes {
     const result = this.#durable;
-    const size = survival.size < 0 ? this.#durableSize : changes[survival.size]!.sizeAfter;
+    const size = survival.sizeIndex < 0 ? this.#durableSize : changes[survival.sizeIndex]!.sizeAfter;
     for (const [index, change] of changes.entries()) {
       if (change.bytes !== undefined) {
         this.#applySectors(result, change, (sector) => index <= survival.sectors(sector));
-      } else if (index <= survival.size && change.position !== Infinity) {
+      } else if (index <= survival.sizeIndex && change.position !== Infinity) {
         result.zero(change.position, Infinity);
       }
     }
@@ -323,15 +323,15 @@ export class SimulatedFileContent {
     const count = changes.length;
     switch (random.integer(8)) {
       case 0: // Nothing was written back.
-        return { sectors: () => -1, size: -1 };
+        return { sectors: () => -1, sizeIndex: -1 };
       case 1: // Everything was written back.
-        return { sectors: () => count - 1, size: count - 1 };
+        return { sectors: () => count - 1, sizeIndex: count - 1 };
       case 2:
       case 3: {
         // Changes were written back in order, and the last one is torn.
         const torn = random.integer(count + 1);
         const choice = memoize(() => (random.integer(2) === 0 ? torn : torn - 1));
-        return { sectors: choice, size: Math.min(count, torn + random.integer(2)) - 1 };
+        return { sectors: choice, sizeIndex: Math.min(count, torn + random.integer(2)) - 1 };
       }
       case 4:
       case 5: {
@@ -340,7 +340,7 @@ export class SimulatedFileContent {
         const writesBySector = indexWritesBySector(changes);
         return {
           sectors: memoize((sector) => writesBySector.get(sector)?.findLast((index) => kept[index]) ?? -1),
-          size: random.integer(count + 1) - 1,
+          sizeIndex: random.integer(count + 1) - 1,
         };
       }
       default: {
@@ -351,7 +351,7 @@ export class SimulatedFileContent {
             const indexes = writesBySector.get(sector) ?? [];
             return indexes[random.integer(indexes.length + 1)] ?? -1;
           }),
-          size: random.integer(count + 1) - 1,
+          sizeIndex: random.integer(count + 1) - 1,
         };
       }
     }

@@ -50,7 +50,7 @@ export class SimulatedNetwork implements Network {
   readonly #random: SeededRandom;
   readonly #listeners = new Map<string, Accept>();
   readonly #links = new Set<Link>();
-  readonly #partitions = new Set<string>();
+  readonly #partitionedPairs = new Set<string>();
   /** The number of crashes of each host. */
   readonly #crashes = new Map<string, number>();
   readonly #wire: SimulatedWire;
@@ -119,13 +119,13 @@ export class SimulatedNetwork implements Network {
 
   /** Blocks all traffic between two hosts until `heal` is called. */
   partition(a: string, b: string): void {
-    this.#partitions.add(pairKey(a, b));
-    this.#block(a, b, true);
+    this.#partitionedPairs.add(pairKey(a, b));
+    this.#setBlockedBetween(a, b, true);
   }
 
   heal(a: string, b: string): void {
-    this.#partitions.delete(pairKey(a, b));
-    this.#block(a, b, false);
+    this.#partitionedPairs.delete(pairKey(a, b));
+    this.#setBlockedBetween(a, b, false);
   }
 
   /** Breaks the connections between two hosts. */
@@ -168,7 +168,7 @@ export class SimulatedNetwork implements Network {
     // connection.
     const crashes = this.#crashes.get(from);
     return new Promise((resolve, reject) => {
-      if (this.#partitions.has(pairKey(from, to.host))) {
+      if (this.#partitionedPairs.has(pairKey(from, to.host))) {
         this.#scheduler.clock.setTimer(CONNECT_TIMEOUT_MS, () => {
           reject(networkError('ETIMEDOUT', `connect ETIMEDOUT ${target}`));
         });
@@ -213,7 +213,7 @@ export class SimulatedNetwork implements Network {
     this.#scheduler.schedule(latency, this.#random, arrive);
   }
 
-  #block(a: string, b: string, blocked: boolean): void {
+  #setBlockedBetween(a: string, b: string, blocked: boolean): void {
     for (const { ends } of this.#linksBetween(a, b)) {
       for (const end of ends) {
         end.setBlocked(blocked);

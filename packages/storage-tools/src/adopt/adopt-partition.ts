@@ -68,7 +68,7 @@ class TransactionScan {
     return this.#open;
   }
 
-  batch(bytes: Uint8Array, at: number): void {
+  addBatch(bytes: Uint8Array, at: number): void {
     if (!batchIsTransactional(bytes, at)) return;
     const producerId = batchProducerId(bytes, at);
     const offset = batchBaseOffset(bytes, at);
@@ -126,7 +126,7 @@ interface PartitionScan {
   /** The minimum base offset of the next batch. */
   nextOffset: number;
   /** True if an offset gap was found. */
-  gaps: boolean;
+  hasGaps: boolean;
   maxProducerId: number;
   batches: number;
   readonly epochs: LeaderEpochCache;
@@ -175,7 +175,7 @@ async function adoptSegment(
     const { position: size, problem } = await scanBatches(file, async (bytes, at, position, length) => {
       checkOrder(scan, batchBaseOffset(bytes, at), path, position);
       updateScan(scan, bytes, at);
-      indexes.batch(bytes, at, position, length);
+      indexes.addBatch(bytes, at, position, length);
       await writer?.add(bytes.subarray(at, at + length));
       source.progress(length);
     });
@@ -239,7 +239,7 @@ function checkOrder(scan: PartitionScan, offset: number, path: string, position:
         'from a backup or another replica.',
     );
   }
-  if (offset > scan.nextOffset) scan.gaps = true;
+  if (offset > scan.nextOffset) scan.hasGaps = true;
 }
 
 function updateScan(scan: PartitionScan, bytes: Uint8Array, at: number): void {
@@ -247,7 +247,7 @@ function updateScan(scan: PartitionScan, bytes: Uint8Array, at: number): void {
   scan.batches += 1;
   scan.epochs.assign(batchLeaderEpoch(bytes, at), batchBaseOffset(bytes, at));
   scan.maxProducerId = Math.max(scan.maxProducerId, batchProducerId(bytes, at));
-  scan.transactions.batch(bytes, at);
+  scan.transactions.addBatch(bytes, at);
 }
 
 async function closeAll(...files: readonly (DiskFile | undefined)[]): Promise<void> {
@@ -303,33 +303,33 @@ class BufferedWriter {
 /** Builds a segment's offset and time indexes as the broker would. */
 class IndexBuilder {
   readonly #baseOffset: number;
-  readonly #interval: number;
+  readonly #indexIntervalBytes: number;
   readonly #progress = new SegmentProgress();
   readonly #offsets = new OffsetIndex();
   readonly #times = new TimeIndex();
 
-  constructor(baseOffset: number, interval: number) {
+  constructor(baseOffset: number, indexIntervalBytes: number) {
     this.#baseOffset = baseOffset;
-    this.#interval = interval;
+    this.#indexIntervalBytes = indexIntervalBytes;
   }
 
-  batch(bytes: Uint8Array, at: number, position: number, length: number): void {
+  addBatch(bytes: Uint8Array, at: number, position: number, length: number): void {
     const baseOffset = batchBaseOffset(bytes, at);
     const lastOffset = batchLastOffset(bytes, at);
     const maxTimestamp = batchMaxTimestamp(bytes, at);
-    if (this.#progress.advance({ baseOffset, lastOffset, maxTimestamp }, length, this.#interval)) {
+    if (this.#progress.advance({ baseOffset, lastOffset, maxTimestamp }, length, this.#indexIntervalBytes)) {
       this.#offsets.append(lastOffset - this.#baseOffset, position);
-      this.#addTime();
+      this.#appendTimeEntry();
     }
   }
 
   async write(disk: Disk, stem: string): Promise<void> {
-    this.#addTime();
+    this.#appendTimeEntry();
     await writeSynced(disk, `${stem}.index`, this.#offsets.encode(0));
     await writeSynced(disk, `${stem}.timeindex`, this.#times.encode(0));
   }
 
-  #addTime(): void {
+  #appendTimeEntry(): void {
     this.#times.append(this.#progress.maxTimestamp, this.#progress.maxTimestampOffset - this.#baseOffset);
   }
 }
@@ -421,7 +421,7 @@ class PartitionImporter {
     this.#startOffset = Math.max(first, source.startOffset ?? first);
     this.scan = {
       nextOffset: first,
-      gaps: false,
+      hasGaps: false,
       maxProducerId: -1,
       batches: 0,
       epochs: new LeaderEpochCache(),
@@ -525,7 +525,7 @@ class PartitionImporter {
           'the file, or use --allow-gaps if the topic used to be compacted.',
       );
     }
-    this.scan.gaps = true;
+    this.scan.hasGaps = true;
     this.scan.nextOffset = baseOffset;
   }
 
@@ -563,11 +563,11 @@ class PartitionImporter {
       active: undefined,
       epochs: epochs.entries,
       snapshot,
-      ...(this.scan.gaps || cleanedTo !== undefined
+      ...(this.scan.hasGaps || cleanedTo !== undefined
         ? {
             compaction: {
               cleanedTo: Math.min(Math.max(cleanedTo ?? 0, this.#startOffset), endOffset),
-              gapsBelow: this.scan.gaps ? endOffset : 0,
+              gapsBelow: this.scan.hasGaps ? endOffset : 0,
             },
           }
         : {}),

@@ -170,7 +170,7 @@ class Adoption {
   readonly #target: DataDirectory | undefined;
   readonly #notices: string[];
   /** Topic IDs by topic name. A topic that has no ID in Kafka gets a new one. */
-  readonly #ids = new Map<string, string>();
+  readonly #topicIds = new Map<string, string>();
   readonly #checkpoints: PartitionCheckpoint[] = [];
   readonly #topics: AdoptedTopic[] = [];
   readonly #changes: MetadataChange[] = [];
@@ -183,7 +183,7 @@ class Adoption {
     this.#plan = plan;
     this.#target = target;
     this.#notices = [...plan.notices];
-    for (const { name, id } of plan.topics) this.#ids.set(name, id ?? newTopicId(options.random));
+    for (const { name, id } of plan.topics) this.#topicIds.set(name, id ?? newTopicId(options.random));
   }
 
   /** Reads and verifies everything without writing. */
@@ -244,7 +244,7 @@ class Adoption {
   #checkTopics(image: MetadataImage): void {
     const { data } = this.#options;
     for (const { name } of this.#plan.topics) {
-      const id = this.#ids.get(name)!;
+      const id = this.#topicIds.get(name)!;
       const conflicting = image.topics.has(name) ? name : findCollidingTopic(name, image.topics.keys());
       if (conflicting !== undefined) {
         const hint = INTERNAL_TOPICS.has(name)
@@ -321,7 +321,7 @@ class Adoption {
       epochs.push(leaderEpoch);
       if (source === undefined) continue;
       const { dir, directory } = source;
-      const id = { topic: name, topicId: this.#ids.get(name)!, partition: index };
+      const id = { topic: name, topicId: this.#topicIds.get(name)!, partition: index };
       const key = partitionDirectoryName(id);
       const { checkpoint, maxProducerId, notices } = await adoptPartition(
         {
@@ -338,7 +338,7 @@ class Adoption {
           disk,
           link,
           directory: staging === undefined ? undefined : `${staging}/${key}`,
-          progress: (bytesRead) => this.#progress(key, bytesRead),
+          progress: (bytesRead) => this.#reportProgress(key, bytesRead),
         },
       );
       this.#notices.push(...notices);
@@ -352,7 +352,7 @@ class Adoption {
     this.#changes.push({
       kind: 'topic-created',
       name,
-      id: this.#ids.get(name)!,
+      id: this.#topicIds.get(name)!,
       internal: INTERNAL_TOPICS.has(name),
       // Leader 0 is a placeholder, because broker startup assigns the leaders. Bump the epoch, because
       // leadership moves from Kafka to Moldau.
@@ -361,7 +361,7 @@ class Adoption {
     });
   }
 
-  #progress(partition: string, bytesRead: number): void {
+  #reportProgress(partition: string, bytesRead: number): void {
     this.#bytes += bytesRead;
     this.#options.onProgress?.({ partition, bytes: this.#bytes, totalBytes: this.#totalBytes });
   }

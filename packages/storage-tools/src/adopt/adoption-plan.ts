@@ -112,8 +112,8 @@ class Planner {
       if (this.#isSelected(topic.name)) topics.push(this.#planTopic(topic));
     }
     if (topics.length === 0) {
-      const where = this.#dirs.map((dir) => dir.path).join(', ');
-      throw new AdoptError('SOURCE', `There is no topic to adopt in ${where}.`);
+      const locationText = this.#dirs.map((dir) => dir.path).join(', ');
+      throw new AdoptError('SOURCE', `There is no topic to adopt in ${locationText}.`);
     }
     return topics;
   }
@@ -127,7 +127,7 @@ class Planner {
       return false;
     }
     if (name === GROUP_METADATA_TOPIC || name === TRANSACTION_TOPIC) return !withoutGroups;
-    return topics === undefined || topics.some((pattern) => matches(pattern, name));
+    return topics === undefined || topics.some((pattern) => matchesPattern(pattern, name));
   }
 
   #planTopic(topic: KafkaTopic): PlannedTopic {
@@ -149,14 +149,15 @@ class Planner {
     const nodes = new Set(missing.flatMap((index) => topic.partitions.get(index)?.replicas ?? []));
     const listed = missing.slice(0, MAX_LISTED).join(', ') + (missing.length > MAX_LISTED ? ', ...' : '');
     const problem = `${missing.length} of the ${count} partitions of ${topic.name} (${listed}) are in none of the directories`;
-    const where = nodes.size > 0 ? ` (they are on nodes ${[...nodes].sort((a, b) => a - b).join(', ')})` : '';
+    const locationText =
+      nodes.size > 0 ? ` (they are on nodes ${[...nodes].sort((a, b) => a - b).join(', ')})` : '';
     if (this.#selection.allowMissing) {
-      this.notices.push(`${problem}${where}. They start empty.`);
+      this.notices.push(`${problem}${locationText}. They start empty.`);
       return;
     }
     throw new AdoptError(
       'INCOMPLETE',
-      `${problem}${where}. Stop those nodes and add their log directories with --from, use ` +
+      `${problem}${locationText}. Stop those nodes and add their log directories with --from, use ` +
         '--allow-missing to start the partitions empty, or skip the topic with --topic or ' +
         '--without-groups.',
     );
@@ -297,7 +298,7 @@ const RECORD_DESCRIPTIONS: Readonly<Record<string, string>> = {
   ConfigRecord: 'group or client metrics config',
 };
 
-function matches(pattern: string, name: string): boolean {
+function matchesPattern(pattern: string, name: string): boolean {
   const parts = pattern.split('*').map((part) => part.replaceAll(/[.\\+^$(){}|[\]?]/g, '\\$&'));
   return new RegExp(`^${parts.join('.*')}$`).test(name);
 }

@@ -65,7 +65,7 @@ export function parseEpochsFile(content: Uint8Array): EpochEntry[] | undefined {
 }
 
 const METADATA_TOPIC = '__cluster_metadata';
-const NOT_A_PARTITION = /\.[0-9a-f]{32}-(delete|future|stray)$/;
+const SKIPPED_DIRECTORY_SUFFIX = /\.[0-9a-f]{32}-(delete|future|stray)$/;
 const CLEAN_SHUTDOWN_FILES = ['.kafka_cleanshutdown'];
 
 export interface KafkaPartitionDirectory {
@@ -109,7 +109,7 @@ export async function readKafkaLogDir(disk: Disk, path: string): Promise<KafkaLo
   const partitions: KafkaPartitionDirectory[] = [];
   for (const { name, kind } of entries.sort((a, b) => (a.name < b.name ? -1 : 1))) {
     if (kind !== 'directory') continue;
-    const state = NOT_A_PARTITION.exec(name)?.[1];
+    const state = SKIPPED_DIRECTORY_SUFFIX.exec(name)?.[1];
     if (state !== undefined) {
       notices.push(`${path}/${name} is skipped: ${SKIP_REASONS[state]}.`);
       continue;

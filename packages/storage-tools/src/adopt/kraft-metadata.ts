@@ -136,7 +136,7 @@ function replayBatch(
 ): void {
   try {
     for (const cursor = openBatch(bytes, at); cursor.next();) {
-      if (cursor.offset >= fromOffset) metadata.record(readMetadataRecord(cursor.value));
+      if (cursor.offset >= fromOffset) metadata.addRecord(readMetadataRecord(cursor.value));
     }
   } catch (error) {
     const isDecodeError =
@@ -163,7 +163,7 @@ class MetadataReplay implements ClusterMetadata {
   /** The records of the open metadata transaction. */
   #transactionRecords: MetadataRecord[] | undefined;
 
-  record(record: MetadataRecord): void {
+  addRecord(record: MetadataRecord): void {
     switch (record.name) {
       case 'BeginTransactionRecord':
         this.#transactionRecords = [];

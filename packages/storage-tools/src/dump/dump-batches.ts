@@ -261,17 +261,17 @@ export async function dumpWal(
 class WalDump {
   readonly #file: DiskFile;
   readonly #size: number;
-  readonly #records: boolean;
+  readonly #printRecords: boolean;
   readonly #sink: DumpSink;
   readonly #partitions = new Map<number, PartitionId>();
   #corruptions = 0;
   #epoch: number | undefined;
   #sequence = 0;
 
-  constructor(file: DiskFile, size: number, records: boolean, sink: DumpSink) {
+  constructor(file: DiskFile, size: number, printRecords: boolean, sink: DumpSink) {
     this.#file = file;
     this.#size = size;
-    this.#records = records;
+    this.#printRecords = printRecords;
     this.#sink = sink;
   }
 
@@ -387,7 +387,7 @@ class WalDump {
       );
       return;
     }
-    if (!this.#records) return;
+    if (!this.#printRecords) return;
     const decoder = decoderForTopic(id?.topic ?? '');
     const problem = await dumpBatch(bytes, 0, position, { records: true, decoder }, this.#sink);
     if (problem !== undefined)

@@ -81,7 +81,7 @@ function listEpochs(log: PartitionLog): EpochEntry[] {
 }
 
 /** The maximum number of bytes to append to a partition before waiting for them to become durable. */
-const IN_FLIGHT_BYTES = 16 * 1024 * 1024;
+const MAX_IN_FLIGHT_BYTES = 16 * 1024 * 1024;
 
 /** @throws LogError or MigrateError */
 export async function copyPartition(
@@ -91,13 +91,13 @@ export async function copyPartition(
 ): Promise<void> {
   const epochs = listEpochs(source);
   const { log } = target;
-  let inFlight = 0;
+  let inFlightBytes = 0;
   const add = async (batch: AppendedBatch): Promise<void> => {
     target.importBatch(batch);
-    inFlight += batch.bytes.length;
-    if (inFlight < IN_FLIGHT_BYTES) return;
+    inFlightBytes += batch.bytes.length;
+    if (inFlightBytes < MAX_IN_FLIGHT_BYTES) return;
     await awaitDurable(target);
-    inFlight = 0;
+    inFlightBytes = 0;
   };
   const fillGapUpTo = async (to: number): Promise<void> => {
     while (log.endOffset < to) {

@@ -116,7 +116,7 @@ export interface MigrateOptions {
   readonly config: BrokerConfig;
   readonly clock: Clock;
   /** Called frequently with the progress. */
-  readonly onProgress?: (progress: MigrateProgress) => void;
+  readonly onProgress?: (reportProgress: MigrateProgress) => void;
 }
 
 export interface MigrateProgress {
@@ -206,7 +206,9 @@ class Migration {
     this.#totalBytes = this.#sources.values().reduce((sum, { log }) => sum + log.sizeInBytes, 0);
     await forEachConcurrent(this.#ids, PARTITION_CONCURRENCY, async (id) => {
       const target = await this.#open(to, id);
-      await copyPartition(this.#sources.get(id)!.log, target, (bytes) => this.#progress('copied', id, bytes));
+      await copyPartition(this.#sources.get(id)!.log, target, (bytes) =>
+        this.#reportProgress('copied', id, bytes),
+      );
     });
   }
 
@@ -217,7 +219,7 @@ class Migration {
     await forEachConcurrent(this.#ids, PARTITION_CONCURRENCY, async (id) => {
       const { topic, partition } = id;
       const source = await computeDigest(this.#sources.get(id)!.log, ({ bytes }) => {
-        this.#progress('compared', id, bytes.length);
+        this.#reportProgress('compared', id, bytes.length);
         if (topic === GROUP_METADATA_TOPIC) groups.addBatch(bytes, 0);
       });
       const target = await computeDigest((await this.#open(to, id)).log);
@@ -256,7 +258,7 @@ class Migration {
     return partition;
   }
 
-  #progress(step: MigrateProgress['step'], { topic, partition }: PartitionId, bytes: number): void {
+  #reportProgress(step: MigrateProgress['step'], { topic, partition }: PartitionId, bytes: number): void {
     this.#bytes += bytes;
     const totalBytes = this.#totalBytes;
     this.#options.onProgress?.({ step, partition: `${topic}-${partition}`, bytes: this.#bytes, totalBytes });

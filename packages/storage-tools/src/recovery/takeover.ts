@@ -118,7 +118,10 @@ export async function takeOver(context: RecoveryContext, acceptDataLoss: boolean
   await tables.block(state, 'takeover', []);
   const { generation, token } = await claimBucket(tables, generations, random);
   await endSessions(metadata, inherited);
-  await metadata.propose((image) => ({ changes: skipAhead(image, known, generation), response: undefined }));
+  await metadata.propose((image) => ({
+    changes: epochAndProducerIdChanges(image, known, generation),
+    response: undefined,
+  }));
   // Safety does not depend on this wait. It lets the old brokers exit before their objects are listed.
   if (head?.idle === false) await sleep(clock, FENCING_INTERVALS * head.intervalMs);
   const isShared = (await otherClusters(objects, storeId)).length > 0;
@@ -132,7 +135,7 @@ export async function takeOver(context: RecoveryContext, acceptDataLoss: boolean
  * makes consumers check for truncation (KIP-320). A reused producer id would make the broker drop a new
  * producer's records as duplicates of an old producer's.
  */
-function skipAhead(
+function epochAndProducerIdChanges(
   image: MetadataImage,
   oldLogEnds: ReadonlyMap<string, LogEnd>,
   generation: number,
@@ -156,8 +159,8 @@ function skipAhead(
 async function markOrphansForDeletion(database: Database, objects: ObjectStore): Promise<number> {
   let count = 0;
   for await (const page of listLogObjects(objects)) {
-    const [adopted] = await database.query<{ count: number }>(MARK_ORPHANS, [page.map(({ id }) => id)]);
-    count += adopted?.count ?? 0;
+    const [marked] = await database.query<{ count: number }>(MARK_ORPHANS, [page.map(({ id }) => id)]);
+    count += marked?.count ?? 0;
   }
   return count;
 }

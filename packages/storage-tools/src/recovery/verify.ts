@@ -358,8 +358,9 @@ function toRanges(
     const topic = topicNames.get(row.topicId) ?? row.topicId;
     const objects = object === undefined ? [] : [objectKey(object)];
     const last = ranges.at(-1);
-    const isSameKind = last?.topic === topic && last.partition === partition && last.problem === problem;
-    if (isSameKind && baseOffset <= last.lastOffset + 1) {
+    const isSamePartitionAndProblem =
+      last?.topic === topic && last.partition === partition && last.problem === problem;
+    if (isSamePartitionAndProblem && baseOffset <= last.lastOffset + 1) {
       last.lastOffset = Math.max(last.lastOffset, nextOffset - 1);
       last.objects = [...new Set([...last.objects, ...objects])];
     } else {

@@ -145,7 +145,7 @@ export async function examinePartition(
   const gapsBelow = checkpoint.compaction?.gapsBelow ?? 0;
   const { active, damage: corruption, startOffset } = checkpoint;
   const segmentRuns: IntactRun[] = [];
-  const bases = segmentBases(names, checkpoint);
+  const bases = segmentBaseOffsets(names, checkpoint);
   for (const base of bases) {
     // Unless the partition was offline, bytes after the checkpointed size of the active segment were never
     // committed.
@@ -189,7 +189,7 @@ export async function examinePartition(
  * Returns the base offsets of the log's segments. Omits segments that end before the start offset, and
  * segments that a crash left beyond the end offset.
  */
-function segmentBases(
+function segmentBaseOffsets(
   names: readonly string[],
   { startOffset, endOffset, damage: corruption }: PartitionCheckpoint,
 ): number[] {

@@ -47,13 +47,14 @@ export async function rebuildPartition(
     const isNewSourceFile = run.path !== parts[i - 1]?.run.path;
     if (isNewSourceFile) await writer.end();
     // Fill only the gaps where data was lost. Any other gap was left by compaction.
-    if (holes.some((hole) => hole.from === at)) await writer.fill(at, part.from, isNewSourceFile);
+    if (holes.some((hole) => hole.from === at))
+      await writer.fillWithEmptyBatches(at, part.from, isNewSourceFile);
     if (isIntactFile && (i === 0 || part.from === run.baseOffset)) untouched.add(run.path);
     else await writer.copy(part);
     at = part.to;
   }
   await writer.end();
-  if (at < endOffset) await writer.fill(at, endOffset, true);
+  if (at < endOffset) await writer.fillWithEmptyBatches(at, endOffset, true);
   await disk.syncDirectory(directory);
   await installSegments(disk, logs, examined, writer.bases, untouched);
   const { damage: _, aborted: __, ...rest } = checkpoint;
@@ -100,9 +101,9 @@ class RepairedSegmentWriter {
         };
         await scanBatches(source, visit, run.from, run.to);
       }
-      await this.fill(from, Math.min(first.offset, to), false);
+      await this.fillWithEmptyBatches(from, Math.min(first.offset, to), false);
       await this.#copyBytes(source, first.offset, first.position, end.position);
-      if (first.offset < to) await this.fill(end.offset, to, false);
+      if (first.offset < to) await this.fillWithEmptyBatches(end.offset, to, false);
     } finally {
       await source.close();
     }
@@ -110,7 +111,7 @@ class RepairedSegmentWriter {
 
   async #copyBytes(source: DiskFile, offset: number, from: number, to: number): Promise<void> {
     if (from >= to) return;
-    const file = this.#file ?? (await this.#begin(offset));
+    const file = this.#file ?? (await this.#openSegment(offset));
     const block = new Uint8Array(COPY_BYTES);
     for (let position = from; position < to;) {
       const bytesRead = await source.read(block.subarray(0, Math.min(block.length, to - position)), position);
@@ -124,9 +125,9 @@ class RepairedSegmentWriter {
    * Writes empty batches for the offsets [from, to). If `ownSegment` is true, each batch gets its own
    * segment.
    */
-  async fill(from: number, to: number, ownSegment: boolean): Promise<void> {
+  async fillWithEmptyBatches(from: number, to: number, ownSegment: boolean): Promise<void> {
     for (const { bytes, baseOffset } of emptyBatches(from, to, this.#epoch)) {
-      const file = this.#file ?? (await this.#begin(baseOffset));
+      const file = this.#file ?? (await this.#openSegment(baseOffset));
       await file.write([bytes], this.#size);
       this.#size += bytes.length;
       if (ownSegment) await this.end();
@@ -141,7 +142,7 @@ class RepairedSegmentWriter {
     await file.close();
   }
 
-  async #begin(base: number): Promise<DiskFile> {
+  async #openSegment(base: number): Promise<DiskFile> {
     const path = `${this.#directory}/${offsetName(base)}.log${CLEANED_SUFFIX}`;
     const file = await this.#disk.open(path, { mode: 'create' });
     await file.truncate(0);

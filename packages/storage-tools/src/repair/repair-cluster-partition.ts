@@ -238,7 +238,7 @@ async function repairRows(
   const lost: LostOffsets[] = [];
   let leaderEpoch = 0;
   for await (const row of listRows(sequencer, partitionState)) {
-    const result = await examine(objects, logId, row);
+    const result = await examineRow(objects, logId, row);
     if (result.reason === undefined) {
       leaderEpoch = result.lastEpoch ?? leaderEpoch;
       continue;
@@ -285,7 +285,7 @@ type RowCheckResult =
   | { readonly reason: undefined; readonly lastEpoch: number | undefined }
   | { readonly reason: string; readonly bytes: Uint8Array };
 
-async function examine(objects: ObjectStore, logId: number, row: StoredRow): Promise<RowCheckResult> {
+async function examineRow(objects: ObjectStore, logId: number, row: StoredRow): Promise<RowCheckResult> {
   const { object, position: start, length } = row;
   const noBytes = new Uint8Array();
   if (object === undefined && row.bytes === undefined)

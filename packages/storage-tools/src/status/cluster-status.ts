@@ -219,10 +219,10 @@ export function statusProblems({
   if (processes.every(({ leaseMs }) => leaseMs < 0)) problems.push('No broker is running.');
   else if (leaderless > 0) problems.push(`Partitions without a leader: ${leaderless}.`);
   for (const process of processes) {
-    if (process.leaseMs < 0) problems.push(`${label(process)}: the lease has expired.`);
+    if (process.leaseMs < 0) problems.push(`${processLabel(process)}: the lease has expired.`);
     else if ((process.unopened ?? 0) > 0) {
       problems.push(
-        `${label(process)}: leads partitions that it cannot serve yet (${process.unopenedNames.join(', ')}). If this lasts, see its log and "moldau cluster repair".`,
+        `${processLabel(process)}: leads partitions that it cannot serve yet (${process.unopenedNames.join(', ')}). If this lasts, see its log and "moldau cluster repair".`,
       );
     }
   }
@@ -237,7 +237,7 @@ export async function probeProblems(database: Database, clock: Clock): Promise<s
   try {
     return (await requestHealth(database, clock)).flatMap((result) =>
       (result.problems ?? ['did not respond to the storage check']).map(
-        (text) => `${label(result)}: ${text}`,
+        (text) => `${processLabel(result)}: ${text}`,
       ),
     );
   } catch (error) {
@@ -248,7 +248,7 @@ export async function probeProblems(database: Database, clock: Clock): Promise<s
   }
 }
 
-function label({
+function processLabel({
   host,
   brokerIds,
 }: {

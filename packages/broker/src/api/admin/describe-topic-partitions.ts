@@ -51,15 +51,15 @@ export const describeTopicPartitions = defineApi<
     const response = newDescribeTopicPartitionsResponse();
     // As in Kafka, an unknown topic does not count towards the request's `responsePartitionLimit`. It does
     // count towards the broker's `max.request.partition.size.limit`.
-    let capacity = broker.config.maxRequestPartitionSizeLimit;
+    let remainingBrokerLimit = broker.config.maxRequestPartitionSizeLimit;
     let remaining = Math.max(
       1,
       Math.min(request.responsePartitionLimit, broker.config.maxRequestPartitionSizeLimit),
     );
-    const names = await firstNames(
+    const names = await smallestNames(
       request.topics.length === 0 ? topics.keys() : request.topics.values().map(({ name }) => name),
       cursor?.topicName ?? '',
-      Math.min(remaining + request.topics.length, capacity) + 1,
+      Math.min(remaining + request.topics.length, remainingBrokerLimit) + 1,
       () => broker.scheduler.yieldIfNeeded(connection),
     );
     for (const name of names) {
@@ -77,15 +77,15 @@ export const describeTopicPartitions = defineApi<
             ? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
             : ErrorCode.INVALID_TOPIC_EXCEPTION;
         response.topics.push(newDescribeTopicPartitionsResponseTopic({ name, errorCode }));
-        capacity -= 1;
-        remaining = Math.min(remaining, capacity);
+        remainingBrokerLimit -= 1;
+        remaining = Math.min(remaining, remainingBrokerLimit);
         continue;
       }
       const first = cursor !== null && cursor.topicName === name ? Math.max(0, cursor.partitionIndex) : 0;
       const end = Math.min(topic.partitions.length, first + remaining);
       response.topics.push(describeTopicPage(broker, topic, first, end));
       remaining -= Math.max(0, end - first);
-      capacity -= Math.max(0, end - first);
+      remainingBrokerLimit -= Math.max(0, end - first);
       if (end < topic.partitions.length) {
         response.nextCursor = newDescribeTopicPartitionsResponseCursor({
           topicName: name,
@@ -99,7 +99,7 @@ export const describeTopicPartitions = defineApi<
 });
 
 /** Returns the `limit` smallest distinct names that are not less than `from`, sorted. */
-async function firstNames(
+async function smallestNames(
   names: Iterable<string>,
   from: string,
   limit: number,

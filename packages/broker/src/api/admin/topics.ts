@@ -199,7 +199,7 @@ const withDefaultMessage = (code: ErrorCode) => ({ errorCode: code, errorMessage
 const UNKNOWN_NAME = withDefaultMessage(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
 const UNKNOWN_ID = withDefaultMessage(ErrorCode.UNKNOWN_TOPIC_ID);
 
-const TOPIC_STATES_VERSION = 6;
+const DELETE_BY_ID_VERSION = 6;
 /** From this version, clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599). */
 const DELETE_TOPICS_STRICT_QUOTA_VERSION = 5;
 
@@ -220,13 +220,13 @@ const deleteTopicsGuard: Guard<DeleteTopicsRequest, DeleteTopicsResponse> = (acl
       name,
     });
   const byName = splitByAccess(request.topicNames, canDelete);
-  const byState = splitByAccess(request.topics, ({ name, topicId }) => {
+  const byNameOrId = splitByAccess(request.topics, ({ name, topicId }) => {
     const topicName = name ?? topicNamesById.get(uuidToString(topicId));
     return topicName === undefined ? canDeleteAny || isZeroUuid(topicId) : canDelete(topicName);
   });
   const denials = [
     ...byName.denied.map(errorForName),
-    ...byState.denied.map(({ name, topicId }) => {
+    ...byNameOrId.denied.map(({ name, topicId }) => {
       if (name !== null) return errorForName(name);
       const topicName = topicNamesById.get(uuidToString(topicId));
       if (topicName === undefined) return newDeletableTopicResult({ ...UNKNOWN_ID, topicId, name });
@@ -238,7 +238,7 @@ const deleteTopicsGuard: Guard<DeleteTopicsRequest, DeleteTopicsResponse> = (acl
     }),
   ];
   return {
-    allowed: { ...request, topicNames: byName.allowed, topics: byState.allowed },
+    allowed: { ...request, topicNames: byName.allowed, topics: byNameOrId.allowed },
     finish: ({ responses }) => void responses.push(...denials),
   };
 };
@@ -268,7 +268,7 @@ export const deleteTopics = defineApi<DeleteTopicsRequest, DeleteTopicsResponse>
   ],
   async handle(broker, context, request) {
     const requested: TopicToDelete[] =
-      context.apiVersion >= TOPIC_STATES_VERSION
+      context.apiVersion >= DELETE_BY_ID_VERSION
         ? request.topics.map(({ name, topicId }) => ({
             name,
             topicId: isZeroUuid(topicId) ? null : uuidToString(topicId),
@@ -288,7 +288,7 @@ export const deleteTopics = defineApi<DeleteTopicsRequest, DeleteTopicsResponse>
       responses: results.map(({ name, topicId, errorCode, errorMessage }) =>
         newDeletableTopicResult({
           // The name is not nullable before version 6.
-          name: context.apiVersion >= TOPIC_STATES_VERSION ? name : (name ?? ''),
+          name: context.apiVersion >= DELETE_BY_ID_VERSION ? name : (name ?? ''),
           ...(topicId === null ? {} : { topicId: uuidFromString(topicId) }),
           errorCode,
           errorMessage,

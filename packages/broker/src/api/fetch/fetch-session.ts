@@ -176,17 +176,21 @@ export class FetchSessionCache {
       const [oldest] = existing as Iterable<FetchSession> as [FetchSession];
       this.remove(oldest.id);
     }
-    if (this.#sessions.size >= this.#limits.slots && !this.#freeSlot(size, nowMs) && !this.#evictFor(owner))
+    if (
+      this.#sessions.size >= this.#limits.slots &&
+      !this.#tryEvictOldest(size, nowMs) &&
+      !this.#tryEvictForFairness(owner)
+    )
       return false;
     while (this.#partitions + size > this.#limits.maxPartitions) {
       const largest = this.#largest();
       if ((this.#sizes.get(largest) as number) > size) this.remove(largest.id);
-      else if (!this.#evictFor(owner)) return false;
+      else if (!this.#tryEvictForFairness(owner)) return false;
     }
     return true;
   }
 
-  #freeSlot(size: number, nowMs: number): boolean {
+  #tryEvictOldest(size: number, nowMs: number): boolean {
     const [oldest] = this.#sessions.values() as Iterable<FetchSession> as [FetchSession];
     const isIdle = nowMs - oldest.lastUsedMs > SESSION_EVICTION_MS;
     const isSmaller = nowMs - oldest.createdMs > SESSION_EVICTION_MS && oldest.targets.weight < size;
@@ -195,7 +199,7 @@ export class FetchSessionCache {
     return true;
   }
 
-  #evictFor(owner: SessionOwner): boolean {
+  #tryEvictForFairness(owner: SessionOwner): boolean {
     const victim = this.#slots.victimFor(toHolderPath(owner));
     if (victim !== undefined) this.remove(victim.id);
     return victim !== undefined;

@@ -41,13 +41,13 @@ function maxFetchBytesForQuota({ quotas }: BrokerContext, context: RequestContex
  * Charges the response to the client's quota. If the quota is exceeded, undoes the charge, throttles the
  * client and returns true. The caller must then withhold the response.
  */
-function exceedsQuota(
+function chargeQuotaOrThrottle(
   { quotas, clock }: BrokerContext,
   context: RequestContext,
   response: FetchResponse,
 ): boolean {
   if (!quotas.active) return false;
-  const requestThrottleMs = context.throttleForWork();
+  const requestThrottleMs = context.applyRequestQuota();
   // Without a byte rate quota, there is no need to compute the size.
   if (quotas.maxFetchBytes(context) === Number.POSITIVE_INFINITY) return requestThrottleMs > 0;
   const bytes = encodedResponseSize(response, context.apiVersion);
@@ -98,7 +98,7 @@ export const fetch = defineApi<FetchRequest, FetchResponse>({
     context.onSent(() => releasePass(pass));
     const { session, incremental } = fetchContext;
     const response = await buildFetchResponse(broker, context, pass, limits, session, incremental);
-    if (exceedsQuota(broker, context, response)) return throttledResponse(broker, fetchContext);
+    if (chargeQuotaOrThrottle(broker, context, response)) return throttledResponse(broker, fetchContext);
     if (session !== undefined) recordResponseInSession(pass, session, incremental);
     return response;
   },
@@ -182,9 +182,9 @@ async function readUntilEnough(
       releasePass(pass);
       pass = EMPTY_PASS;
       void context.reserveResponseBytes(0);
-      const isExpired = (await delayedFetch.next()) !== 'records';
+      const hasWaitEnded = (await delayedFetch.next()) !== 'records';
       pass = await read();
-      if (isExpired || isEnough(pass)) return pass;
+      if (hasWaitEnded || isEnough(pass)) return pass;
     }
   } finally {
     unsubscribe();

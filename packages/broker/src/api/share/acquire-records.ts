@@ -116,7 +116,7 @@ interface SharePartitionRead {
 }
 
 interface ReadPass {
-  readonly shares: ReadonlySet<SharePartition>;
+  readonly sharePartitions: ReadonlySet<SharePartition>;
   readonly failed: readonly AcquiredPartitionRecords[];
   readonly reads: readonly SharePartitionRead[];
   readonly byteLength: number;
@@ -133,14 +133,14 @@ export async function acquireRecords(
   limits: AcquireLimits,
 ): Promise<readonly AcquiredPartitionRecords[]> {
   let delayedFetch: ReturnType<BrokerContext['delayedFetches']['open']>;
-  let shares: ReadonlySet<SharePartition> = new Set();
+  let sharePartitions: ReadonlySet<SharePartition> = new Set();
   let isExpired = limits.maxWaitMs <= 0;
   const unsubscribe = context.onClosed(() => delayedFetch?.end('closed'));
   try {
     for (;;) {
       const maxBytes = await context.reserveResponseBytes(Math.max(1, limits.maxBytes));
       const pass = await readSessionPartitions(broker, context, session, { ...limits, maxBytes });
-      shares = pass.shares;
+      sharePartitions = pass.sharePartitions;
       if (session.ended) return releaseReads(pass, []);
       if (isExpired || pass.failed.length > 0 || pass.byteLength >= limits.minBytes) {
         const results = [...pass.failed, ...acquireFromPass(pass, session, limits)];
@@ -159,7 +159,7 @@ export async function acquireRecords(
       if (isExpired) return [];
       if (delayedFetch === undefined) {
         // Register the delayed fetch and then read once more, in case records arrived since the last read.
-        delayedFetch = broker.delayedFetches.open(shares, limits.maxWaitMs);
+        delayedFetch = broker.delayedFetches.open(sharePartitions, limits.maxWaitMs);
         if (delayedFetch === undefined) return [];
         continue;
       }
@@ -171,7 +171,7 @@ export async function acquireRecords(
   } finally {
     unsubscribe();
     delayedFetch?.end('closed');
-    for (const share of shares) share.wake();
+    for (const share of sharePartitions) share.wake();
   }
 }
 
@@ -181,7 +181,7 @@ async function readSessionPartitions(
   session: ShareSession,
   { maxBytes }: AcquireLimits,
 ): Promise<ReadPass> {
-  const shares = new Set<SharePartition>();
+  const sharePartitions = new Set<SharePartition>();
   const failed: AcquiredPartitionRecords[] = [];
   const reads: SharePartitionRead[] = [];
   let byteLength = 0;
@@ -208,7 +208,7 @@ async function readSessionPartitions(
       fail(share);
       continue;
     }
-    shares.add(share);
+    sharePartitions.add(share);
     const fromOffset = share.nextOffset;
     const remainingBytes = maxBytes - byteLength;
     if (fromOffset === undefined || remainingBytes <= 0 || oversizedReads === MAX_OVERSIZED_READS) continue;
@@ -223,7 +223,7 @@ async function readSessionPartitions(
     byteLength += found.slice.byteLength;
     if (byteLength > 0 && fromOffset < share.fetchLimitOffset && didNotFit(found)) oversizedReads += 1;
   }
-  return { shares, failed, reads, byteLength };
+  return { sharePartitions, failed, reads, byteLength };
 }
 
 function acquireFromPass(

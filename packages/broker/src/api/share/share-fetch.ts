@@ -165,7 +165,11 @@ async function buildShareFetchResponse(
     }
     return data;
   };
-  const redirect = (data: PartitionData, error: ErrorCode, image: PartitionImage | undefined): void => {
+  const addLeaderIfMoved = (
+    data: PartitionData,
+    error: ErrorCode,
+    image: PartitionImage | undefined,
+  ): void => {
     if (error === ErrorCode.NOT_LEADER_OR_FOLLOWER && image !== undefined)
       addCurrentLeader(broker, context, image, data, response);
   };
@@ -180,7 +184,7 @@ async function buildShareFetchResponse(
       data.acquiredRecords = acquired.map((range) => ({ ...range }));
       data.records = [...records];
       for (const chunk of records) bytes += chunk.length;
-      redirect(data, error, image);
+      addLeaderIfMoved(data, error, image);
     },
   );
   await broker.scheduler.forEach(context.connection, acknowledged, ({ partition, failure, image }) => {
@@ -189,7 +193,7 @@ async function buildShareFetchResponse(
       const data = partitionData(partition);
       data.acknowledgeErrorCode = failure.error;
       data.acknowledgeErrorMessage = failure.message;
-      redirect(data, failure.error, image);
+      addLeaderIfMoved(data, failure.error, image);
     }
   });
   const { quotas, clock } = broker;

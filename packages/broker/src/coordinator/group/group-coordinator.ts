@@ -114,7 +114,7 @@ export interface GroupCoordinatorOptions extends GroupShardsOptions {
 export class GroupCoordinator {
   readonly #shards: GroupShards;
   readonly #topics: TopicCatalog;
-  readonly #patterns: RegexResolver;
+  readonly #regexResolver: RegexResolver;
   readonly #verifier: PartitionVerifier;
   readonly #persister: Persister;
   readonly #onError: (error: unknown) => void;
@@ -122,7 +122,7 @@ export class GroupCoordinator {
   constructor(options: GroupCoordinatorOptions) {
     this.#shards = new GroupShards(options);
     this.#topics = options.topics;
-    this.#patterns = new RegexResolver(options.topics, options.clock);
+    this.#regexResolver = new RegexResolver(options.topics, options.clock);
     this.#verifier = options.verifier;
     this.#persister = options.persister;
     this.#onError = options.onError;
@@ -218,7 +218,7 @@ export class GroupCoordinator {
     request: ConsumerGroupHeartbeatRequest,
     client: ConsumerClient,
   ): Promise<ConsumerGroupHeartbeatResponse> {
-    return handleConsumerGroupHeartbeat(this.#shards, this.#patterns, request, client);
+    return handleConsumerGroupHeartbeat(this.#shards, this.#regexResolver, request, client);
   }
 
   /** Describes consumer groups. Leaves `authorizedOperations` for the API handler to fill in. */

@@ -16,7 +16,7 @@ import { type UndoLog, UndoMap } from '../runtime/undo-log.ts';
 import { ClassicGroupDeadlines } from './classic/classic-group-deadlines.ts';
 import { ClassicGroupTransition } from './classic/classic-group-transition.ts';
 import { type ClassicGroup, emptyGroup } from './classic/classic-group.ts';
-import { awaitJoins, expireDeadlines, prepareRebalance } from './classic/rebalance.ts';
+import { setJoinDeadline, expireDeadlines, prepareRebalance } from './classic/rebalance.ts';
 import { ConsumerGroupStore } from './consumer/consumer-group-store.ts';
 import { expireMembers } from './consumer/consumer-leave.ts';
 import { readConsumerRecord } from './consumer/consumer-records.ts';
@@ -262,7 +262,7 @@ export class GroupMetadataManager implements CoordinatorState<GroupChange>, Grou
       const transition = new ClassicGroupTransition(group, context, this.config);
       for (const member of group.members.values())
         transition.startSession(member.memberId, member.sessionTimeoutMs);
-      if (group.state === 'PreparingRebalance') awaitJoins(transition);
+      if (group.state === 'PreparingRebalance') setJoinDeadline(transition);
       else if (group.members.size > this.config.maxGroupSize) prepareRebalance(transition);
       return toDecision(transition, group);
     });

@@ -280,18 +280,18 @@ export interface StateWrite extends SharePartitionId {
  */
 const MAX_BATCHES = 40_000;
 /** The limit on state batches per partition while the coordinator is at its memory limit. */
-const MIN_BATCH_LIMIT = 100;
+const MAX_BATCHES_WHEN_FULL = 100;
 
 export function writeState(
   state: ShareCoordinatorShard,
   context: DecisionContext,
-  written: StateWrite,
+  stateWrite: StateWrite,
   hasCapacity: boolean,
 ): ShareDecision {
-  const stored = state.get(written);
-  const error = validateAccess(state, stored, written.leaderEpoch);
+  const stored = state.get(stateWrite);
+  const error = validateAccess(state, stored, stateWrite.leaderEpoch);
   if (error !== undefined || stored === undefined) return respondWith(context, error);
-  if (stored.stateEpoch > written.stateEpoch)
+  if (stored.stateEpoch > stateWrite.stateEpoch)
     return respondWith(
       context,
       stateError(
@@ -299,7 +299,7 @@ export function writeState(
         'The state epoch is stale because the share partition has been reinitialized.',
       ),
     );
-  if (!fits(stored, written, hasCapacity ? MAX_BATCHES : MIN_BATCH_LIMIT))
+  if (!fits(stored, stateWrite, hasCapacity ? MAX_BATCHES : MAX_BATCHES_WHEN_FULL))
     return respondWith(
       context,
       stateError(
@@ -308,7 +308,7 @@ export function writeState(
           'coordinator has reached its memory limit.',
       ),
     );
-  return respondWith(context, SUCCESS, [buildStateRecord(state, context, stored, written)]);
+  return respondWith(context, SUCCESS, [buildStateRecord(state, context, stored, stateWrite)]);
 }
 
 /**

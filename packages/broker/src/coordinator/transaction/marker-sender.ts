@@ -211,7 +211,7 @@ export class MarkerSender {
       let reason = 'the response has no result for the partition';
       for (const topicPartition of partitions) {
         const code = codes.get(topicPartition.topic)?.get(topicPartition.partition);
-        if (code !== undefined && isWritten(code)) continue;
+        if (code !== undefined && needsNoRetry(code)) continue;
         failed.push(topicPartition);
         if (code !== undefined) reason = errorName(code);
       }
@@ -268,7 +268,7 @@ export class MarkerSender {
  * Whether the marker needs no retry. INVALID_PRODUCER_EPOCH counts as success, because it means that the
  * partition has seen a later producer epoch, so the transaction is no longer open there.
  */
-const isWritten = (code: number): boolean =>
+const needsNoRetry = (code: number): boolean =>
   code === ErrorCode.NONE || code === ErrorCode.INVALID_PRODUCER_EPOCH;
 
 /**

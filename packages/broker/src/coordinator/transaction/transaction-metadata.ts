@@ -144,7 +144,7 @@ export const LAST_USABLE_EPOCH: number = MAX_PRODUCER_EPOCH - 1;
 // The state transitions of a transaction, as pure functions that mirror Kafka's TransactionMetadata. They
 // assert that a transition is legal. Callers validate the request.
 
-const PREDECESSORS: Readonly<Record<TransactionStatus, readonly TransactionStatus[]>> = {
+const VALID_PREVIOUS_STATUSES: Readonly<Record<TransactionStatus, readonly TransactionStatus[]>> = {
   Empty: ['Empty', 'CompleteCommit', 'CompleteAbort'],
   Ongoing: ['Ongoing', 'Empty', 'CompleteCommit', 'CompleteAbort'],
   PrepareCommit: ['Ongoing'],
@@ -162,7 +162,7 @@ function transitionTo(
   changes: Partial<TransactionMetadata>,
 ): TransactionMetadata {
   assert(
-    PREDECESSORS[status].includes(transaction.status),
+    VALID_PREVIOUS_STATUSES[status].includes(transaction.status),
     `illegal transaction state transition from ${transaction.status} to ${status}`,
   );
   return {
@@ -193,12 +193,12 @@ export function incrementProducerEpoch(
   nowMs: number,
 ): TransactionMetadata | undefined {
   const { producerEpoch, lastProducerEpoch } = transaction;
-  const bump = (last: number): TransactionMetadata => {
+  const bump = (previousEpoch: number): TransactionMetadata => {
     assert(!isEpochExhausted(producerEpoch), 'the producer epoch is exhausted');
     return transitionTo(transaction, 'Empty', nowMs, {
       ...withoutTransaction(timeoutMs),
       producerEpoch: producerEpoch + 1,
-      lastProducerEpoch: last,
+      lastProducerEpoch: previousEpoch,
     });
   };
   if (expectedEpoch === undefined) return bump(NO_PRODUCER_EPOCH);

@@ -292,19 +292,19 @@ async function addOrVerify(
 ): Promise<AddPartitionsToTxnTopicResult[]> {
   const { topics } = partitions;
   const buildResults = async (getError: VerifiedPartitions): Promise<AddPartitionsToTxnTopicResult[]> => {
-    const all: AddPartitionsToTxnTopicResult[] = [];
-    let done = 0;
+    const topicResults: AddPartitionsToTxnTopicResult[] = [];
+    let resultCount = 0;
     for (const { name, partitions: numbers } of topics) {
       const result: AddPartitionsToTxnTopicResult = { name, resultsByPartition: [] };
-      all.push(result);
+      topicResults.push(result);
       for (const partitionIndex of numbers) {
-        if (++done % RESULTS_PER_YIELD === 0) await pause();
+        if (++resultCount % RESULTS_PER_YIELD === 0) await pause();
         const error = getError(name, partitionIndex);
         const partitionErrorCode = errorCodeForVersion(error, apiVersion, FENCED_SINCE.addPartitions);
         result.resultsByPartition.push({ partitionIndex, partitionErrorCode });
       }
     }
-    return all;
+    return topicResults;
   };
   const exists = (topic: string, partition: number): boolean => deps.catalog.hasPartition(topic, partition);
   // The request is atomic. If any partition is unknown, none is added.

@@ -126,7 +126,7 @@ export class TransactionShards {
         this.#sendMarkers(partition, epoch, shard, effect as MarkersNeeded);
       const shard: TransactionShard = new CoordinatorRuntime(
         { log, clock, random, maxPendingRequests, retryDelayMs, loadWaitMs, onError, onEffect },
-        (undo) => new TransactionStateManager(this.#options, undo, () => this.#storedBytes()),
+        (undo) => new TransactionStateManager(this.#options, undo, () => this.#checkMemoryUsage()),
       );
       return shard;
     });
@@ -143,7 +143,7 @@ export class TransactionShards {
    * Returns the total memory usage, and starts eviction if it is above the threshold. Shards call this before
    * their state grows.
    */
-  #storedBytes(): number {
+  #checkMemoryUsage(): number {
     const bytes = this.#shards.storedBytes;
     if (bytes > this.#options.config.maxStoredBytes * EVICTION_THRESHOLD && !this.#isEvicting)
       void this.#evict();

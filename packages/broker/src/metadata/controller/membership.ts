@@ -237,7 +237,7 @@ function assignLeaders(
   const total = [...image.topics.values()].reduce((sum, topic) => sum + topic.partitions.length, 0);
   const balancer = new LeaderBalancer(brokers, total);
   const assignments: LeaderAssignment[] = [];
-  const orphans: LeaderAssignment[] = [];
+  const leaderless: LeaderAssignment[] = [];
   for (const { name, partitions } of image.topics.values()) {
     for (const [index, before] of partitions.entries()) {
       const leader = findRetainedLeader(before, balancer, rebalance);
@@ -246,24 +246,27 @@ function assignLeaders(
       const replicas = makePreferred ? withPreferredLeader(before.replicas, leader) : before.replicas;
       const assignment = { topic: name, index, before, leader: leader ?? -1, replicas };
       assignments.push(assignment);
-      if (leader === undefined) orphans.push(assignment);
+      if (leader === undefined) leaderless.push(assignment);
       else balancer.add(name, leader);
     }
   }
-  for (const orphan of orphans) {
-    const liveReplicas = orphan.replicas.filter((id) => balancer.has(id));
-    orphan.leader = balancer.choose(
-      orphan.topic,
+  for (const unassigned of leaderless) {
+    const liveReplicas = unassigned.replicas.filter((id) => balancer.has(id));
+    unassigned.leader = balancer.choose(
+      unassigned.topic,
       liveReplicas.length > 0 ? liveReplicas : rackOrder.map(({ id }) => id),
     );
     if (liveReplicas.length === 0) {
-      const count = Math.min(orphan.replicas.length, brokers.length);
+      const count = Math.min(unassigned.replicas.length, brokers.length);
       // If there are too few live brokers, absent brokers stay in the replica list until replica-healer.ts
       // replaces them.
-      const absent = orphan.replicas.slice(count);
-      orphan.replicas = [...chooseReplicas(rackOrder, orphan.leader, orphan.index, count), ...absent];
+      const absent = unassigned.replicas.slice(count);
+      unassigned.replicas = [
+        ...chooseReplicas(rackOrder, unassigned.leader, unassigned.index, count),
+        ...absent,
+      ];
     }
-    balancer.add(orphan.topic, orphan.leader);
+    balancer.add(unassigned.topic, unassigned.leader);
   }
   if (!rebalance) return assignments;
   const liveIds = brokers.map(({ id }) => id);

@@ -128,7 +128,7 @@ class LocalMetadataStore implements MetadataStore {
   #file: DiskFile;
   #end: number;
   #snapshotEnd: number;
-  #snapshotAt: number;
+  #nextSnapshotPosition: number;
   #queue: Proposal[] = [];
   #running: Promise<void> | undefined;
   #closed = false;
@@ -145,7 +145,7 @@ class LocalMetadataStore implements MetadataStore {
     this.#publisher = new ImagePublisher(state.image, (error) => this.#failPermanently(error));
     this.#end = state.end;
     this.#snapshotEnd = state.snapshotEnd;
-    this.#snapshotAt = this.#nextSnapshotAt();
+    this.#nextSnapshotPosition = this.#computeNextSnapshotPosition();
   }
 
   get #snapshotAfterBytes(): number {
@@ -192,7 +192,7 @@ class LocalMetadataStore implements MetadataStore {
       const group = this.#queue;
       this.#queue = [];
       await this.#commit(group);
-      if (this.#end >= this.#snapshotAt && this.#fatalError === undefined) {
+      if (this.#end >= this.#nextSnapshotPosition && this.#fatalError === undefined) {
         await this.#roll();
       }
     }
@@ -216,7 +216,7 @@ class LocalMetadataStore implements MetadataStore {
       try {
         await this.#append(encodeChanges(encoded, image.version), image.version);
       } catch (error) {
-        const failure = this.#failure(error);
+        const failure = this.#handleWriteError(error);
         for (const proposal of [...accepted, ...overLimit]) {
           proposal.fail(failure);
         }
@@ -271,14 +271,14 @@ class LocalMetadataStore implements MetadataStore {
       this.#file = file;
       this.#end = end;
       this.#snapshotEnd = end;
-      this.#snapshotAt = this.#nextSnapshotAt();
+      this.#nextSnapshotPosition = this.#computeNextSnapshotPosition();
     } catch (error) {
       if (!renaming && error instanceof DiskError && error.code === 'NO_SPACE') {
         logger?.warn(
           { event: 'metadata.snapshot_failed', err: error, directory },
           'storing a metadata snapshot failed, will retry',
         );
-        this.#snapshotAt = this.#end + this.#snapshotAfterBytes;
+        this.#nextSnapshotPosition = this.#end + this.#snapshotAfterBytes;
         return;
       }
       // It is now unknown which of the two files a restart would find, so writing to either is unsafe.
@@ -299,7 +299,7 @@ class LocalMetadataStore implements MetadataStore {
     }
   }
 
-  #nextSnapshotAt(): number {
+  #computeNextSnapshotPosition(): number {
     return (
       this.#snapshotEnd +
       Math.max(this.#snapshotEnd, this.#options.snapshotAfterBytes ?? DEFAULT_SNAPSHOT_AFTER_BYTES)
@@ -310,7 +310,7 @@ class LocalMetadataStore implements MetadataStore {
    * Returns the error for a failed group commit. Unless the disk is merely full, this also fails the store
    * permanently.
    */
-  #failure(error: unknown): MetadataError {
+  #handleWriteError(error: unknown): MetadataError {
     if (error instanceof DiskError && error.code === 'NO_SPACE') {
       return new MetadataError(
         'UNAVAILABLE',

@@ -313,7 +313,7 @@ export class ClusterMember implements Cluster {
       );
       this.#outage.onSuccess();
       this.metadata.observeHead(renewed);
-      const isSteady = this.#isSteady();
+      const isSteady = this.#recordRenewal();
       // A newer session has started in the meantime and has its own lease.
       if (session !== this.#session) return;
       if (renewed.renewals === null) this.#runInBackground(() => this.#rejoin());
@@ -353,7 +353,7 @@ export class ClusterMember implements Cluster {
    * Records a successful renewal. Returns true if renewals have succeeded without a gap for a full lease
    * period.
    */
-  #isSteady(): boolean {
+  #recordRenewal(): boolean {
     const { clock, leaseMs } = this.#options;
     const now = clock.monotonic();
     if (now - this.#renewedAt > leaseMs / 2) this.#steadySince = now;
@@ -417,12 +417,12 @@ export class ClusterMember implements Cluster {
       const isDead = ({ ended, folder: directory }: SessionInfo): boolean =>
         ended || (replacePrevious && directory === this.#directoryIdentity);
       for (const other of others.filter(isDead)) await this.#endSession(other, other.ended);
-      const undecided = others.filter((other) => !isDead(other));
-      for (const other of undecided) {
+      const possiblyLive = others.filter((other) => !isDead(other));
+      for (const other of possiblyLive) {
         if (other.renewals > (renewals.get(other.id) ?? other.renewals)) throw brokerIdsInUseError(other);
         renewals.set(other.id, other.renewals);
       }
-      if (undecided.length === 0) continue;
+      if (possiblyLive.length === 0) continue;
       // Wait until each remaining session either expires or is renewed.
       await sleep(clock, leaseMs / RENEWALS_PER_LEASE);
     }

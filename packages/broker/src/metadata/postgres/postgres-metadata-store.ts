@@ -261,7 +261,7 @@ export class PostgresMetadataStore implements MetadataStore {
         const valid =
           batch.changes.length > 0
             ? await this.#store(batch, group[0]?.condition)
-            : await this.#isNewest(this.image);
+            : await this.#catchUpAndCheckLatest(this.image);
         if (!valid) continue;
         for (const proposal of batch.accepted) proposal.complete();
         remaining = batch.overLimit;
@@ -277,7 +277,7 @@ export class PostgresMetadataStore implements MetadataStore {
    * Catches up with the chain. Returns true if `image` is still the latest, so that responses computed from
    * it are valid.
    */
-  async #isNewest(image: MetadataImage): Promise<boolean> {
+  async #catchUpAndCheckLatest(image: MetadataImage): Promise<boolean> {
     await this.#withRetry(() => this.#catchUp());
     return this.image === image;
   }

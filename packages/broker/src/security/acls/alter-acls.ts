@@ -83,7 +83,8 @@ export function deleteAcls(image: MetadataImage, filters: readonly AclFilter[]):
 
 const TOO_MANY_FILTERS = errorOutcome(
   ErrorCode.POLICY_VIOLATION,
-  'The filters in this request must be compared with too many ACLs. Send fewer filters at a time.',
+  `Matching the filters in this request would scan too many ACLs (limit: ${MAX_COMPARISONS} ` +
+    'comparisons). Send fewer filters at a time.',
 );
 
 function toAclChanges(
@@ -109,9 +110,9 @@ function validateAclBinding(acl: AclBinding): string | undefined {
   if (!principal.includes(':'))
     return `Could not parse principal from \`${principal}\` (no colon is present separating the principal type from the principal name)`;
   if (host === '') return 'Invalid empty host';
-  const longest = Math.max(resourceName.length, principal.length, host.length);
-  if (longest > MAX_TEXT_LENGTH)
-    return `A name of ${longest} characters is too long; the limit is ${MAX_TEXT_LENGTH}.`;
+  const maxLength = Math.max(resourceName.length, principal.length, host.length);
+  if (maxLength > MAX_TEXT_LENGTH)
+    return `A name of ${maxLength} characters is too long; the limit is ${MAX_TEXT_LENGTH}.`;
   return undefined;
 }
 

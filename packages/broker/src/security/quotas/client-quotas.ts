@@ -50,13 +50,13 @@ export class ClientQuotas {
    * @param image returns the current metadata image
    * @param maxBytesPerType the memory limit for each quota type
    */
-  constructor(image: () => MetadataImage, windows: QuotaWindows, ratesBytes: number) {
+  constructor(image: () => MetadataImage, windows: QuotaWindows, maxBytesPerType: number) {
     this.#image = image;
     this.#windows = windows;
-    this.#produceRates = new TrackedClients(ratesBytes);
-    this.#fetchRates = new TrackedClients(ratesBytes);
-    this.#requestTime = new TrackedClients(ratesBytes);
-    this.#connections = new TrackedClients(ratesBytes);
+    this.#produceRates = new TrackedClients(maxBytesPerType);
+    this.#fetchRates = new TrackedClients(maxBytesPerType);
+    this.#requestTime = new TrackedClients(maxBytesPerType);
+    this.#connections = new TrackedClients(maxBytesPerType);
   }
 
   /** True if any quota is defined. */
@@ -103,12 +103,12 @@ export class ClientQuotas {
   }
 
   /** Records request processing time and returns the throttle time in ms, capped at one window. */
-  recordRequestTime(client: QuotaClient, workMs: number, nowMs: number): number {
+  recordRequestTime(client: QuotaClient, processingMs: number, nowMs: number): number {
     const quota = this.#limits.find(REQUEST_PERCENTAGE, client);
     if (quota === undefined) return 0;
     return Math.min(
       this.#windows.sizeMs,
-      this.#record(this.#requestTime, client, quota, percentOfSecond(workMs), nowMs),
+      this.#record(this.#requestTime, client, quota, percentOfSecond(processingMs), nowMs),
     );
   }
 
@@ -116,11 +116,11 @@ export class ClientQuotas {
    * Records processing time without throttling this request. The time still counts when the next request is
    * checked.
    */
-  recordRequestTimeUnthrottled(client: QuotaClient, workMs: number, nowMs: number): void {
+  recordRequestTimeUnthrottled(client: QuotaClient, processingMs: number, nowMs: number): void {
     const quota = this.#limits.find(REQUEST_PERCENTAGE, client);
     if (quota === undefined) return;
     this.#rate(this.#requestTime, quota.sharingKey, client.principal, nowMs).record(
-      percentOfSecond(workMs),
+      percentOfSecond(processingMs),
       nowMs,
     );
   }

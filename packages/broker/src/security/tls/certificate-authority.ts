@@ -56,9 +56,9 @@ const implicit = (n: number, content: Uint8Array): Buffer => tagged(CONTEXT | n,
 
 /** Encodes a non-negative big-endian integer. */
 function integer(bytes: Uint8Array): Buffer {
-  let at = 0;
-  while (at < bytes.length - 1 && bytes[at] === 0) at += 1;
-  const trimmed = bytes.subarray(at);
+  let start = 0;
+  while (start < bytes.length - 1 && bytes[start] === 0) start += 1;
+  const trimmed = bytes.subarray(start);
   // Prepend a zero if the high bit is set, to keep the value positive.
   return tagged(0x02, ...((trimmed[0] ?? 0) >= 0x80 ? [Buffer.from([0]), trimmed] : [trimmed]));
 }

@@ -102,12 +102,12 @@ function expectContent(element: DerElement | undefined, tag: number): Uint8Array
 }
 
 function parseElements(bytes: Uint8Array): readonly DerElement[] {
-  const found: DerElement[] = [];
-  let at = 0;
-  while (at < bytes.length) {
-    const tag = bytes[at] as number;
-    let length = bytes[at + 1] ?? Infinity;
-    let start = at + 2;
+  const elements: DerElement[] = [];
+  let position = 0;
+  while (position < bytes.length) {
+    const tag = bytes[position] as number;
+    let length = bytes[position + 1] ?? Infinity;
+    let start = position + 2;
     if (length >= 0x80) {
       const size = length - 0x80;
       length = size < 1 || size > 4 ? Infinity : 0;
@@ -115,12 +115,12 @@ function parseElements(bytes: Uint8Array): readonly DerElement[] {
         length = length * 256 + (bytes[start] ?? Infinity);
     }
     if (start + length > bytes.length) throw new RangeError('a DER element is longer than its container');
-    found.push({
+    elements.push({
       tag,
-      encoded: bytes.subarray(at, start + length),
+      encoded: bytes.subarray(position, start + length),
       content: bytes.subarray(start, start + length),
     });
-    at = start + length;
+    position = start + length;
   }
-  return found;
+  return elements;
 }

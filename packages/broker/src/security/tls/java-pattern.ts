@@ -78,7 +78,7 @@ class Translator {
   }
 
   /** Consumes and returns the match of `token` at the current position. `token` must begin with `^`. */
-  #take(token: RegExp): RegExpExecArray | undefined {
+  #consume(token: RegExp): RegExpExecArray | undefined {
     const match = token.exec(this.#rest) ?? undefined;
     this.#rest = this.#rest.slice(match?.[0].length ?? 0);
     return match;
@@ -92,14 +92,14 @@ class Translator {
   #alternatives(): string {
     let source = '';
     while (this.#rest !== '' && !this.#rest.startsWith(')')) {
-      if (this.#take(/^\|/)) source += '|';
-      else if (!this.#setFlags(/^\(\?([is]*)(?:-([is]*))?\)/)) source += this.#quantifiedAtom();
+      if (this.#consume(/^\|/)) source += '|';
+      else if (!this.#consumeFlags(/^\(\?([is]*)(?:-([is]*))?\)/)) source += this.#quantifiedAtom();
     }
     return source;
   }
 
-  #setFlags(token: RegExp): boolean {
-    const [match, on = '', off = ''] = this.#take(token) ?? [];
+  #consumeFlags(token: RegExp): boolean {
+    const [match, on = '', off = ''] = this.#consume(token) ?? [];
     const next = (letter: string, value: boolean) => !off.includes(letter) && (value || on.includes(letter));
     this.#flags = { ignoreCase: next('i', this.#flags.ignoreCase), dotAll: next('s', this.#flags.dotAll) };
     return match !== undefined;
@@ -109,7 +109,7 @@ class Translator {
     const [start, groupsBefore] = [this.#rest, this.#groupCount];
     const atom = this.#atom();
     const text = start.slice(0, start.length - this.#rest.length);
-    const [, quantifier, mode] = this.#take(/^([*+?]|\{\d+(?:,\d*)?\})([?+]?)/) ?? [];
+    const [, quantifier, mode] = this.#consume(/^([*+?]|\{\d+(?:,\d*)?\})([?+]?)/) ?? [];
     if (quantifier === undefined) return atom;
     // Reject repeated groups whose captures would differ from Java's. JavaScript skips an empty iteration and
     // clears captures on each iteration. Java does neither.
@@ -133,27 +133,27 @@ class Translator {
 
   #atom(): string {
     if (this.#rest.startsWith('(')) return this.#group();
-    if (this.#take(/^\[/)) return this.#characterClass();
-    if (this.#take(/^\./)) return this.#flags.dotAll ? '[^]' : `[^${LINE_BREAK}]`;
-    if (this.#take(/^\^/)) return '^';
-    if (this.#take(/^\$/)) return END_OF_LAST_LINE;
+    if (this.#consume(/^\[/)) return this.#characterClass();
+    if (this.#consume(/^\./)) return this.#flags.dotAll ? '[^]' : `[^${LINE_BREAK}]`;
+    if (this.#consume(/^\^/)) return '^';
+    if (this.#consume(/^\$/)) return END_OF_LAST_LINE;
     if (/^[*+?{]/.test(this.#rest)) this.#fail();
-    const anchor = this.#take(/^\\([AzZbB])/)?.[1];
+    const anchor = this.#consume(/^\\([AzZbB])/)?.[1];
     if (anchor !== undefined) return ANCHORS[anchor] as string;
     return this.#namedClass() ?? this.#range(this.#character());
   }
 
   #group(): string {
     const outerFlags = this.#flags;
-    let opening = this.#take(/^\(\?(?:<?[=!]|>)/)?.[0];
-    if (opening === undefined && this.#setFlags(/^\(\?([is]*)(?:-([is]*))?:/)) opening = '(?:';
+    let opening = this.#consume(/^\(\?(?:<?[=!]|>)/)?.[0];
+    if (opening === undefined && this.#consumeFlags(/^\(\?([is]*)(?:-([is]*))?:/)) opening = '(?:';
     if (opening === undefined) {
-      const [, name] = this.#take(/^\((?:\?<([A-Za-z][A-Za-z\d]*)>|(?!\?))/) ?? this.#fail();
+      const [, name] = this.#consume(/^\((?:\?<([A-Za-z][A-Za-z\d]*)>|(?!\?))/) ?? this.#fail();
       opening = `(?<g${++this.#groupCount}>`;
       if (name !== undefined) this.#groupNumbers.set(name, this.#groupCount);
     }
     const body = this.#alternatives();
-    if (!this.#take(/^\)/)) this.#fail();
+    if (!this.#consume(/^\)/)) this.#fail();
     this.#flags = outerFlags;
     return opening === '(?>' ? this.#atomic(body) : `${opening}${body})`;
   }
@@ -163,16 +163,16 @@ class Translator {
    * can nest.
    */
   #characterClass(): string {
-    const isNegated = this.#take(/^\^/) !== undefined;
+    const isNegated = this.#consume(/^\^/) !== undefined;
     let conditions = '';
     let members: string[] = [];
     // A closing bracket is a literal if it comes first.
-    while (members.length === 0 || !this.#take(/^\]/)) {
-      if (members.length > 0 && this.#take(/^&&(?![&\]])/)) {
+    while (members.length === 0 || !this.#consume(/^\]/)) {
+      if (members.length > 0 && this.#consume(/^&&(?![&\]])/)) {
         conditions += `(?=${members.join('|')})`;
         members = [];
       } else if (this.#rest.startsWith('&&')) this.#fail();
-      else if (this.#take(/^\[/)) members.push(this.#characterClass());
+      else if (this.#consume(/^\[/)) members.push(this.#characterClass());
       else members.push(this.#namedClass() ?? this.#classRange());
     }
     const source = `${conditions}(?=${members.join('|')})`;
@@ -181,13 +181,13 @@ class Translator {
 
   #classRange(): string {
     const first = this.#character();
-    const last = this.#take(/^-(?![[\]])/) ? this.#character() : first;
+    const last = this.#consume(/^-(?![[\]])/) ? this.#character() : first;
     return last < first ? this.#fail() : this.#range(first, last);
   }
 
   #namedClass(): string | undefined {
     const [match, letter, p, short, long] =
-      this.#take(/^\\(?:([dwshvDWSHV])|([pP])(?:([A-Z])|\{(\w+)\}))/) ?? [];
+      this.#consume(/^\\(?:([dwshvDWSHV])|([pP])(?:([A-Z])|\{(\w+)\}))/) ?? [];
     if (match === undefined) return undefined;
     const name = letter?.toLowerCase() ?? short ?? long ?? '';
     if (this.#flags.ignoreCase && /^(?:Lower|Upper|L[lut])$/.test(name)) this.#fail();
@@ -197,13 +197,13 @@ class Translator {
 
   /** Consumes one literal character and returns its code point. */
   #character(): number {
-    const hex = this.#take(/^\\(?:x([\da-fA-F]{2})|u([\da-fA-F]{4})|x\{([\da-fA-F]+)\})/);
+    const hex = this.#consume(/^\\(?:x([\da-fA-F]{2})|u([\da-fA-F]{4})|x\{([\da-fA-F]+)\})/);
     if (hex !== undefined) return Number.parseInt(hex[1] ?? hex[2] ?? hex[3] ?? '', 16);
-    const octal = this.#take(/^\\0([0-3][0-7]{2}|[0-7]{1,2})/)?.[1];
+    const octal = this.#consume(/^\\0([0-3][0-7]{2}|[0-7]{1,2})/)?.[1];
     if (octal !== undefined) return Number.parseInt(octal, 8);
-    const control = this.#take(/^\\([tnfrae])/)?.[1];
+    const control = this.#consume(/^\\([tnfrae])/)?.[1];
     if (control !== undefined) return CONTROLS[control] as number;
-    const [, escaped, plain] = this.#take(/^(?:\\([^A-Za-z\d])|([^\\]))/u) ?? this.#fail();
+    const [, escaped, plain] = this.#consume(/^(?:\\([^A-Za-z\d])|([^\\]))/u) ?? this.#fail();
     return (escaped ?? plain)?.codePointAt(0) as number;
   }
 

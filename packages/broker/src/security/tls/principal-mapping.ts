@@ -17,10 +17,11 @@ const RULE = /\s*(?:(DEFAULT)|RULE:((?:\\.|[^\\/])*)\/((?:\\.|[^\\/])*)\/([LU]?)
 /** @throws SyntaxError if a rule is invalid */
 export function compilePrincipalMapping(text: string): PrincipalMapping {
   const rules: PrincipalMapping[] = [];
-  for (let at = 0; at < text.length; at = RULE.lastIndex) {
-    RULE.lastIndex = at;
+  for (let position = 0; position < text.length; position = RULE.lastIndex) {
+    RULE.lastIndex = position;
     const match = RULE.exec(text);
-    if (match === null) throw invalid(text.slice(at), 'expected DEFAULT or RULE:pattern/replacement/[LU]');
+    if (match === null)
+      throw invalid(text.slice(position), 'expected DEFAULT or RULE:pattern/replacement/[LU]');
     const [rule, defaultKeyword, pattern, replacement = '', letterCase = ''] = match;
     try {
       if (defaultKeyword !== undefined) rules.push((subject) => subject);

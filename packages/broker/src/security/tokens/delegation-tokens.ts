@@ -18,14 +18,14 @@ import type { DelegationTokenConfig } from '../../config/definitions/security-co
  * The cluster's token capacity, in slots. A token takes one slot, or several if its owner and renewers have
  * very long names (see `SLOT_CHARACTERS`).
  */
-const MAX_TOKENS = 10_000;
+const MAX_SLOTS = 10_000;
 /** The maximum number of slots that one requester may hold. */
 export const MAX_SLOTS_PER_REQUESTER = 1000;
 /**
  * The last `RESERVED_SLOTS` free slots are reserved for requesters that hold few slots. Valid tokens cannot
  * be evicted, so a few requesters could otherwise lock out all others.
  */
-const RESERVED_TOKENS = 2000;
+const RESERVED_SLOTS = 2000;
 const MAX_RESERVED_SLOTS_PER_REQUESTER = 5;
 export const MAX_RENEWERS = 100;
 /** A token takes one slot per `SLOT_CHARACTERS` characters in the names of its owner and renewers. */
@@ -55,19 +55,19 @@ export function createToken(
   maxLifetimeMs: number,
   lifetimes: Lifetimes,
   nowMs: number,
-  expiryNowMs: number = nowMs,
+  expiryCutoffMs: number = nowMs,
 ): TokenProposal {
   const all = [...image.delegationTokens.values()];
-  const valid = all.filter((token) => isValid(token, expiryNowMs));
-  if (!fits(request, valid)) return { changes: [], response: ErrorCode.POLICY_VIOLATION };
+  const valid = all.filter((token) => isValid(token, expiryCutoffMs));
+  if (!isWithinLimits(request, valid)) return { changes: [], response: ErrorCode.POLICY_VIOLATION };
   const maxMs = addSaturating(nowMs, capPeriod(maxLifetimeMs, lifetimes.maxLifetimeMs));
   const expiresMs = Math.min(maxMs, addSaturating(nowMs, lifetimes.expiryMs));
   const token = { ...request, issuedMs: nowMs, expiresMs, maxMs };
-  const removed = all.filter((each) => !isValid(each, expiryNowMs)).map(({ id }) => id);
+  const removed = all.filter((each) => !isValid(each, expiryCutoffMs)).map(({ id }) => id);
   return { changes: [{ kind: 'delegation-tokens-changed', added: [token], removed }], response: token };
 }
 
-function fits(request: TokenRequest, valid: readonly DelegationToken[]): boolean {
+function isWithinLimits(request: TokenRequest, valid: readonly DelegationToken[]): boolean {
   if (request.renewers.length > MAX_RENEWERS || namesLength(request) > MAX_NAMES_LENGTH) return false;
   const total = countSlots([request, ...valid]);
   const requesterSlots = countSlots([
@@ -75,8 +75,8 @@ function fits(request: TokenRequest, valid: readonly DelegationToken[]): boolean
     ...valid.filter(({ requester }) => requester === request.requester),
   ]);
   const requesterLimit =
-    total > MAX_TOKENS - RESERVED_TOKENS ? MAX_RESERVED_SLOTS_PER_REQUESTER : MAX_SLOTS_PER_REQUESTER;
-  return total <= MAX_TOKENS && requesterSlots <= requesterLimit;
+    total > MAX_SLOTS - RESERVED_SLOTS ? MAX_RESERVED_SLOTS_PER_REQUESTER : MAX_SLOTS_PER_REQUESTER;
+  return total <= MAX_SLOTS && requesterSlots <= requesterLimit;
 }
 
 const namesLength = ({ owner, renewers }: TokenRequest): number =>

@@ -41,15 +41,15 @@ export class AbortedTransactions {
   }
 
   /** Returns the unsaved entries whose markers are below `offset`. */
-  unstored(offset: number): readonly AbortedTransaction[] {
+  unsavedBelow(offset: number): readonly AbortedTransaction[] {
     const entries = this.#recent.slice(this.#savedCount);
     const next = entries.findIndex(({ lastOffset }) => lastOffset >= offset);
     return next === -1 ? entries : entries.slice(0, next);
   }
 
   /** Records that all entries with markers below `offset` have been saved. */
-  stored(offset: number): void {
-    this.#savedCount += this.unstored(offset).length;
+  markSaved(offset: number): void {
+    this.#savedCount += this.unsavedBelow(offset).length;
     const count = this.#savedCount - RECENT_ENTRIES;
     if (count <= 0) return;
     this.#recentFrom = this.#recent[count - 1]!.lastOffset + 1;
@@ -61,13 +61,13 @@ export class AbortedTransactions {
    * Updates the entries after the offsets [from, to) have been compacted. `markers` lists the offsets of the
    * markers that survived compaction.
    */
-  compacted(from: number, to: number, markers: readonly number[]): void {
+  onCompacted(from: number, to: number, markers: readonly number[]): void {
     const surviving = new Set(markers);
     const survives = ({ lastOffset }: AbortedTransaction): boolean =>
       lastOffset < from || lastOffset >= to || surviving.has(lastOffset);
-    const stored = this.#recent.slice(0, this.#savedCount).filter(survives);
-    this.#recent = [...stored, ...this.#recent.slice(this.#savedCount).filter(survives)];
-    this.#savedCount = stored.length;
+    const saved = this.#recent.slice(0, this.#savedCount).filter(survives);
+    this.#recent = [...saved, ...this.#recent.slice(this.#savedCount).filter(survives)];
+    this.#savedCount = saved.length;
   }
 
   /** Returns the transactions that have records in [fromOffset, upToOffset), in marker order. */

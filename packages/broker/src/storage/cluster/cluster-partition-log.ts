@@ -361,7 +361,7 @@ export class ClusterPartitionLog
   }
 
   snapshotSaved(offset: number): void {
-    this.aborted.stored(offset);
+    this.aborted.markSaved(offset);
     this.#snapshotOffset = Math.max(this.#snapshotOffset, offset);
   }
 
@@ -498,7 +498,7 @@ export class ClusterPartitionLog
 
   onCompacted(from: number, to: number, markers: readonly number[], bytes: number): void {
     const { cache, memory } = this.#context;
-    this.aborted.compacted(from, to, markers);
+    this.aborted.onCompacted(from, to, markers);
     this.sizeInBytes += bytes;
     // Drop cached batches. They might still contain aborted records, and the aborted-transaction entries that
     // hide those records were just removed.

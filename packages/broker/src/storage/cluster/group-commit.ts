@@ -380,7 +380,7 @@ export class GroupCommit {
       }
       member.claim = found.claim;
       if (found.nextOffset === last.nextOffset) member.committed(last.upTo);
-      else this.#expectEnd(member, found.nextOffset);
+      else this.#verifyEndOffset(member, found.nextOffset);
     }
   }
 
@@ -388,7 +388,7 @@ export class GroupCommit {
    * Throws unless PostgreSQL's end offset equals the end offset that this process last committed. No other
    * process may write in this leader epoch, so any other value means data loss.
    */
-  #expectEnd({ tail, logId, leaderEpoch }: CommitMember, nextOffset: number): void {
+  #verifyEndOffset({ tail, logId, leaderEpoch }: CommitMember, nextOffset: number): void {
     const expected = tail.at(tail.durable).baseOffset;
     if (nextOffset === expected) return;
     throw new LogError(

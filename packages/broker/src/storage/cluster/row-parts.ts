@@ -26,8 +26,8 @@ export class RowPartsBuilder {
   readonly #parts: { offset: number; position: number; maxTimestamp: number }[] = [];
   #end = 0;
 
-  add(bytes: Uint8Array, at: number, size: number): void {
-    this.addBatches(batchBaseOffset(bytes, at), recordsMaxTimestamp(bytes, at), size);
+  add(bytes: Uint8Array, bytePosition: number, size: number): void {
+    this.addBatches(batchBaseOffset(bytes, bytePosition), recordsMaxTimestamp(bytes, bytePosition), size);
   }
 
   /** Adds `size` bytes of consecutive batches that start at `offset`. They all go into the same part. */
@@ -47,11 +47,11 @@ export class RowPartsBuilder {
   encode(): Uint8Array | undefined {
     if (this.#parts.length < 2) return undefined;
     const bytes = Buffer.alloc(this.#parts.length * ENTRY_BYTES);
-    let at = 0;
+    let bytePosition = 0;
     for (const { offset, position, maxTimestamp } of this.#parts) {
-      at = bytes.writeDoubleBE(offset, at);
-      at = bytes.writeUInt32BE(position, at);
-      at = bytes.writeDoubleBE(maxTimestamp, at);
+      bytePosition = bytes.writeDoubleBE(offset, bytePosition);
+      bytePosition = bytes.writeUInt32BE(position, bytePosition);
+      bytePosition = bytes.writeDoubleBE(maxTimestamp, bytePosition);
     }
     return bytes;
   }

@@ -36,7 +36,7 @@ interface Changes {
 }
 
 interface PendingSnapshot extends Snapshot {
-  readonly member: SnapshotMember;
+  readonly log: SnapshotMember;
 }
 
 export interface SnapshotManagerDeps {
@@ -64,9 +64,9 @@ export class SnapshotManager {
   }
 
   /** Records `bytes` of appended or replayed batches that no snapshot covers yet. */
-  appended(member: SnapshotMember, bytes: number): void {
-    const changes = this.#changed.get(member);
-    if (changes === undefined) this.#changed.set(member, { bytes, sinceMs: this.#deps.clock.monotonic() });
+  appended(log: SnapshotMember, bytes: number): void {
+    const changes = this.#changed.get(log);
+    if (changes === undefined) this.#changed.set(log, { bytes, sinceMs: this.#deps.clock.monotonic() });
     else changes.bytes += bytes;
     this.#scheduleCheck();
   }
@@ -82,7 +82,7 @@ export class SnapshotManager {
    * @throws DatabaseError
    */
   async saveAll(): Promise<void> {
-    for (const member of this.#changed.keys()) this.#take(member);
+    for (const log of this.#changed.keys()) this.#takePendingSnapshot(log);
     while (await this.#save());
   }
 
@@ -92,8 +92,8 @@ export class SnapshotManager {
    * @throws DatabaseError, or the error from `work`
    */
   async saveAfter(work: () => Promise<void>): Promise<void> {
-    for (const [member, { bytes }] of this.#changed)
-      if (bytes >= (this.#sizes.get(member) ?? 0)) this.#take(member);
+    for (const [log, { bytes }] of this.#changed)
+      if (bytes >= (this.#sizes.get(log) ?? 0)) this.#takePendingSnapshot(log);
     await work();
     while (!this.#stopped && (await this.#save()));
   }
@@ -103,10 +103,10 @@ export class SnapshotManager {
    * @param waitForCommit returns a promise that resolves after the next group commit
    * @throws DatabaseError
    */
-  async saveNow(member: SnapshotMember, waitForCommit: () => Promise<void>): Promise<void> {
-    const pending = this.#createSnapshot(member);
-    while (!member.inactive && member.durableEndOffset < pending.offset) await waitForCommit();
-    if (!member.inactive) await this.#store([pending]);
+  async saveNow(log: SnapshotMember, waitForCommit: () => Promise<void>): Promise<void> {
+    const pending = this.#createSnapshot(log);
+    while (!log.inactive && log.durableEndOffset < pending.offset) await waitForCommit();
+    if (!log.inactive) await this.#store([pending]);
   }
 
   #scheduleCheck(): void {
@@ -119,14 +119,14 @@ export class SnapshotManager {
   async #check(): Promise<void> {
     const { clock, config } = this.#deps;
     const now = clock.monotonic();
-    for (const [member, { bytes, sinceMs }] of this.#changed) {
+    for (const [log, { bytes, sinceMs }] of this.#changed) {
       // Only offsets below the latest snapshot can be compacted, so a compacted topic needs a snapshot within
       // `max.compaction.lag.ms`.
-      const lagMs = member.config.compacts ? member.config.maxCompactionLagMs : Infinity;
+      const lagMs = log.config.compacts ? log.config.maxCompactionLagMs : Infinity;
       const isDue =
         bytes >= config.snapshotBytes || now - sinceMs >= Math.min(config.snapshotIntervalMs, lagMs);
-      if (member.inactive) this.#changed.delete(member);
-      else if (isDue && bytes >= (this.#sizes.get(member) ?? 0)) this.#take(member);
+      if (log.inactive) this.#changed.delete(log);
+      else if (isDue && bytes >= (this.#sizes.get(log) ?? 0)) this.#takePendingSnapshot(log);
     }
     try {
       while (await this.#save());
@@ -137,17 +137,17 @@ export class SnapshotManager {
     if (this.#changed.size > 0 || this.#pending.length > 0) this.#scheduleCheck();
   }
 
-  #take(member: SnapshotMember): void {
-    this.#changed.delete(member);
+  #takePendingSnapshot(log: SnapshotMember): void {
+    this.#changed.delete(log);
     // An inactive (fenced or closed) log has already dropped its producer state.
-    if (!member.inactive) this.#pending.push(this.#createSnapshot(member));
+    if (!log.inactive) this.#pending.push(this.#createSnapshot(log));
   }
 
-  #createSnapshot(member: SnapshotMember): PendingSnapshot {
-    const content = member.takeSnapshot();
-    this.#sizes.set(member, content?.length ?? 0);
-    const { logId, endOffset: offset, epochs } = member;
-    return { member, logId, offset, content, epochs: epochs.entries };
+  #createSnapshot(log: SnapshotMember): PendingSnapshot {
+    const content = log.takeSnapshot();
+    this.#sizes.set(log, content?.length ?? 0);
+    const { logId, endOffset: offset, epochs } = log;
+    return { log, logId, offset, content, epochs: epochs.entries };
   }
 
   /**
@@ -159,10 +159,10 @@ export class SnapshotManager {
     const remaining: PendingSnapshot[] = [];
     let bytes = 0;
     for (const snapshot of this.#pending) {
-      const { member, logId, offset, content } = snapshot;
+      const { log, logId, offset, content } = snapshot;
       const isFull = toSave.size === MAX_SNAPSHOTS_PER_STATEMENT || bytes >= MAX_BYTES_PER_STATEMENT;
-      if (isFull || offset > member.durableEndOffset) {
-        if (!member.inactive) remaining.push(snapshot);
+      if (isFull || offset > log.durableEndOffset) {
+        if (!log.inactive) remaining.push(snapshot);
         continue;
       }
       bytes += content?.length ?? 0;
@@ -181,8 +181,8 @@ export class SnapshotManager {
 
   async #store(snapshots: readonly PendingSnapshot[]): Promise<void> {
     await this.#deps.sequencer.saveSnapshots(
-      snapshots.map((pending) => ({ ...pending, aborted: pending.member.aborted.unstored(pending.offset) })),
+      snapshots.map((pending) => ({ ...pending, aborted: pending.log.aborted.unsavedBelow(pending.offset) })),
     );
-    for (const { member, offset } of snapshots) member.snapshotSaved(offset);
+    for (const { log, offset } of snapshots) log.snapshotSaved(offset);
   }
 }

@@ -257,7 +257,7 @@ export class StoredBatches {
     for (const part of cursors) {
       if (length >= wantedBytes || ranges.length === this.#maxRowsPerRead) break;
       const size = Math.min(part.row.length - part.position, wantedBytes - length);
-      ranges.push({ ...part, at: length, size });
+      ranges.push({ ...part, bufferPosition: length, size });
       length += size;
     }
     const memory = this.#memory.allocate(length);
@@ -266,7 +266,9 @@ export class StoredBatches {
       // If one read fails, the others might still be writing to the buffer. The buffer is therefore not
       // returned to the pool after an error.
       await Promise.all(
-        ranges.map((part) => this.#readRange(part, bytes.subarray(part.at, part.at + part.size))),
+        ranges.map((part) =>
+          this.#readRange(part, bytes.subarray(part.bufferPosition, part.bufferPosition + part.size)),
+        ),
       );
       return buildChunk(logId, { ranges, bytes, memory }, offset);
     } catch (error) {
@@ -304,7 +306,7 @@ export class StoredBatches {
 
 interface ReadRange extends RowCursor {
   /** The position of this range in the chunk's buffer. */
-  readonly at: number;
+  readonly bufferPosition: number;
   readonly size: number;
 }
 
@@ -322,7 +324,7 @@ function buildChunk(logId: number, { ranges, bytes, memory }: FetchedRanges, off
   let at = 0;
   let next = first!.offset;
   let rest: RowCursor | undefined;
-  for (const { row, position, at: rangeStart, size: rangeSize } of ranges) {
+  for (const { row, position, bufferPosition: rangeStart, size: rangeSize } of ranges) {
     const end = rangeStart + rangeSize;
     const seed = maskSeed(row.object, logId);
     while (at < end) {

@@ -31,7 +31,7 @@ import type { Throttler } from './throttler.ts';
 //
 // Invariant: the caller supplies each batch and marker once, in offset order.
 
-interface OpenAborted {
+interface OpenAbortedTransaction {
   readonly transaction: AbortedTransaction;
   /** True once a batch of the transaction has been seen. */
   seen: boolean;
@@ -41,7 +41,7 @@ export class TransactionOutcomes {
   /** The aborted transactions, sorted by first offset. */
   readonly #upcoming: AbortedTransaction[];
   #nextUpcoming = 0;
-  readonly #openAborted = new Map<number, OpenAborted>();
+  readonly #openAborted = new Map<number, OpenAbortedTransaction>();
   readonly #openCommitted = new Set<number>();
 
   constructor(aborted: readonly AbortedTransaction[]) {
@@ -50,7 +50,7 @@ export class TransactionOutcomes {
 
   /** Processes a data batch. Returns true if it belongs to an aborted transaction. */
   onData(bytes: Uint8Array, at: number): boolean {
-    this.#beginUpTo(batchLastOffset(bytes, at));
+    this.#openAbortedUpTo(batchLastOffset(bytes, at));
     if (!batchIsTransactional(bytes, at)) return false;
     const producerId = batchProducerId(bytes, at);
     const aborted = this.#openAborted.get(producerId);
@@ -71,7 +71,7 @@ export class TransactionOutcomes {
     bytes: Uint8Array,
     at: number,
   ): { readonly removable: boolean; readonly aborted: AbortedTransaction | undefined } {
-    this.#beginUpTo(batchLastOffset(bytes, at));
+    this.#openAbortedUpTo(batchLastOffset(bytes, at));
     // An earlier compaction has removed the marker record.
     if (batchRecordCount(bytes, at) === 0) return { removable: true, aborted: undefined };
     const marker = readMarker(bytes, at);
@@ -88,7 +88,7 @@ export class TransactionOutcomes {
     return { removable: false, aborted: undefined };
   }
 
-  #beginUpTo(offset: number): void {
+  #openAbortedUpTo(offset: number): void {
     for (; this.#nextUpcoming < this.#upcoming.length; this.#nextUpcoming++) {
       const transaction = this.#upcoming[this.#nextUpcoming]!;
       if (transaction.firstOffset > offset) return;

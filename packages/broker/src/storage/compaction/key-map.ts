@@ -18,7 +18,7 @@ export class KeyMap {
   readonly capacity: number;
   readonly #slots: number;
   readonly #digests: Uint32Array;
-  readonly #ends: Float64Array;
+  readonly #offsetsPlusOne: Float64Array;
   readonly #digest = new Uint32Array(DIGEST_WORDS);
   #size = 0;
 
@@ -32,7 +32,7 @@ export class KeyMap {
     this.#slots = Math.max(2, Math.min(Math.floor(maxBytes / KEY_MAP_SLOT_BYTES), needed));
     this.capacity = Math.min(this.#slots - 1, Math.max(1, Math.floor(this.#slots * loadFactor)));
     this.#digests = new Uint32Array(this.#slots * DIGEST_WORDS);
-    this.#ends = new Float64Array(this.#slots);
+    this.#offsetsPlusOne = new Float64Array(this.#slots);
   }
 
   get size(): number {
@@ -40,7 +40,7 @@ export class KeyMap {
   }
 
   get memoryBytes(): number {
-    return this.#digests.byteLength + this.#ends.byteLength;
+    return this.#digests.byteLength + this.#offsetsPlusOne.byteLength;
   }
 
   /**
@@ -49,19 +49,19 @@ export class KeyMap {
    */
   put(key: Uint8Array, offset: number): boolean {
     const slot = this.#find(key);
-    if (this.#ends[slot] === 0) {
+    if (this.#offsetsPlusOne[slot] === 0) {
       if (this.#size === this.capacity) return false;
       this.#size += 1;
       this.#digests.set(this.#digest, slot * DIGEST_WORDS);
     }
-    assert(offset >= this.#ends[slot]! - 1, 'keys must be added in offset order');
-    this.#ends[slot] = offset + 1;
+    assert(offset >= this.#offsetsPlusOne[slot]! - 1, 'keys must be added in offset order');
+    this.#offsetsPlusOne[slot] = offset + 1;
     return true;
   }
 
   /** Returns the latest offset of `key`, or -1 if it is not in the map. */
   get(key: Uint8Array): number {
-    return this.#ends[this.#find(key)]! - 1;
+    return this.#offsetsPlusOne[this.#find(key)]! - 1;
   }
 
   /** Returns the key's slot, or the free slot where it would be inserted. */
@@ -70,7 +70,7 @@ export class KeyMap {
     digestInto(wanted, key);
     const digests = this.#digests;
     let slot = wanted[0]! % this.#slots;
-    while (this.#ends[slot] !== 0) {
+    while (this.#offsetsPlusOne[slot] !== 0) {
       const at = slot * DIGEST_WORDS;
       if (
         digests[at] === wanted[0] &&

@@ -102,9 +102,9 @@ export class Checkpointer {
     if (this.#stopped) return;
     const { config, wal, commit } = this.#deps;
     if (this.#flushIsDue) this.flush();
-    const isLargeEnough =
+    const reachedSizeThreshold =
       wal.sealedBytes >= config.walCheckpointBytes || commit.directBytes >= config.directCheckpointBytes;
-    if (isLargeEnough || wal.full) this.start();
+    if (reachedSizeThreshold || wal.full) this.start();
   }
 
   /** Flushes tails to segments until at most half of `flushBytes` remains unwritten. */

@@ -144,7 +144,7 @@ export class SpaceReserve {
   }
 
   /** Call before recovery. Deletes the reserve if free space is low. */
-  async release(): Promise<void> {
+  async releaseIfLowOnSpace(): Promise<void> {
     const { free } = await this.#disk.space(this.#directory);
     if (free >= this.#config.reserveBytes) return;
     for (const path of [this.#path, this.#tempPath]) await this.#disk.remove(path);

@@ -63,7 +63,7 @@ async function removePartitionDirectory(disk: Disk, storeDirectory: string, id: 
   for (const entry of await disk.list(removed)) await disk.remove(`${removed}/${entry.name}`);
 }
 
-interface Owner {
+interface TopicNameOwner {
   /**
    * The topic ID that owns the topic name. Undefined if the disk might hold partitions of several topic IDs
    * under that name.
@@ -82,7 +82,7 @@ const DONE = Promise.resolve();
  * the check O(1) per opened partition.
  */
 export class TopicNameIndex {
-  readonly #owners = new Map<string, Owner>();
+  readonly #owners = new Map<string, TopicNameOwner>();
 
   constructor(stored: Iterable<PartitionId>) {
     for (const id of stored) {
@@ -149,10 +149,10 @@ export async function openLocalLogStore(options: LocalLogOptions): Promise<Local
   const recover = async () => {
     // Create the directory now, because DescribeLogDirs may query its disk before the first append.
     await makeDurableDirectory(options.disk, options.directory);
-    await reserve.release();
+    await reserve.releaseIfLowOnSpace();
     const recovered = await recoverStore({ ...options, config });
-    const isNew = recovered.nextSequence === 1;
-    return { recovered, isFull: !isNew && (await reserve.isMissingOnFullDisk()) };
+    const isNewStore = recovered.nextSequence === 1;
+    return { recovered, isFull: !isNewStore && (await reserve.isMissingOnFullDisk()) };
   };
   const { recovered, isFull } = await recover().catch((error: unknown) => {
     throw error instanceof LogError

@@ -479,7 +479,7 @@ class StoreRecovery {
   async finish(): Promise<ReadonlyMap<string, LocalPartitionLog>> {
     for (const { log, section } of this.#lastDirectWrites)
       if (log.offlineError === undefined) await rewriteSegment(log.state, section);
-    const carried = new Map(this.#logs.entries().filter(([, log]) => this.#mayBeCarried(log)));
+    const carried = new Map(this.#logs.entries().filter(([, log]) => this.#canBeCarriedOver(log)));
     if (carried.size <= this.#context.config.maxFlushedAtStartup) carried.clear();
     for (const [key, log] of carried) this.partitions.set(key, log.state.checkpoint);
     const toSync = this.#logs.entries().filter(([key]) => !carried.has(key));
@@ -494,7 +494,7 @@ class StoreRecovery {
   }
 
   /** Returns true if the log's state consists only of its checkpoint and its in-memory batches. */
-  #mayBeCarried(log: LocalPartitionLog): boolean {
+  #canBeCarriedOver(log: LocalPartitionLog): boolean {
     const { tail } = log;
     return (
       log.offlineError === undefined &&

@@ -132,22 +132,22 @@ const KEEP_ALIVE_AFTER_MS = 10_000;
  * `on`. It is `remote_apply`, the only stronger value, if the server, database or role is configured that way
  * (`reset_val`).
  */
-const PIN = `set_config('synchronous_commit', (
+const SET_SYNCHRONOUS_COMMIT = `set_config('synchronous_commit', (
   select case reset_val when 'remote_apply' then reset_val else 'on' end
   from pg_settings where name = 'synchronous_commit'), false)`;
-const REPIN = { name: '', text: `select ${PIN}` };
+const REFRESH_SYNCHRONOUS_COMMIT = { name: '', text: `select ${SET_SYNCHRONOUS_COMMIT}` };
 /**
  * How often a session runs `SET_SYNCHRONOUS_COMMIT` again, so that it notices when the server is switched to
  * `remote_apply`.
  */
-const REPIN_MS = 10_000;
+const REFRESH_INTERVAL_MS = 10_000;
 
 const BEGIN_SESSION = {
   name: '',
   text: `select set_config('search_path', $1, false), set_config('statement_timeout', $2, false),
     set_config('idle_in_transaction_session_timeout', $3, false),
     set_config('default_transaction_isolation', 'read committed', false),
-    set_config('bytea_output', 'hex', false), ${PIN}, pg_is_in_recovery() as standby`,
+    set_config('bytea_output', 'hex', false), ${SET_SYNCHRONOUS_COMMIT}, pg_is_in_recovery() as standby`,
 };
 const COMMIT = { name: '', text: 'commit' };
 /**
@@ -222,7 +222,7 @@ class PostgresConnection implements Connection {
   readonly #client: Client;
   readonly #clock: Clock;
   readonly #pipelined: boolean;
-  #pinnedAtMs: number;
+  #refreshedAtMs: number;
   readonly #endCallbacks: (() => void)[] = [];
   #ended = false;
   #standbyWaitCanceled = false;
@@ -230,7 +230,7 @@ class PostgresConnection implements Connection {
   constructor(database: string, client: Client, clock: Clock, pipelined: boolean) {
     this.#clock = clock;
     this.#pipelined = pipelined;
-    this.#pinnedAtMs = clock.monotonic();
+    this.#refreshedAtMs = clock.monotonic();
     this.#database = database;
     this.#client = client;
     // Pending queries also receive the error.
@@ -249,13 +249,13 @@ class PostgresConnection implements Connection {
     statement: Statement,
     values: readonly SqlValue[] = [],
   ): Promise<readonly Row[]> {
-    if (this.#clock.monotonic() - this.#pinnedAtMs >= REPIN_MS) {
-      this.#pinnedAtMs = this.#clock.monotonic();
-      const repinned = this.#run(REPIN, []);
+    if (this.#clock.monotonic() - this.#refreshedAtMs >= REFRESH_INTERVAL_MS) {
+      this.#refreshedAtMs = this.#clock.monotonic();
+      const refresh = this.#run(REFRESH_SYNCHRONOUS_COMMIT, []);
       // On a pipelined connection, waiting here would let later statements overtake this one. If the refresh
       // fails, the previous synchronous_commit value stays in effect.
-      if (this.#pipelined) repinned.catch(() => {});
-      else await repinned;
+      if (this.#pipelined) refresh.catch(() => {});
+      else await refresh;
     }
     const result = await this.#run(statement, values);
     // A multi-statement text returns several results, which no caller needs.

@@ -232,7 +232,7 @@ export interface PostgresOptions {
 
 const SCHEMA = /^[a-z][a-z0-9_]{0,62}$/;
 /** The maximum number of attempts for a transaction that keeps conflicting. */
-const ATTEMPTS = 10;
+const MAX_ATTEMPTS = 10;
 const STATEMENT_MS = 8000;
 const BEGIN = { name: '', text: 'begin' };
 const ROLLBACK = { name: '', text: 'rollback' };
@@ -297,7 +297,8 @@ class PostgresDatabase implements Database {
       try {
         return await this.#pool.use((connection) => inTransaction(connection, work));
       } catch (error) {
-        const shouldRetry = error instanceof DatabaseError && error.code === 'CONFLICT' && attempt < ATTEMPTS;
+        const shouldRetry =
+          error instanceof DatabaseError && error.code === 'CONFLICT' && attempt < MAX_ATTEMPTS;
         if (!shouldRetry) throw error;
       }
     }

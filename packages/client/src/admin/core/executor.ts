@@ -398,7 +398,7 @@ export async function executeOnBrokers<Value>(
 }
 
 /** Returns an `onRetry` callback that invalidates the cached group coordinator after a coordinator error. */
-export function invalidateGroupCoordinator(
+export function createGroupCoordinatorInvalidator(
   context: AdminContext,
 ): (group: string, errorCode: number) => void {
   return (group, errorCode) => {

@@ -47,7 +47,7 @@ import {
   executeBatch,
   executeOnBrokers,
   fetchBrokerIds,
-  invalidateGroupCoordinator,
+  createGroupCoordinatorInvalidator,
   type Outcome,
   routeToCoordinators,
 } from '../core/executor.ts';
@@ -178,7 +178,7 @@ export function describeGroups(
         description: 'describing groups',
         items: groups.map((group) => requireNonEmpty(group, 'a group id')),
         route: routeToCoordinators(context, 'group', (group) => group),
-        onRetry: invalidateGroupCoordinator(context),
+        onRetry: createGroupCoordinatorInvalidator(context),
         send: async (target, batch, request) => {
           const found = new Map<string, Outcome<GroupDescription>>();
           for (const describer of DESCRIBERS) {

@@ -32,7 +32,7 @@ import { groupBy, partitionKey, requireInteger, requireNonEmpty } from '../core/
 import type { CallOptions } from '../core/call-options.ts';
 import {
   executeBatch,
-  invalidateGroupCoordinator,
+  createGroupCoordinatorInvalidator,
   type Outcome,
   routeToCoordinators,
 } from '../core/executor.ts';
@@ -72,7 +72,7 @@ export function committedOffsets(
         description: 'reading committed offsets',
         items: groups.map((group) => requireNonEmpty(group, 'a group id')),
         route: routeToCoordinators(context, 'group', (group) => group),
-        onRetry: invalidateGroupCoordinator(context),
+        onRetry: createGroupCoordinatorInvalidator(context),
         send: async (target, batch, request) => {
           const version = await context.cluster.version(target, offsetFetchApi, request);
           if (version !== undefined && version >= BATCHED_FETCH_MIN_VERSION)

@@ -20,7 +20,7 @@ import { requireNonEmpty } from '../core/arguments.ts';
 import type { CallOptions } from '../core/call-options.ts';
 import {
   executeBatch,
-  invalidateGroupCoordinator,
+  createGroupCoordinatorInvalidator,
   type Outcome,
   routeToCoordinators,
 } from '../core/executor.ts';
@@ -54,7 +54,7 @@ function deleteGroups(context: AdminContext): OneOrMany<string, void, CallOption
         description: 'deleting groups',
         items: groups.map((group) => requireNonEmpty(group, 'a group id')),
         route: routeToCoordinators(context, 'group', (group) => group),
-        onRetry: invalidateGroupCoordinator(context),
+        onRetry: createGroupCoordinatorInvalidator(context),
         send: async (target, batch, request) => {
           const message = newDeleteGroupsRequest({ groupsNames: [...batch] });
           const response = await context.request(target, deleteGroupsApi, message, request);

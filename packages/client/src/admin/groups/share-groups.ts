@@ -21,7 +21,7 @@ import type { TopicPartition } from '../../record.ts';
 import type { AdminContext } from '../core/admin-context.ts';
 import { groupBy, partitionKey, requireInteger, requireNonEmpty } from '../core/arguments.ts';
 import type { CallOptions } from '../core/call-options.ts';
-import { executeBatch, invalidateGroupCoordinator, routeToCoordinators } from '../core/executor.ts';
+import { executeBatch, createGroupCoordinatorInvalidator, routeToCoordinators } from '../core/executor.ts';
 import { oneOrMany, type OneOrMany, type Results } from '../core/results.ts';
 
 export interface ShareGroupOffset extends TopicPartition {
@@ -83,7 +83,7 @@ function describeOffsets(context: AdminContext): ShareGroupsAdmin['offsets'] {
         description: 'reading offsets of share groups',
         items: groups.map((group) => requireNonEmpty(group, 'a group id')),
         route: routeToCoordinators(context, 'group', (group) => group),
-        onRetry: invalidateGroupCoordinator(context),
+        onRetry: createGroupCoordinatorInvalidator(context),
         send: async (target, batch, request) => {
           const message = newDescribeShareGroupOffsetsRequest({
             groups: batch.map((groupId) => ({ groupId, topics: null })),
@@ -129,7 +129,7 @@ async function alterOffsets(
       description: `setting offsets of share group ${key}`,
       items: offsets,
       route: (batch) => Promise.resolve(batch.map(() => ({ target: { coordinator: 'group', key } }))),
-      onRetry: (_, errorCode) => invalidateGroupCoordinator(context)(key, errorCode),
+      onRetry: (_, errorCode) => createGroupCoordinatorInvalidator(context)(key, errorCode),
       send: async (target, batch, request) => {
         const topics = Array.from(
           groupBy(batch, ({ topic }) => topic),
@@ -180,7 +180,7 @@ function deleteOffsets(
       description: `deleting offsets of share group ${key}`,
       items: topics,
       route: (batch) => Promise.resolve(batch.map(() => ({ target: { coordinator: 'group', key } }))),
-      onRetry: (_, errorCode) => invalidateGroupCoordinator(context)(key, errorCode),
+      onRetry: (_, errorCode) => createGroupCoordinatorInvalidator(context)(key, errorCode),
       send: async (target, batch, request) => {
         const message = newDeleteShareGroupOffsetsRequest({
           groupId: key,

@@ -114,11 +114,12 @@ function replicaSteps(
     const reason = `the replication factor ${replicationFactor} exceeds the number of brokers (${brokers.length})`;
     return [{ step: 'rejected', topic, reason }];
   }
-  const load = new Map(brokers.map((broker) => [broker, 0]));
-  for (const current of replicas) for (const broker of current) load.set(broker, (load.get(broker) ?? 0) + 1);
+  const replicaCounts = new Map(brokers.map((broker) => [broker, 0]));
+  for (const current of replicas)
+    for (const broker of current) replicaCounts.set(broker, (replicaCounts.get(broker) ?? 0) + 1);
   return replicas.flatMap((current, partition) => {
     if (current.length === replicationFactor) return [];
-    const to = resizeReplicas(current, replicationFactor, brokers, load);
+    const to = resizeReplicas(current, replicationFactor, brokers, replicaCounts);
     return [{ step: 'reassign' as const, topic, partition, from: current, to }];
   });
 }
@@ -131,16 +132,17 @@ function resizeReplicas(
   current: readonly number[],
   count: number,
   brokers: readonly number[],
-  load: Map<number, number>,
+  replicaCounts: Map<number, number>,
 ): number[] {
   const to = current.slice(0, count);
-  for (const removed of current.slice(count)) load.set(removed, (load.get(removed) ?? 1) - 1);
+  for (const removed of current.slice(count))
+    replicaCounts.set(removed, (replicaCounts.get(removed) ?? 1) - 1);
   while (to.length < count) {
     const candidates = brokers.filter((broker) => !to.includes(broker));
     const leastLoaded = candidates.reduce((best, broker) =>
-      (load.get(broker) ?? 0) < (load.get(best) ?? 0) ? broker : best,
+      (replicaCounts.get(broker) ?? 0) < (replicaCounts.get(best) ?? 0) ? broker : best,
     );
-    load.set(leastLoaded, (load.get(leastLoaded) ?? 0) + 1);
+    replicaCounts.set(leastLoaded, (replicaCounts.get(leastLoaded) ?? 0) + 1);
     to.push(leastLoaded);
   }
   return to;

@@ -138,7 +138,7 @@ export function scramWithNonce(
   // Kafka's extension for delegation tokens.
   const extension = delegationToken ? ',tokenauth=true' : '';
   const clientFirstBare = `n=${saslName(username)},r=${nonce}${extension}`;
-  let expected: Buffer | undefined;
+  let expectedSignature: Buffer | undefined;
   let done = false;
 
   const prove = async (
@@ -151,7 +151,7 @@ export function scramWithNonce(
     const withoutProof = `c=${NO_CHANNEL_BINDING},r=${combinedNonce}`;
     const authMessage = `${clientFirstBare},${text},${withoutProof}`;
     const proof = xor(clientKey, hmac(hash, storedKey, authMessage));
-    expected = hmac(hash, hmac(hash, salted, 'Server Key'), authMessage);
+    expectedSignature = hmac(hash, hmac(hash, salted, 'Server Key'), authMessage);
     return Buffer.from(`${withoutProof},p=${proof.toString('base64')}`);
   };
 
@@ -161,13 +161,13 @@ export function scramWithNonce(
       const text = Buffer.from(challenge).toString('utf8');
       if (done)
         throw clientError('PROTOCOL_ERROR', 'the broker sent a SCRAM message after the exchange ended');
-      if (expected === undefined) {
+      if (expectedSignature === undefined) {
         const message = parseServerFirst(text);
         validateServerFirst(message, nonce);
         return prove(text, message);
       }
       done = true;
-      checkSignature(parseServerFinal(text), expected);
+      checkSignature(parseServerFinal(text), expectedSignature);
       return undefined;
     },
   };
@@ -190,11 +190,14 @@ function validateServerFirst(message: ServerFirst, nonce: string): void {
   }
 }
 
-function checkSignature(final: { signature: Buffer } | { error: string }, expected: Buffer): void {
+function checkSignature(final: { signature: Buffer } | { error: string }, expectedSignature: Buffer): void {
   if ('error' in final) {
     throw clientError('PROTOCOL_ERROR', `the broker rejected SCRAM authentication: ${final.error}`);
   }
-  if (final.signature.length !== expected.length || !crypto().timingSafeEqual(final.signature, expected)) {
+  if (
+    final.signature.length !== expectedSignature.length ||
+    !crypto().timingSafeEqual(final.signature, expectedSignature)
+  ) {
     throw clientError(
       'PROTOCOL_ERROR',
       "the broker's SCRAM signature is wrong, so it does not have this user's credentials",

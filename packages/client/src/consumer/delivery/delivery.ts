@@ -65,7 +65,7 @@ export class Delivery {
     while (!this.#finished) {
       const slice = await this.#source.pollPartition(this.#only, max, signal);
       // The partition might have been paused or revoked while the promise was resolving.
-      if (slice === undefined || this.#isDeliverable(slice)) return this.#begin(slice);
+      if (slice === undefined || this.#acceptOrPutBack(slice)) return this.#begin(slice);
     }
     return undefined;
   }
@@ -140,7 +140,7 @@ export class Delivery {
    * Returns whether the slice can still be delivered. If not, puts its records back into the buffer, unless a
    * seek or revocation has invalidated them.
    */
-  #isDeliverable(slice: PolledSlice): boolean {
+  #acceptOrPutBack(slice: PolledSlice): boolean {
     if (!slice.partition.valid) return false;
     const { paused, revoking } = slice.partition.assigned;
     if (!paused && !revoking && !this.#finished) return true;

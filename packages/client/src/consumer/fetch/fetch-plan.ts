@@ -18,7 +18,7 @@ export interface BrokerPlan {
   /** Partitions whose buffer is full, but which the application is reading. They should have space soon. */
   draining: AssignedPartition[];
   /** Whether all topics have ids. */
-  withIds: boolean;
+  hasTopicIds: boolean;
 }
 
 export interface FetchPlan {
@@ -76,7 +76,7 @@ export function planFetches(
     const broker = usesFollower ? partition.preferredReplica : info.leader;
     let plan = brokers.get(broker);
     if (plan === undefined) {
-      plan = { requested: new Map(), partitions: new Map(), draining: [], withIds: true };
+      plan = { requested: new Map(), partitions: new Map(), draining: [], hasTopicIds: true };
       brokers.set(broker, plan);
     }
     if (partition.paused) continue;
@@ -87,7 +87,7 @@ export function planFetches(
     partition.slow = false;
     // Remember the leader epoch, so that the position is validated after the next leader change (KIP-320).
     if (partition.leaderEpoch < 0) partition.leaderEpoch = info.leaderEpoch;
-    if (topic.id.every((byte) => byte === 0)) plan.withIds = false;
+    if (topic.id.every((byte) => byte === 0)) plan.hasTopicIds = false;
     plan.partitions.set(partition.key, partition);
     plan.requested.set(partition.key, {
       topic: partition.topic,

@@ -68,7 +68,7 @@ interface BrokerFetchState {
   waitingSince: number | undefined;
 }
 
-const API = { request: fetchRequest, response: fetchResponse };
+const fetchApi = { request: fetchRequest, response: fetchResponse };
 /** Maximum time that a fetch waits for draining partitions. */
 const DRAIN_WAIT_MS = 10;
 /** Cap on `fetch.max.wait.ms` while a partition with a full buffer is left out of the fetch. */
@@ -154,7 +154,7 @@ export class Fetcher {
     try {
       // Use the main connection, so that the request does not wait for a long poll. Sessions are not tied to
       // a connection.
-      await this.#cluster.request(broker, API, request, { timeout: CLOSE_TIMEOUT_MS, minVersion: 7 });
+      await this.#cluster.request(broker, fetchApi, request, { timeout: CLOSE_TIMEOUT_MS, minVersion: 7 });
     } catch {
       // The broker evicts the session eventually.
     }
@@ -253,7 +253,7 @@ export class Fetcher {
     try {
       response = await this.#cluster.request(
         broker,
-        API,
+        fetchApi,
         (version) => {
           session ??= state.session.next(plan.requested, version > LAST_VERSION_WITH_NAMES);
           return this.#buildRequest(session, wait, requestMaxBytes, version);
@@ -263,7 +263,7 @@ export class Fetcher {
           brokerWaitMs: wait,
           disconnectOnTimeout: true,
           signal: this.#closing.signal,
-          ...(plan.withIds ? {} : { maxVersion: LAST_VERSION_WITH_NAMES }),
+          ...(plan.hasTopicIds ? {} : { maxVersion: LAST_VERSION_WITH_NAMES }),
         },
       );
     } catch (error) {

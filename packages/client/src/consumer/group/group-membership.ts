@@ -109,7 +109,7 @@ class GroupMembership implements Membership {
   #topics: readonly string[] = [];
   #member: Member | undefined;
   #state: MembershipState = { state: 'joining' };
-  #retry: Timer | undefined;
+  #retryTimer: Timer | undefined;
   #leaving: Promise<void> | undefined;
 
   constructor(cluster: Cluster, options: GroupOptions) {
@@ -180,7 +180,7 @@ class GroupMembership implements Membership {
   }
 
   async #leave(notify: boolean): Promise<void> {
-    this.#retry?.cancel();
+    this.#retryTimer?.cancel();
     this.#state = { state: 'left' };
     await this.#member?.leave(notify);
   }
@@ -210,7 +210,7 @@ class GroupMembership implements Membership {
         error,
       });
     }
-    this.#retry = clock.setTimer(backoff(retryBackoff, failures, random), () =>
+    this.#retryTimer = clock.setTimer(backoff(retryBackoff, failures, random), () =>
       this.#selectProtocol(failures),
     );
   }

@@ -301,10 +301,10 @@ export class GroupOffsets implements OffsetStore {
   commit(
     offsets: readonly OffsetToCommit[],
     signal?: AbortSignal,
-    check: () => void = () => {},
+    checkOwnership: () => void = () => {},
   ): Promise<void> {
     if (offsets.length === 0) return Promise.resolve();
-    const run = (): Promise<void> => this.#commit(offsets, signal, check);
+    const run = (): Promise<void> => this.#commit(offsets, signal, checkOwnership);
     return this.#commits.run(() => {
       if (!commitChannel.hasSubscribers) return run();
       return commitChannel.tracePromise(run, {
@@ -318,17 +318,17 @@ export class GroupOffsets implements OffsetStore {
   async #commit(
     offsets: readonly OffsetToCommit[],
     signal: AbortSignal | undefined,
-    check: () => void,
+    checkOwnership: () => void,
   ): Promise<void> {
     const deadline = this.#cluster.clock.monotonic() + API_TIMEOUT_MS;
     let remaining = offsets;
     const originalIds = new Map<string, Uint8Array>();
     for (let failures = 0; ;) {
       throwIfAborted(signal, 'a commit');
-      check();
+      checkOwnership();
       const member = this.#owner.metadata;
       const outcome = await this.#attempt(async () => {
-        const ids = await this.#ids(remaining, signal);
+        const ids = await this.#resolveTopicIds(remaining, signal);
         this.#checkNotRecreated(ids, originalIds);
         const { message } = await this.#cluster.request(
           { coordinator: 'group', key: this.#groupId },
@@ -393,7 +393,7 @@ export class GroupOffsets implements OffsetStore {
     let found: readonly OffsetToCommit[] = [];
     const member = this.#owner.validatesOffsetFetch ? this.#owner.metadata : undefined;
     const outcome = await this.#attempt(async () => {
-      const ids = await this.#ids(partitions, signal);
+      const ids = await this.#resolveTopicIds(partitions, signal);
       const { message } = await this.#cluster.request(
         { coordinator: 'group', key: this.#groupId },
         { request: offsetFetchRequest, response: offsetFetchResponse },
@@ -441,7 +441,10 @@ export class GroupOffsets implements OffsetStore {
     }
   }
 
-  async #ids(partitions: readonly TopicPartition[], signal: AbortSignal | undefined): Promise<TopicIds> {
+  async #resolveTopicIds(
+    partitions: readonly TopicPartition[],
+    signal: AbortSignal | undefined,
+  ): Promise<TopicIds> {
     const names = topicNames(partitions);
     const known = this.#cluster.image.topics;
     const topics = names.every((name) => known.has(name))

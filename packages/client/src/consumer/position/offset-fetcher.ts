@@ -281,10 +281,10 @@ export class OffsetFetcher {
     const queries: ResetQuery[] = [];
     for (const partition of partitions) {
       if (partition.state.phase !== 'resetting') continue;
-      const { to, lost, end } = partition.state;
+      const { to, outOfRangeOffset, end } = partition.state;
       const from = to ?? this.#options.from(partition.topic);
       if (from === 'error') {
-        this.#events.onFatalError(noOffsetError(partition, lost));
+        this.#events.onFatalError(noOffsetError(partition, outOfRangeOffset));
         return;
       }
       const { topic, partition: partitionIndex, positionVersion } = partition;
@@ -293,7 +293,11 @@ export class OffsetFetcher {
       // matches. Looking up the log end after the timestamp would skip records that were produced between the
       // two lookups.
       const firstLookup =
-        lost !== undefined ? 'earliest' : typeof from === 'object' && end === undefined ? 'latest' : from;
+        outOfRangeOffset !== undefined
+          ? 'earliest'
+          : typeof from === 'object' && end === undefined
+            ? 'latest'
+            : from;
       queries.push({
         topic,
         partition: partitionIndex,
@@ -326,7 +330,7 @@ export class OffsetFetcher {
     { offset, leaderEpoch }: FoundOffset,
   ): void {
     if (partition.positionVersion !== positionVersion || partition.state.phase !== 'resetting') return;
-    const { to, lost, end } = partition.state;
+    const { to, outOfRangeOffset, end } = partition.state;
     // The reset policy changed because the topic was recreated. Repeat the lookup.
     if (from !== (to ?? this.#options.from(partition.topic))) return;
     if (offset < 0 && typeof at !== 'object') {
@@ -334,9 +338,12 @@ export class OffsetFetcher {
       const reason = `ListOffsets returned the invalid offset ${offset}`;
       const details = { topic, partition: partitionIndex, retriable: true };
       this.#handleFailure([partition], clientError('PROTOCOL_ERROR', reason, details));
-    } else if (lost !== undefined && chooseOutOfRangeReset(lost, offset, from) === 'latest') {
+    } else if (
+      outOfRangeOffset !== undefined &&
+      chooseOutOfRangeReset(outOfRangeOffset, offset, from) === 'latest'
+    ) {
       partition.resetTo('latest');
-    } else if (at !== from && lost === undefined) {
+    } else if (at !== from && outOfRangeOffset === undefined) {
       partition.state = { phase: 'resetting', to, end: offset };
     } else if (offset < 0) {
       // No record has a timestamp at or after the requested time.

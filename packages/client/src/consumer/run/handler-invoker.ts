@@ -36,7 +36,7 @@ export class HandlerCall implements ProcessingContext {
    * an interruption, not as a failure of the record.
    */
   get interrupted(): boolean {
-    return this.#signal.observed || this.#stopSignal.observed;
+    return this.#signal.wasAccessedAndAborted || this.#stopSignal.wasAccessedAndAborted;
   }
 
   requestStop(reason: unknown): void {
@@ -59,7 +59,7 @@ class LazySignal {
     return this.#controller.signal;
   }
 
-  get observed(): boolean {
+  get wasAccessedAndAborted(): boolean {
     return this.#reason !== undefined && this.#controller !== undefined;
   }
 

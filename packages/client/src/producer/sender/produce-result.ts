@@ -185,7 +185,7 @@ export function closedBatchError(batch: ProducerBatch, reason: string): KafkaErr
 }
 
 /** Adds the batch's topic and partition to a request error, and makes it abortable in a transaction. */
-export function lostError(batch: ProducerBatch, error: KafkaError, transactional: boolean): KafkaError {
+export function toBatchError(batch: ProducerBatch, error: KafkaError, transactional: boolean): KafkaError {
   if (error.topic === batch.topic && error.partition === batch.partition) return error;
   return new KafkaError(error.code, {
     message: withoutHint(error),

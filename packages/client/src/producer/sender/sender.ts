@@ -37,7 +37,7 @@ import {
   classifyProduceError,
   closedBatchError,
   expiredError,
-  lostError,
+  toBatchError,
   mayBeStored,
   produceError,
 } from './produce-result.ts';
@@ -172,7 +172,7 @@ export class BatchOutcomeHandler {
       batch.uncertain = true;
       batch.bufferPinned = true;
     }
-    const batchError = lostError(batch, error, this.#deps.identity.transactional);
+    const batchError = toBatchError(batch, error, this.#deps.identity.transactional);
     if (error.retriable) this.#retry(queue, batch, batchError);
     else this.fail(queue, batch, batchError, batch.uncertain);
   }
@@ -379,9 +379,9 @@ export class Sender {
   /** Number of pending flushes. While it is above 0, batches do not linger. */
   #flushing = 0;
   #drainScheduled = false;
-  #wake: Timer | undefined;
+  #wakeTimer: Timer | undefined;
   #wakeAt = Infinity;
-  #deadline: Timer | undefined;
+  #deadlineTimer: Timer | undefined;
   #stopped = false;
 
   constructor(deps: {
@@ -436,7 +436,9 @@ export class Sender {
       this.#node(queue.leader).queues.add(queue);
     }
     if (queue.leader === NO_LEADER) this.#events.refreshMetadata();
-    this.#deadline ??= this.#clock.setTimer(batch.deadline - this.#clock.monotonic(), () => this.#expire());
+    this.#deadlineTimer ??= this.#clock.setTimer(batch.deadline - this.#clock.monotonic(), () =>
+      this.#expire(),
+    );
     this.scheduleDrain();
   }
 
@@ -517,8 +519,8 @@ export class Sender {
   /** Fails all remaining batches because the producer is closed. */
   stop(reason: string): void {
     this.#stopped = true;
-    this.#wake?.cancel();
-    this.#deadline?.cancel();
+    this.#wakeTimer?.cancel();
+    this.#deadlineTimer?.cancel();
     for (const queue of this.#nonEmptyQueues) {
       for (const batch of [...queue.unacked, ...queue.waiting]) {
         batch.closed = true;
@@ -645,18 +647,18 @@ export class Sender {
 
   #wakeUpAt(at: number, now: number): void {
     if (this.#wakeAt <= at) return;
-    this.#wake?.cancel();
+    this.#wakeTimer?.cancel();
     this.#wakeAt = at;
-    this.#wake = this.#clock.setTimer(at - now, () => {
+    this.#wakeTimer = this.#clock.setTimer(at - now, () => {
       this.#wakeAt = Infinity;
-      this.#wake = undefined;
+      this.#wakeTimer = undefined;
       this.drainAll();
     });
   }
 
   /** Fails the batches that exceeded `deliveryTimeout`. */
   #expire(): void {
-    this.#deadline = undefined;
+    this.#deadlineTimer = undefined;
     if (this.#stopped) return;
     const now = this.#clock.monotonic();
     let next = Infinity;
@@ -674,7 +676,7 @@ export class Sender {
       this.#removeIfIdle(queue);
     }
     this.#events.released();
-    if (next !== Infinity) this.#deadline ??= this.#clock.setTimer(next - now, () => this.#expire());
+    if (next !== Infinity) this.#deadlineTimer ??= this.#clock.setTimer(next - now, () => this.#expire());
     this.scheduleDrain();
   }
 

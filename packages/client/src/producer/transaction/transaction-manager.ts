@@ -33,7 +33,7 @@ import {
  * implicitly.
  */
 const LAST_V1_PRODUCE_VERSION = 11;
-const FEATURE = 'transaction.version';
+const TRANSACTION_VERSION_FEATURE = 'transaction.version';
 const CONCURRENT = ErrorCode.CONCURRENT_TRANSACTIONS;
 /**
  * The backoff in ms after CONCURRENT_TRANSACTIONS. It is short, because the coordinator only has to finish
@@ -199,7 +199,7 @@ export class TransactionManager implements ProducerIdentity {
   }
 
   #protocol(): 1 | 2 {
-    return this.#cluster.feature(FEATURE) >= 2 ? 2 : 1;
+    return this.#cluster.feature(TRANSACTION_VERSION_FEATURE) >= 2 ? 2 : 1;
   }
 
   #notOpenError(): KafkaError {

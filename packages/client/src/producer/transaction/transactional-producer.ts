@@ -244,7 +244,7 @@ class OpenTransaction implements Transaction {
   readonly #endController = new AbortController();
   /** Number of pending `send()` and `sendOffsets()` calls. */
   #pending = 0;
-  #idle: (() => void) | undefined;
+  #onIdle: (() => void) | undefined;
   #failure: { readonly error: unknown } | undefined;
 
   constructor(identity: TransactionManager, producer: TransactionSender) {
@@ -294,7 +294,7 @@ class OpenTransaction implements Transaction {
   async settled(): Promise<void> {
     while (this.#pending > 0) {
       await this.#producer.flush().catch(ignore);
-      if (this.#pending > 0) await new Promise<void>((resolve) => (this.#idle = resolve));
+      if (this.#pending > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve));
     }
     if (this.#failure !== undefined) throw this.#failure.error;
     if (this.#identity.phase !== 'open') throw this.#identity.error;
@@ -337,8 +337,8 @@ class OpenTransaction implements Transaction {
     } finally {
       this.#pending--;
       if (this.#pending === 0) {
-        this.#idle?.();
-        this.#idle = undefined;
+        this.#onIdle?.();
+        this.#onIdle = undefined;
       }
     }
   }

@@ -246,8 +246,8 @@ async function connectToServer(routes: Route[]): Promise<{ connection: PoolClien
     if (fallback === undefined || !(noTls || sqlState(error) === '28000'))
       throw classifyError(error, preferred.address, 'connect');
     const connection = await fallback.pool.connect().catch((fallbackError: unknown) => {
-      const relevant = /does not support SSL/.test(errorMessage(fallbackError)) ? error : fallbackError;
-      throw classifyError(relevant, fallback.address, 'connect');
+      const relevantError = /does not support SSL/.test(errorMessage(fallbackError)) ? error : fallbackError;
+      throw classifyError(relevantError, fallback.address, 'connect');
     });
     routes.splice(0, 2, fallback, preferred);
     return { connection, address: fallback.address };

@@ -96,7 +96,7 @@ const CONFIG_DEF = {
   }),
   'timestamp.fields.list': optional(list('fields without a logical type that hold timestamps')),
   'timestamp.precision.mode': oneOf(
-    'the unit of the numbers in those fields, counted from the Unix epoch',
+    'the unit of the numbers in timestamp.fields.list, counted from the Unix epoch',
     ['seconds', 'milliseconds', 'microseconds', 'nanoseconds'],
     { default: 'microseconds' },
   ),

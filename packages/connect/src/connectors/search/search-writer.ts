@@ -38,7 +38,7 @@ import { type IndexCatalog, requireJson, type SearchEngine } from './search-engi
  * The reason that a record is not stored. For each reason, a connector config selects how the record is
  * handled.
  */
-export type Rejection = 'null' | 'invalid' | 'malformed' | 'conflict';
+export type RejectionReason = 'null' | 'invalid' | 'malformed' | 'conflict';
 
 export interface SearchWriterOptions {
   readonly engine: SearchEngine;
@@ -49,7 +49,12 @@ export interface SearchWriterOptions {
   /** Whether a record overwrites a stored document that has a higher version. */
   readonly overwrites: boolean;
   /** Handles a record that is not stored. Depending on the config, it rejects, logs or ignores the record. */
-  readonly reject: (kind: Rejection, record: SinkRecord, error: Error, rejectRecord: RejectRecord) => void;
+  readonly reject: (
+    kind: RejectionReason,
+    record: SinkRecord,
+    error: Error,
+    rejectRecord: RejectRecord,
+  ) => void;
 }
 
 interface Encoded {
@@ -57,7 +62,7 @@ interface Encoded {
   readonly document: EncodedDocument | undefined;
 }
 
-type RejectHandler = (kind: Rejection, record: SinkRecord, error: unknown) => void;
+type RejectHandler = (kind: RejectionReason, record: SinkRecord, error: unknown) => void;
 
 /**
  * The maximum number of path segments that parentPaths() considers. It is the default of
@@ -117,7 +122,7 @@ export class SearchWriter implements SinkWriter {
       return [];
     }
     const encoded = this.#encode(actions, mapping, reject);
-    const withNewFields = firstWithEachField(encoded);
+    const withNewFields = documentsIntroducingFields(encoded);
     if (withNewFields.length === 0) return encoded;
     // One document can make the mapping update fail, for example by exceeding the field limit. That failure
     // is ignored here, because the document's bulk item fails later.
@@ -156,7 +161,7 @@ export class SearchWriter implements SinkWriter {
 
   async #store(items: readonly BulkItem[], reject: RejectHandler, signal: AbortSignal): Promise<void> {
     const results = await this.#send(items, signal);
-    const failures: (readonly [Rejection, SinkRecord, Error])[] = [];
+    const failures: (readonly [RejectionReason, SinkRecord, Error])[] = [];
     // The version is the record's offset, and offsets of different partitions are not comparable. So a higher
     // version does not prove that the stored document is newer. If the conflict comes from a replay, the
     // newer record is replayed too and restores the document.
@@ -198,7 +203,7 @@ export class SearchWriter implements SinkWriter {
 }
 
 /** Returns each document that introduces a new field, or that widens a new field from long to double. */
-function firstWithEachField(encoded: readonly Encoded[]): readonly EncodedDocument[] {
+function documentsIntroducingFields(encoded: readonly Encoded[]): readonly EncodedDocument[] {
   const seen = new Map<string, string | undefined>();
   const objects = new Set<string>();
   // A field is either an object or a scalar. If documents disagree, the first use wins. Mapping a later use

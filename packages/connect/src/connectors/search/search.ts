@@ -21,7 +21,7 @@ import { basicAuthHeader, PROXY_UNSUPPORTED, TLS_UNSUPPORTED } from '../http-cli
 import { RETRY_CONFIG_DEF, retryPolicy } from '../retry-config.ts';
 import type { BulkOptions } from './bulk-request.ts';
 import { IndexCatalog, SearchEngine } from './search-engine.ts';
-import { type Rejection, SearchWriter, type SearchWriterOptions } from './search-writer.ts';
+import { type RejectionReason, SearchWriter, type SearchWriterOptions } from './search-writer.ts';
 import type { ConnectorLogger } from '../../connector-log.ts';
 
 const CONFIG_DEF = {
@@ -49,14 +49,16 @@ const CONFIG_DEF = {
       default: 'none',
     },
   ),
-  'data.stream.dataset': optional(nonEmptyString('the second part of the name')),
+  'data.stream.dataset': optional(nonEmptyString('the second part of the data stream name')),
   'data.stream.namespace': nonEmptyString('the third part of the name; ${topic} is replaced', {
     default: '${topic}',
   }),
-  'data.stream.enabled': boolean('whether each topic is written to a data stream of its name', {
+  'data.stream.enabled': boolean('whether each topic is written to a data stream with the same name', {
     default: false,
   }),
-  'data.stream.prefix': optional(nonEmptyString('a prefix for those data streams, joined with -')),
+  'data.stream.prefix': optional(
+    nonEmptyString('a name prefix for the data streams of data.stream.enabled, joined with -'),
+  ),
   'data.stream.timestamp.field': optional(
     list("candidate fields for @timestamp; by default the document's own, or the record's timestamp"),
   ),
@@ -75,7 +77,7 @@ const CONFIG_DEF = {
       default: false,
     },
   ),
-  'schema.ignore': boolean("whether the record's schema is not used to map new fields", { default: false }),
+  'schema.ignore': boolean("true: the record's schema is not used to map new fields", { default: false }),
   'topic.schema.ignore': optional(list('topics for which schema.ignore is true')),
   'compact.map.entries': boolean(
     'whether a map with string keys is an object instead of an array of entries',
@@ -263,7 +265,7 @@ function bulkOptions(config: SearchConfig): BulkOptions {
 }
 
 function rejectionPolicy(config: SearchConfig, logger: ConnectorLogger): SearchWriterOptions['reject'] {
-  const behaviors: Readonly<Record<Rejection, string>> = {
+  const behaviors: Readonly<Record<RejectionReason, string>> = {
     null: 'fail',
     invalid: config['drop.invalid.message'] ? 'warn' : 'fail',
     malformed: config['behavior.on.malformed.documents'],

@@ -49,7 +49,7 @@ export interface LogLocations {
 
 export function nodeLogFiles({ roots, allowedPaths }: LogLocations): LogFiles {
   const disk = new NodeDisk();
-  const check = (path: string, real: string): void => {
+  const assertAllowed = (path: string, real: string): void => {
     if (allowedPaths !== undefined && !isAllowedPath(real, allowedPaths))
       throw new Error(`${path} is outside the paths that this worker allows (--allow-path).`);
     if (roots !== undefined && !isAllowedPath(real, roots))
@@ -62,15 +62,18 @@ export function nodeLogFiles({ roots, allowedPaths }: LogLocations): LogFiles {
     async open(path) {
       try {
         const real = await realpath(path);
-        check(path, real);
+        assertAllowed(path, real);
         // Check the file type first, because opening a FIFO, even without blocking, would wake its writer.
-        const checked = await stat(real, { bigint: true });
-        if (!checked.isFile()) throw new Error(`${path} is not a regular file.`);
+        const stats = await stat(real, { bigint: true });
+        if (!stats.isFile()) throw new Error(`${path} is not a regular file.`);
         const handle = await open(real, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOFOLLOW);
         try {
           // Linux reports the real path of an open file. On other systems, resolving the path again narrows
           // the race window.
-          check(path, await realpath(process.platform === 'linux' ? `/proc/self/fd/${handle.fd}` : real));
+          assertAllowed(
+            path,
+            await realpath(process.platform === 'linux' ? `/proc/self/fd/${handle.fd}` : real),
+          );
           if (!(await handle.stat()).isFile()) throw new Error(`${path} is not a regular file.`);
         } catch (error) {
           await handle.close();
@@ -129,13 +132,13 @@ async function expand(
   // Patterns are absolute, so the first segment is empty.
   let paths = [segments[0]!];
   for (const [index, segment] of segments.entries().drop(1)) {
-    const excluded = index === segments.length - 1 ? 'directory' : 'file';
+    const excludedKind = index === segments.length - 1 ? 'directory' : 'file';
     const next: string[] = [];
     for (const directory of paths) {
       if (!WILDCARD.test(segment)) next.push(`${directory}/${segment}`);
       else
         for (const { name, kind } of await list(directory))
-          if (kind !== excluded && matchesGlob(name, segment)) next.push(`${directory}/${name}`);
+          if (kind !== excludedKind && matchesGlob(name, segment)) next.push(`${directory}/${name}`);
     }
     paths = next;
   }

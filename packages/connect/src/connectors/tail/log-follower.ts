@@ -171,7 +171,7 @@ export class FollowedLog {
   async #startPosition(file: LogFile, logs: readonly FollowedLog[]): Promise<LogPosition> {
     for (const log of logs)
       for (const tracked of log.#rotated)
-        if (isIdentifiable(tracked) && (await matches(file, tracked))) {
+        if (isIdentifiable(tracked) && (await hasSameMark(file, tracked))) {
           log.#replaceRotated(tracked, undefined);
           await tracked.file?.close();
           return tracked;
@@ -191,7 +191,7 @@ export class FollowedLog {
    * file cannot be found.
    */
   async #locate(tracked: TrackedFile): Promise<TrackedFile | undefined> {
-    if (tracked.file !== undefined && (await matches(tracked.file, tracked))) return tracked;
+    if (tracked.file !== undefined && (await hasSameMark(tracked.file, tracked))) return tracked;
     const file = isIdentifiable(tracked) ? await this.#findCopy(tracked) : undefined;
     await tracked.file?.close();
     if (file !== undefined) return { ...tracked, file };
@@ -220,7 +220,7 @@ export class FollowedLog {
     const file = await this.#reader.files.open(path);
     let isSame = false;
     try {
-      isSame = file !== undefined && (await matches(file, logPosition));
+      isSame = file !== undefined && (await hasSameMark(file, logPosition));
     } finally {
       if (!isSame) await file?.close();
     }
@@ -269,7 +269,7 @@ async function markAt(file: LogFile, position: number): Promise<string> {
   return length < bytes.length ? '' : createHash('sha256').update(bytes).digest('base64url').slice(0, 16);
 }
 
-async function matches(file: LogFile, { position, mark }: LogPosition): Promise<boolean> {
+async function hasSameMark(file: LogFile, { position, mark }: LogPosition): Promise<boolean> {
   const actual = await markAt(file, position);
   return mark === undefined ? actual !== '' : actual === mark;
 }

@@ -36,8 +36,12 @@ export const WEBHOOK_CONFIG_DEF = {
   headers: optional(
     secret(nonEmptyString('additional headers, as name:value, separated by header.separator')),
   ),
-  'sensitive.headers': optional(secret(nonEmptyString('the same as headers'))),
-  'header.separator': nonEmptyString('the separator in headers', { default: '|' }),
+  'sensitive.headers': optional(
+    secret(nonEmptyString('additional headers with secret values, in the same format as the headers config')),
+  ),
+  'header.separator': nonEmptyString('the separator between the entries of the headers config', {
+    default: '|',
+  }),
   'auth.type': oneOf('the authentication method', ['none', 'basic', 'oauth2'], { default: 'none' }),
   'http.authorization.type': optional(
     oneOf("Aiven's name for auth.type; static sends http.headers.authorization", [
@@ -98,7 +102,7 @@ export const WEBHOOK_CONFIG_DEF = {
     default: '',
   }),
   'batch.json.as.array': boolean('whether the json format wraps the records in an array', { default: true }),
-  'regex.patterns': optional(nonEmptyString('regular expressions that are replaced in each record')),
+  'regex.patterns': optional(nonEmptyString('regular expressions whose matches are replaced in each record')),
   'regex.replacements': string('the replacement for each of regex.patterns', { default: '' }),
   'regex.separator': nonEmptyString('the separator in regex.patterns and regex.replacements', {
     default: '~',

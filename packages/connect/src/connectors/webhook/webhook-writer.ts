@@ -81,10 +81,12 @@ export class WebhookRequests {
     return {
       record,
       method: deletes ? 'DELETE' : this.#config['request.method'],
-      url: this.url.replaceAll(PLACEHOLDER, (_, name: string) => urlPart(name, lookUp(name, record))),
+      url: this.url.replaceAll(PLACEHOLDER, (_, name: string) =>
+        urlPart(name, placeholderValue(name, record)),
+      ),
       batchKey: this.#config['batch.key.pattern'].replaceAll(
         PLACEHOLDER,
-        (_, name: string) => lookUp(name, record) ?? '',
+        (_, name: string) => placeholderValue(name, record) ?? '',
       ),
       body: deletes ? undefined : this.#encode(record),
     };
@@ -140,7 +142,10 @@ export class WebhookRequests {
   }
 }
 
-function lookUp(name: string, { topic, key, keySchema, value, valueSchema }: SinkRecord): string | undefined {
+function placeholderValue(
+  name: string,
+  { topic, key, keySchema, value, valueSchema }: SinkRecord,
+): string | undefined {
   if (name === 'topic') return topic;
   const [data, schema] = name === 'key' ? [key, keySchema] : [value, valueSchema];
   let found = data === null ? null : toPayload(schema, data, READABLE);

@@ -44,7 +44,8 @@ export const webhook = defineSink({
     'confluent.license': 'no license is needed',
     'confluent.topic.': "they configure the topic for Confluent's license",
     'reporter.':
-      "reports are plain text, in the connector's own cluster, in topics with the broker's defaults",
+      "reports are written as plain text to the connector's own cluster, and their topics use the " +
+      "broker's defaults",
   },
   mustBeOff: { 'connection.disallow.': 'destination addresses are not filtered. Use a firewall' },
   unsupported: {

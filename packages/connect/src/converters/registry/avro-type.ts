@@ -240,8 +240,9 @@ function namedScalar(kind: 'enum' | 'fixed', attributes: Attributes, name: strin
 }
 
 function scalar(kind: keyof typeof PRIMITIVES, attributes: Attributes): AvroScalar {
-  const { logicalType, scale = 0, precision, 'connect.type': narrow } = attributes;
-  const type = kind === 'int' && (narrow === 'int8' || narrow === 'int16') ? narrow : PRIMITIVES[kind];
+  const { logicalType, scale = 0, precision, 'connect.type': narrowType } = attributes;
+  const type =
+    kind === 'int' && (narrowType === 'int8' || narrowType === 'int16') ? narrowType : PRIMITIVES[kind];
   const declared: DataSchema = { type, ...connectAttributes(attributes) };
   if (type === 'bytes' && logicalType === 'decimal') {
     const digits =
@@ -448,8 +449,13 @@ class AvroSchemaBuilder {
         ...attributes,
       };
     }
-    const narrow = type === 'int8' || type === 'int16' ? { 'connect.type': type } : {};
-    const avroType = { type: TYPES[type] ?? type, ...narrow, ...logicalAttributes(schema), ...attributes };
+    const narrowType = type === 'int8' || type === 'int16' ? { 'connect.type': type } : {};
+    const avroType = {
+      type: TYPES[type] ?? type,
+      ...narrowType,
+      ...logicalAttributes(schema),
+      ...attributes,
+    };
     return Object.values(avroType).filter((item) => item !== undefined).length === 1
       ? avroType.type
       : avroType;
@@ -457,7 +463,7 @@ class AvroSchemaBuilder {
 
   #record(schema: DataSchema, preferredName: string, attributes: Record<string, unknown>): unknown {
     const definition = JSON.stringify([schema.fields, attributes]);
-    const base = preferredName.split('.').map(validName).join('.');
+    const base = preferredName.split('.').map(toValidName).join('.');
     let name = base;
     for (let suffix = 2; this.#records.has(name); suffix++) {
       if (this.#records.get(name) === definition) return name;
@@ -489,7 +495,7 @@ class AvroSchemaBuilder {
 /**
  * Converts one part of a dotted name to a valid Avro name. The original name is preserved in `connect.name`.
  */
-function validName(part: string): string {
+function toValidName(part: string): string {
   const name = part.replaceAll(/\W/g, '_');
   return NAME.test(name) && !RESERVED_NAME.test(name) ? name : `_${name}`;
 }

@@ -337,10 +337,10 @@ function lazyValidator({
   const firstError = (json: string): string | undefined => {
     if (validator === undefined) {
       const schema = JSON.parse(text) as Schema;
-      const created = new Validator(schema, detectDraft(schema), true);
+      const newValidator = new Validator(schema, detectDraft(schema), true);
       for (const reference of references)
-        created.addSchema(JSON.parse(reference.text) as Schema, reference.name);
-      validator = created;
+        newValidator.addSchema(JSON.parse(reference.text) as Schema, reference.name);
+      validator = newValidator;
     }
     // The validator uses `in`, which would find inherited properties such as `constructor`.
     const instance: unknown = JSON.parse(json, (_, item: unknown): unknown =>

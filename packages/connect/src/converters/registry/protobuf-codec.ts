@@ -87,7 +87,9 @@ export function protobufFormat({
       return {
         read(bytes): Data {
           const reader = protobuf.Reader.create(bytes);
-          const { message, schema, typedDepth } = getRoot(wireRead(() => readMessageType(reader, messages)));
+          const { message, schema, typedDepth } = getRoot(
+            withDataErrors(() => readMessageType(reader, messages)),
+          );
           const decoder = new Decoder(
             new ValueBudget(bytes.length),
             new RecordNesting(typedDepth),
@@ -117,7 +119,7 @@ export function protobufFormat({
  * Runs a function that uses protobufjs's reader, and converts the plain errors that the reader throws for
  * malformed input to DataError.
  */
-function wireRead<T>(read: () => T): T {
+function withDataErrors<T>(read: () => T): T {
   try {
     return read();
   } catch (error) {
@@ -178,7 +180,7 @@ class Decoder {
     checkDepth(depth + 1);
     const { fields, byNumber } = getLayout(type);
     this.#budget.reserve(fields.length);
-    const found = wireRead(() => this.#scan(byNumber, parts));
+    const found = withDataErrors(() => this.#scan(byNumber, parts));
     const wasUntyped = this.#untyped;
     if (known !== undefined) {
       this.#untyped = false;
@@ -263,7 +265,7 @@ class Decoder {
     const { source, key, value } = field;
     if (key !== undefined) {
       const entries = (occurrences ?? []).map((entry) => {
-        const found = wireRead(() => this.#scan(entryFields(field), [entry as Uint8Array]));
+        const found = withDataErrors(() => this.#scan(entryFields(field), [entry as Uint8Array]));
         return [
           this.#value(key, found.get(1), depth + 1),
           this.#value(value, found.get(2), depth + 1),

@@ -265,9 +265,12 @@ function scalarType(schema: DataSchema): FieldType | undefined {
     return { type: 'google.type.TimeOfDay' };
   const type = SCALARS[schema.type];
   if (type === undefined) return undefined;
-  const narrow = schema.type === 'int8' || schema.type === 'int16' ? schema.type : undefined;
+  const narrowType = schema.type === 'int8' || schema.type === 'int16' ? schema.type : undefined;
   return {
     type,
-    parameters: { 'connect.type': narrow, 'connect.name': logical === undefined ? undefined : schema.name },
+    parameters: {
+      'connect.type': narrowType,
+      'connect.name': logical === undefined ? undefined : schema.name,
+    },
   };
 }

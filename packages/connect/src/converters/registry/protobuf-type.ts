@@ -303,9 +303,11 @@ function toProtoValue(field: protobuf.Field): ProtoValue {
 
 function toProtoScalar(name: string, parameters: ReadonlyMap<string, string>): ProtoScalar {
   const type = name as keyof typeof SCALARS;
-  const narrow = parameters.get('connect.type');
+  const narrowType = parameters.get('connect.type');
   const plain: DataSchema =
-    SCALARS[type] === INT32 && (narrow === 'int8' || narrow === 'int16') ? { type: narrow } : SCALARS[type];
+    SCALARS[type] === INT32 && (narrowType === 'int8' || narrowType === 'int16')
+      ? { type: narrowType }
+      : SCALARS[type];
   const logical = plain === UINT64 ? undefined : parameters.get('connect.name');
   return {
     kind: 'scalar',

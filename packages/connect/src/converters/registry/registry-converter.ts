@@ -88,7 +88,9 @@ export class RegistryConverter implements Converter {
   write(data: Data, topic: string): Uint8Array | null | Promise<Uint8Array | null> {
     if (data.value === null) return null;
     const writer = this.#writerFor(data.schema, topic);
-    return writer instanceof Promise ? writer.then((loaded) => frame(loaded, data)) : frame(writer, data);
+    return writer instanceof Promise
+      ? writer.then((loaded) => encodeWithHeader(loaded, data))
+      : encodeWithHeader(writer, data);
   }
 
   /**
@@ -149,7 +151,7 @@ export class RegistryConverter implements Converter {
   }
 }
 
-function frame({ id, codec }: WriterSchema, data: Data): Uint8Array {
+function encodeWithHeader({ id, codec }: WriterSchema, data: Data): Uint8Array {
   const body = codec.write(data);
   const bytes = new Uint8Array(HEADER_BYTES + body.length);
   new DataView(bytes.buffer).setUint32(1, id);

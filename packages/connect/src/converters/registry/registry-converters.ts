@@ -88,7 +88,7 @@ export const REGISTRY_CONFIG_DEF = {
   ...transportConfigDef(TRANSPORT),
 };
 
-const EACH_RECORD = 'each record is checked against the schema that it is written with';
+const COMPATIBILITY_IGNORED_REASON = 'each record is checked against the schema that it is written with';
 
 const COMMON = {
   aliases: {
@@ -101,8 +101,8 @@ const COMMON = {
   },
   ignoredConfigs: {
     ...NO_ENVELOPE_CONFIGS,
-    'latest.compatibility.strict': EACH_RECORD,
-    'id.compatibility.strict': EACH_RECORD,
+    'latest.compatibility.strict': COMPATIBILITY_IGNORED_REASON,
+    'id.compatibility.strict': COMPATIBILITY_IGNORED_REASON,
   },
   check(config: ParsedConfig<typeof REGISTRY_CONFIG_DEF>): readonly string[] {
     const { 'basic.auth.user.info': user, 'bearer.auth.token': token } = config;
@@ -216,7 +216,7 @@ const jsonSchemaConverter = defineConverter({
       default: 'BASE64',
     }),
     'json.fail.invalid.schema': boolean(
-      'whether records that are read are validated. Written records always are',
+      'whether records are validated when they are read. They are always validated when they are written',
       { default: false },
     ),
   },

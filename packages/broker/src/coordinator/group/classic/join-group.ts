@@ -267,7 +267,7 @@ function rejoin(transition: ClassicGroupTransition, request: JoinRequest): void 
   const changed = !sameProtocols(member.protocols, request.protocols);
   switch (group.state) {
     case 'PreparingRebalance':
-      awaitJoin(transition, member, request);
+      setPendingJoinRequest(transition, member, request);
       rebalanceOrCompleteJoin(transition);
       return;
     case 'CompletingRebalance':
@@ -290,7 +290,7 @@ function rejoinAndRebalance(
   member: ClassicMember,
   request: JoinRequest,
 ): void {
-  awaitJoin(transition, member, request);
+  setPendingJoinRequest(transition, member, request);
   prepareRebalance(transition);
 }
 
@@ -298,7 +298,7 @@ function rejoinAndRebalance(
  * Makes this request the member's pending JoinGroup. An earlier JoinGroup that is still pending fails with
  * REBALANCE_IN_PROGRESS.
  */
-function awaitJoin(
+function setPendingJoinRequest(
   transition: ClassicGroupTransition,
   member: ClassicMember,
   request: JoinRequest,

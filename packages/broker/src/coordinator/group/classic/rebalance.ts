@@ -49,11 +49,11 @@ export function prepareRebalance(transition: ClassicGroupTransition): void {
       joinDeadline: { kind: 'initial', atMs: context.monotonicMs + delayMs, delayMs, remainingMs },
     });
   } else if (allMembersJoined(transition.group)) completeJoin(transition);
-  else awaitJoins(transition);
+  else setJoinDeadline(transition);
 }
 
 /** Sets the deadline of the join phase. */
-export function awaitJoins(transition: ClassicGroupTransition): void {
+export function setJoinDeadline(transition: ClassicGroupTransition): void {
   const atMs = transition.context.monotonicMs + rebalanceTimeoutMs(transition.group);
   transition.update({ joinDeadline: { kind: 'rebalance', atMs } });
 }
@@ -81,7 +81,7 @@ function completeJoin(transition: ClassicGroupTransition): void {
   if (!electJoinedLeader(transition) && transition.group.members.size > 0) {
     // Only static members remain and none has rejoined. Wait until one of them rejoins or their sessions
     // expire.
-    awaitJoins(transition);
+    setJoinDeadline(transition);
     return;
   }
   transition.update({

@@ -28,7 +28,7 @@ export function syncGroup(transition: ClassicGroupTransition, request: SyncReque
     transition.reply(buildSyncResult(transition.group, request.memberId));
     return;
   }
-  awaitSync(transition, request.memberId);
+  setPendingSyncRequest(transition, request.memberId);
   if (isLeader(transition.group, request.memberId)) assign(transition, request);
 }
 
@@ -53,7 +53,7 @@ function removePendingSync(transition: ClassicGroupTransition, memberId: string)
   if (pendingSync.size === 0) transition.update({ syncDeadlineMs: undefined });
 }
 
-function awaitSync(transition: ClassicGroupTransition, memberId: string): void {
+function setPendingSyncRequest(transition: ClassicGroupTransition, memberId: string): void {
   const member = transition.group.members.get(memberId);
   if (member === undefined) return;
   // Fail any earlier SyncGroup of this member. That request's connection is probably closed.

@@ -95,13 +95,13 @@ export function consumerHeartbeat(
   const { sessionTimeoutMs, heartbeatIntervalMs } = transition.config.consumer.forGroup(transition.groupId);
   transition.startTimer({ memberId: reconciled.memberId, kind: 'session', timeoutMs: sessionTimeoutMs });
   const pattern = getPattern(reconciled);
-  const isUnmatched = pattern !== undefined && transition.pattern(pattern) === undefined;
+  const isPatternUnresolved = pattern !== undefined && transition.pattern(pattern) === undefined;
   return {
     memberId: reconciled.memberId,
     memberEpoch: reconciled.memberEpoch,
     // A member whose assignment is about to change gets a shorter heartbeat interval.
     heartbeatIntervalMs:
-      (isReconciledTo(reconciled, transition.epochs.groupEpoch) && !isUnmatched) ||
+      (isReconciledTo(reconciled, transition.epochs.groupEpoch) && !isPatternUnresolved) ||
       awaitsClassicMember(transition, reconciled)
         ? heartbeatIntervalMs
         : Math.ceil(heartbeatIntervalMs / RECONCILING_HEARTBEAT_FACTOR),

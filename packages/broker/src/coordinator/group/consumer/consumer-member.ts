@@ -125,7 +125,7 @@ export const sameAssignment = (left: CurrentAssignment, right: CurrentAssignment
 
 const CONSUMER_MEMBER_BYTES = 2000;
 /** The number of maps that hold each owned partition: the member's assignment and the group's owner index. */
-const OWNED_TABLES = 2;
+const MAPS_PER_OWNED_PARTITION = 2;
 const PARTITION_BYTES = 50;
 /** Estimated size of one topic's partition map. */
 const TOPIC_BYTES = 250;
@@ -138,7 +138,8 @@ export const partitionBytes = (partitions: TargetPartitions | OwnedPartitions | 
 
 export function consumerMemberBytes(member: ConsumerMember | undefined): number {
   if (member === undefined) return 0;
-  const owned = (partitionBytes(member.assigned) + partitionBytes(member.revoking)) * OWNED_TABLES;
+  const owned =
+    (partitionBytes(member.assigned) + partitionBytes(member.revoking)) * MAPS_PER_OWNED_PARTITION;
   return CONSUMER_MEMBER_BYTES + textBytes(member) + protocolBytes(member.classic?.protocols ?? []) + owned;
 }
 

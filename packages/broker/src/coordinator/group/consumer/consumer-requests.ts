@@ -43,7 +43,7 @@ export interface ConsumerClient extends ClientContext, PatternClient {}
 
 export async function handleConsumerGroupHeartbeat(
   shards: GroupShards,
-  patterns: RegexResolver,
+  regexResolver: RegexResolver,
   message: ConsumerGroupHeartbeatRequest,
   client: ConsumerClient,
 ): Promise<ConsumerGroupHeartbeatResponse> {
@@ -63,7 +63,7 @@ export async function handleConsumerGroupHeartbeat(
         ),
       );
     }
-    const matched = await patterns.resolveFor(shards.latestState(groupId), message, client);
+    const matched = await regexResolver.resolveFor(shards.latestState(groupId), message, client);
     if (isGroupError(matched)) return toHeartbeatResponse(matched);
     return toHeartbeatResponse(
       await shards.decide<HeartbeatResult>(groupId, (state, context) => {

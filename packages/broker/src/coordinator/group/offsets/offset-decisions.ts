@@ -170,7 +170,7 @@ export type TxnCommitRequest = Pick<
    * Whether the client understands GROUP_ID_NOT_FOUND. Clients before version 6 expect ILLEGAL_GENERATION for
    * an unknown group (KIP-1319).
    */
-  readonly acceptsGroupNotFound: boolean;
+  readonly supportsGroupIdNotFound: boolean;
 };
 
 export function commitTransactionalOffsets(
@@ -198,10 +198,10 @@ export function commitTransactionalOffsets(
 }
 
 function validateTxnCommitWithoutGroup(state: GroupMetadataManager, request: TxnCommitRequest): ErrorName {
-  const { groupId, generationId, acceptsGroupNotFound } = request;
+  const { groupId, generationId, supportsGroupIdNotFound } = request;
   if (state.shareGroups.get(groupId) !== undefined) return 'GROUP_ID_NOT_FOUND';
   if (generationId < 0) return validateNewGroup(state);
-  return acceptsGroupNotFound ? 'GROUP_ID_NOT_FOUND' : 'ILLEGAL_GENERATION';
+  return supportsGroupIdNotFound ? 'GROUP_ID_NOT_FOUND' : 'ILLEGAL_GENERATION';
 }
 
 function validateClassicTxnCommit(group: ClassicGroup, request: TxnCommitRequest): ErrorName {

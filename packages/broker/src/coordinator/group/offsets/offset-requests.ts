@@ -162,8 +162,8 @@ async function fetchGroup(
   const { groupId, topics } = request;
   try {
     if (topics === null) return await fetchAllGroupOffsets(shards, catalog, request, options);
-    const known = topics.map((topic) => toFetchTopic(catalog, topic, options.byId));
-    const requested = known.filter((topic) => topic !== undefined);
+    const resolvedTopics = topics.map((topic) => toFetchTopic(catalog, topic, options.byId));
+    const requested = resolvedTopics.filter((topic) => topic !== undefined);
     const fetched = await shards.decide<FetchedTopic[] | ErrorName>(groupId, (state, context) => {
       const error = validateFetch(state, request);
       return respondWith(context, error ?? fetchOffsets(state, groupId, requested, options.requireStable));
@@ -173,9 +173,9 @@ async function fetchGroup(
     // Kafka lists topics with unknown ids last.
     const topicResponses = [
       ...topics
-        .filter((_, at) => known[at] !== undefined)
+        .filter((_, at) => resolvedTopics[at] !== undefined)
         .map((topic, at) => topicOffsets(topic, fetched[at])),
-      ...topics.filter((_, at) => known[at] === undefined).map(unknownTopicId),
+      ...topics.filter((_, at) => resolvedTopics[at] === undefined).map(unknownTopicId),
     ];
     return newOffsetFetchResponseGroup({ groupId, topics: topicResponses });
   } catch (error) {

@@ -242,7 +242,7 @@ class OffsetSimulation {
             return commitTransactionalOffsets(state, context, {
               ...this.#commit(action),
               producer: this.#producer(action.producer),
-              acceptsGroupNotFound: false,
+              supportsGroupIdNotFound: false,
             });
           case 'delete-offsets':
             return deleteOffsets(state, context, action.group, [{ topic: action.topic, partitions: [0] }]);

@@ -57,7 +57,7 @@ export async function handleTxnOffsetCommit(
       memberId,
       groupInstanceId,
       generationId: message.generationIdOrMemberEpoch,
-      acceptsGroupNotFound: byId,
+      supportsGroupIdNotFound: byId,
       producer,
       partitions: partitions.known,
     };

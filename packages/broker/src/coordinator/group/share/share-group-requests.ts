@@ -306,11 +306,11 @@ async function describePartition(
   // Kafka stores no start offset before the first acknowledgement, and reports -1. Moldau stores the start
   // offset at the first fetch, so that a restart skips no records. To match Kafka, it still reports -1 before
   // the first acknowledgement, unless there is lag that an operator should see.
-  const isUnused = deliveryCompleteCount < 0 && end !== undefined && end <= startOffset;
-  const isLagKnown = end !== undefined && startOffset >= 0 && !isUnused;
+  const hidesStartOffset = deliveryCompleteCount < 0 && end !== undefined && end <= startOffset;
+  const isLagKnown = end !== undefined && startOffset >= 0 && !hidesStartOffset;
   return newDescribeShareGroupOffsetsResponsePartition({
     partitionIndex: id.partition,
-    startOffset: isUnused ? -1 : startOffset,
+    startOffset: hidesStartOffset ? -1 : startOffset,
     leaderEpoch,
     lag: isLagKnown ? Math.max(0, end - startOffset - Math.max(0, deliveryCompleteCount)) : -1,
     errorCode,
@@ -323,15 +323,15 @@ export async function handleAlterShareGroupOffsets(
   topics: TopicCatalog,
   { groupId, topics: requested }: AlterShareGroupOffsetsRequest,
 ): Promise<AlterShareGroupOffsetsResponse> {
-  const start = await catchCoordinatorError(() =>
+  const reset = await catchCoordinatorError(() =>
     shards.decide<GroupError | { readonly stateEpoch: number }>(groupId, (state, context) =>
       decideOffsetReset(state, context, groupId),
     ),
   );
-  if (isGroupError(start))
+  if (isGroupError(reset))
     return newAlterShareGroupOffsetsResponse({
-      errorCode: ErrorCode[start.error],
-      errorMessage: start.message,
+      errorCode: ErrorCode[reset.error],
+      errorMessage: reset.message,
     });
   const initialized = new Map<string, { name: string; partitions: Set<number> }>();
   const altered = requested.map(async ({ topicName, partitions }) => {
@@ -344,7 +344,7 @@ export async function handleAlterShareGroupOffsets(
             topicId: topic.id,
             partition: partitionIndex,
             startOffset,
-            ...start,
+            ...reset,
           })
         : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
       if (topic !== undefined && errorCode === ErrorCode.NONE) {

@@ -113,7 +113,7 @@ export interface ShareGroupUpdate {
  * The topic metadata version at which each group was last found up to date. With this cache, a heartbeat that
  * changes nothing does not have to scan all members of the group.
  */
-const UP_TO_DATE_GROUPS = new WeakMap<ShareGroup, object>();
+const UP_TO_DATE_VERSIONS = new WeakMap<ShareGroup, object>();
 
 export function shareHeartbeat(
   group: ShareGroup,
@@ -126,7 +126,7 @@ export function shareHeartbeat(
   if (error !== undefined) return error;
   const { version } = groupContext.topics;
   const isUnchanged = existingMember !== undefined && isUnchangedHeartbeat(group, existingMember, request);
-  if (isUnchanged && UP_TO_DATE_GROUPS.get(group) === version)
+  if (isUnchanged && UP_TO_DATE_VERSIONS.get(group) === version)
     return { group, member: existingMember, assigned: undefined, uninitialized: new Map() };
   const before: ShareMember = existingMember ?? { ...NEW_MEMBER, memberId };
   const updatedMember: ShareMember = {
@@ -164,7 +164,7 @@ export function shareHeartbeat(
     prunedGroup === group &&
     current.groupEpoch === assignmentEpoch &&
     uninitialized.size === 0;
-  if (isUpToDate && current.groupEpoch === group.groupEpoch) UP_TO_DATE_GROUPS.set(group, version);
+  if (isUpToDate && current.groupEpoch === group.groupEpoch) UP_TO_DATE_VERSIONS.set(group, version);
   return {
     group: { ...current, members: new Map(current.members).set(memberId, member) },
     member,

@@ -142,17 +142,17 @@ function enforceCopartitioning(
   partitionCount: (topic: string) => number,
 ): number | Status {
   const mismatchStatus = (text: string): Status => status('INCORRECTLY_PARTITIONED_TOPICS', text);
-  const others = topics.filter((topic) => !isFixed.has(topic));
+  const externalTopics = topics.filter((topic) => !isFixed.has(topic));
   const fixed = topics.filter((topic) => isFixed.get(topic) === true);
-  const [reference] = others.length > 0 ? others : fixed;
+  const [reference] = externalTopics.length > 0 ? externalTopics : fixed;
   if (reference === undefined) return largest(topics.map(partitionCount));
   const partitions = partitionCount(reference);
-  if (others.some((topic) => partitionCount(topic) !== partitions))
-    return mismatchStatus(describeMismatch(others, partitionCount));
+  if (externalTopics.some((topic) => partitionCount(topic) !== partitions))
+    return mismatchStatus(describeMismatch(externalTopics, partitionCount));
   const mismatched = fixed.find((topic) => partitionCount(topic) !== partitions);
   if (mismatched === undefined) return partitions;
   return mismatchStatus(
-    others.length === 0
+    externalTopics.length === 0
       ? describeMismatch(topics, partitionCount)
       : `Number of partitions [${partitionCount(mismatched)}] of repartition topic [${mismatched}] doesn't match number of partitions [${partitions}] of the source topic.`,
   );

@@ -297,7 +297,7 @@ export const newStreamsGroupStore = (undo: UndoLog): StreamsGroupStore =>
   });
 
 /** Ratio of heap size to serialized size. A string can double in size and also has object overhead. */
-const EXPANSION = 4;
+const HEAP_EXPANSION_FACTOR = 4;
 /**
  * Estimated heap size of an object and its arrays. It is counted separately, because the serialized object
  * can be as small as three bytes.
@@ -321,7 +321,8 @@ function topologyBytes(group: StreamsGroup): number {
   if (topology === undefined) return 0;
   let bytes = SIZE_CACHE.get(topology);
   if (bytes === undefined) {
-    bytes = TOPOLOGY_RECORD.write(group).byteLength * EXPANSION + countObjects(topology) * OBJECT_BYTES;
+    bytes =
+      TOPOLOGY_RECORD.write(group).byteLength * HEAP_EXPANSION_FACTOR + countObjects(topology) * OBJECT_BYTES;
     SIZE_CACHE.set(topology, bytes);
   }
   return bytes;

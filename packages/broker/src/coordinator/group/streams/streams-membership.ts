@@ -121,7 +121,7 @@ export function withAbsentMember(group: StreamsGroup, member: StreamsMember): St
 //
 // Invariants: a task is active in at most one member. No two members of a process hold the same task.
 
-const inRole = (role: TaskRole, key: string): string => taskKey(role, readTaskKey(key).subtopologyId);
+const keyWithRole = (role: TaskRole, key: string): string => taskKey(role, readTaskKey(key).subtopologyId);
 
 /**
  * Returns the member after one reconciliation step.
@@ -138,9 +138,9 @@ function reconcileTasks(
 ): StreamsMember {
   if (isReconciledTo(member, assignmentEpoch)) return member;
   const target = isDelayed ? NO_PARTITIONS : (targets.get(member.memberId) ?? NO_PARTITIONS);
-  const isTaken = takenTasks(stored, member);
+  const isTaken = createIsTaken(stored, member);
   const changesRole = (from: TaskRole, to: TaskRole) => (key: string, partition: number) =>
-    readTaskKey(key).role === from && hasPartition(target, inRole(to, key), partition);
+    readTaskKey(key).role === from && hasPartition(target, keyWithRole(to, key), partition);
   const isPromoted = changesRole('standby', 'active');
   const isDemoted = changesRole('active', 'standby');
 
@@ -162,15 +162,16 @@ function reconcileTasks(
   const awaitingPromotion = filterOwned(
     member.assigned,
     (key, partitionId) =>
-      isPromoted(key, partitionId) && !hasPartition(next.assigned, inRole('active', key), partitionId),
+      isPromoted(key, partitionId) && !hasPartition(next.assigned, keyWithRole('active', key), partitionId),
   );
   const demoted: OwnedPartitions = new Map(
     [
       ...filterOwned(
         next.revoking,
-        (key, partitionId) => isDemoted(key, partitionId) && !isTaken(inRole('standby', key), partitionId),
+        (key, partitionId) =>
+          isDemoted(key, partitionId) && !isTaken(keyWithRole('standby', key), partitionId),
       ),
-    ].map(([key, partitions]) => [inRole('standby', key), partitions]),
+    ].map(([key, partitions]) => [keyWithRole('standby', key), partitions]),
   );
   return { ...next, assigned: mergeOwned(mergeOwned(next.assigned, awaitingPromotion), demoted) };
 }
@@ -180,7 +181,7 @@ function reconcileTasks(
  * active task that is active on another member, and for any task that its process holds in any role. A task
  * that is assigned to the member itself can change roles without waiting.
  */
-function takenTasks(
+function createIsTaken(
   { members }: StreamsGroup,
   self: StreamsMember,
 ): (key: string, partition: number) => boolean {
@@ -195,7 +196,7 @@ function takenTasks(
       for (const [key, partitions] of owned) {
         if (processId === self.processId)
           for (const role of ['active', 'standby', 'warmup'] as const)
-            markTaken(inRole(role, key), partitions.keys());
+            markTaken(keyWithRole(role, key), partitions.keys());
         else if (readTaskKey(key).role === 'active') markTaken(key, partitions.keys());
       }
   return (key, partition) => hasPartition(taken, key, partition);

@@ -57,7 +57,7 @@ import { decideDescriptionUpdate, describedTopologyFields } from './topology-des
  * Maximum combined number of subtopologies and topics in a topology. Kafka's only limit is the record size,
  * which allows about 50,000. Validating that many would block the event loop.
  */
-const MAX_TOPICS = 10_000;
+const MAX_TOPOLOGY_ELEMENTS = 10_000;
 
 const isBlank = (text: string | null): boolean => text?.trim() === '';
 const isSet = (value: unknown): boolean => value !== null;
@@ -131,10 +131,10 @@ function validateJoin(message: StreamsGroupHeartbeatRequest): GroupError | undef
 
 function validateTopicNames(topology: Topology): GroupError | undefined {
   const count = topology.subtopologies.reduce((sum, subtopology) => sum + 1 + countTopics(subtopology), 0);
-  if (count > MAX_TOPICS)
+  if (count > MAX_TOPOLOGY_ELEMENTS)
     return groupError(
       'STREAMS_INVALID_TOPOLOGY',
-      `The topology has ${count} subtopologies and topics, which exceeds the limit of ${MAX_TOPICS}.`,
+      `The topology has ${count} subtopologies and topics, which exceeds the limit of ${MAX_TOPOLOGY_ELEMENTS}.`,
     );
   const names = [...topologyTopicNames(topology)];
   const internal = names.filter((name) => INTERNAL_TOPICS.has(name));

@@ -46,7 +46,7 @@ interface Process {
 interface Worker {
   readonly process: Process;
   readonly tasks: Map<string, Set<number>>;
-  count: number;
+  taskCount: number;
 }
 
 class Workers {
@@ -62,7 +62,7 @@ class Workers {
         processes.set(processId, process);
         this.#processes.set(process, 0);
       }
-      const worker: Worker = { process, tasks: new Map(), count: 0 };
+      const worker: Worker = { process, tasks: new Map(), taskCount: 0 };
       process.memberCount++;
       process.workers.set(worker, 0);
       this.#workers.set(memberId, worker);
@@ -84,10 +84,10 @@ class Workers {
     else partitions.add(task.partition);
     task.processes.push(process);
     process.taskCount++;
-    process.workers.set(worker, ++worker.count);
+    process.workers.set(worker, ++worker.taskCount);
     process.load = process.taskCount / process.memberCount;
     this.#processes.set(process, process.load);
-    return worker.count;
+    return worker.taskCount;
   }
 
   /**
@@ -146,7 +146,7 @@ export function assignTasks(
   for (const role of ['active', 'standby'] as const)
     unassigned = unassigned.filter((task) => {
       const holder = minLoaded(task.previousOwners[role]);
-      if (holder === undefined || holder.count >= activeQuota.perMember) return true;
+      if (holder === undefined || holder.taskCount >= activeQuota.perMember) return true;
       const count = workers.assign(holder, task, 'active');
       activeQuota.onAssigned(count);
       totalQuota.onAssigned(count);
@@ -247,7 +247,7 @@ function findStandbyCandidate(task: Task, role: AssignedRole, { perMember }: Tas
   const holder = minLoaded(
     task.previousOwners[role].filter(({ process }) => !task.processes.includes(process)),
   );
-  return holder !== undefined && holder.count < perMember ? holder : undefined;
+  return holder !== undefined && holder.taskCount < perMember ? holder : undefined;
 }
 
 const minLoaded = ([first, ...others]: readonly Worker[]): Worker | undefined =>
@@ -255,7 +255,7 @@ const minLoaded = ([first, ...others]: readonly Worker[]): Worker | undefined =>
     ? undefined
     : others.reduce(
         (best, worker) =>
-          worker.process.load < best.process.load && worker.count < best.count ? worker : best,
+          worker.process.load < best.process.load && worker.taskCount < best.taskCount ? worker : best,
         first,
       );
 

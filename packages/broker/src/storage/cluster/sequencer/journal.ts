@@ -36,15 +36,15 @@ export interface JournalEntry extends JournalCommit {
 export function encodeEntries(rows: readonly CommitRow[], objects: readonly string[]): Buffer {
   const objectIndexes = new Map(objects.map((object, i) => [object, i + 1]));
   const bytes = Buffer.allocUnsafe(rows.length * ENTRY_BYTES);
-  let at = 0;
+  let cursor = 0;
   for (const { logId, baseOffset, nextOffset, maxTimestamp, object, position, length } of rows) {
-    at = bytes.writeUInt32BE(logId, at);
-    at = bytes.writeDoubleBE(baseOffset, at);
-    at = bytes.writeUInt32BE(nextOffset - baseOffset, at);
-    at = bytes.writeDoubleBE(maxTimestamp, at);
-    at = bytes.writeUInt32BE(object === undefined ? 0 : objectIndexes.get(object)!, at);
-    at = bytes.writeUInt32BE(position, at);
-    at = bytes.writeUInt32BE(length, at);
+    cursor = bytes.writeUInt32BE(logId, cursor);
+    cursor = bytes.writeDoubleBE(baseOffset, cursor);
+    cursor = bytes.writeUInt32BE(nextOffset - baseOffset, cursor);
+    cursor = bytes.writeDoubleBE(maxTimestamp, cursor);
+    cursor = bytes.writeUInt32BE(object === undefined ? 0 : objectIndexes.get(object)!, cursor);
+    cursor = bytes.writeUInt32BE(position, cursor);
+    cursor = bytes.writeUInt32BE(length, cursor);
   }
   return bytes;
 }
@@ -60,18 +60,18 @@ export function decodeEntries(
 ): CommitRow[] {
   const view = Buffer.from(entries.buffer, entries.byteOffset, entries.length);
   const rows: CommitRow[] = [];
-  for (let at = 0; at < view.length; at += ENTRY_BYTES) {
-    const logId = view.readUInt32BE(at);
+  for (let cursor = 0; cursor < view.length; cursor += ENTRY_BYTES) {
+    const logId = view.readUInt32BE(cursor);
     if (wantedLogIds?.has(logId) === false) continue;
-    const baseOffset = view.readDoubleBE(at + 4);
+    const baseOffset = view.readDoubleBE(cursor + 4);
     rows.push({
       logId,
       baseOffset,
-      nextOffset: baseOffset + view.readUInt32BE(at + 12),
-      maxTimestamp: view.readDoubleBE(at + 16),
-      object: objects[view.readUInt32BE(at + 24) - 1],
-      position: view.readUInt32BE(at + 28),
-      length: view.readUInt32BE(at + 32),
+      nextOffset: baseOffset + view.readUInt32BE(cursor + 12),
+      maxTimestamp: view.readDoubleBE(cursor + 16),
+      object: objects[view.readUInt32BE(cursor + 24) - 1],
+      position: view.readUInt32BE(cursor + 28),
+      length: view.readUInt32BE(cursor + 32),
     });
   }
   return rows;
@@ -185,15 +185,15 @@ export function selectLargeRuns(runs: readonly JournalRun[], inlineMaxBytes: num
 export function planMaterialization(
   entries: readonly JournalPosition[],
   runs: readonly JournalRun[],
-  uploaded?: { readonly id: string; readonly bulk: readonly JournalRun[] },
+  uploaded?: { readonly id: string; readonly largeRuns: readonly JournalRun[] },
 ): Materialization {
-  const bulk = new Set(uploaded?.bulk);
+  const largeRuns = new Set(uploaded?.largeRuns);
   const inline: Uint8Array[] = [];
   let [inlineEnd, objectEnd] = [0, 0];
   const rows = runs.map((run): MaterializedRow => {
     const { first, nextOffset, length, parts } = run;
     const row = { ...first, nextOffset, length, maxTimestamp: parts.maxTimestamp, parts: parts.encode() };
-    if (bulk.has(run)) {
+    if (largeRuns.has(run)) {
       row.object = uploaded?.id;
       row.position = objectEnd;
       objectEnd += length;

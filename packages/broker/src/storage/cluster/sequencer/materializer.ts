@@ -163,14 +163,17 @@ export class JournalMaterializer {
     const entries = await this.#mutex.run(async () => [...this.#entries]);
     if (this.#stopped) return;
     const runs = groupIntoRuns(entries, Infinity);
-    const bulk = selectLargeRuns(runs, config.mergedInlineMaxBytes);
-    const bytes = bulk.reduce((sum, { length }) => sum + length, 0);
+    const largeRuns = selectLargeRuns(runs, config.mergedInlineMaxBytes);
+    const bytes = largeRuns.reduce((sum, { length }) => sum + length, 0);
     if (upload === undefined || bytes < config.materializedObjectMinBytes) return this.materializeOwn();
     let id: string | undefined;
     try {
       id = await new Promise<string | undefined>((resolve, reject) => {
         this.#abandonUpload = () => resolve(undefined);
-        upload(bulk.map(({ first, buffers }) => ({ partition: first.logId, buffers }))).then(resolve, reject);
+        upload(largeRuns.map(({ first, buffers }) => ({ partition: first.logId, buffers }))).then(
+          resolve,
+          reject,
+        );
       });
     } catch (error) {
       if (!(error instanceof ObjectStoreError)) throw error;
@@ -181,7 +184,7 @@ export class JournalMaterializer {
     if (id === undefined) return;
     return this.#mutex.run(async () => {
       if (this.#entries[0] === entries[0])
-        await this.#applyOwn(planMaterialization(entries, runs, { id, bulk }));
+        await this.#applyOwn(planMaterialization(entries, runs, { id, largeRuns }));
       else this.#uploadsToSkip = UPLOADS_TO_SKIP;
     });
   }

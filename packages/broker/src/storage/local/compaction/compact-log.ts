@@ -230,7 +230,7 @@ type SegmentLimits = Pick<LogConfig, 'segmentBytes' | 'segmentIndexBytes' | 'ind
  * @param bytes the current size of the output segment
  * @param baseOffset the base offset of the output segment
  */
-export function mayJoin(
+export function canMerge(
   bytes: number,
   baseOffset: number,
   next: SealedSegment,
@@ -425,7 +425,7 @@ class LogCompaction {
       for (const sealed of segments) {
         if (
           group !== undefined &&
-          !mayJoin(group.cleaned.size, group.cleaned.segment.baseOffset, sealed, log.config)
+          !canMerge(group.cleaned.size, group.cleaned.segment.baseOffset, sealed, log.config)
         ) {
           const full = group;
           group = undefined;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
 import type { Segment } from '../segment/segment.ts';
-import { mayJoin } from './compact-log.ts';
+import { canMerge } from './compact-log.ts';
 
 const LIMITS = { segmentBytes: 1000, segmentIndexBytes: 1000, indexIntervalBytes: 100 };
 
@@ -10,19 +10,19 @@ function next(size: number, end: number) {
   return { segment: { written: { size } } as unknown as Segment, end };
 }
 
-describe('mayJoin', () => {
+describe('canMerge', () => {
   it('requires the combined size to fit in one segment', () => {
-    assert(mayJoin(400, 0, next(600, 20), LIMITS));
-    assert(!mayJoin(400, 0, next(601, 20), LIMITS));
+    assert(canMerge(400, 0, next(600, 20), LIMITS));
+    assert(!canMerge(400, 0, next(601, 20), LIMITS));
   });
 
   it('requires the combined index entries to fit', () => {
-    assert(mayJoin(200, 0, next(200, 20), { ...LIMITS, segmentIndexBytes: 32 }));
-    assert(!mayJoin(200, 0, next(201, 20), { ...LIMITS, segmentIndexBytes: 32 }));
+    assert(canMerge(200, 0, next(200, 20), { ...LIMITS, segmentIndexBytes: 32 }));
+    assert(!canMerge(200, 0, next(201, 20), { ...LIMITS, segmentIndexBytes: 32 }));
   });
 
   it('requires the last offset to be within 2^31 of the base offset', () => {
-    assert(mayJoin(0, 5, next(1, 5 + 2 ** 31), LIMITS));
-    assert(!mayJoin(0, 5, next(1, 6 + 2 ** 31), LIMITS));
+    assert(canMerge(0, 5, next(1, 5 + 2 ** 31), LIMITS));
+    assert(!canMerge(0, 5, next(1, 6 + 2 ** 31), LIMITS));
   });
 });

@@ -186,7 +186,7 @@ export class AbortedTransactions {
       const end = Math.min(writtenEnd, this.#segments.after(segment)?.baseOffset ?? Infinity);
       let next = this.#stored;
       while (next < this.#recent.length && this.#recent[next]!.lastOffset < end) next += 1;
-      created ||= segment.hasAborted !== true;
+      created ||= segment.hasTxnIndex !== true;
       await this.#extend(segment, this.#recent.slice(this.#stored, next));
       this.#stored = next;
     }
@@ -230,9 +230,9 @@ export class AbortedTransactions {
     for (const [i, segment] of segments.entries()) {
       if (search.complete || segment.baseOffset >= endOffset) break;
       const next = segments[i + 1]?.baseOffset ?? Infinity;
-      if (next <= search.fromOffset || segment.hasAborted === false || segment.deleted) continue;
+      if (next <= search.fromOffset || segment.hasTxnIndex === false || segment.deleted) continue;
       try {
-        if (await segment.hasAbortedFile())
+        if (await segment.txnIndexExists())
           await this.#searchSegment(search, segment, Math.min(next, endOffset));
       } catch (error) {
         // Ignore the error if retention deleted the segment, and with it the records, during the read.
@@ -249,7 +249,7 @@ export class AbortedTransactions {
     await this.#io.run(() => this.#rebuild(segment, Infinity));
     search.found.length = before;
     if (segment.deleted || (await walk()).valid) return;
-    throw new LogError('CORRUPT', `${segment.aborted.path} is still corrupt after being rebuilt.`);
+    throw new LogError('CORRUPT', `${segment.txnIndex.path} is still corrupt after being rebuilt.`);
   }
 
   /**
@@ -264,7 +264,7 @@ export class AbortedTransactions {
     const segments = await this.#segments.load();
     for (const [i, segment] of segments.entries()) {
       const next = segments[i + 1]?.baseOffset ?? Infinity;
-      const exists = await segment.hasAbortedFile();
+      const exists = await segment.txnIndexExists();
       const expected = this.#expected?.segment === segment.baseOffset ? this.#expected.entries : 0;
       if (exists && next <= from) lastSynced = segment;
       if (expected > 0 || (exists && next > from))
@@ -282,7 +282,7 @@ export class AbortedTransactions {
    */
   async #reconcileSegment(segment: Segment, expected: number): Promise<number> {
     const from = this.#replayedFrom;
-    const exists = await segment.hasAbortedFile();
+    const exists = await segment.txnIndexExists();
     let replayedCount = 0;
     const { count, valid } = exists
       ? await walkAborted(segment, from, () => void (replayedCount += 1))
@@ -305,7 +305,7 @@ export class AbortedTransactions {
     const unstored = this.#recent[this.#stored]?.lastOffset ?? Infinity;
     const entries = await scanAborted(this.#segments, segment, Math.min(endOffset, unstored));
     this.#logger?.warn(
-      { event: 'storage.transaction_index_rebuilt', file: segment.aborted.path },
+      { event: 'storage.transaction_index_rebuilt', file: segment.txnIndex.path },
       'rebuilt a missing or corrupt transaction index',
     );
     await writeAborted(segment, 0, entries);

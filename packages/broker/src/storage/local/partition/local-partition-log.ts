@@ -202,10 +202,10 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactableLo
       state.context.memory.committed(this, upTo);
       state.observer?.durable(state.durableEndOffset);
     }
-    if (start !== undefined) this.#startDurable(start);
+    if (start !== undefined) this.#onStartOffsetDurable(start);
   }
 
-  #startDurable(start: number): void {
+  #onStartOffsetDurable(start: number): void {
     const { state } = this;
     state.start.durable(start);
     state.epochs.truncateFromStart(state.startOffset);

@@ -24,7 +24,7 @@ async function startBySize(log: LogState): Promise<number> {
   const { retentionBytes } = log.config;
   if (retentionBytes < 0) return 0;
   let excess = log.sizeInBytes - retentionBytes;
-  return endOfDeletablePrefix(log, async (segment) => {
+  return selectDeletableSegments(log, async (segment) => {
     excess -= segment.planned.size;
     return excess >= 0;
   });
@@ -38,7 +38,7 @@ async function startBySize(log: LogState): Promise<number> {
 async function startByTime(log: LogState, nowMs: number): Promise<number> {
   const { retentionMs } = log.config;
   if (retentionMs < 0) return 0;
-  return endOfDeletablePrefix(log, async (segment) => {
+  return selectDeletableSegments(log, async (segment) => {
     const known = segment.planned.maxTimestamp;
     const largest = known >= 0 ? known : (await segment.largestTimestamp()).timestamp;
     return nowMs - (largest >= 0 ? largest : log.openedMs) > retentionMs;
@@ -49,7 +49,7 @@ async function startByTime(log: LogState, nowMs: number): Promise<number> {
  * Returns the offset at which the oldest run of deletable segments ends. Rolls the active segment if it is
  * deletable too.
  */
-async function endOfDeletablePrefix(
+async function selectDeletableSegments(
   log: LogState,
   isDeletable: (segment: Segment) => Promise<boolean>,
 ): Promise<number> {

@@ -166,7 +166,8 @@ export class SegmentList {
     });
     olderSegments.sort((a, b) => a.baseOffset - b.baseOffset);
     this.#segments = [...olderSegments, ...this.#segments];
-    for (const segment of this.#segments) segment.hasAborted ??= withTransactionIndex.has(segment.baseOffset);
+    for (const segment of this.#segments)
+      segment.hasTxnIndex ??= withTransactionIndex.has(segment.baseOffset);
     this.#mayHaveOlderSegments = false;
     this.onLoaded();
   }

@@ -51,10 +51,10 @@ export class SegmentIndexes {
   #storedTimes = 0;
 
   /** @param isNewSegment true if the segment has no files to load yet */
-  constructor(segment: IndexedSegment, disk: Disk, isNew: boolean) {
+  constructor(segment: IndexedSegment, disk: Disk, isNewSegment: boolean) {
     this.#segment = segment;
     this.#disk = disk;
-    if (isNew) {
+    if (isNewSegment) {
       this.#offsets = new OffsetIndex();
       this.#times = new TimeIndex();
     }

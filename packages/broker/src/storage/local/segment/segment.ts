@@ -29,9 +29,9 @@ export class Segment {
   readonly baseOffset: number;
   readonly log: PooledFile;
   /** The `.txnindex` file. It exists only if the segment contains abort markers. */
-  readonly aborted: PooledFile;
+  readonly txnIndex: PooledFile;
   /** Whether the `.txnindex` file exists. Undefined until checked. */
-  hasAborted: boolean | undefined;
+  hasTxnIndex: boolean | undefined;
   readonly indexes: SegmentIndexes;
   readonly written: SegmentProgress;
   planned: SegmentProgress;
@@ -73,8 +73,8 @@ export class Segment {
     this.#pathStem = `${directory}/${offsetName(baseOffset)}`;
     this.#suffix = suffix;
     this.log = new PooledFile(files, this.path('.log'));
-    this.aborted = new PooledFile(files, this.path('.txnindex'));
-    this.hasAborted = existing === undefined ? false : undefined;
+    this.txnIndex = new PooledFile(files, this.path('.txnindex'));
+    this.hasTxnIndex = existing === undefined ? false : undefined;
     this.written = new SegmentProgress(existing);
     this.planned = new SegmentProgress(existing);
     this.created = existing !== undefined;
@@ -232,9 +232,9 @@ export class Segment {
     if (this.finished) this.indexes.drop();
   }
 
-  async hasAbortedFile(): Promise<boolean> {
-    this.hasAborted ??= await this.#disk.exists(this.aborted.path);
-    return this.hasAborted;
+  async txnIndexExists(): Promise<boolean> {
+    this.hasTxnIndex ??= await this.#disk.exists(this.txnIndex.path);
+    return this.hasTxnIndex;
   }
 
   /** Renames the files for deletion. They stay readable until `destroy`. */
@@ -252,9 +252,9 @@ export class Segment {
       const path = this.path(kind);
       if (await this.#disk.exists(path)) await this.#disk.rename(path, this.#pathStem + kind + suffix);
     }
-    if (this.hasAborted !== false && (await this.#disk.exists(this.aborted.path)))
-      await this.aborted.moveTo(`${this.#pathStem}.txnindex${suffix}`);
-    else this.aborted.path = `${this.#pathStem}.txnindex${suffix}`;
+    if (this.hasTxnIndex !== false && (await this.#disk.exists(this.txnIndex.path)))
+      await this.txnIndex.moveTo(`${this.#pathStem}.txnindex${suffix}`);
+    else this.txnIndex.path = `${this.#pathStem}.txnindex${suffix}`;
     if (this.created) await this.log.moveTo(`${this.#pathStem}.log${suffix}`);
     this.#suffix = suffix;
   }
@@ -262,7 +262,7 @@ export class Segment {
   /** Deletes the files of a segment that is not in the log. */
   async destroy(): Promise<void> {
     await this.log.close();
-    await this.aborted.close();
+    await this.txnIndex.close();
     for (const kind of SEGMENT_FILES) await this.#disk.remove(this.path(kind));
   }
 

@@ -76,7 +76,7 @@ export async function walkAborted(
   fromOffset: number,
   visit: (entry: AbortedTransaction) => boolean | void,
 ): Promise<IndexScanResult> {
-  const file = segment.aborted;
+  const file = segment.txnIndex;
   const size = await file.size();
   const total = Math.floor(size / ABORTED_ENTRY_BYTES);
   let index = await findStartBlock(segment, fromOffset, total);
@@ -98,7 +98,7 @@ export async function walkAborted(
 
 /** Returns the number of complete entries in the file. */
 export async function countAborted(segment: Segment): Promise<number> {
-  return Math.floor((await segment.aborted.size()) / ABORTED_ENTRY_BYTES);
+  return Math.floor((await segment.txnIndex.size()) / ABORTED_ENTRY_BYTES);
 }
 
 /**
@@ -111,7 +111,7 @@ async function findStartBlock(segment: Segment, fromOffset: number, total: numbe
   const bytes = new Uint8Array(ABORTED_ENTRY_BYTES);
   while (low + 1 < high) {
     const middle = (low + high) >>> 1;
-    await segment.aborted.read(bytes, middle * BLOCK_ENTRIES * ABORTED_ENTRY_BYTES);
+    await segment.txnIndex.read(bytes, middle * BLOCK_ENTRIES * ABORTED_ENTRY_BYTES);
     const entry = decodeAborted(bytes, 0, segment.baseOffset);
     if (entry !== undefined && entry.lastOffset < fromOffset) low = middle;
     else high = middle;
@@ -125,10 +125,10 @@ export async function writeAborted(
   count: number,
   entries: readonly AbortedTransaction[],
 ): Promise<void> {
-  const file = segment.aborted;
-  if (segment.hasAborted !== true) await file.create();
+  const file = segment.txnIndex;
+  if (segment.hasTxnIndex !== true) await file.create();
   await file.truncate(count * ABORTED_ENTRY_BYTES);
   if (entries.length > 0) await file.write([encodeAborted(entries)], count * ABORTED_ENTRY_BYTES);
   await file.sync();
-  segment.hasAborted = true;
+  segment.hasTxnIndex = true;
 }

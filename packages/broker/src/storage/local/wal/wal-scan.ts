@@ -152,7 +152,13 @@ export async function scanWal(options: WalScanOptions): Promise<WalScanResult> {
     nextEpoch = Math.max(nextEpoch, (file.first?.epoch ?? 0) + 1);
   }
   // Skip the sequence number of a torn frame, because the frame may still be on disk.
-  return { nextSequence: torn ? scan.expected + 1 : scan.expected, nextEpoch, nextFileNumber, files, torn };
+  return {
+    nextSequence: torn ? scan.expectedSequence + 1 : scan.expectedSequence,
+    nextEpoch,
+    nextFileNumber,
+    files,
+    torn,
+  };
 }
 
 async function openFiles(options: WalScanOptions): Promise<{ files: ScannedFile[]; nextFileNumber: number }> {
@@ -211,7 +217,7 @@ async function readHeader(
 
 class WalScan {
   /** The sequence number of the frame that the scan expects next. */
-  expected: number;
+  expectedSequence: number;
   readonly #options: WalScanOptions;
   readonly #files: readonly ScannedFile[];
   /** Where and why the next expected frame is invalid, if known. */
@@ -220,7 +226,7 @@ class WalScan {
   constructor(options: WalScanOptions, files: readonly ScannedFile[]) {
     this.#options = options;
     this.#files = files;
-    this.expected = options.fromSequence;
+    this.expectedSequence = options.fromSequence;
   }
 
   /** Returns true if the WAL ended with a torn write. */
@@ -228,16 +234,16 @@ class WalScan {
     const live = this.#files
       .filter((file) => file.first !== undefined && file.first.epoch >= this.#options.fromEpoch)
       .sort((a, b) => a.first!.sequence - b.first!.sequence);
-    let brokenIn: ScannedFile | undefined;
-    let brokenAt = 0;
+    let lastScannedFile: ScannedFile | undefined;
+    let stopPosition = 0;
     for (const [i, file] of live.entries()) {
       const following = live[i + 1];
-      if (following !== undefined && following.first!.sequence <= this.expected) continue;
-      if (file.first!.sequence > this.expected) break;
-      brokenIn = file;
-      brokenAt = await this.#scanFile(file);
+      if (following !== undefined && following.first!.sequence <= this.expectedSequence) continue;
+      if (file.first!.sequence > this.expectedSequence) break;
+      lastScannedFile = file;
+      stopPosition = await this.#scanFile(file);
     }
-    await this.#throwIfConfirmedDurable(brokenIn, brokenAt);
+    await this.#throwIfConfirmedDurable(lastScannedFile, stopPosition);
     return this.#failure !== undefined;
   }
 
@@ -250,11 +256,11 @@ class WalScan {
     while (header !== undefined && header.epoch === file.first!.epoch) {
       if (previous !== 0 && header.sequence !== previous + 1) break;
       for (const [walNumber, id] of header.definitions) partitions.set(walNumber, id);
-      if (header.sequence >= this.expected) {
-        if (header.sequence !== this.expected) break;
+      if (header.sequence >= this.expectedSequence) {
+        if (header.sequence !== this.expectedSequence) break;
         const body = await this.#readBody(file, position, header, partitions);
         if (body === undefined) return position;
-        this.expected += 1;
+        this.expectedSequence += 1;
         this.#failure = undefined;
         await this.#options.onFrame({ header, body, partitions });
       }
@@ -294,18 +300,21 @@ class WalScan {
   }
 
   /** Throws if a later frame confirms that the invalid frame was durable. */
-  async #throwIfConfirmedDurable(brokenIn: ScannedFile | undefined, brokenAt: number): Promise<void> {
-    const proof = await this.#findLaterFrame(brokenIn, brokenAt);
+  async #throwIfConfirmedDurable(
+    lastScannedFile: ScannedFile | undefined,
+    stopPosition: number,
+  ): Promise<void> {
+    const proof = await this.#findLaterFrame(lastScannedFile, stopPosition);
     if (proof === undefined) return;
     const at = this.#failure ?? {
-      path: (brokenIn ?? proof.file).path,
-      position: brokenIn === undefined ? 0 : brokenAt,
+      path: (lastScannedFile ?? proof.file).path,
+      position: lastScannedFile === undefined ? 0 : stopPosition,
       reason: 'invalid frame header',
     };
     const copy = await quarantine(this.#options.disk, this.#options.storeDirectory, at.path);
     throw new LogError(
       'CORRUPT',
-      `The write-ahead log is corrupt: frame ${this.expected} in ${at.path} at byte ${at.position}: ${at.reason}. ` +
+      `The write-ahead log is corrupt: frame ${this.expectedSequence} in ${at.path} at byte ${at.position}: ${at.reason}. ` +
         `It was acknowledged, according to frame ${proof.sequence} in ${proof.file.path} at byte ${proof.position}. ` +
         `Nothing was changed. A copy is in ${copy}.`,
     );
@@ -313,14 +322,14 @@ class WalScan {
 
   /** Finds a frame that confirms the next expected frame as durable. */
   async #findLaterFrame(
-    brokenIn: ScannedFile | undefined,
-    brokenAt: number,
+    lastScannedFile: ScannedFile | undefined,
+    stopPosition: number,
   ): Promise<{ file: ScannedFile; sequence: number; position: number } | undefined> {
     for (const file of this.#files) {
       const { first } = file;
-      const mayHoldLaterFrames = first === undefined ? !file.blank : first.sequence > this.expected;
-      if (file !== brokenIn && !mayHoldLaterFrames) continue;
-      const proof = await this.#findConfirmingFrame(file, file === brokenIn ? brokenAt : 0);
+      const mayHoldLaterFrames = first === undefined ? !file.blank : first.sequence > this.expectedSequence;
+      if (file !== lastScannedFile && !mayHoldLaterFrames) continue;
+      const proof = await this.#findConfirmingFrame(file, file === lastScannedFile ? stopPosition : 0);
       if (proof !== undefined) return { file, ...proof };
     }
     return undefined;
@@ -337,12 +346,12 @@ class WalScan {
         const peeked = peekFrame(block.subarray(at, at + FRAME_FIXED_BYTES));
         if (
           peeked === undefined ||
-          peeked.sequence <= this.expected ||
+          peeked.sequence <= this.expectedSequence ||
           peeked.epoch < this.#options.fromEpoch
         )
           continue;
         const header = await readHeader(file.file, position + at, file.capacity);
-        if (header !== undefined && header.durableSequence >= this.expected) {
+        if (header !== undefined && header.durableSequence >= this.expectedSequence) {
           return { sequence: header.sequence, position: position + at };
         }
       }

@@ -108,13 +108,13 @@ export class ConsumerProtocolMember {
    */
   #assignedMemberId: string | undefined;
   #epoch = JOIN_EPOCH;
-  #everMember = false;
+  #hasEverJoined = false;
   readonly #schedule: HeartbeatSchedule;
   #attempt = 0;
   #inFlight = false;
   #failures = 0;
   /** Message of the last failure. */
-  #failure = '';
+  #lastFailureMessage = '';
   /** A long-lasting error that is reported as `stalled` immediately. */
   #stallError: KafkaError | undefined;
   #heartbeatAt = Infinity;
@@ -195,7 +195,7 @@ export class ConsumerProtocolMember {
         if (input.attempt !== this.#attempt) break;
         this.#inFlight = false;
         if (input.error.retriable) this.#retryHeartbeat(input.error);
-        else if (input.error.code === 'UNSUPPORTED_BY_BROKER' && !this.#everMember)
+        else if (input.error.code === 'UNSUPPORTED_BY_BROKER' && !this.#hasEverJoined)
           this.#reportUnsupported(input.error);
         else this.#fail(input.error);
         break;
@@ -263,7 +263,7 @@ export class ConsumerProtocolMember {
   }
 
   #retryHeartbeat(error: KafkaError): void {
-    this.#failure = error.message;
+    this.#lastFailureMessage = error.message;
     this.#sendAll = true;
     this.#heartbeatAt = this.#now + this.#backoff(++this.#failures);
   }
@@ -275,7 +275,7 @@ export class ConsumerProtocolMember {
     }
     this.#failures = 0;
     this.#stallError = undefined;
-    this.#everMember = true;
+    this.#hasEverJoined = true;
     this.#phase = 'member';
     this.#confirmedAt = sentAt;
     if (response.memberEpoch !== this.#epoch) this.#schedule.reset();
@@ -464,10 +464,10 @@ export class ConsumerProtocolMember {
     else if (this.#failures >= STALL_THRESHOLD) {
       const reason =
         `could not reach the coordinator of group ${this.#options.groupId} after ${STALL_THRESHOLD} ` +
-        `attempts: ${this.#failure}`;
+        `attempts: ${this.#lastFailureMessage}`;
       this.#setState({ state: 'stalled', reason });
     } else if (this.#phase === 'joining')
-      this.#setState({ state: this.#everMember ? 'rebalancing' : 'joining' });
+      this.#setState({ state: this.#hasEverJoined ? 'rebalancing' : 'joining' });
     else this.#setState({ state: this.ownership.revoking ? 'rebalancing' : 'running' });
   }
 
