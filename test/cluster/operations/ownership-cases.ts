@@ -106,7 +106,7 @@ async function restoreDrill(deployment: Deployment): Promise<void> {
 async function failoverBackwards(deployment: Deployment): Promise<void> {
   const python = installConfluentKafka();
   const { broker, url, standby } = await startWithStaleStandby(deployment, '2s');
-  assert.match(await deployment.log('a'), /cluster\.no_synchronous_standby/);
+  assert.match(await deployment.log('a'), /postgres\.no_synchronous_standby/);
   const status = await deployment.cli('cluster', 'status', '--cluster', url);
   assert.match(status.stdout, /no synchronous standby/i);
   const oldEpoch = await deployment.sql('select max(leader_epoch) from partitions');
