@@ -216,7 +216,7 @@ class PausableConnection implements Connection, ConnectionHandler {
    * because `bytes` is valid only during this call.
    */
   data(bytes: Uint8Array): void {
-    if (this.#frozen || this.#received.length > 0) this.#received.push(bytes.slice());
+    if (this.#frozen || this.#received.length > 0) this.#received.push(new Uint8Array(bytes));
     else this.handler?.data(bytes);
   }
 
